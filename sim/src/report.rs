@@ -19,7 +19,7 @@ const SOURCES: &[&str] = &[
     "proto/wire",
     "metad/core",
     "segd/core",
-    "segd/journal",
+    "proto/journal",
     "router/core",
     "client-sdk/core",
 ];
