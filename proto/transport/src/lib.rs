@@ -32,6 +32,7 @@ pub mod metrics;
 pub mod net;
 pub mod pki;
 pub mod quic;
+pub mod runner;
 pub mod stream;
 pub mod telemetry;
 pub mod tls;

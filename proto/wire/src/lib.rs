@@ -11,7 +11,9 @@ pub mod error;
 mod field;
 pub mod frame;
 pub mod ids;
+mod machine;
 pub mod meta;
+pub mod mix;
 pub mod msg;
 mod quorum;
 pub mod report;
@@ -24,4 +26,5 @@ pub use error::{Certainty, ErrorCode, WireError};
 pub use ids::{
     Epoch, Incarnation, NodeId, Offset, ProducerId, RangeId, SegmentId, Tick, TopicId, TraceContext,
 };
+pub use machine::Machine;
 pub use quorum::Quorum;

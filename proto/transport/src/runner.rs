@@ -1,0 +1,93 @@
+//! Runs a pure core in real time. Every shell uses this loop:
+//!
+//! ```text
+//! loop {
+//!     let input = select! { input = inbox.recv() => input, () = alarm.rings() => Input::Tick };
+//!     runner.step(input, &shared);
+//!     while let Some(effect) = runner.next_effect() { carry_out(effect) }
+//! }
+//! ```
+//!
+//! A shell may also keep the runner behind a lock and step it from many tasks. One task then waits
+//! on a clone of the alarm.
+
+use crate::clock::Clock;
+use parking_lot::Mutex;
+use seam_wire::{Machine, Tick};
+use std::collections::VecDeque;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, Sleep};
+
+/// An alarm that nobody sets rings after this time. The early tick does no harm.
+const IDLE: Duration = Duration::from_secs(24 * 3600);
+
+/// A [`Machine`] with its timer and the effects that the shell has not yet carried out.
+pub struct Runner<M: Machine> {
+    /// The core. Only [`Runner::step`] sets the alarm, so call it after changing a deadline here.
+    pub machine: M,
+    /// Rings when the machine needs its tick input.
+    pub alarm: Alarm,
+    effects: VecDeque<M::Effect>,
+}
+
+impl<M: Machine> Runner<M> {
+    /// Wraps `machine`, which gets its time from `clock`. Panics outside a tokio runtime.
+    pub fn new(machine: M, clock: Clock) -> Self {
+        let sleep = Arc::new(Mutex::new(Box::pin(tokio::time::sleep(IDLE))));
+        let alarm = Alarm { clock, sleep };
+        alarm.ring_by(machine.next_deadline());
+        Runner {
+            machine,
+            alarm,
+            effects: VecDeque::new(),
+        }
+    }
+
+    /// Has the machine take `input` and settle, queues its effects and sets the alarm.
+    pub fn step(&mut self, input: M::Input, shared: &M::Shared) {
+        let now = self.alarm.clock.now();
+        // Both conversions keep the allocation.
+        let mut out = Vec::from(std::mem::take(&mut self.effects));
+        self.machine.step(now, input, shared, &mut out);
+        self.effects = out.into();
+        self.alarm.ring_by(self.machine.next_deadline());
+    }
+
+    /// Removes and returns the oldest effect that the shell has not yet carried out.
+    pub fn next_effect(&mut self) -> Option<M::Effect> {
+        self.effects.pop_front()
+    }
+}
+
+/// A timer that any task may bring forward while one task waits for it. Clones share the timer.
+#[derive(Clone)]
+pub struct Alarm {
+    clock: Clock,
+    sleep: Arc<Mutex<Pin<Box<Sleep>>>>,
+}
+
+impl Alarm {
+    /// Makes the alarm ring at `deadline`, unless it is set to ring earlier. Most deadlines move
+    /// later with every input, and one early tick costs less than resetting the timer each time.
+    pub fn ring_by(&self, deadline: Option<Tick>) {
+        let Some(deadline) = deadline else { return };
+        let at = self.clock.instant(deadline);
+        let mut sleep = self.sleep.lock();
+        if at < sleep.deadline() {
+            sleep.as_mut().reset(at);
+        }
+    }
+
+    /// Waits until the alarm rings, and clears it. The caller must then step the machine with its
+    /// tick input, which sets the alarm again. Cancelling the wait loses nothing.
+    pub async fn rings(&self) {
+        std::future::poll_fn(|context| {
+            let mut sleep = self.sleep.lock();
+            let poll = sleep.as_mut().poll(context);
+            poll.map(|()| sleep.as_mut().reset(Instant::now() + IDLE))
+        })
+        .await;
+    }
+}
