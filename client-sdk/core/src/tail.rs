@@ -9,7 +9,7 @@
 use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::msg::TailFrom;
 use seam_wire::traps::{self, Trap};
-use seam_wire::{Offset, Tick, backoff};
+use seam_wire::{Machine, Offset, Tick, backoff};
 
 /// Waits and bounds. Durations in microseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -187,47 +187,6 @@ impl Tail {
     /// Whether a tail is open: it is to be read.
     pub fn is_open(&self) -> bool {
         self.state == State::Open
-    }
-
-    /// When `Tick` is due.
-    pub fn next_deadline(&self) -> Option<Tick> {
-        match self.state {
-            State::Waiting { until, .. } => Some(until),
-            State::Open => match self.silence {
-                Silence {
-                    waiting: Some(since),
-                    ..
-                } => Some(since.after_us(self.settings.stuck_us)),
-                Silence { asked: true, .. } => None,
-                Silence { since, wait_us, .. } => Some(since.after_us(wait_us)),
-            },
-            State::New | State::Opening | State::Over => None,
-        }
-    }
-
-    /// Takes one input; effects are appended to `out`, to be carried out in order.
-    pub fn handle(&mut self, now: Tick, input: TailInput, out: &mut Vec<TailEffect>) {
-        match input {
-            TailInput::Start => self.open(false, out),
-            TailInput::Opened { start } => self.on_opened(now, start, out),
-            TailInput::Batch { base, next } => self.on_batch(now, base, next, out),
-            TailInput::Ended { end } => self.on_ended(now, end, out),
-            TailInput::Refused { error } => self.on_refused(now, error, out),
-            TailInput::Broken { detail } => {
-                let error = WireError::retry(ErrorCode::Unavailable, detail);
-                self.again(now, true, error, out);
-            }
-            TailInput::Damaged { detail } => {
-                let at = self.next.unwrap_or_default();
-                self.strike(now, TailFailure::Damaged { at, detail }, out);
-            }
-            TailInput::EndKnown { end } => self.on_end_known(now, end),
-            TailInput::Tick => match self.state {
-                State::Waiting { until, elsewhere } if until <= now => self.open(elsewhere, out),
-                State::Open => self.mind_silence(now, out),
-                State::Waiting { .. } | State::New | State::Opening | State::Over => {}
-            },
-        }
     }
 
     fn open(&mut self, elsewhere: bool, out: &mut Vec<TailEffect>) {
@@ -445,6 +404,53 @@ impl Tail {
         if self.state != State::Over {
             self.state = State::Over;
             out.push(TailEffect::Fail(failure));
+        }
+    }
+}
+
+impl Machine for Tail {
+    type Input = TailInput;
+    type Effect = TailEffect;
+    type Shared = ();
+
+    fn take(&mut self, now: Tick, input: TailInput, _: &(), out: &mut Vec<TailEffect>) {
+        match input {
+            TailInput::Start => self.open(false, out),
+            TailInput::Opened { start } => self.on_opened(now, start, out),
+            TailInput::Batch { base, next } => self.on_batch(now, base, next, out),
+            TailInput::Ended { end } => self.on_ended(now, end, out),
+            TailInput::Refused { error } => self.on_refused(now, error, out),
+            TailInput::Broken { detail } => {
+                let error = WireError::retry(ErrorCode::Unavailable, detail);
+                self.again(now, true, error, out);
+            }
+            TailInput::Damaged { detail } => {
+                let at = self.next.unwrap_or_default();
+                self.strike(now, TailFailure::Damaged { at, detail }, out);
+            }
+            TailInput::EndKnown { end } => self.on_end_known(now, end),
+            TailInput::Tick => match self.state {
+                State::Waiting { until, elsewhere } if until <= now => self.open(elsewhere, out),
+                State::Open => self.mind_silence(now, out),
+                State::Waiting { .. } | State::New | State::Opening | State::Over => {}
+            },
+        }
+    }
+
+    fn settle(&mut self, _now: Tick, _: &(), _out: &mut Vec<TailEffect>) {}
+
+    fn next_deadline(&self) -> Option<Tick> {
+        match self.state {
+            State::Waiting { until, .. } => Some(until),
+            State::Open => match self.silence {
+                Silence {
+                    waiting: Some(since),
+                    ..
+                } => Some(since.after_us(self.settings.stuck_us)),
+                Silence { asked: true, .. } => None,
+                Silence { since, wait_us, .. } => Some(since.after_us(wait_us)),
+            },
+            State::New | State::Opening | State::Over => None,
         }
     }
 }

@@ -9,7 +9,7 @@ use client_core::accumulate::ClosedBatch;
 use client_core::producer::{Effect, Input, ProducerSettings, RangeProducer, StreamId};
 use seam_wire::batch::{BatchBuilder, BatchHeader, Compression};
 use seam_wire::error::{ErrorCode, WireError};
-use seam_wire::{Offset, ProducerId, Tick};
+use seam_wire::{Machine, Offset, ProducerId, Tick};
 
 const NOW: Tick = Tick(1_000);
 const DEADLINE: Tick = Tick(30_000_000);
@@ -60,7 +60,7 @@ impl Rig {
 
     fn input(&mut self, now: Tick, input: Input<u64>) {
         let mut out = Vec::new();
-        self.machine.handle(now, input, &mut out);
+        self.machine.step(now, input, &(), &mut out);
         for effect in out {
             match effect {
                 Effect::Open { stream, .. } => self.stream = stream,

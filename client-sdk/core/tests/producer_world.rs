@@ -12,7 +12,7 @@ use client_core::producer::{Effect, Input, ProducerSettings, RangeProducer, Stre
 use proptest::prelude::*;
 use seam_wire::batch::{BatchBuilder, BatchHeader, Compression, records, sequence_after};
 use seam_wire::error::{ErrorCode, WireError};
-use seam_wire::{Offset, ProducerId, Tick};
+use seam_wire::{Machine, Offset, ProducerId, Tick};
 use std::collections::{BTreeMap, VecDeque};
 
 const REMEMBERED: usize = 16;
@@ -158,7 +158,7 @@ impl World {
 
     fn input(&mut self, input: Input<u32>) {
         let mut out = Vec::new();
-        self.machine.handle(self.now, input, &mut out);
+        self.machine.step(self.now, input, &(), &mut out);
         self.machine.assert_invariants();
         for effect in out {
             self.carry_out(effect);

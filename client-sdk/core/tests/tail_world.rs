@@ -8,7 +8,7 @@ use client_core::tail::{Tail, TailEffect, TailFailure, TailInput, TailSettings};
 use proptest::prelude::*;
 use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::msg::TailFrom;
-use seam_wire::{Offset, Tick};
+use seam_wire::{Machine, Offset, Tick};
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -58,7 +58,7 @@ struct World {
 impl World {
     fn input(&mut self, input: TailInput) {
         let mut out = Vec::new();
-        self.tail.handle(self.now, input, &mut out);
+        self.tail.step(self.now, input, &(), &mut out);
         for effect in out {
             match effect {
                 TailEffect::Open { from, .. } => self.opened(from),
@@ -323,18 +323,18 @@ fn gives_up_only_when_told_to() {
         let broken = || TailInput::Broken {
             detail: "nobody there".to_owned(),
         };
-        patient.handle(now, broken(), &mut out);
+        patient.step(now, broken(), &(), &mut out);
         assert!(
             !out.iter()
                 .any(|effect| matches!(effect, TailEffect::Fail(_)))
         );
-        hasty.handle(now, broken(), &mut out);
+        hasty.step(now, broken(), &(), &mut out);
         gave_up |= out
             .iter()
             .any(|effect| matches!(effect, TailEffect::Fail(TailFailure::Refused(_))));
         now = patient.next_deadline().unwrap().max(now);
-        patient.handle(now, TailInput::Tick, &mut out);
-        hasty.handle(now, TailInput::Tick, &mut out);
+        patient.step(now, TailInput::Tick, &(), &mut out);
+        hasty.step(now, TailInput::Tick, &(), &mut out);
     }
     assert!(gave_up);
 }
@@ -386,7 +386,7 @@ fn earliest_gets_past_a_router_that_knows_an_old_start() {
     let mut tail = Tail::new(TailFrom::Earliest, TailSettings::default());
     let mut feed = |input| {
         let mut out = Vec::new();
-        tail.handle(Tick(0), input, &mut out);
+        tail.step(Tick(0), input, &(), &mut out);
         out
     };
     let opens = |from| {

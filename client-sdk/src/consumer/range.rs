@@ -15,7 +15,7 @@ use seam_wire::batch::{self, BatchError, BatchHeader, Record};
 use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::frame::Frame;
 use seam_wire::msg::{FromRouter, TailFrom, ToRouter};
-use seam_wire::{Offset, TraceContext};
+use seam_wire::{Machine, Offset, TraceContext};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -178,7 +178,7 @@ impl RangeTail {
     fn input(&mut self, input: TailInput) {
         let mut out = Vec::new();
         let stuck = self.tail.stuck();
-        self.tail.handle(self.time.now(), input, &mut out);
+        self.tail.step(self.time.now(), input, &(), &mut out);
         self.effects.extend(out);
         if self.tail.stuck() != stuck {
             self.stuck.fetch_add(1, Ordering::Relaxed);

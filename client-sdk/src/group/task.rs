@@ -15,6 +15,7 @@ use client_core::group::member::{
 };
 use futures::stream::{FuturesUnordered, StreamExt};
 use seam_transport::clock::sleep_until;
+use seam_wire::Machine;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -129,7 +130,7 @@ impl Session<'_> {
                 request = self.task.requests.recv(), if self.give_up.is_none() => self.request(request),
                 record = reader.next() => match record {
                     Some(Ok(record)) => {
-                        let value = record.value.as_deref();
+                        let value = record.value;
                         self.input(Input::Record { offset: record.offset, value });
                     }
                     Some(Err(ConsumeError::OffsetOutOfRange { .. } | ConsumeError::Trimmed { .. })) => return self.begin_again("went on without it"),
@@ -185,11 +186,11 @@ impl Session<'_> {
         self.input(Input::Close { handed });
     }
 
-    fn input(&mut self, input: Input<'_>) {
+    fn input(&mut self, input: Input) {
         let (now, mut out) = (self.task.client.inner.clock.now(), Vec::new());
         let before = self.standing();
         self.member
-            .handle(now, input, &self.task.board.positions(), &mut out);
+            .step(now, input, &self.task.board.positions(), &mut out);
         let changed = !out.is_empty();
         for effect in out {
             self.carry_out(effect);

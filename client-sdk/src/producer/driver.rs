@@ -15,6 +15,7 @@ use client_core::producer::{Effect, Input, RangeProducer, StreamId};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use seam_transport::stream::StreamError;
+use seam_wire::Machine;
 use seam_wire::Tick;
 use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::frame::Frame;
@@ -166,7 +167,7 @@ impl Driver {
     }
 
     fn handle(&mut self, now: Tick, input: Input<Waiter>) {
-        self.machine.handle(now, input, &mut self.effects);
+        self.machine.step(now, input, &(), &mut self.effects);
         self.cause.look(
             self.machine.counters().stalls,
             &self.common.client,

@@ -47,12 +47,17 @@ impl<M: Machine> Runner<M> {
 
     /// Has the machine take `input` and settle, queues its effects and sets the alarm.
     pub fn step(&mut self, input: M::Input, shared: &M::Shared) {
-        let now = self.alarm.clock.now();
+        self.step_at(self.alarm.clock.now(), input, shared);
+        self.alarm.ring_by(self.machine.next_deadline());
+    }
+
+    /// Like [`Runner::step`], for a shell whose clock can pause. Does not set the alarm: the shell
+    /// waits for [`Machine::next_deadline`] on its own clock.
+    pub fn step_at(&mut self, now: Tick, input: M::Input, shared: &M::Shared) {
         // Both conversions keep the allocation.
         let mut out = Vec::from(std::mem::take(&mut self.effects));
         self.machine.step(now, input, shared, &mut out);
         self.effects = out.into();
-        self.alarm.ring_by(self.machine.next_deadline());
     }
 
     /// Removes and returns the oldest effect that the shell has not yet carried out.

@@ -13,7 +13,7 @@ use client_core::producer::{Effect, Input, ProducerSettings, RangeProducer, Stre
 use metad_core::{Admin, Answer};
 use seam_wire::batch::{BatchBuilder, Compression};
 use seam_wire::msg::{FromRouter, ToRouter};
-use seam_wire::{Certainty, ProducerId};
+use seam_wire::{Certainty, Machine, ProducerId};
 use std::collections::VecDeque;
 
 pub const TOPIC: &str = "t";
@@ -209,7 +209,7 @@ impl World {
         let clock = self.clock(me);
         let mut effects = Vec::new();
         let producer = self.producer(n);
-        producer.core.handle(clock, input, &mut effects);
+        producer.core.step(clock, input, &(), &mut effects);
         producer.core.assert_invariants();
         let deadline = producer.core.next_deadline();
         let mut room = false;

@@ -11,6 +11,7 @@ use super::sometimes::Sometimes;
 use super::trace::trace;
 use bytes::Bytes;
 use client_core::tail::{Tail, TailEffect, TailInput, TailSettings};
+use seam_wire::Machine;
 use seam_wire::Offset;
 use seam_wire::batch::{self, BatchHeader};
 use seam_wire::msg::{FromRouter, TailFrom, ToRouter};
@@ -154,7 +155,7 @@ impl World {
         let me = self.consumer_proc(n);
         let clock = self.clock(me);
         let mut effects = Vec::new();
-        self.consumer(n).core.handle(clock, input, &mut effects);
+        self.consumer(n).core.step(clock, input, &(), &mut effects);
         let deadline = self.consumer(n).core.next_deadline();
         let mut asks = false;
         for effect in effects {

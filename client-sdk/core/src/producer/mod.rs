@@ -32,7 +32,7 @@ use batch::{Batch, Place};
 use link::Link;
 use seam_wire::batch::sequence_after;
 use seam_wire::error::{Certainty, ErrorCode, WireError};
-use seam_wire::{Offset, ProducerId, Tick};
+use seam_wire::{Machine, Offset, ProducerId, Tick};
 use std::collections::VecDeque;
 
 /// The batches of one producer and one range.
@@ -88,39 +88,6 @@ impl<T> RangeProducer<T> {
     pub fn peers(mut self, peers: String) -> Self {
         self.peers = peers;
         self
-    }
-
-    /// Takes one input; effects are appended to `out`, to be carried out in order.
-    pub fn handle(&mut self, now: Tick, input: Input<T>, out: &mut Vec<Effect<T>>) {
-        match input {
-            Input::Batch(batch) => self.admit(batch),
-            Input::Opened { stream } => self.on_opened(now, stream),
-            Input::Refused { stream, error } => self.on_refused(now, stream, error, out),
-            Input::Broken { stream, detail } => {
-                if self.link.stream() == Some(stream) {
-                    self.break_link(now, detail);
-                }
-            }
-            Input::Ack {
-                stream,
-                seq,
-                base_offset,
-            } => self.on_ack(now, stream, seq, base_offset, out),
-            Input::Failed { stream, seq, error } => self.on_failed(now, stream, seq, error, out),
-            Input::Tick => {
-                self.expire(now, out);
-                self.on_time(now, out);
-            }
-        }
-        self.advance(now, out);
-        #[cfg(debug_assertions)]
-        self.assert_invariants();
-    }
-
-    /// When `Input::Tick` is due.
-    pub fn next_deadline(&self) -> Option<Tick> {
-        let outcome = self.queue.iter().map(|batch| batch.deadline).min();
-        outcome.into_iter().chain(self.link_deadline()).min()
     }
 
     /// Batches that may be put in now (P3).
@@ -306,4 +273,44 @@ fn scatter(seed: u64) -> u64 {
     let mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
     mixed ^ (mixed >> 31)
+}
+
+impl<T> Machine for RangeProducer<T> {
+    type Input = Input<T>;
+    type Effect = Effect<T>;
+    type Shared = ();
+
+    fn take(&mut self, now: Tick, input: Input<T>, _: &(), out: &mut Vec<Effect<T>>) {
+        match input {
+            Input::Batch(batch) => self.admit(batch),
+            Input::Opened { stream } => self.on_opened(now, stream),
+            Input::Refused { stream, error } => self.on_refused(now, stream, error, out),
+            Input::Broken { stream, detail } => {
+                if self.link.stream() == Some(stream) {
+                    self.break_link(now, detail);
+                }
+            }
+            Input::Ack {
+                stream,
+                seq,
+                base_offset,
+            } => self.on_ack(now, stream, seq, base_offset, out),
+            Input::Failed { stream, seq, error } => self.on_failed(now, stream, seq, error, out),
+            Input::Tick => {
+                self.expire(now, out);
+                self.on_time(now, out);
+            }
+        }
+    }
+
+    fn settle(&mut self, now: Tick, _: &(), out: &mut Vec<Effect<T>>) {
+        self.advance(now, out);
+        #[cfg(debug_assertions)]
+        self.assert_invariants();
+    }
+
+    fn next_deadline(&self) -> Option<Tick> {
+        let outcome = self.queue.iter().map(|batch| batch.deadline).min();
+        outcome.into_iter().chain(self.link_deadline()).min()
+    }
 }

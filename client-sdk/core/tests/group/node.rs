@@ -6,7 +6,7 @@ use client_core::group::entry::Subscription;
 use client_core::group::member::{
     Claim, CommitFailure, Effect, Input, Member, MemberSettings, Position, Positions,
 };
-use seam_wire::{Offset, RangeId, Tick};
+use seam_wire::{Machine, Offset, RangeId, Tick};
 use std::collections::{BTreeMap, VecDeque};
 
 pub const RANGES: u32 = 6;
@@ -79,9 +79,9 @@ impl Node {
         node
     }
 
-    pub fn input(&mut self, now: Tick, input: Input<'_>) {
+    pub fn input(&mut self, now: Tick, input: Input) {
         let mut out = std::mem::take(&mut self.out);
-        self.member.handle(now, input, &self.positions, &mut out);
+        self.member.step(now, input, &self.positions, &mut out);
         for effect in out.drain(..) {
             match effect {
                 Effect::Append(value) => self.appends.push_back(value),

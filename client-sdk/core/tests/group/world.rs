@@ -8,7 +8,7 @@ use client_core::group::entry::Entry;
 use client_core::group::member::{CommitFailure, Input};
 use client_core::group::state::Group;
 use proptest::prelude::*;
-use seam_wire::{Offset, Tick};
+use seam_wire::{Machine, Offset, Tick};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// Records of each range.
@@ -130,7 +130,7 @@ impl World {
                 self.now,
                 Input::Record {
                     offset,
-                    value: Some(value),
+                    value: Some(value.clone().into()),
                 },
             );
         }

@@ -36,7 +36,7 @@ impl Member {
     }
 
     /// When `Input::Tick` is due next, if ever.
-    pub fn next_deadline(&self) -> Option<Tick> {
+    pub(super) fn next_duty(&self) -> Option<Tick> {
         let timeout_us = self.settings.session_timeout_us;
         let commits = self.commits.iter().map(|commit| commit.deadline);
         let rest = match self.phase {

@@ -51,13 +51,13 @@ pub struct Claim {
 
 /// What happened.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Input<'r> {
+pub enum Input {
     /// Join. The first input.
     Start,
     /// The next record of the group's log, from its start on.
     Record {
         offset: Offset,
-        value: Option<&'r [u8]>,
+        value: Option<bytes::Bytes>,
     },
     /// The application wants this committed.
     Commit { ticket: u64, claims: Vec<Claim> },

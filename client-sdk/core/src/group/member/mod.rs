@@ -18,7 +18,7 @@ use super::entry::{Act, Entry, MemberId, Place};
 use super::replay::{Folded, Replay};
 use super::state::{Group, Outcome};
 use super::watch::Watch;
-use seam_wire::{Offset, Tick};
+use seam_wire::{Machine, Offset, Tick};
 use std::collections::{BTreeMap, VecDeque};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -136,31 +136,6 @@ impl Member {
         self.proof
             .filter(|_| self.joined())
             .map(|proof| proof.after_us(timeout_us - timeout_us / 8))
-    }
-
-    /// Takes one input; effects are appended to `out`, to be carried out in order before the next
-    /// input.
-    pub fn handle(
-        &mut self,
-        now: Tick,
-        input: Input<'_>,
-        positions: &Positions,
-        out: &mut Vec<Effect>,
-    ) {
-        if self.phase == Phase::Over {
-            return;
-        }
-        self.calls += 1;
-        self.forgive(now);
-        match input {
-            Input::Start => self.join(now, out),
-            Input::Record { offset, value } => self.on_record(now, offset, value, out),
-            Input::Commit { ticket, claims } => self.on_commit(now, ticket, &claims, out),
-            Input::Close { handed } => self.close(now, handed, positions, out),
-            Input::Tick => {}
-        }
-        self.settle(now, out);
-        self.duties(now, positions, out);
     }
 
     /// Everybody gets a full period again when the silence may be our own.
@@ -433,5 +408,38 @@ fn verdict(mut lost: Vec<u32>) -> Result<(), CommitFailure> {
         Ok(())
     } else {
         Err(CommitFailure::Fenced { ranges: lost })
+    }
+}
+
+impl Machine for Member {
+    type Input = Input;
+    type Effect = Effect;
+    type Shared = Positions;
+
+    fn take(&mut self, now: Tick, input: Input, positions: &Positions, out: &mut Vec<Effect>) {
+        if self.phase == Phase::Over {
+            return;
+        }
+        self.calls += 1;
+        self.forgive(now);
+        match input {
+            Input::Start => self.join(now, out),
+            Input::Record { offset, value } => self.on_record(now, offset, value.as_deref(), out),
+            Input::Commit { ticket, claims } => self.on_commit(now, ticket, &claims, out),
+            Input::Close { handed } => self.close(now, handed, positions, out),
+            Input::Tick => {}
+        }
+    }
+
+    fn settle(&mut self, now: Tick, positions: &Positions, out: &mut Vec<Effect>) {
+        if self.phase == Phase::Over {
+            return;
+        }
+        self.sync_ranges(now, out);
+        self.duties(now, positions, out);
+    }
+
+    fn next_deadline(&self) -> Option<Tick> {
+        self.next_duty()
     }
 }

@@ -6,7 +6,7 @@ use seam_wire::Tick;
 use std::collections::BTreeMap;
 
 impl Member {
-    pub(super) fn settle(&mut self, now: Tick, out: &mut Vec<Effect>) {
+    pub(super) fn sync_ranges(&mut self, now: Tick, out: &mut Vec<Effect>) {
         let Some(group) = self.replay.group() else {
             return;
         };
