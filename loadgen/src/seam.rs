@@ -88,31 +88,34 @@ fn topic_config(spec: &TopicSpec) -> Result<seamlog::TopicConfig, TargetError> {
 
 fn roll(record: RollRecord) -> Roll {
     Roll {
-        segment: record.segment,
-        next: record.next,
-        boundary: record.end,
+        segment: record.segment.0,
+        next: record.next.0,
+        boundary: record.end.0,
         by_recovery: record.by_recovery,
-        not_ready: record.not_ready,
-        appends_waited: record.appends_waited,
-        overrun_bytes: record.overrun_bytes,
-        announce_us: record.announce_us,
-        commit_us: record.commit_us,
-        open_us: record.open_us,
+        not_ready: record.stats.not_ready,
+        appends_waited: record.stats.appends_waited,
+        overrun_bytes: record.stats.overrun_bytes,
+        announce_us: record.announce_us(),
+        commit_us: record.opening.commit_us,
+        open_us: record.opening.open_us,
         ready_us: record.ready_us,
-        slack_us: record.slack_us,
-        switch_us: record.switch_us,
-        seal_us: record.seal_us,
-        begin_us: record.begin_us,
-        gate_us: record.gate_us,
+        slack_us: record.stats.ready_to_switch_us,
+        switch_us: record.stats.switch_wait_us,
+        seal_us: record.stats.seal_us,
+        begin_us: record.stats.begin_us,
+        gate_us: record.gate.gate_us,
         record_us: record.record_us,
-        announce_to_ready_us: record.announce_to_ready_us,
+        announce_to_ready_us: record.stats.announce_to_ready_us,
         recovery: record.recovery.map(|recovery| Recovering {
             detection_us: recovery.detect_us,
             appointment_us: recovery.wait_us + recovery.appoint_us,
-            fence_us: recovery.fence_us,
-            copy_us: recovery.safe_us.saturating_sub(recovery.fence_us),
-            decision_us: recovery.work_us.saturating_sub(recovery.safe_us),
-            first_commit_us: record.first_commit_us,
+            fence_us: recovery.stats.fence_us,
+            copy_us: recovery
+                .stats
+                .safe_us
+                .saturating_sub(recovery.stats.fence_us),
+            decision_us: recovery.work_us.saturating_sub(recovery.stats.safe_us),
+            first_commit_us: record.gate.first_commit_us,
         }),
     }
 }

@@ -5,6 +5,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let files = protox::compile(["seamlog.proto"], ["proto"])?;
     tonic_prost_build::configure()
         .bytes(".")
+        .type_attribute("StatusResponse", "#[derive(Serialize, Deserialize)]")
         .compile_fds(files)?;
     Ok(())
 }

@@ -220,7 +220,6 @@ pub fn decode(bytes: &Bytes) -> Result<(SegmentId, Item, usize), EntryError> {
         EnvelopeKind::Fence => Item::Promise(envelope.epoch),
         EnvelopeKind::Decided => Item::Decided(read(&envelope, &body)?),
         EnvelopeKind::Reclaimed => Item::Reclaimed,
-        EnvelopeKind::Truncate | EnvelopeKind::Journal => Item::Other,
     };
     Ok((segment, item, len))
 }

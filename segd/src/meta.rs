@@ -82,9 +82,7 @@ pub async fn stay_registered(
             }
             let what = match &error {
                 MetaError::Refused(_) => "metad does not take this node yet; asking again",
-                MetaError::Untrusted { .. } | MetaError::Deadline { .. } => {
-                    "metad does not answer; going on with what is known"
-                }
+                _ => "metad does not answer; going on with what is known",
             };
             if std::mem::replace(&mut told, what) != what {
                 tracing::warn!(%error, "{what}");

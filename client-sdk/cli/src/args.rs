@@ -1,25 +1,25 @@
-//! What can be typed: the commands, their flags and their help. No behaviour.
+//! The top level of the command line: the subcommands, the global flags and their help.
 
 use crate::cmd::{completion, consume, group, nodes, produce, range, roll, status, topic};
 use crate::dev;
 use clap::{Args, Parser, Subcommand};
 use std::path::PathBuf;
 
-/// Where clients look for their settings if nobody says otherwise: where `seam dev up` puts them.
+/// The default path of the client config file. `seam dev up` writes the file there.
 pub const DEFAULT_CONFIG: &str = "./.seam/client.toml";
 
 const EXAMPLES: &str = "\
 Try it on this machine:
   seam dev up                                        a local cluster: 3 metad, 5 segd, 2 routers
-  seam topic create events --segment-bytes 4MiB      small segments, so that rolls are seen
-  seq 1000000 | seam produce events                  one record a line
-  seam consume events --from earliest --count 3      read across all segments
-  seam topic describe events                         the chain of segments and where they lie
+  seam topic create events --segment-bytes 4MiB      use small segments, so that rolls happen soon
+  seq 1000000 | seam produce events                  write one record per line
+  seam consume events --from earliest --count 3      read the first three records
+  seam topic describe events                         show the segments and their nodes
   seam roll events                                   move the write head now
-  seam status                                        how all of it is
-  seam dev down --wipe                               stop everything and remove it";
+  seam status                                        check the cluster's health
+  seam dev down --wipe                               stop the cluster and delete its data";
 
-/// The command line of Seamlog, a log whose write head moves from segment to segment unnoticed.
+/// The command line of Seamlog, a distributed log that changes segments without pausing writes.
 #[derive(Debug, Parser)]
 #[command(name = "seam", version, after_help = EXAMPLES, max_term_width = 100)]
 pub struct Cli {
@@ -32,10 +32,11 @@ pub struct Cli {
 /// Flags that every command takes.
 #[derive(Clone, Debug, Args)]
 pub struct Global {
-    /// The client's settings: routers, metad members, certificates.
-    #[arg(long, global = true, env = "SEAM_CONFIG", hide_env_values = true, default_value = DEFAULT_CONFIG, value_name = "FILE")]
+    /// The client config file, which names the routers, metad members and certificates.
+    #[arg(long, global = true, default_value = DEFAULT_CONFIG, value_name = "FILE")]
+    #[arg(env = "SEAM_CONFIG", hide_env_values = true)]
     pub config: PathBuf,
-    /// Answer in JSON; keys stay from version to version, new ones may come.
+    /// Print JSON. Later releases keep the keys and may add new ones.
     #[arg(long, global = true)]
     pub json: bool,
 }
@@ -45,21 +46,21 @@ pub enum Command {
     /// Create, list, describe, alter or delete topics.
     #[command(subcommand)]
     Topic(topic::TopicCommand),
-    /// Write standard input to a topic, one record a line.
+    /// Write standard input to a topic, one record per line.
     Produce(produce::Produce),
-    /// Print a topic's records, one a line.
+    /// Print a topic's records, one per line.
     Consume(consume::Consume),
     /// List, describe, reset or delete consumer groups.
     #[command(subcommand)]
     Group(group::GroupCommand),
     /// Move a topic's write head to a new segment now, or explain how it moved.
     Roll(roll::Roll),
-    /// Give up what no replica of a stuck range can tell of.
+    /// Accept a loss of records so that a stuck range can continue.
     #[command(subcommand)]
     Range(range::RangeCommand),
     /// List the segd nodes: state, failure domain, load, free space; drain one.
     Nodes(nodes::Nodes),
-    /// Show how the cluster is: metad, routers, nodes, and ranges that need somebody.
+    /// Show the health of metad, the routers, the nodes and the ranges.
     Status(status::Status),
     /// Run a cluster of real processes on this machine.
     #[command(subcommand)]
@@ -87,17 +88,15 @@ mod tests {
     #[test]
     fn every_visible_command_says_what_it_does_and_shows_an_example() {
         fn check(command: &clap::Command, path: &str) {
-            for sub in command
-                .get_subcommands()
-                .filter(|sub| !sub.is_hide_set() && sub.get_name() != "help")
-            {
+            for sub in command.get_subcommands().filter(|sub| !sub.is_hide_set()) {
                 let path = format!("{path} {}", sub.get_name());
                 assert!(sub.get_about().is_some(), "{path} has no description");
                 let group = sub.get_subcommands().next().is_some();
                 let help = sub
                     .get_after_help()
-                    .map(ToString::to_string)
-                    .unwrap_or_default();
+                    .cloned()
+                    .unwrap_or_default()
+                    .to_string();
                 assert!(group || help.contains(&path), "{path} has no example");
                 check(sub, &path);
             }
@@ -106,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_that_every_command_takes_are_taken_anywhere() {
+    fn global_flags_work_in_any_position() {
         for line in [
             "seam --json nodes",
             "seam nodes --json",

@@ -1,48 +1,68 @@
-//! The `seam` command: topics, records, rolls and nodes from a shell, and local clusters of real
-//! processes.
+//! The `seam` command: works with topics, records, rolls and nodes, and runs local clusters.
 //!
-//! | module | what it is |
-//! | --- | --- |
-//! | `args` | what can be typed |
-//! | `cmd` | commands that talk to a cluster, through the SDK |
-//! | `dev` | `seam dev`: a cluster on this machine |
-//! | `session` | settings file to SDK client |
-//! | `output`, `units`, `moment`, `interrupt` | standard output, sizes and times, moments, Ctrl-C |
-//!
-//! A program, not a library: users of the SDK depend on `seamlog` and pull in none of this.
+//! `args` defines the command line, `cmd` holds the commands that use a cluster through the SDK,
+//! and `dev` holds `seam dev`. Applications depend on the crate `seamlog`, not on this one.
 
 pub mod args;
 pub mod cmd;
 pub mod dev;
 pub mod interrupt;
-mod moment;
 pub mod output;
 mod session;
-pub mod units;
+mod timestamp;
 
 use anyhow::Result;
 use args::{Cli, Command};
-use output::Out;
+use clap::Parser;
+use interrupt::Interrupted;
+use output::{Out, error_line, is_closed_stdout};
+use seam_transport::telemetry;
+use seam_wire::units;
+use std::process::ExitCode;
 
-/// Carries out what was typed.
-///
-/// # Errors
-/// As each command says; [`output::is_closed_stdout`] tells a reader that left from a failure.
-pub async fn run(cli: Cli) -> Result<()> {
+/// Parses the command line, runs the command and returns the process's exit status.
+#[tokio::main]
+pub async fn main() -> ExitCode {
+    match run_with_logs(Cli::parse()).await {
+        Err(error) if !is_closed_stdout(&error) => {
+            eprintln!("seam: {}", error_line(&error));
+            let signal = error.downcast_ref::<Interrupted>();
+            signal.map_or(ExitCode::FAILURE, |signal| signal.exit_status.into())
+        }
+        _ => ExitCode::SUCCESS,
+    }
+}
+
+/// Runs the command. The relay is a service and always logs; other commands log only if the
+/// environment asks for logs or traces.
+async fn run_with_logs(cli: Cli) -> Result<()> {
+    let is_set = |name| std::env::var_os(name).is_some();
+    let asked = telemetry::has_collector() || is_set("SEAM_LOG") || is_set("RUST_LOG");
+    if !asked && !matches!(cli.command, Command::DevRelay(_)) {
+        return run(cli).await;
+    }
+    let telemetry = telemetry::init("seam", "seam")?;
+    let result = run(cli).await;
+    telemetry.shutdown().await;
+    result
+}
+
+/// Runs the command and flushes standard output.
+async fn run(cli: Cli) -> Result<()> {
     let mut out = Out::new(cli.global.json);
     let global = &cli.global;
     match cli.command {
         Command::Status(status) => status.run(global, &mut out).await,
         Command::Completion(completion) => completion.run(&mut out),
         Command::Topic(topic) => {
-            topic.confirm()?;
-            session::patiently(global, topic.run(global, &mut out)).await
+            topic.confirm_deletion()?;
+            session::with_hint(global, topic.run(global, &mut out)).await
         }
         Command::Produce(produce) => produce.run(global, &mut out).await,
         Command::Consume(consume) => consume.run(global, &mut out).await,
-        Command::Group(group) => session::patiently(global, group.run(global, &mut out)).await,
+        Command::Group(group) => session::with_hint(global, group.run(global, &mut out)).await,
         Command::Roll(roll) => roll.run(global, &mut out).await,
-        Command::Range(range) => session::patiently(global, range.run(global, &mut out)).await,
+        Command::Range(range) => session::with_hint(global, range.run(global, &mut out)).await,
         Command::Nodes(nodes) => nodes.run(global, &mut out).await,
         Command::Dev(dev) => dev::run(dev, &mut out).await,
         Command::DevRelay(relay) => dev::run_relay(&relay).await,

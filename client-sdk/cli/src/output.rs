@@ -1,143 +1,120 @@
-//! Where a command's answer goes: standard output, as a table or as JSON. A reader that has had
-//! enough (`| head`) closes the pipe; that ends the command quietly and is no error. Progress and
-//! complaints go to standard error, not here.
+//! Writes a command's result to standard output, as text or as JSON.
+//!
+//! If the reader closes the pipe, as `head` does, the command ends quietly and with success.
+//! Progress and warnings go to standard error and do not pass through here.
 
 use anyhow::{Context, Result};
 use serde::Serialize;
 use std::io::{self, BufWriter, Stdout, Write};
 
-/// Bytes gathered before they are written, unless flushed earlier.
 const BUFFER_BYTES: usize = 64 << 10;
 
-/// Buffered standard output.
+/// Buffered standard output. Its methods fail if the output cannot be written.
 pub struct Out {
     inner: BufWriter<Stdout>,
+    /// Whether the user gave `--json`.
     json: bool,
 }
 
 impl Out {
-    #[must_use]
     pub fn new(json: bool) -> Self {
-        Out {
-            inner: BufWriter::with_capacity(BUFFER_BYTES, io::stdout()),
-            json,
-        }
+        let inner = BufWriter::with_capacity(BUFFER_BYTES, io::stdout());
+        Out { inner, json }
     }
 
     /// Whether the user asked for JSON.
-    #[must_use]
     pub fn is_json(&self) -> bool {
         self.json
     }
 
-    /// One line of text.
-    ///
-    /// # Errors
-    /// Standard output cannot be written; see [`is_closed_stdout`].
+    /// Writes `text` and a newline.
     pub fn line(&mut self, text: impl AsRef<str>) -> Result<()> {
         self.bytes_line(text.as_ref().as_bytes())
     }
 
-    /// One line of any bytes, as they are.
-    ///
-    /// # Errors
-    /// As [`Out::line`].
+    /// Writes `bytes` unchanged, and a newline.
     pub fn bytes_line(&mut self, bytes: &[u8]) -> Result<()> {
-        let written = self
-            .inner
-            .write_all(bytes)
-            .and_then(|()| self.inner.write_all(b"\n"));
-        checked(written)
+        checked(self.inner.write_all(bytes))?;
+        checked(self.inner.write_all(b"\n"))
     }
 
-    /// One JSON value, indented, for a command that gives one answer.
-    ///
-    /// # Errors
-    /// As [`Out::line`].
+    /// Writes `value` as indented JSON.
     pub fn json(&mut self, value: &impl Serialize) -> Result<()> {
-        let text = serde_json::to_vec_pretty(value)?;
-        self.bytes_line(&text)
+        self.line(serde_json::to_string_pretty(value)?)
     }
 
-    /// One JSON value on one line, for a command that gives many.
-    ///
-    /// # Errors
-    /// As [`Out::line`].
+    /// Writes `value` as JSON on a single line.
     pub fn json_line(&mut self, value: &impl Serialize) -> Result<()> {
-        let text = serde_json::to_vec(value)?;
-        self.bytes_line(&text)
+        self.line(serde_json::to_string(value)?)
     }
 
-    /// Columns aligned under their headings; the last one is not padded.
-    ///
-    /// # Errors
-    /// As [`Out::line`].
-    pub fn table(&mut self, headings: &[&str], rows: &[Vec<String>]) -> Result<()> {
-        let headings: Vec<String> = headings.iter().map(|h| (*h).to_owned()).collect();
-        let width = |column: usize| {
-            let cells = rows
-                .iter()
-                .chain([&headings])
-                .filter_map(|row| row.get(column));
-            cells.map(|cell| cell.chars().count()).max().unwrap_or(0)
-        };
-        let widths: Vec<usize> = (0..headings.len()).map(width).collect();
-        for row in [&headings].into_iter().chain(rows) {
-            let mut line = String::new();
-            for (cell, width) in row.iter().zip(&widths) {
-                line.push_str(&format!("{cell:<width$}  "));
-            }
-            self.line(line.trim_end())?;
+    /// Writes `value` if the user asked for JSON, and the line `text` otherwise.
+    pub fn json_or_line(&mut self, value: &impl Serialize, text: impl AsRef<str>) -> Result<()> {
+        if self.json {
+            return self.json(value);
+        }
+        self.line(text)
+    }
+
+    /// Writes `rows` of cells as left-aligned columns under their `headings`.
+    pub fn table(
+        &mut self,
+        headings: &[&str],
+        rows: impl IntoIterator<Item: AsRef<[String]>>,
+    ) -> Result<()> {
+        let mut table = vec![Vec::from_iter(headings.iter().map(ToString::to_string))];
+        table.extend(rows.into_iter().map(|row| row.as_ref().to_vec()));
+        let mut widths = vec![0; headings.len()];
+        for (column, cell) in table.iter().flat_map(|row| row.iter().enumerate()) {
+            widths[column] = cell.chars().count().max(widths[column]);
+        }
+        let pad = |(cell, &width)| format!("{cell:<width$}  ");
+        for row in &table {
+            self.line(String::from_iter(row.iter().zip(&widths).map(pad)).trim_end())?;
         }
         Ok(())
     }
 
-    /// Hands everything to the operating system.
-    ///
-    /// # Errors
-    /// As [`Out::line`].
     pub fn flush(&mut self) -> Result<()> {
-        let flushed = self.inner.flush();
-        checked(flushed)
+        checked(self.inner.flush())
     }
 }
 
-/// Nobody reads standard output any more. A type of its own, so that a broken network connection is
-/// never taken for it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct StdoutClosed;
-
-impl std::fmt::Display for StdoutClosed {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("nobody reads standard output any more")
-    }
-}
-
-impl std::error::Error for StdoutClosed {}
+/// The reader of standard output closed the pipe. This type tells that apart from a broken network
+/// connection, which has the same `io::ErrorKind`.
+#[derive(Debug, thiserror::Error)]
+#[error("standard output is closed")]
+struct StdoutClosed;
 
 fn checked(written: io::Result<()>) -> Result<()> {
     match written {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Err(StdoutClosed.into()),
-        Err(error) => Err(error).context("cannot write to standard output"),
-        Ok(()) => Ok(()),
+        other => other.context("cannot write to standard output"),
     }
 }
 
-/// An error and its causes on one line. A cause that the text before it tells already is left out.
-#[must_use]
-pub fn explain(error: &anyhow::Error) -> String {
-    error
-        .chain()
-        .map(ToString::to_string)
-        .fold(String::new(), |told, cause| match told.as_str() {
-            "" => cause,
-            before if before.contains(&cause) => told,
-            before => format!("{before}: {cause}"),
-        })
+/// Formats an optional table cell, with `-` for `None`.
+pub fn or_dash(value: Option<impl ToString>) -> String {
+    value.map_or_else(|| "-".to_owned(), |value| value.to_string())
 }
 
-/// Whether `error` only says that nobody reads standard output any more.
-#[must_use]
+/// Formats `items` separated by spaces.
+pub fn spaced(items: impl IntoIterator<Item: ToString>) -> String {
+    Vec::from_iter(items.into_iter().map(|item| item.to_string())).join(" ")
+}
+
+/// Formats an error and its causes on one line. Skips a cause that the line already contains.
+pub fn error_line(error: &anyhow::Error) -> String {
+    let mut line = error.to_string();
+    for cause in error.chain().map(ToString::to_string) {
+        if !line.contains(&cause) {
+            line = format!("{line}: {cause}");
+        }
+    }
+    line
+}
+
+/// Returns whether `error` was caused by the reader of standard output closing the pipe.
 pub fn is_closed_stdout(error: &anyhow::Error) -> bool {
     error.chain().any(|cause| cause.is::<StdoutClosed>())
 }
@@ -147,26 +124,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cause_is_told_once() {
-        let bare = anyhow::anyhow!("the disk is full");
-        assert_eq!(explain(&bare), "the disk is full");
-        let told = anyhow::anyhow!("the disk is full")
-            .context("cannot write: the disk is full")
+    fn each_cause_appears_once() {
+        let error = anyhow::anyhow!("disk full");
+        assert_eq!(error_line(&error), "disk full");
+        let error = error
+            .context("cannot write: disk full")
             .context("no report");
-        assert_eq!(explain(&told), "no report: cannot write: the disk is full");
+        assert_eq!(error_line(&error), "no report: cannot write: disk full");
     }
 
     #[test]
     fn only_our_own_closed_pipe_counts() {
-        let closed = checked(Err(io::ErrorKind::BrokenPipe.into()))
-            .context("printing")
-            .expect_err("an error");
-        let full = checked(Err(io::ErrorKind::StorageFull.into())).expect_err("an error");
-        let network = Err::<(), _>(io::Error::from(io::ErrorKind::BrokenPipe))
-            .context("sending")
-            .expect_err("an error");
+        let failed = |kind: io::ErrorKind| checked(Err(kind.into())).expect_err("an error");
+        let closed = failed(io::ErrorKind::BrokenPipe).context("printing");
+        let network = anyhow::Error::from(io::Error::from(io::ErrorKind::BrokenPipe));
         assert!(is_closed_stdout(&closed));
-        assert!(!is_closed_stdout(&full));
-        assert!(!is_closed_stdout(&network));
+        assert!(!is_closed_stdout(&failed(io::ErrorKind::StorageFull)));
+        assert!(!is_closed_stdout(&network.context("sending")));
     }
 }

@@ -1,5 +1,4 @@
-//! From the settings file to a client of the SDK, with an error that says what to do where there is
-//! no file.
+//! Creates the SDK client from the config file, and tells the user when metad is slow to answer.
 
 use crate::args::{DEFAULT_CONFIG, Global};
 use crate::dev::netns;
@@ -9,16 +8,17 @@ use std::io::IsTerminal;
 use std::path::Path;
 use std::time::Duration;
 
-/// A command that is silent for so long says whom it waits for.
-const SILENCE: Duration = Duration::from_secs(2);
+/// How long a command waits before it prints which metad members it is trying.
+const HINT_AFTER: Duration = Duration::from_secs(2);
 
-/// # Errors
-/// No settings file, a bad one, or certificates that cannot be read. Dials nobody yet. A cluster in
-/// a network of its own is reached from there alone: the command is then started again inside.
+/// Loads the config file and the certificates and creates a client, which connects on first use.
+///
+/// If the config names a local cluster in another network namespace, this function restarts the
+/// whole command in that namespace.
 pub fn open(global: &Global) -> Result<Client> {
     if !global.config.exists() {
         let start = if global.config == Path::new(DEFAULT_CONFIG) {
-            "start a local cluster with `seam dev up`, or name a settings file with --config or SEAM_CONFIG"
+            "start a local cluster with `seam dev up`, or set --config or SEAM_CONFIG"
         } else {
             "check --config and SEAM_CONFIG; `seam dev up` writes one for a local cluster"
         };
@@ -36,27 +36,19 @@ pub fn open(global: &Global) -> Result<Client> {
     Ok(Client::connect(config)?)
 }
 
-/// Carries out a command that asks metad, and says on a terminal whom it tries when there is no
-/// answer for some time.
-///
-/// # Errors
-/// Those of the command.
-pub async fn patiently<T>(global: &Global, command: impl Future<Output = Result<T>>) -> Result<T> {
+/// Awaits `command`. If that takes more than two seconds and standard error is a terminal, prints
+/// the metad members that the client is trying.
+pub async fn with_hint<T>(global: &Global, command: impl Future<Output = T>) -> T {
     let mut command = std::pin::pin!(command);
-    tokio::select! {
-        biased;
-        done = &mut command => return done,
-        () = tokio::time::sleep(SILENCE) => {}
+    if let Ok(result) = tokio::time::timeout(HINT_AFTER, &mut command).await {
+        return result;
     }
-    // What is wrong with the settings the command says itself.
+    // The command itself reports a bad config file.
     if std::io::stderr().is_terminal()
         && let Ok(config) = ClientConfig::load(&global.config)
     {
-        let members: Vec<String> = config
-            .metad
-            .iter()
-            .map(|Peer { name, addr }| format!("{name} at {addr}"))
-            .collect();
+        let describe = |Peer { name, addr }: &Peer| format!("{name} at {addr}");
+        let members: Vec<_> = config.metad.iter().map(describe).collect();
         eprintln!("seam: no answer yet, trying {} …", members.join(", "));
     }
     command.await

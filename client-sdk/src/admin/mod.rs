@@ -1,25 +1,26 @@
-//! Administration: topics, nodes, rolls, status. Calls go to metad over gRPC, never to a router.
+//! Administers topics, nodes and rolls. The calls go to metad over gRPC, never to a router.
 
-mod convert;
-mod types;
-
-pub use types::{
-    AcceptedLoss, AlterTopic, NodeInfo, RangeInfo, RecoveryInfo, RollAnnouncement, RollRecord,
-    RollRecovery, SegmentInfo, Status, TopicInfo,
+pub use seam_grpc::StatusResponse as Status;
+pub use seam_wire::admin::{
+    AcceptedLoss, NodeInfo, RangeInfo, RecoveryInfo, SegmentInfo, TopicInfo,
 };
+pub use seam_wire::roll::{
+    Announcement as RollAnnouncement, RecoveryStats as RollRecovery, RollRecord,
+};
+pub use seam_wire::topic::AlterTopic;
 
 use crate::client::Client;
 use crate::error::Error;
-use convert::Nonsense;
-use seam_grpc as rpc;
 use seam_transport::meta_client::{MetaClient, MetaError};
-use seam_wire::error::{Certainty, ErrorCode, WireError};
+use seam_wire::admin::{AdminChange, AdminRequest, TracedRoll};
 use seam_wire::topic::{TopicConfig, validate_user_name};
+use seam_wire::{Certainty, ErrorCode, NodeId, SegmentId, WireError};
+use serde::de::DeserializeOwned;
 use std::time::{Duration, Instant};
 use tonic::Code;
 
-/// Administration of a cluster. Cheap to clone. Each call ends within `request_timeout_ms` of the
-/// settings.
+/// A handle for administering a cluster. It is cheap to clone. Each call ends within the client's
+/// `request_timeout_ms`. Calls that name a missing topic fail with `UnknownTopic`.
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), seamlog::Error> {
@@ -50,177 +51,136 @@ impl Admin {
         &self.client.inner.meta
     }
 
-    /// Creates a topic. Errors: a setting out of bounds; a name that begins with `seam.`;
-    /// `AlreadyExists`; `Unavailable` with fewer nodes than replicas.
+    /// Sends a request that changes nothing. `what` describes the request in errors.
+    async fn read<A: DeserializeOwned>(&self, what: &str, query: AdminRequest) -> Result<A, Error> {
+        let answer = self.meta().admin(query).await;
+        answer.map_err(|error| read_error(what, error))
+    }
+
+    /// Sends a request that changes the cluster. `what` describes the request in errors.
+    async fn change<A: DeserializeOwned>(
+        &self,
+        what: &str,
+        change: AdminChange,
+    ) -> Result<A, Error> {
+        let answer = self.meta().admin(change).await;
+        answer.map_err(|error| change_error(what, error))
+    }
+
+    /// Creates a topic. Fails if a setting is out of bounds, if the name begins with `seam.` or is
+    /// taken (`AlreadyExists`), or if there are fewer nodes than replicas (`Unavailable`).
     pub async fn create_topic(&self, name: &str, config: TopicConfig) -> Result<TopicInfo, Error> {
         validate_user_name(name)?;
         self.create_internal_topic(name, config).await
     }
 
+    /// Like [`Self::create_topic`], but allows names that begin with `seam.`.
     pub(crate) async fn create_internal_topic(
         &self,
         name: &str,
         config: TopicConfig,
     ) -> Result<TopicInfo, Error> {
         config.validate()?;
-        let what = || format!("create topic {name:?}");
-        let request = rpc::CreateTopicRequest {
-            name: name.to_owned(),
-            config: Some(convert::config_to_rpc(&config)),
-        };
-        let answer = self
-            .meta()
-            .create_topic(request)
-            .await
-            .map_err(|error| failed(what(), error))?;
-        convert::topic(answer).map_err(|detail| nonsense(what(), detail))
+        let answer = self.meta().create_topic(name, config).await;
+        answer.map_err(|error| change_error(&format!("create topic {name:?}"), error))
     }
 
-    /// Changes what is `Some`, from the next prepared segment on, retention at once. Errors:
-    /// `UnknownTopic`; a setting out of bounds.
-    pub async fn alter_topic(&self, name: &str, change: AlterTopic) -> Result<TopicInfo, Error> {
-        let what = || format!("alter topic {name:?}");
-        let request = convert::alter_to_rpc(name, &change);
-        let answer = self
-            .meta()
-            .alter_topic(request)
+    /// Changes the settings that are `Some` in `patch`. Fails if one is out of bounds.
+    pub async fn alter_topic(&self, name: &str, patch: AlterTopic) -> Result<TopicInfo, Error> {
+        let (what, name) = (format!("alter topic {name:?}"), name.to_owned());
+        self.change(&what, AdminChange::AlterTopic { name, patch })
             .await
-            .map_err(|error| failed(what(), error))?;
-        convert::topic(answer).map_err(|detail| nonsense(what(), detail))
     }
 
-    /// Deletes a topic with all its records. Errors: `UnknownTopic`; a name that begins with
-    /// `seam.`.
+    /// Deletes a topic with all its records. Fails if the name begins with `seam.`.
     pub async fn delete_topic(&self, name: &str) -> Result<(), Error> {
         validate_user_name(name)?;
         self.delete_internal_topic(name).await
     }
 
+    /// Like [`Self::delete_topic`], but allows names that begin with `seam.`.
     pub(crate) async fn delete_internal_topic(&self, name: &str) -> Result<(), Error> {
-        let request = rpc::DeleteTopicRequest {
-            name: name.to_owned(),
-        };
-        let answer = self.meta().delete_topic(request).await;
-        answer
-            .map(drop)
-            .map_err(|error| failed(format!("delete topic {name:?}"), error))
+        let change = AdminChange::DeleteTopic { name: name.into() };
+        self.change(&format!("delete topic {name:?}"), change).await
     }
 
-    /// All topics, by name; those that Seamlog keeps for itself (`seam.…`) too.
+    /// Returns all topics sorted by name, including Seamlog's internal ones (`seam.*`).
     pub async fn list_topics(&self) -> Result<Vec<TopicInfo>, Error> {
-        let what = || "list topics".to_owned();
-        let request = rpc::ListTopicsRequest {};
-        let answer = self
-            .meta()
-            .list_topics(request)
-            .await
-            .map_err(|error| unread(what(), error))?;
-        let topics: Result<Vec<TopicInfo>, Nonsense> =
-            answer.topics.into_iter().map(convert::topic).collect();
-        let mut topics = topics.map_err(|detail| nonsense(what(), detail))?;
+        let mut topics: Vec<TopicInfo> = self.read("list topics", AdminRequest::ListTopics).await?;
         topics.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(topics)
     }
 
-    /// A topic with its chains of segments. Errors: `UnknownTopic`.
+    /// Returns a topic with its settings, ranges and segments.
     pub async fn describe_topic(&self, name: &str) -> Result<TopicInfo, Error> {
-        let what = || format!("describe topic {name:?}");
-        let request = rpc::DescribeTopicRequest {
-            name: name.to_owned(),
-        };
-        let answer = self
-            .meta()
-            .describe_topic(request)
-            .await
-            .map_err(|error| unread(what(), error))?;
-        convert::topic(answer).map_err(|detail| nonsense(what(), detail))
+        let query = AdminRequest::DescribeTopic(name.into());
+        self.read(&format!("describe topic {name:?}"), query).await
     }
 
-    /// All segd nodes, by id.
+    /// Returns all segd nodes sorted by id, including dead ones.
     pub async fn list_nodes(&self) -> Result<Vec<NodeInfo>, Error> {
-        let answer = self.meta().list_nodes(rpc::ListNodesRequest {}).await;
-        let answer = answer.map_err(|error| unread("list nodes".to_owned(), error))?;
-        let mut nodes: Vec<NodeInfo> = answer.nodes.into_iter().map(convert::node).collect();
-        nodes.sort_by_key(|node| node.id);
-        Ok(nodes)
+        self.read("list nodes", AdminRequest::ListNodes).await
     }
 
-    /// Asks the heads of a topic, or of the range of index `range`, to roll now. Returns the
-    /// segments asked. Errors: `UnknownTopic`.
-    pub async fn roll_topic(&self, name: &str, range: Option<u32>) -> Result<Vec<u64>, Error> {
-        let request = rpc::RollTopicRequest {
-            name: name.to_owned(),
-            range_index: range,
-        };
-        let answer = self.meta().roll_topic(request).await;
-        Ok(answer
-            .map_err(|error| failed(format!("roll topic {name:?}"), error))?
-            .rolling)
+    /// Asks the head of one range, or of all ranges for `None`, to roll now. Returns the ids of
+    /// these segments without waiting for the rolls.
+    pub async fn roll_topic(
+        &self,
+        name: &str,
+        range_index: Option<u32>,
+    ) -> Result<Vec<u64>, Error> {
+        let (what, name) = (format!("roll topic {name:?}"), name.to_owned());
+        self.change(&what, AdminChange::RollTopic { name, range_index })
+            .await
     }
 
-    /// Gives up what no replica that answers holds of `segment`, the head of the range: the range
-    /// goes on with a new segment, behind a gap entry that readers are told of. Cannot be undone.
-    /// Errors: `UnknownTopic`, `UnknownRange`; the segment is not the head; an answer may still
-    /// decide its end ([`RangeInfo::stuck`] is `None`).
+    /// Gives up the records of `segment` that no reachable replica holds. This cannot be undone.
+    /// The range with index `range` continues in a new segment, and readers are told of the gap.
+    ///
+    /// Fails unless `segment` is the head of the range and [`RangeInfo::stuck`] is set.
     pub async fn accept_loss(
         &self,
         name: &str,
         range: u32,
         segment: u64,
     ) -> Result<AcceptedLoss, Error> {
-        let request = rpc::AcceptLossRequest {
-            name: name.to_owned(),
+        let what = format!("accept the loss of segment {segment} of {name:?}");
+        let change = AdminChange::AcceptLoss {
+            name: name.into(),
             range_index: range,
-            segment,
+            segment: SegmentId(segment),
         };
-        let answer = self.meta().accept_loss(request).await;
-        let answer = answer.map_err(|error| {
-            failed(
-                format!("accept the loss of segment {segment} of {name:?}"),
-                error,
-            )
-        })?;
-        Ok(AcceptedLoss {
-            epoch: answer.epoch,
-            candidate: answer.candidate,
-        })
+        self.change(&what, change).await
     }
 
-    /// Takes a node out of placement (`drain`), or back in.
+    /// Starts draining the node with this id, or stops if `drain` is `false`. A draining node gets
+    /// no new segments, and its open segments roll away. Does not wait for these rolls.
     pub async fn drain_node(&self, node: u32, drain: bool) -> Result<(), Error> {
-        let answer = self
-            .meta()
-            .drain_node(rpc::DrainNodeRequest {
-                node_id: node,
-                drain,
-            })
-            .await;
-        answer
-            .map(drop)
-            .map_err(|error| failed(format!("drain node {node}"), error))
+        let (what, node) = (format!("drain node {node}"), NodeId(node));
+        self.change(&what, AdminChange::DrainNode { node, drain })
+            .await
     }
 
-    /// The last `last` rolls of each range (0: all that are kept), oldest first. Errors:
-    /// `UnknownTopic`.
+    /// Returns the `last` newest rolls of each range, oldest first; for 0, all that metad keeps.
     pub async fn roll_history(&self, name: &str, last: u32) -> Result<Vec<RollRecord>, Error> {
-        let request = rpc::RollHistoryRequest {
-            name: name.to_owned(),
-            last,
-        };
-        let answer = self.meta().roll_history(request).await;
-        let answer = answer.map_err(|error| unread(format!("roll history of {name:?}"), error))?;
-        Ok(answer.rolls.into_iter().map(convert::roll).collect())
+        let rolls = self.traced_rolls(name, last).await?;
+        Ok(rolls.into_iter().map(|(roll, _)| roll).collect())
     }
 
-    /// What the leader says of itself and the cluster.
+    /// Like [`Self::roll_history`], but returns each roll together with its trace.
+    pub async fn traced_rolls(&self, name: &str, last: u32) -> Result<Vec<TracedRoll>, Error> {
+        let (what, name) = (format!("roll history of {name:?}"), name.to_owned());
+        self.read(&what, AdminRequest::RollHistory { name, last })
+            .await
+    }
+
+    /// Returns the status of one metad member: the leader, if the client knows it.
     pub async fn status(&self) -> Result<Status, Error> {
-        let answer = self.meta().status(rpc::StatusRequest {}).await;
-        answer
-            .map(convert::status)
-            .map_err(|error| unread("status".to_owned(), error))
+        let answer = self.meta().status(seam_grpc::StatusRequest {}).await;
+        answer.map_err(|error| read_error("status", error))
     }
 
-    /// Times one status call to the leader.
+    /// Returns the round-trip time of one [`Self::status`] call.
     pub async fn ping(&self) -> Result<Duration, Error> {
         let started = Instant::now();
         self.status().await?;
@@ -228,40 +188,29 @@ impl Admin {
     }
 }
 
-/// A change that may or may not have been made.
-fn failed(what: String, error: MetaError) -> Error {
-    let detail = error.to_string();
-    let unchanged = || format!("{detail}; nothing was changed");
-    let source = match error {
-        // Every call may be made again.
-        MetaError::Deadline { unsure: true, .. } => {
-            WireError::unknown(ErrorCode::DeadlineExceeded, detail)
-        }
-        MetaError::Deadline { unsure: false, .. } => {
-            WireError::retry(ErrorCode::DeadlineExceeded, unchanged())
-        }
-        MetaError::Untrusted { unsure: true, .. } => {
-            let certainty = Certainty::Indeterminate;
-            WireError {
-                certainty,
-                ..WireError::refused(ErrorCode::NotAuthorized, detail)
-            }
-        }
-        MetaError::Untrusted { unsure: false, .. } => {
-            WireError::refused(ErrorCode::NotAuthorized, unchanged())
-        }
-        MetaError::Refused(status) => WireError::refused(code_of(status.code()), detail),
+/// Converts the error of a change. If metad did not answer, the result says whether the change may
+/// have happened.
+fn change_error(what: &str, error: MetaError) -> Error {
+    let (MetaError::Deadline { unsure, .. } | MetaError::Untrusted { unsure, .. }) = error else {
+        return read_error(what, error);
     };
-    Error::Request { what, source }
+    let mut error = read_error(what, error);
+    match &mut error {
+        Error::Request { source, .. } if unsure => source.certainty = Certainty::Indeterminate,
+        Error::Request { source, .. } => source.detail += "; nothing was changed",
+        _ => {}
+    }
+    error
 }
 
-/// A question that was not answered: it changes nothing, however it ends.
-fn unread(what: String, error: MetaError) -> Error {
-    let detail = error.to_string();
+/// Converts the error of a request that changes nothing.
+fn read_error(what: &str, error: MetaError) -> Error {
+    let (what, detail) = (what.to_owned(), error.to_string());
     let source = match error {
         MetaError::Deadline { .. } => WireError::retry(ErrorCode::DeadlineExceeded, detail),
         MetaError::Untrusted { .. } => WireError::refused(ErrorCode::NotAuthorized, detail),
         MetaError::Refused(status) => WireError::refused(code_of(status.code()), detail),
+        MetaError::Undecodable(_) => return Error::Protocol { what, detail },
     };
     Error::Request { what, source }
 }
@@ -277,14 +226,8 @@ fn code_of(code: Code) -> ErrorCode {
         }
         Code::ResourceExhausted => ErrorCode::Overloaded,
         Code::DeadlineExceeded => ErrorCode::DeadlineExceeded,
-        Code::Ok | Code::Unknown | Code::Unimplemented | Code::Internal | Code::DataLoss => {
-            ErrorCode::Internal
-        }
+        _ => ErrorCode::Internal,
     }
-}
-
-fn nonsense(what: String, detail: Nonsense) -> Error {
-    Error::Protocol { what, detail }
 }
 
 #[cfg(test)]
@@ -302,30 +245,17 @@ mod tests {
 
     #[test]
     fn only_a_change_in_doubt_may_have_happened() {
-        let refused = MetaError::Refused(tonic::Status::already_exists(
-            "topic \"events\" exists already",
-        ));
-        let told = failed("create topic".to_owned(), refused).to_string();
-        assert_eq!(
-            told,
-            "create topic: AlreadyExists: topic \"events\" exists already"
-        );
-        assert!(
-            failed(String::new(), no_answer(true))
-                .to_string()
-                .ends_with("(it may have happened)")
-        );
-        assert!(
-            failed(String::new(), no_answer(false))
-                .to_string()
-                .ends_with("nothing was changed")
-        );
-        for unsure in [true, false] {
-            let told = unread(String::new(), no_answer(unsure)).to_string();
-            assert!(
-                !told.contains("happen") && !told.contains("changed"),
-                "{told}"
-            );
+        let refused = MetaError::Refused(tonic::Status::already_exists("it exists"));
+        let text = change_error("create topic", refused).to_string();
+        assert_eq!(text, "create topic: AlreadyExists: it exists");
+        for (unsure, ending) in [
+            (true, "(it may have happened)"),
+            (false, "nothing was changed"),
+        ] {
+            let text = change_error("", no_answer(unsure)).to_string();
+            assert!(text.ends_with(ending), "{text}");
+            let text = read_error("", no_answer(unsure)).to_string();
+            assert!(!text.contains("happen") && !text.contains("changed"));
         }
     }
 }

@@ -24,7 +24,10 @@ async fn answers_come_as_plain_data() {
     assert_eq!(names, ["a", "b"]);
     assert_eq!(admin.status().await.unwrap().term, 3);
     assert!(admin.ping().await.unwrap().as_nanos() > 0);
-    assert_eq!(admin.roll_history(TOPIC, 1).await.unwrap()[0].gate_us, 77);
+    assert_eq!(
+        admin.roll_history(TOPIC, 1).await.unwrap()[0].gate.gate_us,
+        77
+    );
 }
 
 #[tokio::test]

@@ -12,6 +12,7 @@ use seam_transport::pki::DevCa;
 use seam_transport::quic::{self, Acceptor, EndpointError, QuicConfig};
 use seam_transport::stream::{FrameReader, FrameSender, spawn_writer};
 use seam_transport::{Role, TlsMaterial};
+use seam_wire::admin::{AdminChange, AdminRequest, RangeInfo, SegmentInfo, TopicInfo, TracedRoll};
 use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::frame::Frame;
 use seam_wire::msg::{FromRouter, TailFrom, ToRouter};
@@ -612,21 +613,19 @@ impl MetadDouble {
         }
     }
 
-    fn topic(&self, name: String) -> rpc::TopicInfo {
-        let config = rpc::TopicConfig {
+    fn topic(&self, name: String) -> TopicInfo {
+        let config = seamlog::TopicConfig {
             ranges: self.ranges,
-            replicas: 3,
-            ack_quorum: 2,
-            ack: "durable".to_owned(),
-            placement: "sticky".to_owned(),
-            anticipation: "at-open".to_owned(),
+            placement: seamlog::Placement::Sticky,
+            anticipation: seamlog::Anticipation::AtOpen,
             segment_bytes: 1 << 20,
             segment_records: 5,
             max_age_ms: 6,
             retention_bytes: 7,
             retention_ms: 8,
+            ..Default::default()
         };
-        let segment = rpc::SegmentInfo {
+        let segment = SegmentInfo {
             id: 9,
             state: "open".to_owned(),
             start: Some(4),
@@ -634,77 +633,58 @@ impl MetadDouble {
             ack_quorum: 2,
             ..Default::default()
         };
-        let range = rpc::RangeInfo {
+        let range = RangeInfo {
             id: 7,
-            index: 0,
             start: 4,
-            sealed_bytes: 0,
-            stuck: String::new(),
-            unserved: String::new(),
             segments: vec![segment],
+            ..Default::default()
         };
-        rpc::TopicInfo {
+        TopicInfo {
             id: 1,
             name,
-            config: Some(config),
+            config,
             ranges: vec![range],
         }
     }
 }
 
-fn not_here<T>() -> Result<Response<T>, Status> {
-    Err(Status::unimplemented("not in the double"))
-}
-
 #[tonic::async_trait]
 impl Admin for MetadDouble {
-    async fn create_topic(
+    async fn call(
         &self,
-        asked: Request<rpc::CreateTopicRequest>,
-    ) -> Result<Response<rpc::TopicInfo>, Status> {
+        request: Request<rpc::AdminMessage>,
+    ) -> Result<Response<rpc::AdminMessage>, Status> {
         self.goes_on().await?;
-        let rpc::CreateTopicRequest { name, config } = asked.into_inner();
-        if name == TOPIC {
-            return Err(Status::already_exists(format!("topic {name:?} exists")));
-        }
-        if name.starts_with("seam.") {
-            self.groups.logs.lock().entry(name.clone()).or_default();
-        }
-        Ok(Response::new(rpc::TopicInfo {
-            config,
-            ..self.topic(name)
-        }))
-    }
-
-    async fn describe_topic(
-        &self,
-        asked: Request<rpc::DescribeTopicRequest>,
-    ) -> Result<Response<rpc::TopicInfo>, Status> {
-        self.goes_on().await?;
-        let name = asked.into_inner().name;
-        if name == TOPIC {
-            Ok(Response::new(self.topic(name)))
-        } else if self.groups.log(&name).is_some() {
-            Ok(Response::new(
-                MetadDouble {
-                    ranges: 1,
-                    groups: Arc::default(),
-                    plan: Arc::default(),
+        Ok(Response::new(match request.get_ref().unpack()? {
+            AdminRequest::Change(AdminChange::CreateTopic { name, config }) => {
+                if name == TOPIC {
+                    return Err(Status::already_exists(format!("topic {name:?} exists")));
                 }
-                .topic(name),
-            ))
-        } else {
-            Err(Status::not_found(format!("no topic {name:?}")))
-        }
-    }
-
-    async fn list_topics(
-        &self,
-        _: Request<rpc::ListTopicsRequest>,
-    ) -> Result<Response<rpc::ListTopicsResponse>, Status> {
-        self.goes_on().await?;
-        let topics = vec![self.topic("b".to_owned()), self.topic("a".to_owned())];
-        Ok(Response::new(rpc::ListTopicsResponse { topics }))
+                if name.starts_with("seam.") {
+                    self.groups.logs.lock().entry(name.clone()).or_default();
+                }
+                let topic = self.topic(name);
+                rpc::AdminMessage::pack(&TopicInfo { config, ..topic })
+            }
+            AdminRequest::DescribeTopic(name) => {
+                let mut topic = self.topic(name.clone());
+                if self.groups.log(&name).is_some() {
+                    topic.config.ranges = 1;
+                } else if name != TOPIC {
+                    return Err(Status::not_found(format!("no topic {name:?}")));
+                }
+                rpc::AdminMessage::pack(&topic)
+            }
+            AdminRequest::ListTopics => {
+                rpc::AdminMessage::pack(&vec![self.topic("b".into()), self.topic("a".into())])
+            }
+            AdminRequest::RollHistory { .. } => {
+                let mut roll = TracedRoll::default();
+                roll.0.gate.gate_us = 77;
+                rpc::AdminMessage::pack(&vec![roll])
+            }
+            _ => return Err(Status::unimplemented("not in the double")),
+        }))
     }
 
     async fn status(
@@ -720,63 +700,5 @@ impl Admin for MetadDouble {
             version: 8,
             ..Default::default()
         }))
-    }
-
-    async fn roll_history(
-        &self,
-        _: Request<rpc::RollHistoryRequest>,
-    ) -> Result<Response<rpc::RollHistoryResponse>, Status> {
-        let roll = rpc::RollRecord {
-            segment: 4,
-            next: 5,
-            end: 100,
-            gate_us: 77,
-            ..Default::default()
-        };
-        Ok(Response::new(rpc::RollHistoryResponse {
-            rolls: vec![roll],
-        }))
-    }
-
-    async fn alter_topic(
-        &self,
-        _: Request<rpc::AlterTopicRequest>,
-    ) -> Result<Response<rpc::TopicInfo>, Status> {
-        not_here()
-    }
-
-    async fn delete_topic(
-        &self,
-        _: Request<rpc::DeleteTopicRequest>,
-    ) -> Result<Response<rpc::DeleteTopicResponse>, Status> {
-        not_here()
-    }
-
-    async fn accept_loss(
-        &self,
-        _: Request<rpc::AcceptLossRequest>,
-    ) -> Result<Response<rpc::AcceptLossResponse>, Status> {
-        not_here()
-    }
-
-    async fn list_nodes(
-        &self,
-        _: Request<rpc::ListNodesRequest>,
-    ) -> Result<Response<rpc::ListNodesResponse>, Status> {
-        not_here()
-    }
-
-    async fn roll_topic(
-        &self,
-        _: Request<rpc::RollTopicRequest>,
-    ) -> Result<Response<rpc::RollTopicResponse>, Status> {
-        not_here()
-    }
-
-    async fn drain_node(
-        &self,
-        _: Request<rpc::DrainNodeRequest>,
-    ) -> Result<Response<rpc::DrainNodeResponse>, Status> {
-        not_here()
     }
 }

@@ -11,10 +11,11 @@
 
 mod command;
 pub mod driver;
-mod history;
 mod limits;
 pub mod placement;
 mod state;
+
+use seam_wire::roll as history;
 
 pub use command::{Command, Outcome, Refusal, RollBy};
 pub use driver::{

@@ -91,10 +91,9 @@ impl Nodes {
         let admin = cluster.client("client", Role::Client);
         loop {
             let nodes = admin
-                .list_nodes(seam_grpc::ListNodesRequest {})
+                .admin::<Vec<seam_wire::admin::NodeInfo>>(seam_wire::admin::AdminRequest::ListNodes)
                 .await
-                .unwrap()
-                .nodes;
+                .unwrap();
             if nodes.iter().filter(|node| node.free_bytes > 0).count() == count as usize {
                 break;
             }

@@ -80,7 +80,10 @@ async fn status(client: &MetaClient) -> rpc::StatusResponse {
 
 async fn leader(client: &MetaClient) -> usize {
     // Only a leader lists.
-    client.list_nodes(rpc::ListNodesRequest {}).await.unwrap();
+    client
+        .admin::<Vec<seam_wire::admin::NodeInfo>>(seam_wire::admin::AdminRequest::ListNodes)
+        .await
+        .unwrap();
     let name = client.leader().unwrap();
     name.strip_prefix("metad-")
         .unwrap()
@@ -91,10 +94,9 @@ async fn leader(client: &MetaClient) -> usize {
 
 async fn node_states(client: &MetaClient) -> Vec<String> {
     let nodes = client
-        .list_nodes(rpc::ListNodesRequest {})
+        .admin::<Vec<seam_wire::admin::NodeInfo>>(seam_wire::admin::AdminRequest::ListNodes)
         .await
-        .unwrap()
-        .nodes;
+        .unwrap();
     nodes.into_iter().map(|node| node.state).collect()
 }
 
@@ -143,11 +145,10 @@ async fn a_paused_leader_is_left_and_does_no_harm() {
     let processes = start_all(&cluster);
     let client = cluster.client("client", Role::Client);
     let nodes = Nodes::start(&cluster, 3).await;
-    let create = rpc::CreateTopicRequest {
-        name: "clicks".to_owned(),
-        config: None,
-    };
-    client.create_topic(create).await.unwrap();
+    client
+        .create_topic("clicks", Default::default())
+        .await
+        .unwrap();
     let head = nodes.open_segment().await;
     let old = leader(&client).await;
     processes[old].signal(Signal::STOP);
@@ -166,11 +167,10 @@ async fn a_pause_of_all_kills_no_node() {
     let processes = start_all(&cluster);
     let client = cluster.client("client", Role::Client);
     let nodes = Nodes::start(&cluster, 3).await;
-    let create = rpc::CreateTopicRequest {
-        name: "clicks".to_owned(),
-        config: None,
-    };
-    client.create_topic(create).await.unwrap();
+    client
+        .create_topic("clicks", Default::default())
+        .await
+        .unwrap();
     let head = nodes.open_segment().await;
     processes
         .iter()

@@ -7,6 +7,7 @@ use seam_grpc as rpc;
 use seam_transport::Role;
 use seam_transport::grpc::{GrpcConfig, channel};
 use seam_transport::meta_client::MetaError;
+use seam_wire::admin::AdminRequest;
 use seam_wire::report::Report;
 use seam_wire::{Incarnation, NodeId, SegmentId};
 use std::time::{Duration, Instant};
@@ -44,7 +45,7 @@ async fn everyone_speaks_for_himself_only() {
     let session = client.open_session(rpc::HeartbeatRequest::default()).await;
     assert_eq!(code(session.map(drop)), Some(Code::PermissionDenied));
     assert_eq!(
-        code(segd.list_topics(rpc::ListTopicsRequest {}).await),
+        code(segd.admin::<()>(AdminRequest::ListTopics).await),
         Some(Code::PermissionDenied)
     );
     assert_eq!(
@@ -147,7 +148,10 @@ async fn followers_name_the_leader() {
 async fn names(cluster: &Cluster, at: usize, leader: usize) -> bool {
     let name = format!("metad-{}", leader + 1);
     let mut client = rpc::admin_client::AdminClient::new(raw(cluster, at, "client", Role::Client));
-    let Err(status) = client.list_topics(rpc::ListTopicsRequest {}).await else {
+    let Err(status) = client
+        .call(rpc::AdminMessage::pack(&AdminRequest::ListTopics))
+        .await
+    else {
         return false;
     };
     assert_eq!(status.code(), Code::Unavailable, "{status}");

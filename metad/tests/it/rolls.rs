@@ -4,22 +4,22 @@ use crate::cluster::{Cluster, PATIENCE};
 use crate::nodes::Nodes;
 use seam_grpc as rpc;
 use seam_transport::Role;
+use seam_wire::admin::{AdminChange, AdminRequest, TopicInfo, TracedRoll};
 use seam_wire::meta::SegmentState;
 use std::time::{Duration, Instant};
 
-fn topic(name: &str) -> rpc::CreateTopicRequest {
-    rpc::CreateTopicRequest {
-        name: name.to_owned(),
-        config: None,
-    }
+async fn history(
+    admin: &seam_transport::meta_client::MetaClient,
+) -> Vec<seam_wire::roll::RollRecord> {
+    let (name, last) = ("clicks".to_owned(), 0);
+    let rolls = admin.admin::<Vec<TracedRoll>>(AdminRequest::RollHistory { name, last });
+    rolls.await.unwrap().iter().map(|(roll, _)| *roll).collect()
 }
 
 async fn states(cluster: &Cluster, name: &str) -> Vec<String> {
     let admin = cluster.client("client", Role::Client);
     let topic = admin
-        .describe_topic(rpc::DescribeTopicRequest {
-            name: name.to_owned(),
-        })
+        .admin::<TopicInfo>(AdminRequest::DescribeTopic(name.into()))
         .await
         .unwrap();
     topic.ranges[0]
@@ -34,7 +34,10 @@ async fn a_chain_grows_roll_by_roll_and_all_members_agree() {
     let cluster = Cluster::started().await;
     let nodes = Nodes::start(&cluster, 5).await;
     let admin = cluster.client("client", Role::Client);
-    let made = admin.create_topic(topic("clicks")).await.unwrap();
+    let made = admin
+        .create_topic("clicks", Default::default())
+        .await
+        .unwrap();
     assert_eq!((made.name.as_str(), made.ranges.len()), ("clicks", 1));
 
     let mut head = nodes.open_segment().await;
@@ -50,22 +53,18 @@ async fn a_chain_grows_roll_by_roll_and_all_members_agree() {
         "{head:?}"
     );
 
-    let request = rpc::RollHistoryRequest {
-        name: "clicks".to_owned(),
-        last: 0,
-    };
-    let rolls = admin.roll_history(request).await.unwrap().rolls;
+    let rolls = history(&admin).await;
     assert_eq!(
         rolls
             .iter()
-            .map(|roll| (roll.start, roll.end))
+            .map(|roll| (roll.start.0, roll.end.0))
             .collect::<Vec<_>>(),
         [(0, 100), (100, 200), (200, 300)]
     );
     assert!(
         rolls
             .iter()
-            .all(|roll| roll.announce_to_ready_us == 7 && !roll.by_recovery)
+            .all(|roll| roll.stats.announce_to_ready_us == 7 && !roll.by_recovery)
     );
 
     let status = admin.status(rpc::StatusRequest {}).await.unwrap();
@@ -96,7 +95,7 @@ async fn the_leader_may_die_at_every_step_of_a_roll() {
     let nodes = Nodes::start(&cluster, 5).await;
     cluster
         .client("client", Role::Client)
-        .create_topic(topic("clicks"))
+        .create_topic("clicks", Default::default())
         .await
         .unwrap();
     let first = nodes.open_segment().await;
@@ -144,7 +143,7 @@ async fn a_restart_of_all_keeps_the_state_bit_for_bit() {
     let nodes = Nodes::start(&cluster, 5).await;
     cluster
         .client("client", Role::Client)
-        .create_topic(topic("clicks"))
+        .create_topic("clicks", Default::default())
         .await
         .unwrap();
     let mut head = nodes.open_segment().await;
@@ -157,11 +156,7 @@ async fn a_restart_of_all_keeps_the_state_bit_for_bit() {
     let started = Instant::now();
     let (mut rolled, mut last) = (4, Instant::now());
     loop {
-        let request = rpc::RollHistoryRequest {
-            name: "clicks".to_owned(),
-            last: 0,
-        };
-        let rolls = admin.roll_history(request).await.unwrap().rolls;
+        let rolls = history(&admin).await;
         if rolls.len() == rolled && rolls[rolled - 1].record_us > 0 {
             break;
         }
@@ -197,67 +192,57 @@ async fn operators_change_topics_and_nodes() {
     let cluster = Cluster::started().await;
     let nodes = Nodes::start(&cluster, 4).await;
     let admin = cluster.client("client", Role::Client);
-    admin.create_topic(topic("a")).await.unwrap();
-    let again = admin.create_topic(topic("a")).await.unwrap_err();
+    admin.create_topic("a", Default::default()).await.unwrap();
+    let again = admin
+        .create_topic("a", Default::default())
+        .await
+        .unwrap_err();
     assert_eq!(again.code(), Some(tonic::Code::AlreadyExists), "{again}");
-    let bad = admin.create_topic(topic("not a name")).await.unwrap_err();
+    let bad = admin
+        .create_topic("not a name", Default::default())
+        .await
+        .unwrap_err();
     assert_eq!(bad.code(), Some(tonic::Code::InvalidArgument), "{bad}");
     let missing = admin
-        .delete_topic(rpc::DeleteTopicRequest {
-            name: "b".to_owned(),
-        })
+        .admin::<()>(AdminChange::DeleteTopic { name: "b".into() })
         .await
         .unwrap_err();
     assert_eq!(missing.code(), Some(tonic::Code::NotFound), "{missing}");
 
-    let alter = rpc::AlterTopicRequest {
-        name: "a".to_owned(),
+    let patch = seam_wire::topic::AlterTopic {
         segment_bytes: Some(1 << 20),
         ..Default::default()
     };
-    assert_eq!(
-        admin
-            .alter_topic(alter)
-            .await
-            .unwrap()
-            .config
-            .unwrap()
-            .segment_bytes,
-        1 << 20
-    );
-    assert_eq!(
-        admin
-            .list_topics(rpc::ListTopicsRequest {})
-            .await
-            .unwrap()
-            .topics
-            .len(),
-        1
-    );
+    let altered = admin.admin::<TopicInfo>(AdminChange::AlterTopic {
+        name: "a".into(),
+        patch,
+    });
+    assert_eq!(altered.await.unwrap().config.segment_bytes, 1 << 20);
+    let topics = || admin.admin::<Vec<TopicInfo>>(AdminRequest::ListTopics);
+    assert_eq!(topics().await.unwrap().len(), 1);
 
     let head = nodes.open_segment().await;
-    let roll = rpc::RollTopicRequest {
+    let roll = AdminChange::RollTopic {
         name: "a".to_owned(),
         range_index: None,
     };
     assert_eq!(
-        admin.roll_topic(roll).await.unwrap().rolling,
+        admin.admin::<Vec<u64>>(roll).await.unwrap(),
         [head.spec.id.0]
     );
     assert!(nodes.known.segment(head.spec.id).is_some());
 
     admin
-        .drain_node(rpc::DrainNodeRequest {
-            node_id: 4,
+        .admin::<()>(AdminChange::DrainNode {
+            node: seam_wire::NodeId(4),
             drain: true,
         })
         .await
         .unwrap();
     let nodes = admin
-        .list_nodes(rpc::ListNodesRequest {})
+        .admin::<Vec<seam_wire::admin::NodeInfo>>(seam_wire::admin::AdminRequest::ListNodes)
         .await
-        .unwrap()
-        .nodes;
+        .unwrap();
     assert_eq!(
         nodes
             .iter()
@@ -266,19 +251,12 @@ async fn operators_change_topics_and_nodes() {
         ["live", "live", "live", "draining"]
     );
     admin
-        .delete_topic(rpc::DeleteTopicRequest {
+        .admin::<()>(AdminChange::DeleteTopic {
             name: "a".to_owned(),
         })
         .await
         .unwrap();
-    assert!(
-        admin
-            .list_topics(rpc::ListTopicsRequest {})
-            .await
-            .unwrap()
-            .topics
-            .is_empty()
-    );
+    assert_eq!(topics().await.unwrap(), []);
 }
 
 /// An orderly stop hands the lead over instead of leaving the others to find out.
@@ -292,7 +270,7 @@ async fn an_orderly_stop_hands_the_lead_over() {
     assert_ne!(new, old);
     cluster
         .client("client", Role::Client)
-        .create_topic(topic("after"))
+        .create_topic("after", Default::default())
         .await
         .unwrap();
     nodes.open_segment().await;

@@ -13,10 +13,9 @@ const BREAK_SHOWS: Duration = Duration::from_secs(3);
 async fn states(cluster: &Cluster) -> Vec<String> {
     let admin = cluster.client("client", Role::Client);
     let nodes = admin
-        .list_nodes(rpc::ListNodesRequest {})
+        .admin::<Vec<seam_wire::admin::NodeInfo>>(seam_wire::admin::AdminRequest::ListNodes)
         .await
-        .unwrap()
-        .nodes;
+        .unwrap();
     nodes.into_iter().map(|node| node.state).collect()
 }
 
@@ -100,10 +99,9 @@ async fn a_failed_disk_is_told_to_operators() {
     let admin = cluster.client("client", Role::Client);
     let failed = async || -> Vec<bool> {
         let nodes = admin
-            .list_nodes(rpc::ListNodesRequest {})
+            .admin::<Vec<seam_wire::admin::NodeInfo>>(seam_wire::admin::AdminRequest::ListNodes)
             .await
-            .unwrap()
-            .nodes;
+            .unwrap();
         nodes.into_iter().map(|node| node.disk_failed).collect()
     };
     assert_eq!(failed().await, [false, false]);

@@ -4,7 +4,6 @@
 use crate::cluster::{Cluster, PATIENCE, until};
 use crate::nodes::Nodes;
 use crate::relay::relay;
-use seam_grpc as rpc;
 use seam_transport::Role;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -39,10 +38,7 @@ async fn a_soft_mark_takes_one_commit_to_a_pushed_candidate() {
     let nodes = Nodes::start(&cluster, 5).await;
     let admin = cluster.client("client", Role::Client);
     admin
-        .create_topic(rpc::CreateTopicRequest {
-            name: "clicks".to_owned(),
-            config: None,
-        })
+        .create_topic("clicks", Default::default())
         .await
         .unwrap();
     let mut head = nodes.open_segment().await;

@@ -28,11 +28,10 @@ async fn a_watch_outlives_every_member_and_misses_no_version() {
     let mut cluster = Cluster::started().await;
     let nodes = Nodes::start(&cluster, 5).await;
     let admin = cluster.client("client", Role::Client);
-    let create = rpc::CreateTopicRequest {
-        name: "clicks".to_owned(),
-        config: None,
-    };
-    admin.create_topic(create).await.unwrap();
+    admin
+        .create_topic("clicks", Default::default())
+        .await
+        .unwrap();
     let mut head = nodes.open_segment().await;
     for at in 0..3 {
         head = nodes.roll(&head).await;

@@ -26,8 +26,11 @@ use members::Members;
 use seam_grpc as rpc;
 use seam_grpc::admin_client::AdminClient;
 use seam_grpc::metadata_client::MetadataClient;
+use seam_wire::admin::{AdminChange, AdminRequest, TopicInfo};
 use seam_wire::report::Report;
+use seam_wire::topic::TopicConfig;
 use seam_wire::{Incarnation, NodeId, TraceContext};
+use serde::de::DeserializeOwned;
 use std::sync::Arc;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
@@ -96,24 +99,6 @@ impl MetaClient {
     calls! {
         /// A node came up.
         metadata.register(rpc::RegisterRequest) -> rpc::RegisterResponse;
-        /// Changes a topic's settings, from the next prepared segment on.
-        admin.alter_topic(rpc::AlterTopicRequest) -> rpc::TopicInfo;
-        /// Deletes a topic.
-        admin.delete_topic(rpc::DeleteTopicRequest) -> rpc::DeleteTopicResponse;
-        /// Lists the topics.
-        admin.list_topics(rpc::ListTopicsRequest) -> rpc::ListTopicsResponse;
-        /// Shows a topic with its chains.
-        admin.describe_topic(rpc::DescribeTopicRequest) -> rpc::TopicInfo;
-        /// Lists the nodes.
-        admin.list_nodes(rpc::ListNodesRequest) -> rpc::ListNodesResponse;
-        /// Asks the heads of a topic to roll.
-        admin.roll_topic(rpc::RollTopicRequest) -> rpc::RollTopicResponse;
-        /// Takes a node out of placement, or puts it back.
-        admin.drain_node(rpc::DrainNodeRequest) -> rpc::DrainNodeResponse;
-        /// Gives up what nobody can tell of a range's head.
-        admin.accept_loss(rpc::AcceptLossRequest) -> rpc::AcceptLossResponse;
-        /// The rolls of a topic.
-        admin.roll_history(rpc::RollHistoryRequest) -> rpc::RollHistoryResponse;
         /// The state of the member that answers: the leader where one is known.
         admin.status(rpc::StatusRequest) -> rpc::StatusResponse;
     }
@@ -166,33 +151,44 @@ impl MetaClient {
         .await
     }
 
-    /// Makes a topic. If an attempt's answer was lost and the topic is there as asked, that is
-    /// success.
-    ///
-    /// # Errors
-    /// [`MetaError::Refused`] with the member's reason, or [`MetaError::Deadline`].
+    /// Sends an admin request to the leader. `A` is the answer type that the request's variant
+    /// names.
+    pub async fn admin<A: DeserializeOwned>(
+        &self,
+        request: impl Into<AdminRequest>,
+    ) -> Result<A, MetaError> {
+        self.admin_noting(request.into(), &mut false).await
+    }
+
+    /// Like [`Self::admin`]. Sets `unsure` if an attempt may have taken effect without an answer.
+    async fn admin_noting<A: DeserializeOwned>(
+        &self,
+        request: AdminRequest,
+        unsure: &mut bool,
+    ) -> Result<A, MetaError> {
+        let request = rpc::AdminMessage::pack(&request);
+        let attempt = |channel, request| async move { admin(channel).call(traced(request)).await };
+        let answer = self.call_noting("admin", &request, attempt, unsure).await?;
+        answer.unpack().map_err(MetaError::Undecodable)
+    }
+
+    /// Creates a topic. Also succeeds if the answer to an attempt was lost and the topic now exists
+    /// with this `config`.
     pub async fn create_topic(
         &self,
-        request: rpc::CreateTopicRequest,
-    ) -> Result<rpc::TopicInfo, MetaError> {
+        name: &str,
+        config: TopicConfig,
+    ) -> Result<TopicInfo, MetaError> {
         let mut unsure = false;
-        let create =
-            |channel, request| async move { admin(channel).create_topic(traced(request)).await };
-        let outcome = self
-            .call_noting("create_topic", &request, create, &mut unsure)
-            .await;
-        match outcome {
+        let create = AdminChange::CreateTopic {
+            name: name.to_owned(),
+            config: config.clone(),
+        };
+        match self.admin_noting(create.into(), &mut unsure).await {
             Err(MetaError::Refused(status)) if unsure && status.code() == Code::AlreadyExists => {
-                let there = self
-                    .describe_topic(rpc::DescribeTopicRequest {
-                        name: request.name.clone(),
-                    })
-                    .await?;
-                if there.config == request.config {
-                    Ok(there)
-                } else {
-                    Err(MetaError::Refused(status))
-                }
+                let topic: TopicInfo = self.admin(AdminRequest::DescribeTopic(name.into())).await?;
+                let same = (topic.config == config).then_some(topic);
+                same.ok_or(MetaError::Refused(status))
             }
             outcome => outcome,
         }

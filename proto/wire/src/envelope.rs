@@ -1,6 +1,6 @@
-//! The envelope: what each entry of a journal or segment file sits in. It binds the body to its
-//! segment, place and length, so that a stale or misdirected block is seen, which a batch's own
-//! checksum cannot do. It knows nothing of what the body means.
+//! The envelope that wraps each entry of a segment file, on disk and in segd's journal. It records
+//! the entry's segment, offset and length, so that a reader detects a stale or misdirected block.
+//! The checksum of a batch alone cannot show that.
 //!
 //! 44 bytes, little-endian, then the body:
 //!
@@ -17,22 +17,21 @@
 //! | 36 | body crc | u32 | CRC-32C of the body |
 //! | 40 | header crc | u32 | CRC-32C of the 40 bytes before it |
 
-use crate::field::field;
+use crate::field::{field, set_field};
 use crate::{Epoch, Offset, SegmentId};
-use bytes::BufMut;
 use std::ops::Range;
 use thiserror::Error;
 
-/// Bytes before the body.
+/// Size of the envelope's header in bytes.
 pub const ENVELOPE_HEADER_LEN: usize = 44;
-/// Bound of a body: twice the default batch, so that headers with a full producer table fit. Bytes.
+/// The largest body: twice the default batch limit, so that a full producer table fits.
 pub const MAX_ENVELOPE_BODY_BYTES: usize = 16 << 20;
 
 const MAGIC: u32 = u32::from_le_bytes(*b"SEGE");
 const VERSION: u8 = 1;
 const AT_HEADER_CRC: usize = 40;
 
-/// What the body is. Numbers are on disk: never reuse one.
+/// The type of an envelope's body. The numbers are stored on disk; 7 and 9 are retired.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum EnvelopeKind {
@@ -41,20 +40,16 @@ pub enum EnvelopeKind {
     Batch = 1,
     /// The primary's own seal entry.
     Seal = 2,
-    /// What makes the replica exist: the segment's spec.
+    /// The segment's spec: the first entry of a replica.
     Header = 3,
-    /// A promised epoch.
+    /// The replica's promise to refuse writers below the envelope's epoch.
     Fence = 4,
-    /// The segment's end and successor, decided.
+    /// The segment's decided end and successor.
     Decided = 5,
-    /// The start was fixed; the producer table at the start.
+    /// The segment's start offset, and the producer table at that offset.
     Begun = 6,
-    /// All from the base offset on is void.
-    Truncate = 7,
-    /// The replica is deleted; the id stays refused.
+    /// A tombstone: the replica was deleted and must never be created again.
     Reclaimed = 8,
-    /// The mark of a journal file or block itself.
-    Journal = 9,
 }
 
 impl EnvelopeKind {
@@ -66,52 +61,44 @@ impl EnvelopeKind {
             4 => EnvelopeKind::Fence,
             5 => EnvelopeKind::Decided,
             6 => EnvelopeKind::Begun,
-            7 => EnvelopeKind::Truncate,
             8 => EnvelopeKind::Reclaimed,
-            9 => EnvelopeKind::Journal,
             _ => return None,
         })
     }
 }
 
-/// What the header says, besides length and checksums.
+/// The fields of an envelope's header, without the length and the checksums.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Envelope {
     pub segment: SegmentId,
+    /// For a batch, the offset of its first record.
     pub base_offset: Offset,
+    /// The epoch of the entry's writer; for `Fence`, the promised epoch.
     pub epoch: Epoch,
     pub kind: EnvelopeKind,
 }
 
-/// Why bytes are not a sound envelope.
+/// Why an envelope cannot be read or written.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum EnvelopeError {
-    /// A torn tail if nothing sound follows.
-    #[error("envelope is cut short: {need} bytes needed, {have} there")]
+    /// The input ends inside the envelope, for example after a torn write.
+    #[error("envelope is truncated: {have} of {need} bytes")]
     Truncated { need: usize, have: usize },
-    #[error("magic {0:#010x} is not an envelope's: nothing was written here, or something else")]
+    #[error("no envelope starts here: the magic number is {0:#010x}")]
     BadMagic(u32),
-    #[error(
-        "header checksum {computed:#010x} differs from the stored {stored:#010x}: torn or damaged; use another replica"
-    )]
+    #[error("header checksum is {computed:#010x}, expected {stored:#010x}; use another replica")]
     BadHeaderChecksum { stored: u32, computed: u32 },
-    #[error(
-        "body checksum {computed:#010x} differs from the stored {stored:#010x}: torn or damaged; use another replica"
-    )]
+    #[error("body checksum is {computed:#010x}, expected {stored:#010x}; use another replica")]
     BadBodyChecksum { stored: u32, computed: u32 },
     #[error("body of {len} bytes is above the limit of {limit}")]
     TooLarge { len: u64, limit: u64 },
-    #[error(
-        "version {version}, kind {kind}, reserved {reserved}: written by a newer release; read it with that one"
-    )]
+    #[error("unknown version {version}, kind {kind} or flags {reserved}; use a newer release")]
     Unknown {
         version: u8,
         kind: u8,
         reserved: u16,
     },
-    #[error(
-        "envelope belongs to {found}, not {expected}: a stale or misdirected block; use another replica"
-    )]
+    #[error("stale or misdirected block of {found} in {expected}; use another replica")]
     WrongSegment {
         expected: SegmentId,
         found: SegmentId,
@@ -119,57 +106,30 @@ pub enum EnvelopeError {
 }
 
 impl Envelope {
-    /// Refuses an envelope of another segment.
-    pub fn expect(&self, segment: SegmentId) -> Result<(), EnvelopeError> {
-        if self.segment == segment {
-            Ok(())
-        } else {
-            Err(EnvelopeError::WrongSegment {
-                expected: segment,
-                found: self.segment,
-            })
-        }
-    }
-
-    /// The header for `body`, for writers that put the two out without a copy of the body.
+    /// Returns the encoded header to write in front of `body`. Fails if `body` is too large.
     pub fn header_for(&self, body: &[u8]) -> Result<[u8; ENVELOPE_HEADER_LEN], EnvelopeError> {
         let body_len = check_len(body.len() as u64)?;
         let mut header = [0; ENVELOPE_HEADER_LEN];
-        let mut put = |at: usize, field: &[u8]| header[at..at + field.len()].copy_from_slice(field);
-        put(0, &MAGIC.to_le_bytes());
-        put(4, &[VERSION, self.kind as u8]);
-        put(8, &self.segment.0.to_le_bytes());
-        put(16, &self.base_offset.0.to_le_bytes());
-        put(24, &self.epoch.0.to_le_bytes());
-        put(32, &body_len.to_le_bytes());
-        put(36, &crc32c::crc32c(body).to_le_bytes());
+        set_field(&mut header, 0, MAGIC.to_le_bytes());
+        set_field(&mut header, 4, [VERSION, self.kind as u8]);
+        set_field(&mut header, 8, self.segment.0.to_le_bytes());
+        set_field(&mut header, 16, self.base_offset.0.to_le_bytes());
+        set_field(&mut header, 24, self.epoch.0.to_le_bytes());
+        set_field(&mut header, 32, body_len.to_le_bytes());
+        set_field(&mut header, 36, crc32c::crc32c(body).to_le_bytes());
         let crc = crc32c::crc32c(&header[..AT_HEADER_CRC]);
-        header[AT_HEADER_CRC..].copy_from_slice(&crc.to_le_bytes());
+        set_field(&mut header, AT_HEADER_CRC, crc.to_le_bytes());
         Ok(header)
     }
 }
 
-/// Appends header and body to `out`. Errors only with `TooLarge`; nothing is written then.
-pub fn encode(
-    envelope: &Envelope,
-    body: &[u8],
-    out: &mut impl BufMut,
-) -> Result<(), EnvelopeError> {
-    let header = envelope.header_for(body)?;
-    out.put_slice(&header);
-    out.put_slice(body);
-    Ok(())
-}
-
-/// Reads the envelope at the front of `bytes`: what it says, where its body is, and how long the
-/// whole is. Checks the magic, then both checksums; never allocates. Whose segment it is,
-/// [`Envelope::expect`] checks.
+/// Decodes the first envelope in `bytes` and verifies both checksums, without allocating. Returns
+/// the header's fields, the byte range of the body, and the total length. The caller must check
+/// that the envelope belongs to the expected segment.
 pub fn decode(bytes: &[u8]) -> Result<(Envelope, Range<usize>, usize), EnvelopeError> {
-    let truncated = |need| EnvelopeError::Truncated {
-        need,
-        have: bytes.len(),
-    };
-    // The magic first: the end of a zeroed file is "nothing here", not "cut short".
+    let have = bytes.len();
+    let truncated = |need| EnvelopeError::Truncated { need, have };
+    // Check the magic first, so that the zeroed end of a file does not look like a torn entry.
     if bytes.len() < 4 {
         return Err(truncated(ENVELOPE_HEADER_LEN));
     }

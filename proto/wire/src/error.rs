@@ -1,5 +1,5 @@
-//! Errors that say what they know: what went wrong, whether it may have happened, whether to try
-//! again.
+//! The error that peers send each other: what failed, whether the request may have taken effect,
+//! and whether a retry can help.
 
 use crate::Offset;
 use serde::{Deserialize, Serialize};
@@ -10,30 +10,32 @@ use std::fmt;
 pub enum ErrorCode {
     UnknownTopic,
     UnknownRange,
-    /// The segment is not known here, was reclaimed, or is not served by this node.
+    /// This node does not know the segment, has deleted it, or does not serve it.
     UnknownSegment,
+    /// This node is not the segment's primary, or no longer takes its appends.
     NotPrimary,
+    /// The requested offset lies outside the segment or past the end of the range.
     OffsetOutOfRange,
-    /// What was asked for lies below the log's start: retention deleted it. Reading goes on from
-    /// `start`.
+    /// Retention deleted the requested offset. The log now begins at `start`.
     Trimmed {
         start: Offset,
     },
-    /// A frame whose length, checksum or version is wrong. The stream is closed.
+    /// A frame has a wrong length, checksum or version. The receiver closes the stream.
     BadFrame,
-    /// A batch that does not parse or whose counts are not true.
+    /// A batch is malformed or damaged.
     BadBatch,
     BatchTooLarge,
     /// A newer epoch of the same producer exists.
     ProducerFenced,
-    /// A sequence that is neither the next nor a remembered one.
+    /// The batch's sequence is neither the producer's next one nor that of a remembered batch.
     OutOfSequence,
+    /// Reserved for a full producer table. No server sends this code.
     TooManyProducers,
     /// A queue or window is full; the request was not taken.
     Overloaded,
-    /// The writer lost its right while the request was in flight.
+    /// A recovery fenced the primary while the request was in flight.
     Fenced,
-    /// Not enough replicas, or no successor yet.
+    /// The request cannot be served now, for example for lack of replicas or of a successor.
     Unavailable,
     DeadlineExceeded,
     NotAuthorized,
@@ -43,7 +45,17 @@ pub enum ErrorCode {
 }
 
 impl ErrorCode {
-    /// Its name alone, without the data: one of a few words, fit for the label of a metric.
+    /// Returns whether the error is about the addressed segment and not about the request, so that
+    /// the same request may succeed at the range's current head.
+    pub fn refers_to_segment(self) -> bool {
+        matches!(self, Self::NotPrimary | Self::UnknownSegment | Self::Fenced)
+    }
+
+    pub fn is_unknown_topic_or_range(self) -> bool {
+        matches!(self, Self::UnknownTopic | Self::UnknownRange)
+    }
+
+    /// Returns the variant's name without its data, for example as a metric label.
     pub fn name(&self) -> &'static str {
         match self {
             ErrorCode::UnknownTopic => "UnknownTopic",
@@ -73,23 +85,25 @@ impl ErrorCode {
 /// Whether the failed request may have taken effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Certainty {
-    /// It did not happen and will not.
+    /// The request had no effect and never will.
     Definite,
-    /// It may have happened, or may yet.
+    /// The request may have taken effect, or may still do so.
     Indeterminate,
 }
 
-/// An error as it travels. `detail` carries the evidence and the remedy, for people.
+/// An error in the form in which peers exchange it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct WireError {
     pub code: ErrorCode,
     pub certainty: Certainty,
+    /// Whether the same request may succeed later or at another peer.
     pub retryable: bool,
+    /// The cause and the remedy, for people to read.
     pub detail: String,
 }
 
 impl WireError {
-    /// It did not happen; trying the same again is pointless.
+    /// Creates an error for a request that had no effect and that a retry cannot help.
     pub fn refused(code: ErrorCode, detail: impl Into<String>) -> Self {
         WireError {
             code,
@@ -99,31 +113,29 @@ impl WireError {
         }
     }
 
-    /// It did not happen; try again later or elsewhere.
+    /// Creates an error for a request that had no effect and may succeed later or elsewhere.
     pub fn retry(code: ErrorCode, detail: impl Into<String>) -> Self {
         WireError {
-            code,
-            certainty: Certainty::Definite,
             retryable: true,
-            detail: detail.into(),
+            ..Self::refused(code, detail)
         }
     }
 
-    /// A read below the log's start. Definite and final: what lies there is deleted.
+    /// Creates the final error for a read at `wanted`, which lies below the log start `start`.
     pub fn trimmed(wanted: Offset, start: Offset) -> Self {
         let detail = format!(
-            "offset {wanted} was deleted by retention; the log starts at {start}, read on from there"
+            "offset {wanted} was deleted by retention; the log starts at {start}, \
+             read on from there"
         );
         WireError::refused(ErrorCode::Trimmed { start }, detail)
     }
 
-    /// It may have happened. Retryable for an idempotent producer, which cannot write twice.
+    /// Creates an error for a request that may have taken effect. It is retryable, because an
+    /// idempotent producer cannot write a batch twice.
     pub fn unknown(code: ErrorCode, detail: impl Into<String>) -> Self {
         WireError {
-            code,
             certainty: Certainty::Indeterminate,
-            retryable: true,
-            detail: detail.into(),
+            ..Self::retry(code, detail)
         }
     }
 }

@@ -1,13 +1,14 @@
-//! Identifiers and offsets. Newtypes, so that a segment is never taken for a range and an end never
-//! for a count.
+//! Newtypes for identifiers, offsets and time, so that the compiler rejects a mix-up.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-macro_rules! id {
-    ($(#[$doc:meta])* $name:ident, $int:ty, $prefix:literal) => {
+/// Declares integer newtypes that print as the given prefix followed by the number.
+macro_rules! ids {
+    ($($(#[$doc:meta])* $name:ident($int:ty), $prefix:literal;)*) => {$(
         $(#[$doc])*
-        #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+        #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        #[derive(Serialize, Deserialize)]
         #[serde(transparent)]
         pub struct $name(pub $int);
 
@@ -22,20 +23,31 @@ macro_rules! id {
                 fmt::Display::fmt(self, f)
             }
         }
-    };
+    )*};
 }
 
-id!(/** A topic; never reused. */ TopicId, u64, "topic-");
-id!(/** A range of a topic: one totally ordered chain of segments. Unique in the cluster, never reused. */ RangeId, u64, "range-");
-id!(/** A segment; unique in the cluster, never reused: an unknown or reclaimed id is refused, never created. */ SegmentId, u64, "seg-");
-id!(/** A segd node, stable over restarts. */ NodeId, u32, "segd-");
-id!(/** One life of a segd process: larger at every start of the same node. Rights to write, begin and recover end with it. */ Incarnation, u64, "life-");
-id!(/** A fencing epoch of one segment. 0 belongs to its primary, each recovery has a higher one. */ Epoch, u64, "e");
-id!(/** A record's position in its range: dense, from 0. An `end` is exclusive: the offset after the last record. */ Offset, u64, "");
-id!(/** A producer session, drawn at random by the SDK. */ ProducerId, u64, "p-");
+ids! {
+    /// Identifies a topic. A new topic of the same name gets a new id.
+    TopicId(u64), "topic-";
+    /// Identifies a range in the whole cluster, unlike its index in the topic. Never reused.
+    RangeId(u64), "range-";
+    /// Identifies a segment in the whole cluster. Never reused.
+    SegmentId(u64), "seg-";
+    /// Identifies a segd node across restarts.
+    NodeId(u32), "segd-";
+    /// Identifies one run of a node's process; each start raises the number. The roles of primary
+    /// and recovery agent end with the incarnation that held them.
+    Incarnation(u64), "life-";
+    /// The fencing number of a segment's writer: 0 for the primary, higher for each recovery.
+    Epoch(u64), "e";
+    /// The position of a record in its range, from 0. An offset named `end` is exclusive.
+    Offset(u64), "";
+    /// Identifies a producer session. The SDK draws it at random.
+    ProducerId(u64), "p-";
+}
 
 impl Offset {
-    /// The offset `records` later. Saturates: an offset never wraps.
+    /// Returns `self + records`, saturating.
     #[must_use]
     pub fn plus(self, records: u64) -> Offset {
         Offset(self.0.saturating_add(records))
@@ -53,7 +65,7 @@ impl Epoch {
     pub const PRIMARY: Epoch = Epoch(0);
 }
 
-/// A moment on one process's monotonic clock, in microseconds. Comes in as an argument; the cores
+/// A time on one process's monotonic clock, in microseconds. The cores get it as an argument and
 /// never read a clock.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
@@ -74,7 +86,7 @@ impl Tick {
         self.after_us(ms.saturating_mul(1000))
     }
 
-    /// Microseconds since `earlier`; 0 if it is not earlier.
+    /// Returns the microseconds from `earlier` to `self`, or 0 if `earlier` is later.
     #[must_use]
     pub fn since(self, earlier: Tick) -> u64 {
         self.0.saturating_sub(earlier.0)
@@ -87,5 +99,6 @@ impl Tick {
 pub struct TraceContext {
     pub trace_id: u128,
     pub span_id: u64,
+    /// The W3C trace flags. Bit 0 means that the trace is sampled.
     pub flags: u8,
 }

@@ -1,11 +1,14 @@
-//! The words every tier shares: ids, topic settings, metadata views, messages, frames, batches,
-//! errors.
+//! The types that all tiers share: ids, topic settings, metadata views, messages, frames, batches
+//! and errors.
 //!
-//! Plain data and codecs, no I/O: the pure cores depend on this crate and on nothing else of the
-//! protocol. See `docs/` and `ARCHITECTURE.md` for the message table.
+//! This crate holds plain data and codecs and does no I/O, so the pure cores can depend on it. Most
+//! types are encoded with postcard: the order of their fields and variants is part of the wire and
+//! disk formats. `ARCHITECTURE.md` lists who sends which message.
 
+pub mod admin;
 mod backoff;
 pub mod batch;
+mod choice;
 pub mod envelope;
 pub mod error;
 mod field;
@@ -17,9 +20,11 @@ pub mod mix;
 pub mod msg;
 mod quorum;
 pub mod report;
+pub mod roll;
 pub mod table;
 pub mod topic;
 pub mod traps;
+pub mod units;
 
 pub use backoff::backoff;
 pub use error::{Certainty, ErrorCode, WireError};

@@ -1,29 +1,39 @@
-//! What metad tells the others: views of its state, sent as upserts over the watch stream.
+//! The views of nodes, topics and segments that metad publishes on the watch stream.
 //!
-//! Views are levels, not edges: a receiver that missed updates reads the newest view and knows all
-//! it needs. They hold decisions only; nobody recomputes them.
+//! A view holds the whole current state of its object, so a receiver that missed updates needs only
+//! the newest view.
 
+use crate::msg::Decision;
 use crate::topic::TopicConfig;
 use crate::{
     Epoch, Incarnation, NodeId, Offset, Quorum, RangeId, SegmentId, TopicId, TraceContext,
 };
 use serde::{Deserialize, Serialize};
 
-/// Who alone may begin a candidate (fix its start).
+/// The one party that may begin a candidate, that is, set its start offset (invariant R13).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Binder {
-    /// The first segment of a range: it starts at offset 0 and has no prior.
+    /// Nobody: this is the first segment of its range and starts at offset 0.
     Root,
-    /// The primary of the prior segment, at its switch.
+    /// The primary of the prior segment, when it switches.
     Primary,
-    /// One recovery epoch of the prior segment.
+    /// The agent that recovers the prior segment in this epoch.
     Recovery(Epoch),
-    /// One recovery epoch of the prior segment, behind a gap entry: an operator accepted the loss
-    /// of what nobody could tell of.
+    /// Like `Recovery`, after an operator accepted a loss. The candidate starts with a gap entry.
     Loss(Epoch),
 }
 
-/// What `Prepare` fixed for ever: identity, place and quorum of a segment.
+impl Binder {
+    /// Returns the epoch of the recovery that holds the right, if a recovery does.
+    pub fn epoch(self) -> Option<Epoch> {
+        match self {
+            Self::Recovery(epoch) | Self::Loss(epoch) => Some(epoch),
+            Self::Root | Self::Primary => None,
+        }
+    }
+}
+
+/// The properties of a segment that never change after metad has planned it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SegmentSpec {
     pub id: SegmentId,
@@ -31,23 +41,22 @@ pub struct SegmentSpec {
     pub range: RangeId,
     /// The segment this one was prepared to follow; `None` for the first of a range.
     pub prior: Option<SegmentId>,
-    /// 1 for the first candidate of `prior`, then counted up.
+    /// Counts the candidates that metad prepared for `prior`, from 1.
     pub attempt: u32,
-    /// The first is the primary. Distinct nodes.
+    /// The distinct nodes that hold the segment. The first one is the primary.
     pub replicas: Vec<NodeId>,
+    /// Number of replicas that must hold a record before it is acknowledged.
     pub ack_quorum: u8,
+    /// Who may set this segment's start offset.
     pub binder: Binder,
     /// The topic's settings when the segment was prepared.
     pub config: TopicConfig,
 }
 
 impl SegmentSpec {
-    /// The only writer the segment ever has.
+    /// Returns the node that takes the segment's appends.
     pub fn primary(&self) -> NodeId {
-        *self
-            .replicas
-            .first()
-            .expect("Prepare is refused without replicas")
+        *self.replicas.first().expect("a segment has replicas")
     }
 
     pub fn quorum(&self) -> Quorum {
@@ -58,54 +67,114 @@ impl SegmentSpec {
     }
 }
 
-/// Where a segment stands in metad's committed state.
+/// The stage of a segment's life cycle, as metad has committed it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum SegmentState {
-    /// Placed; its replicas are opening it.
+    /// A candidate whose replicas are being created.
     Planned,
-    /// Open on at least an open quorum of replicas, empty, start not bound as far as metad knows.
+    /// A candidate that enough nodes (`open_on`) have created for a roll to choose it.
     Ready { open_on: Vec<NodeId> },
-    /// In the chain: its start is decided.
+    /// The head of its range. Its first offset is `start`.
     Open { start: Offset },
-    /// Its end and next are decided, for ever.
+    /// The segment holds the offsets `start..end`, and `next` is its successor. This is final.
     Sealed {
         start: Offset,
         end: Offset,
         next: SegmentId,
     },
-    /// Sealed, and below the log's start since retention moved it to `log_start`: replicas delete
-    /// it and confirm.
+    /// Like `Sealed`, but retention has moved the log start past the segment, to `log_start`. The
+    /// nodes delete their replicas and confirm that.
     Trimmed {
         start: Offset,
         end: Offset,
         next: SegmentId,
         log_start: Offset,
     },
-    /// Not chosen, or of a deleted topic; replicas delete it and confirm.
+    /// A candidate that no roll chose, or a segment of a deleted topic. The nodes delete their
+    /// replicas and confirm that.
     Reclaiming,
-    /// The last word on a segment: every replica confirmed (or left the cluster), and metad's state
-    /// holds it no more. The id stays refused.
+    /// The final view of a reclaimed or trimmed segment: every node has confirmed the deletion or
+    /// left the cluster, and metad forgets the segment.
     Reclaimed,
 }
 
-/// A recovery of a segment, as metad appointed it.
+impl SegmentState {
+    /// Returns the first offset of an open, sealed or trimmed segment.
+    pub fn start(&self) -> Option<Offset> {
+        match *self {
+            Self::Open { start } | Self::Sealed { start, .. } | Self::Trimmed { start, .. } => {
+                Some(start)
+            }
+            Self::Planned | Self::Ready { .. } | Self::Reclaiming | Self::Reclaimed => None,
+        }
+    }
+
+    /// Returns the first offset of an open or sealed segment.
+    pub fn retained_start(&self) -> Option<Offset> {
+        self.start().filter(|_| !self.is_discarded())
+    }
+
+    /// Returns the end and the successor of a sealed or trimmed segment.
+    pub fn decision(&self) -> Option<Decision> {
+        let (Self::Sealed { end, next, .. } | Self::Trimmed { end, next, .. }) = *self else {
+            return None;
+        };
+        Some(Decision { end, next })
+    }
+
+    /// Returns whether the segment is planned or ready.
+    pub fn is_candidate(&self) -> bool {
+        matches!(self, Self::Planned | Self::Ready { .. })
+    }
+
+    /// Returns whether the segment is planned, ready or open, and so may still get records.
+    pub fn is_unsealed(&self) -> bool {
+        self.is_candidate() || matches!(self, Self::Open { .. })
+    }
+
+    /// Returns whether the segment is reclaiming or reclaimed.
+    pub fn is_abandoned(&self) -> bool {
+        matches!(self, Self::Reclaiming | Self::Reclaimed)
+    }
+
+    /// Returns whether the segment is trimmed, reclaiming or reclaimed, so that no node keeps it.
+    pub fn is_discarded(&self) -> bool {
+        self.is_abandoned() || matches!(self, Self::Trimmed { .. })
+    }
+
+    /// Returns the variant's name in lower case.
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::Planned => "planned",
+            Self::Ready { .. } => "ready",
+            Self::Open { .. } => "open",
+            Self::Sealed { .. } => "sealed",
+            Self::Trimmed { .. } => "trimmed",
+            Self::Reclaiming => "reclaiming",
+            Self::Reclaimed => "reclaimed",
+        }
+    }
+}
+
+/// metad's appointment of an agent that finds the end of a segment whose primary failed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Recovery {
+    /// The epoch with which the agent fences the replicas.
     pub epoch: Epoch,
     pub agent: NodeId,
-    /// The agent's life when it was appointed: its right ends with it.
+    /// The agent's incarnation at its appointment. A restart ends the appointment.
     pub agent_incarnation: Incarnation,
-    /// The agent's own candidate.
+    /// The successor that the agent begins, unless it finds a seal entry that names another.
     pub candidate: SegmentId,
-    /// The start of the recovered segment, where metad knows it (it is in the chain).
+    /// The first offset of the segment under recovery.
     pub start: Offset,
-    /// An operator accepted the loss of what no reachable replica holds: the agent decides by those
-    /// that answer. Its candidate has `binder == Loss(epoch)`.
+    /// An operator accepted the loss of the records that no reachable replica holds, so the agent
+    /// decides without a recovery quorum.
     pub loss_accepted: bool,
 }
 
 impl Recovery {
-    /// Who may begin the candidate.
+    /// Returns the right with which this recovery begins its candidate.
     pub fn binder(&self) -> Binder {
         if self.loss_accepted {
             Binder::Loss(self.epoch)
@@ -120,74 +189,68 @@ impl Recovery {
 pub struct SegmentView {
     pub spec: SegmentSpec,
     pub state: SegmentState,
-    /// The life of the primary's process that reported `Ready`; only that process may write.
+    /// The primary's incarnation that reported `Ready`; only that process may write. `None` before
+    /// the report.
     pub primary_incarnation: Option<Incarnation>,
     /// The latest recovery of this segment, if any.
     pub recovery: Option<Recovery>,
-    /// metad wants this candidate back: its binder answers `Released` if it is alive and has not
-    /// switched to it.
+    /// metad wants to reclaim this candidate. The prior segment's primary reports `Released` unless
+    /// it has already switched to the candidate.
     pub release_asked: bool,
-    /// An operator's roll, a drain or a dead follower asks the primary to roll; compare with the
-    /// last one acted on.
+    /// Counts metad's requests to roll this segment. The primary rolls when the number rises.
     pub roll_requested: u32,
-    /// Why it was last asked to.
+    /// The reason for the latest of these requests.
     pub roll_reason: Option<RollReason>,
-    /// The trace of the roll, or of the latest recovery, that ends this segment; its successors
-    /// take theirs from here.
+    /// The trace of the roll or latest recovery that ends this segment, if there is one.
     pub trace: Option<TraceContext>,
 }
 
 impl SegmentView {
-    /// It was decided, or is to be, by an accepted loss: metad's word may differ from what its own
-    /// nodes had decided.
-    pub fn lost(&self) -> bool {
-        let recovery = self
-            .recovery
-            .as_ref()
-            .filter(|recovery| recovery.loss_accepted);
-        recovery.is_some_and(|recovery| match self.state {
-            SegmentState::Sealed { next, .. } | SegmentState::Trimmed { next, .. } => {
-                next == recovery.candidate
-            }
-            SegmentState::Planned
-            | SegmentState::Ready { .. }
-            | SegmentState::Open { .. }
-            | SegmentState::Reclaiming
-            | SegmentState::Reclaimed => false,
-        })
+    /// Creates a view with no primary incarnation, recovery, request or trace.
+    pub fn new(spec: SegmentSpec, state: SegmentState) -> Self {
+        SegmentView {
+            spec,
+            state,
+            primary_incarnation: None,
+            recovery: None,
+            release_asked: false,
+            roll_requested: 0,
+            roll_reason: None,
+            trace: None,
+        }
     }
 
-    /// Where it starts, if that is decided.
+    /// Returns whether a recovery with an accepted loss sealed the segment. metad's decision may
+    /// then differ from one that the replicas reached earlier.
+    pub fn lost(&self) -> bool {
+        let next = self.state.decision().map(|decision| decision.next);
+        let recovery = self.recovery.as_ref();
+        recovery.is_some_and(|recovery| recovery.loss_accepted && next == Some(recovery.candidate))
+    }
+
+    /// Returns the first offset of an open, sealed or trimmed segment.
     pub fn start(&self) -> Option<Offset> {
-        match self.state {
-            SegmentState::Open { start }
-            | SegmentState::Sealed { start, .. }
-            | SegmentState::Trimmed { start, .. } => Some(start),
-            SegmentState::Planned
-            | SegmentState::Ready { .. }
-            | SegmentState::Reclaiming
-            | SegmentState::Reclaimed => None,
-        }
+        self.state.start()
     }
 }
 
 /// Why metad asks a primary to roll.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum RollReason {
-    /// An operator, by hand.
+    /// An operator ran `seam roll`.
     Operator,
-    /// One of its nodes is to be emptied.
+    /// One of the segment's nodes is draining.
     Drain,
-    /// One of its nodes is dead, or its disk failed.
+    /// One of the segment's nodes is dead or has a failed disk.
     ReplicaLost,
 }
 
-/// Liveness and policy of a segd node.
+/// Whether a segd node is alive and takes new segments.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum NodeState {
     Live,
-    /// Takes no new segments; its primaries roll away.
+    /// The node is alive but gets no new segments, and metad rolls its open segments away.
     Draining,
     Dead,
 }
@@ -212,6 +275,7 @@ pub struct TopicView {
     pub id: TopicId,
     pub name: String,
     pub config: TopicConfig,
+    /// The ids of the ranges, by range index.
     pub ranges: Vec<RangeId>,
     pub deleted: bool,
 }
@@ -222,19 +286,19 @@ pub enum MetaItem {
     Topic(TopicView),
     Segment(SegmentView),
     Node(NodeView),
-    /// Only in a full snapshot: every id below was given out. One of those that is not among the
-    /// segments of the snapshot is gone for ever: no chain needs it, and who still holds files of
-    /// it deletes them.
+    /// Sent only in a full snapshot. metad has assigned every segment id below `next_segment`. Such
+    /// a segment that the snapshot does not list no longer exists, and nodes delete its files.
     Ids {
         next_segment: SegmentId,
     },
 }
 
-/// What changed at one version of metad's state. `reset` is true for a full snapshot: forget what
-/// you knew.
+/// One message of the watch stream.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MetaUpdate {
+    /// The version of metad's state that the receiver has after applying `items`.
     pub version: u64,
+    /// `true` if `items` is a full snapshot that replaces everything the receiver knows.
     pub reset: bool,
     pub items: Vec<MetaItem>,
 }

@@ -19,282 +19,252 @@ use serde::{Deserialize, Serialize};
 /// Where a tail starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum TailFrom {
+    /// The log start.
     Earliest,
     /// The committed end at the moment the tail opens.
     Latest,
     Offset(Offset),
 }
 
-/// Client to router.
+/// A message from a client to a router. `range_index` counts a topic's ranges from 0.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ToRouter {
     /// First frame of a produce stream.
     ProduceOpen { topic: String, range_index: u32 },
     /// Payload: one record batch. `seq` counts the appends of this stream from 0.
     Append { seq: u64 },
-    /// First and only frame of a tail stream. `follow: false` ends the stream at the committed end
-    /// found at open.
+    /// The only frame of a tail stream. With `follow` the stream waits for new records; without, it
+    /// ends at the committed end that the range had when the stream opened.
     TailOpen {
         topic: String,
         range_index: u32,
         from: TailFrom,
         follow: bool,
     },
-    /// First and only frame of a query stream.
+    /// The only frame of a query stream. Asks for the range's log start and committed end.
     Offsets { topic: String, range_index: u32 },
 }
 
-/// Router to client.
+/// A message from a router to a client.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FromRouter {
+    /// Accepts `ProduceOpen`, and names the largest batch that the router takes.
     ProduceOpened {
         range: RangeId,
         max_batch_bytes: u32,
     },
-    AppendAck {
-        seq: u64,
-        base_offset: Offset,
-    },
-    /// This append failed; the stream goes on.
-    AppendError {
-        seq: u64,
-        error: WireError,
-    },
-    TailOpened {
-        range: RangeId,
-        start: Offset,
-    },
+    /// The append `seq` is committed. Its first record has `base_offset`.
+    AppendAck { seq: u64, base_offset: Offset },
+    /// The append `seq` failed. The stream stays open.
+    AppendError { seq: u64, error: WireError },
+    /// Accepts `TailOpen`. The tail delivers records from `start` on.
+    TailOpened { range: RangeId, start: Offset },
     /// Payload: whole batches; `next` is the offset after the last record. A first batch may begin
     /// below the asked offset.
-    Records {
-        next: Offset,
-    },
+    Records { next: Offset },
     /// A tail with `follow: false` reached its end.
-    TailEnd {
-        end: Offset,
-    },
+    TailEnd { end: Offset },
+    /// Answers `Offsets` with the log start (`earliest`) and the committed end (`latest`).
     Offsets {
         range: RangeId,
         earliest: Offset,
         latest: Offset,
     },
-    /// The stream is over.
-    Error {
-        error: WireError,
-    },
+    /// The stream failed. This is its last frame.
+    Error { error: WireError },
 }
 
-/// Router to segd.
+/// A message from a router to a segd node, about the frame's segment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ToSegd {
-    /// First frame of an append stream to the primary of the frame's segment. A candidate holds
-    /// what comes before its `Begin`.
+    /// The first frame of an append stream to the primary. If the segment is still a candidate, the
+    /// primary queues the appends until the segment is begun.
     AppendOpen,
     /// Payload: one record batch. `seq` counts the appends of this stream from 0.
     Append { seq: u64 },
-    /// First frame of a tail or fetch stream. `from: None` means the segment's start, whatever it
-    /// will be. `until: Some(end)` ends the stream there; without it the stream follows until
-    /// `End`.
+    /// The first frame of a read stream. `from: None` reads from the segment's start, which may not
+    /// be known yet. The stream ends before the offset `until`, or with the segment if that is
+    /// `None`.
     TailOpen {
         from: Option<Offset>,
         until: Option<Offset>,
     },
-    /// First and only frame of a query stream: what is committed of the frame's segment?
+    /// The only frame of a query stream. Asks for the segment's committed end.
     Committed,
 }
 
-/// segd to router.
+/// A message from a segd node to a router.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FromSegd {
+    /// Accepts `AppendOpen`.
     AppendOpened,
-    AppendAck {
-        seq: u64,
-        base_offset: Offset,
-    },
-    AppendError {
-        seq: u64,
-        error: WireError,
-    },
-    /// The head moved to `next`, which starts at `start`. Appends of this stream with `seq <=
-    /// accepted_through` are still acked here; `None`: none was accepted. All later ones belong to
-    /// `next`, in order.
+    /// The append `seq` is committed. Its first record has `base_offset`.
+    AppendAck { seq: u64, base_offset: Offset },
+    /// The append `seq` failed.
+    AppendError { seq: u64, error: WireError },
+    /// The head moved to the segment `next`, which starts at `start`. The old segment still answers
+    /// this stream's appends up to and including the `seq` in `accepted_through` (`None`: it
+    /// accepted none). The router resends all later ones to `next`, in order.
     Moved {
         next: SegmentId,
         start: Offset,
         accepted_through: Option<u64>,
     },
-    TailOpened {
-        start: Option<Offset>,
-    },
+    /// Accepts `TailOpen`. `start` is the segment's first offset, or `None` if it is not begun.
+    TailOpened { start: Option<Offset> },
     /// Payload: whole batches, all committed; `next` is the offset after the last record.
-    Records {
-        next: Offset,
-    },
-    /// The segment ends at `end` and is followed by `next` (decided). Nothing comes after this
-    /// frame.
-    End {
-        end: Offset,
-        next: SegmentId,
-    },
-    /// Answer to `Committed`; `start: None` when not yet begun.
+    Records { next: Offset },
+    /// The segment is decided: it ends at `end`, and `next` follows. This is the last frame.
+    End { end: Offset, next: SegmentId },
+    /// Answers `Committed` with the segment's first offset (`None`: not begun), its committed end,
+    /// and its final end (`None`: not decided).
     Committed {
         start: Option<Offset>,
         committed: Offset,
         end: Option<Offset>,
     },
-    Error {
-        error: WireError,
-    },
+    /// The stream failed. This is its last frame.
+    Error { error: WireError },
 }
 
-/// What a primary measured and hands to its successor.
+/// The write rate and roll latency that the old primary passes on, so that the new primary can
+/// place its soft mark before it has measured anything.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Pace {
     pub rate_bytes_per_s: u64,
     pub rate_records_per_s: u64,
-    /// Announce-to-ready of recent rolls, a decaying maximum; 0: not measured yet.
+    /// A decaying maximum of the time from announcing a roll to a ready candidate; 0 if unknown.
     pub roll_latency_us: u64,
 }
 
-/// The entry that fixes a segment's end. Takes no offset.
+/// The last entry of a segment. It fixes the end and names the successor, and takes no offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct SealEntry {
     /// The offset after the last record of the segment.
     pub end: Offset,
     pub next: SegmentId,
-    /// Hash of the producer table at `end`: the successor checks what it was handed.
+    /// Hash of the producer table at `end`. The new primary checks its copy against it.
     pub table_hash: u64,
 }
 
-/// A segment's end and successor, decided.
+impl SealEntry {
+    /// Returns the decision that holds once an ack quorum has stored this entry.
+    pub fn decision(&self) -> Decision {
+        let SealEntry { end, next, .. } = *self;
+        Decision { end, next }
+    }
+}
+
+/// The final end (exclusive) and the successor of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Decision {
     pub end: Offset,
     pub next: SegmentId,
 }
 
-/// What a recovering agent needs to know of one replica.
+/// What one replica holds, as it tells a recovery agent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ReplicaTail {
-    /// `None`: the replica never learnt a start (nothing was ever written to it).
+    /// The segment's first offset, or `None` if nothing was ever written to this replica.
     pub start: Option<Offset>,
     /// The offset after the last durable record (the start, or 0, if there is none).
     pub durable_end: Offset,
-    /// The primary's own seal entry, if durable here.
+    /// The primary's seal entry, if it is durable on this replica.
     pub seal: Option<SealEntry>,
 }
 
-/// segd to segd. The frame's segment is the one the message is about; its epoch stands in the frame
-/// too.
+/// A message between segd nodes, about the frame's segment. A field `epoch` is the epoch of the
+/// writer that sends the message or that the message answers.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Peer {
-    // -- opening: M's primary to M's followers and back
-    /// "Do you have it open?" Repeated until `Opened`.
+    // Opening a candidate: between its primary and its followers.
+    /// Asks whether the follower has created its replica. Repeated until `Opened` arrives.
     Open,
+    /// The follower has durably created its replica.
     Opened,
 
-    // -- replication: the writer (the primary in epoch 0, a recovery agent in its epoch) to a
-    // replica and back
-    /// Payload: batches `[base, next)` back to back; empty payload with `base == next` carries the
-    /// bound or the seal alone. `table` is the producer table at `start`, sent with the first
-    /// message to a replica that has no start yet.
+    // Replication: between the writer (the primary or a recovery agent) and a replica.
+    /// Carries the batches for the offsets `base..next` as its payload, which may be empty.
     Replicate {
         epoch: Epoch,
+        /// The segment's first offset.
         start: Offset,
         base: Offset,
         next: Offset,
+        /// The writer's committed end.
         committed: Offset,
+        /// The seal entry, if it follows these batches.
         seal: Option<SealEntry>,
+        /// The producer table at `start`, for a replica that may not know the start yet.
         table: Option<TableSnapshot>,
     },
-    /// All below `durable_end` is durable here (received, for `ack = replicated`); `sealed`: the
-    /// seal entry too.
+    /// The replica has stored all records below `durable_end`, and the seal entry if `sealed`. With
+    /// `ack = replicated` the records need not be synced yet.
     Stored {
         epoch: Epoch,
         durable_end: Offset,
         sealed: bool,
     },
-    /// The replica's next expected offset differs from the message's base: send from here.
-    Resend {
-        epoch: Epoch,
-        from: Offset,
-    },
-    /// The replica promised a higher epoch; the sender's rights are over.
-    Fenced {
-        promised: Epoch,
-    },
+    /// `Replicate` did not continue the replica's log. The writer must resend from offset `from`.
+    Resend { epoch: Epoch, from: Offset },
+    /// The replica refuses the writer, because it has promised the higher epoch `promised`.
+    Fenced { promised: Epoch },
 
-    // -- hand-over: N's primary P and M's primary Q. The frame's segment is M.
-    /// P asks Q whether it lives; Q answers at once.
-    Ping {
-        nonce: u64,
-    },
-    Pong {
-        nonce: u64,
-    },
-    /// N's producer table as of `end`: ahead of the switch from P, or from any of N's replicas on
-    /// `TableRequest`. Replaces what came before.
+    // Hand-over to the new primary. The frame names the new segment, and `prior` the old one.
+    /// The old primary checks that the new primary is reachable.
+    Ping { nonce: u64 },
+    /// Answers `Ping` with the same `nonce`.
+    Pong { nonce: u64 },
+    /// The old segment's whole producer table as of offset `end`. The old primary sends it before
+    /// the switch, and any old replica sends it in answer to `TableRequest`.
     Table {
         prior: SegmentId,
         end: Offset,
         snapshot: TableSnapshot,
     },
-    /// M's primary, begun without P (by `SealHeld` or metad), asks a replica of N for the table at
-    /// N's end.
-    TableRequest {
-        prior: SegmentId,
-    },
-    /// Fixes M's start. Repeated until `Begun`. `delta` holds the entries changed since the last
-    /// `Table`; `removed` those gone. `pace` hands on what P measured, so that M's first soft mark
-    /// is not blind.
+    /// The new primary asks an old replica for the final producer table. It does so when it learned
+    /// its start from `SealHeld` or from metad and not from `Begin`.
+    TableRequest { prior: SegmentId },
+    /// Sets the new segment's start to `end`, the old segment's end. Repeated until `Begun`.
     Begin {
         prior: SegmentId,
+        /// The sender's right to begin the segment. It must match the segment's spec.
         binder: Binder,
         end: Offset,
+        /// The producer entries that changed since the last `Table`.
         delta: TableSnapshot,
+        /// The producers that left the table since the last `Table`.
         removed: Vec<crate::ProducerId>,
+        /// Hash of the whole producer table at `end`.
         table_hash: u64,
         pace: Pace,
     },
-    Begun {
-        start: Offset,
-    },
+    /// Confirms `Begin` with the new segment's first offset.
+    Begun { start: Offset },
 
-    // -- the gate: M's primary and N's replicas. The frame's segment is N.
-    /// "Tell me, primary of `watcher`, when you hold N's seal entry durable." Idempotent; answered
-    /// again on each.
-    SubscribeSeal {
-        watcher: SegmentId,
-    },
-    SealHeld {
-        seal: SealEntry,
-    },
-    /// N's primary tells its followers that N is decided.
-    Decided {
-        decision: Decision,
-    },
+    // Deciding the old segment. The frame names the old segment.
+    /// The primary of the candidate `watcher` asks a replica to send `SealHeld` once it holds the
+    /// seal entry. The replica answers each repetition.
+    SubscribeSeal { watcher: SegmentId },
+    /// The replica stored the seal entry durably before any fence. An ack quorum of these messages
+    /// opens the new segment's gate.
+    SealHeld { seal: SealEntry },
+    /// The old primary tells its followers that the segment is decided.
+    Decided { decision: Decision },
 
-    // -- recovery: an agent and N's replicas. The frame's segment is N.
-    /// Promise `epoch` durably, then answer. Repeated until `Promised` or `Fenced`. With
-    /// `loss_accepted`, a replica that does not know where its tail ends answers with what it has.
-    Fence {
-        epoch: Epoch,
-        loss_accepted: bool,
-    },
-    Promised {
-        epoch: Epoch,
-        tail: ReplicaTail,
-    },
-    /// The replica cannot answer: its disk was lost or its tail is unknown. Never counts as empty.
-    CannotAnswer {
-        epoch: Epoch,
-    },
-    /// The agent reads what it lacks.
-    RecoveryFetch {
-        epoch: Epoch,
-        from: Offset,
-    },
-    /// Payload: batches `[base, next)`.
+    // Recovery: between the agent and the replicas of the segment under recovery.
+    /// Asks the replica to promise durably that it refuses writers below `epoch`. Repeated until
+    /// `Promised` or `Fenced` arrives. With `loss_accepted`, a replica that may have lost records
+    /// answers with those that it has.
+    Fence { epoch: Epoch, loss_accepted: bool },
+    /// The promise is durable, and `tail` describes what the replica holds.
+    Promised { epoch: Epoch, tail: ReplicaTail },
+    /// The replica may have lost records, or its whole disk. The agent must not count it as empty.
+    CannotAnswer { epoch: Epoch },
+    /// The agent asks for the records from offset `from` on, which its own replica lacks.
+    RecoveryFetch { epoch: Epoch, from: Offset },
+    /// Answers `RecoveryFetch` with the batches for `base..next` as its payload. `start` is the
+    /// segment's first offset, and `table`, if sent, is the producer table at `start`.
     RecoveryData {
         epoch: Epoch,
         base: Offset,

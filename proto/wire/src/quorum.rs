@@ -1,20 +1,21 @@
-//! How many of a segment's replicas are enough.
+//! The quorum sizes of a segment.
 
-/// A segment of so many replicas (R), of which `ack` (A) hold a record before it is acked.
+/// A segment's replica count and ack quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Quorum {
     pub replicas: usize,
+    /// Number of replicas that must hold a record before it is acknowledged.
     pub ack: usize,
 }
 
 impl Quorum {
-    /// Replicas on which it must be open before it may be chosen: A to write, R - A + 1 to be
-    /// recovered if it must be.
+    /// Returns how many replicas of a candidate must exist before a roll may choose it: enough both
+    /// to write to it and to recover it.
     pub fn open(self) -> usize {
         self.ack.max(self.recovery())
     }
 
-    /// Replicas that recovery must hear: R - A + 1, so that it meets every ack quorum.
+    /// Returns how many replicas a recovery must fence so that they overlap every ack quorum.
     pub fn recovery(self) -> usize {
         self.replicas - self.ack + 1
     }
@@ -25,7 +26,7 @@ mod tests {
     use super::Quorum;
 
     #[test]
-    fn a_recovery_meets_every_ack() {
+    fn the_recovery_quorum_overlaps_every_ack_quorum() {
         for (replicas, ack, open, recovery) in [
             (1, 1, 1, 1),
             (3, 2, 2, 2),
@@ -34,11 +35,7 @@ mod tests {
             (5, 3, 3, 3),
         ] {
             let quorum = Quorum { replicas, ack };
-            assert_eq!(
-                (quorum.open(), quorum.recovery()),
-                (open, recovery),
-                "{quorum:?}"
-            );
+            assert_eq!((quorum.open(), quorum.recovery()), (open, recovery));
         }
     }
 }

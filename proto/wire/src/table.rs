@@ -1,15 +1,15 @@
-//! The producer table as it travels: in segment headers, in `Begin`, in the seal entry's hash.
+//! The serialized form of the producer table, by which segd recognizes retried batches.
 //!
-//! The table itself, a pure function of the log, lives in `segd/core`.
+//! `segd-core` holds the table's logic.
 
 use crate::{Offset, ProducerId};
 use serde::{Deserialize, Serialize};
 
-/// Batches remembered per producer, and so the most that one may have in flight: a retry of any of
-/// them is known for one.
+/// Number of batches that the table remembers for each producer. A producer must not have more in
+/// flight, or segd could fail to recognize a retry.
 pub const REMEMBERED_BATCHES: usize = 16;
 
-/// One batch remembered for a retry: its sequences and where it landed.
+/// A written batch: the sequences of its first and last record, and its first offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct RememberedBatch {
     pub base_sequence: i32,

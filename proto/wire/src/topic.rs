@@ -1,95 +1,86 @@
-//! Topic settings, their bounds and defaults.
+//! The settings of a topic, and the rules for its name.
+//!
+//! Each setting is declared once, in the table below. Its bound check, its flag, its help and its
+//! line in `seam topic describe` all come from there. To add a setting, add a row and regenerate
+//! `docs/settings.md` as that page says. metad's log and the segment headers store [`TopicConfig`]
+//! in postcard, so a new row changes the wire and disk formats.
 
-mod words;
+mod setting;
 
-pub use words::UnknownWord;
+pub use crate::choice::UnknownWord;
+pub use setting::{ANY, SettingUnit, TopicSetting};
 
 use crate::Quorum;
+use crate::choice::choice;
+use SettingUnit::{Bytes, Count, Millis, Word};
 use serde::{Deserialize, Serialize};
+use setting::topic_settings;
 use thiserror::Error;
 
-/// When a roll is announced. The modes differ in the soft mark alone.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Anticipation {
-    /// At an adaptive soft mark below the hard cap (default).
-    #[default]
-    Soft,
-    /// As soon as the segment is open: a standing spare, ready for unplanned rolls too.
-    AtOpen,
-    /// Only at the hard cap; appends are held until the successor is ready. The old behaviour, for
-    /// comparison.
-    Off,
+// name: type = default, flag, unit, bounds;
+topic_settings! {
+    fixed {
+        /// Number of ranges: parts of the topic that are each ordered and written independently.
+        ranges: u32 = 1, "ranges", Count, 1..=256;
+        /// Number of copies of each segment.
+        replicas: u8 = 3, "replicas", Count, 1..=7;
+        /// Number of replicas that must hold a record before it is acknowledged: at most all, and
+        /// at least 2 if there are several. Without the flag, `seam topic create` takes a majority.
+        ack_quorum: u8 = 2, "ack-quorum", Count, 1..=7;
+        /// What an acknowledgement guarantees.
+        ack: AckMode = AckMode::default(), "ack", Word(AckMode::WORDS), ANY;
+    }
+    alterable {
+        /// How metad chooses the nodes of a new segment.
+        placement: Placement = Placement::default(), "placement", Word(Placement::WORDS), ANY;
+        /// When the primary asks metad to prepare the next segment.
+        anticipation: Anticipation = Anticipation::default(),
+            "anticipation", Word(Anticipation::WORDS), ANY;
+        /// The size at which a segment rolls: its hard cap.
+        segment_bytes: u64 = 1 << 30, "segment-bytes", Bytes, 16 << 10..=64 << 30;
+        /// The number of records at which a segment rolls; 0 means no limit.
+        segment_records: u64 = 0, "segment-records", Count, ANY;
+        /// The age, such as 10m, at which a segment that has records rolls; 0 means no limit.
+        max_age_ms: u64 = 0, "max-age", Millis, ANY;
+        /// Each range keeps at least this size, such as 10GiB, of its newest sealed segments, and
+        /// deletes older segments whole; 0 means no limit.
+        retention_bytes: u64 = 0, "retention-bytes", Bytes, ANY;
+        /// How long a segment is kept after it was sealed, such as 7d; 0 means no limit.
+        retention_ms: u64 = 0, "retention-age", Millis, ANY;
+    }
 }
 
-/// What an ack means.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum AckMode {
-    /// Synced to disk on `ack_quorum` replicas (default).
-    #[default]
-    Durable,
-    /// Received by `ack_quorum` replicas; lost if all of them lose power at once.
-    Replicated,
+choice! {
+    /// When the primary announces a roll. The modes differ only in the soft mark.
+    Anticipation, "anticipation" {
+        /// Before the segment is full, as early as the write rate and recent rolls require.
+        Soft = "soft",
+        /// As soon as the segment opens, so that a successor is ready for unplanned rolls too.
+        AtOpen = "at-open",
+        /// Only when the segment is full, so appends wait for the successor. For comparisons.
+        Off = "off",
+    }
 }
 
-/// Where the replicas of a successor go.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Placement {
-    /// Failure domains first, then load and free space (default).
-    #[default]
-    Balanced,
-    /// The next nodes in order.
-    RoundRobin,
-    /// The primary stays on its node, followers as in `Balanced`.
-    Sticky,
+choice! {
+    /// What an acknowledgement guarantees.
+    AckMode, "ack" {
+        /// An ack quorum has synced the record to disk.
+        Durable = "durable",
+        /// An ack quorum has received the record. It is lost if they all lose power at once.
+        Replicated = "replicated",
+    }
 }
 
-/// Settings of a topic. `Default` is what `seam topic create` gives without flags.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct TopicConfig {
-    /// Independent, totally ordered slices of the key space. 1..=256.
-    pub ranges: u32,
-    /// Replicas of each segment (R). 1..=7.
-    pub replicas: u8,
-    /// Replicas that must hold a record before it is acked (A). 1..=R; 1 with R > 1 is refused.
-    pub ack_quorum: u8,
-    pub ack: AckMode,
-    pub placement: Placement,
-    pub anticipation: Anticipation,
-    /// The hard cap: at this fill the head switches if a successor is ready. Bytes, 16 KiB..=64
-    /// GiB.
-    pub segment_bytes: u64,
-    /// Roll after so many records; 0: no such limit.
-    pub segment_records: u64,
-    /// Roll a non-empty segment at this age. Milliseconds; 0: no such limit.
-    pub max_age_ms: u64,
-    /// Of each range the newest sealed segments are kept, at least so many bytes of them; older
-    /// ones are deleted whole, oldest first. Bytes; 0: no such limit. Read from the topic's newest
-    /// settings, so a change holds at once.
-    pub retention_bytes: u64,
-    /// A segment is deleted whole so long after it was sealed, oldest first. Milliseconds; 0: no
-    /// such limit. Holds at once.
-    pub retention_ms: u64,
-}
-
-impl Default for TopicConfig {
-    fn default() -> Self {
-        TopicConfig {
-            ranges: 1,
-            replicas: 3,
-            ack_quorum: 2,
-            ack: AckMode::Durable,
-            placement: Placement::Balanced,
-            anticipation: Anticipation::Soft,
-            segment_bytes: 1 << 30,
-            segment_records: 0,
-            max_age_ms: 0,
-            retention_bytes: 0,
-            retention_ms: 0,
-        }
+choice! {
+    /// How metad chooses the nodes of a new segment.
+    Placement, "placement" {
+        /// Spread over failure domains first, then choose by load and free space.
+        Balanced = "balanced",
+        /// Take the next nodes in order.
+        RoundRobin = "round-robin",
+        /// Keep the primary on its node, and choose the followers as in balanced.
+        Sticky = "sticky",
     }
 }
 
@@ -99,23 +90,23 @@ pub enum TopicConfigError {
     #[error("topic name {0:?} is not 1 to 128 of the characters a-z A-Z 0-9 . _ -")]
     Name(String),
     #[error(
-        "topic names that begin with {INTERNAL_PREFIX:?} belong to Seamlog itself; {0:?} is one: choose another"
+        "cannot use {0:?}: topics that begin with {INTERNAL_PREFIX:?} belong to Seamlog itself"
     )]
     Reserved(String),
-    #[error("ranges must be 1 to 256, not {0}")]
-    Ranges(u32),
-    #[error("replicas must be 1 to 7, not {0}")]
-    Replicas(u8),
-    #[error("ack quorum {quorum} is not within 1 to replicas ({replicas})")]
+    #[error("{setting} must be {bounds}, not {value}")]
+    OutOfBounds {
+        setting: &'static str,
+        bounds: String,
+        value: String,
+    },
+    #[error("ack quorum {quorum} is larger than the number of replicas ({replicas})")]
     Quorum { quorum: u8, replicas: u8 },
     #[error("ack quorum 1 of {0} replicas could lose acked records with one disk; use at least 2")]
     QuorumOfOne(u8),
-    #[error("segment bytes must be 16384 to 68719476736, not {0}")]
-    SegmentBytes(u64),
 }
 
 impl TopicConfig {
-    /// Of a new segment.
+    /// Returns the quorum sizes of the topic's segments.
     pub fn quorum(&self) -> Quorum {
         Quorum {
             replicas: self.replicas.into(),
@@ -123,41 +114,32 @@ impl TopicConfig {
         }
     }
 
-    /// Checks every bound. Errors name the setting and its bounds.
+    /// Checks the bounds of every setting, and that the ack quorum suits the replica count.
     pub fn validate(&self) -> Result<(), TopicConfigError> {
-        if !(1..=256).contains(&self.ranges) {
-            return Err(TopicConfigError::Ranges(self.ranges));
+        for setting in Self::SETTINGS {
+            setting.check(self)?;
         }
-        if !(1..=7).contains(&self.replicas) {
-            return Err(TopicConfigError::Replicas(self.replicas));
+        let (quorum, replicas) = (self.ack_quorum, self.replicas);
+        if quorum > replicas {
+            return Err(TopicConfigError::Quorum { quorum, replicas });
         }
-        if self.ack_quorum < 1 || self.ack_quorum > self.replicas {
-            return Err(TopicConfigError::Quorum {
-                quorum: self.ack_quorum,
-                replicas: self.replicas,
-            });
-        }
-        if self.ack_quorum == 1 && self.replicas > 1 {
-            return Err(TopicConfigError::QuorumOfOne(self.replicas));
-        }
-        if !((16 << 10)..=(64 << 30)).contains(&self.segment_bytes) {
-            return Err(TopicConfigError::SegmentBytes(self.segment_bytes));
+        if quorum == 1 && replicas > 1 {
+            return Err(TopicConfigError::QuorumOfOne(replicas));
         }
         Ok(())
     }
 }
 
-/// Topics whose names begin so hold what Seamlog keeps for itself, such as the logs of consumer
-/// groups. They are topics like any other; clients neither make, write nor delete them by name, and
-/// do not list them unless asked.
+/// The name prefix of Seamlog's own topics, such as the logs of consumer groups. The servers treat
+/// them like any topic, but the SDK does not let users create, write or delete them.
 pub const INTERNAL_PREFIX: &str = "seam.";
 
-/// Whether a topic holds what Seamlog keeps for itself.
+/// Returns whether `name` begins with [`INTERNAL_PREFIX`].
 pub fn is_internal(name: &str) -> bool {
     name.starts_with(INTERNAL_PREFIX)
 }
 
-/// Checks the name of a topic that a user makes, writes or deletes.
+/// Like [`validate_name`], but also rejects the names of internal topics.
 pub fn validate_user_name(name: &str) -> Result<(), TopicConfigError> {
     validate_name(name)?;
     if is_internal(name) {

@@ -1,4 +1,4 @@
-//! `seam completion`: what a shell needs to complete commands and flags.
+//! `seam completion`: prints a shell's completion script.
 
 use crate::args::Cli;
 use crate::output::Out;
@@ -18,8 +18,6 @@ pub struct Completion {
 }
 
 impl Completion {
-    /// # Errors
-    /// Standard output cannot be written.
     pub fn run(self, out: &mut Out) -> Result<()> {
         let mut script = Vec::new();
         generate(self.shell, &mut Cli::command(), "seam", &mut script);

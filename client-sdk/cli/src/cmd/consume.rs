@@ -1,70 +1,65 @@
-//! `seam consume`: a topic's records to standard output, one a line.
+//! `seam consume`: prints a topic's records, one per line.
 
-use super::place::{PLACES, Place};
+use super::position::{POSITION_HELP, parse_position};
 use super::record_view::print;
 use crate::args::Global;
 use crate::cmd::consume_group;
 use crate::output::Out;
 use crate::session;
+use crate::units::parse_duration;
 use anyhow::{Result, ensure};
 use clap::Args;
 use futures::FutureExt;
 use seamlog::ReadFrom;
 
-/// Print a topic's records, one a line.
+/// Print a topic's records, one per line.
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "\
 Examples:
-  seam consume events --from earliest                      everything there is, across all segments
-  seam consume events --from latest --follow               what comes from now on
-  seam consume events --from 5000 --count 10 --json        offsets, keys and headers too
-  seam consume events --from -10                           the last ten of each range
-  seam consume events --from 1h                            what was written within the last hour
-  seam consume events --from 2026-11-29T12:00:00Z          from the first record of that moment on
-  seam consume events --from earliest --range 0 | head
-  seam consume events --group billing --follow             as a member of a group: its share of the ranges,
-                                                           from where the group was, committing what it prints
+  seam consume events --from earliest                all records
+  seam consume events --from latest --follow         new records, as they arrive
+  seam consume events --from 5000 --count 10 --json  with offsets, keys and headers
+  seam consume events --from -10                     the last ten records of each range
+  seam consume events --from 1h                      the records of the last hour
+  seam consume events --from 2026-11-29T12:00:00Z    the records since that time
+  seam consume events --range 0 | head               the first records of one range
+  seam consume events --group billing --follow       as a member of a consumer group
 
-What retention deleted before it was read is told on standard error.")]
+If retention deletes records before they are read, a warning goes to standard error.")]
 pub struct Consume {
     pub topic: String,
-    #[arg(long, value_name = "WHERE", allow_hyphen_values = true, help = format!("Where to begin: {PLACES} [default: earliest]"))]
-    pub from: Option<Place>,
-    /// End after so many records.
+    /// Where to start reading.
+    #[arg(long, value_name = "WHERE", value_parser = parse_position, allow_hyphen_values = true)]
+    #[arg(default_value = "earliest", help = format!("Where to start: {POSITION_HELP}"))]
+    pub from: ReadFrom,
+    /// Stop after this number of records.
     #[arg(long, value_name = "N")]
     pub count: Option<u64>,
-    /// Wait for what comes; without it, end where the topic ended at the start.
+    /// Keep waiting for new records. By default the command stops at the topic's current end.
     #[arg(long, short)]
     pub follow: bool,
-    /// Only this range; without it all of them, each in its own order.
+    /// Read only this range. By default all ranges are read, each in its own order.
     #[arg(long, value_name = "INDEX")]
     pub range: Option<u32>,
-    /// Read as a member of this consumer group: each record goes to one of its members. What is
-    /// printed is committed; --from counts only where nothing is committed yet. Ends with Ctrl-C
-    /// after a last commit.
+    /// Read as a member of this consumer group, and commit the printed records. Each record goes to
+    /// one member. --from applies only to ranges without a commit. Ctrl-C commits and exits.
     #[arg(long, short, value_name = "GROUP")]
     pub group: Option<String>,
-    /// With --group: a member silent for so long loses its ranges to the others [default: 10s].
-    #[arg(long, value_name = "TIME", value_parser = crate::units::parse_duration, requires = "group")]
+    /// With --group: the other members take over if this one is silent this long [default: 10s].
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, requires = "group")]
     pub session_timeout: Option<std::time::Duration>,
 }
 
 impl Consume {
-    /// # Errors
-    /// No such topic or offset, or the cluster cannot be reached.
+    /// Prints records until the end of the topic, `--count` or an error.
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
-        if let Some(group) = self.group.clone() {
-            ensure!(
-                self.range.is_none(),
-                "a member of a group gets its ranges from the group: leave out --range or --group"
-            );
-            return consume_group::run(&session::open(global)?, &group, &self, out).await;
+        if let Some(group) = &self.group {
+            let conflict = "a group assigns the ranges itself: leave out --range or --group";
+            ensure!(self.range.is_none(), conflict);
+            return consume_group::run(&session::open(global)?, group, &self, out).await;
         }
-        let from = self.from.map_or(ReadFrom::Earliest, |place| place.0);
-        let mut builder = session::open(global)?
-            .consumer(&self.topic)
-            .from(from)
-            .follow(self.follow);
+        let builder = session::open(global)?.consumer(&self.topic);
+        let mut builder = builder.from(self.from).follow(self.follow);
         if let Some(range) = self.range {
             builder = builder.range(range);
         }
@@ -74,27 +69,13 @@ impl Consume {
             let next = match consumer.next().now_or_never() {
                 Some(next) => next,
                 None => {
-                    // Nothing at hand: show what there is before waiting for more.
+                    // No record is ready, so show the buffered ones before waiting.
                     out.flush()?;
                     consumer.next().await
                 }
             };
-            let record = match next {
-                None => break,
-                Some(Err(missed)) if missed.is_passing() => {
-                    out.flush()?;
-                    eprintln!("seam: {missed}");
-                    continue;
-                }
-                Some(Err(error)) => {
-                    // What came before the error is the reader's.
-                    out.flush()?;
-                    return Err(error.into());
-                }
-                Some(Ok(record)) => record,
-            };
-            print(&record, out)?;
-            left -= 1;
+            let Some(record) = next else { break };
+            left -= print(record, out)?;
         }
         if left == self.count.unwrap_or(u64::MAX) && left > 0 && !out.is_json() {
             eprintln!("seam: 0 records from there to the end; --follow waits for more");

@@ -1,134 +1,92 @@
-//! `seam consume --group`: a member of a group that commits what it has printed, never more.
+//! `seam consume --group`: a group member that commits records only after it has printed them.
 
 use super::consume::Consume;
 use super::record_view::print;
-use crate::interrupt::interrupted;
+use crate::interrupt::Signals;
 use crate::output::Out;
 use anyhow::Result;
 use futures::FutureExt;
-use seamlog::{Client, CommitError, GroupConsumer, Offset, ReadFrom};
-use std::collections::BTreeMap;
+use seamlog::{Client, CommitError, GroupConsumer, Offset};
 use std::time::{Duration, Instant};
 
-/// What is printed is committed after so many records, or so long.
+/// A busy member commits after this number of records or after `COMMIT_EVERY`, whichever is first.
 const COMMIT_RECORDS: u64 = 1_000;
 const COMMIT_EVERY: Duration = Duration::from_millis(500);
-/// How often it looks whether it has come to the end.
-const GLANCE: Duration = Duration::from_millis(50);
+/// How often an idle member without `--follow` checks whether it has reached the end.
+const END_POLL: Duration = Duration::from_millis(50);
 
-/// Printed and not committed.
-struct Uncommitted {
-    records: u64,
-    since: Instant,
-}
-
-/// # Errors
-/// No such topic, the cluster cannot be reached, or the group goes on without this member and does
-/// not take it back.
+/// Joins `group` and prints this member's share of the records, until the end of the topic,
+/// `--count` or a signal. Then commits and leaves the group.
 pub async fn run(client: &Client, group: &str, asked: &Consume, out: &mut Out) -> Result<()> {
-    let from = asked.from.map_or(ReadFrom::Earliest, |place| place.0);
-    let mut builder = client
-        .consumer(&asked.topic)
-        .group(group)
-        .from(from)
-        .auto_commit(None);
+    let builder = client.consumer(&asked.topic).group(group);
+    let mut builder = builder.from(asked.from).auto_commit(None);
     if let Some(timeout) = asked.session_timeout {
         builder = builder.session_timeout(timeout);
     }
     let label = format!("seam consume, pid {}", std::process::id());
     let mut consumer = builder.label(label).build().await?;
-    let ends = if asked.follow {
-        None
-    } else {
-        Some(ends(client, &asked.topic).await?)
-    };
-    let mut interrupted = Box::pin(interrupted()?);
-    let mut left = asked.count.unwrap_or(u64::MAX);
-    let mut uncommitted = Uncommitted {
-        records: 0,
-        since: Instant::now(),
-    };
-    while left > 0 {
+    let mut ends = Vec::new();
+    if !asked.follow {
+        for range in client.admin().describe_topic(&asked.topic).await?.ranges {
+            ends.push(client.offsets(&asked.topic, range.index).await?.latest);
+        }
+    }
+    let mut signals = Signals::watch()?;
+    let (mut printed, mut committed, mut committed_at) = (0, 0, Instant::now());
+    while asked.count.is_none_or(|count| printed < count) {
         let next = match consumer.next().now_or_never() {
             Some(next) => next,
             None => {
-                // Nothing at hand: what was printed is out and committed before more is waited for.
-                commit(&mut consumer, &mut uncommitted, out).await?;
-                if ends.as_ref().is_some_and(|ends| at_end(&consumer, ends)) {
-                    if left == asked.count.unwrap_or(u64::MAX) && !out.is_json() {
-                        eprintln!(
-                            "seam: 0 records: nothing is there that {group} has not read; --follow waits for more"
-                        );
+                // No record is ready, so commit before waiting.
+                commit(&mut consumer, printed - committed, out).await?;
+                (committed, committed_at) = (printed, Instant::now());
+                if !asked.follow && at_end(&consumer, &ends) {
+                    if printed == 0 && !out.is_json() {
+                        eprintln!("seam: 0 records: {group} has read all; --follow waits for more");
                     }
                     break;
                 }
                 tokio::select! {
                     biased;
-                    _ = &mut interrupted => break,
+                    _ = signals.next() => break,
                     next = consumer.next() => next,
-                    () = tokio::time::sleep(GLANCE), if ends.is_some() => continue,
+                    () = tokio::time::sleep(END_POLL), if !asked.follow => continue,
                 }
             }
         };
         let Some(record) = next else { break };
-        match record {
-            Ok(record) => print(&record, out)?,
-            Err(error) if error.is_passing() => {
-                eprintln!("seam: {error}");
-                continue;
-            }
-            Err(error) => return Err(error.into()),
-        }
-        left -= 1;
-        uncommitted.records += 1;
-        if uncommitted.records >= COMMIT_RECORDS || uncommitted.since.elapsed() >= COMMIT_EVERY {
-            commit(&mut consumer, &mut uncommitted, out).await?;
-            if interrupted.as_mut().now_or_never().is_some() {
+        printed += print(record, out)?;
+        if printed - committed >= COMMIT_RECORDS || committed_at.elapsed() >= COMMIT_EVERY {
+            commit(&mut consumer, printed - committed, out).await?;
+            (committed, committed_at) = (printed, Instant::now());
+            if signals.next().now_or_never().is_some() {
                 break;
             }
         }
     }
-    commit(&mut consumer, &mut uncommitted, out).await?;
-    consumer.close().await?;
-    out.flush()
+    commit(&mut consumer, printed - committed, out).await?;
+    Ok(consumer.close().await?)
 }
 
-/// A commit that came too late is no failure: others print those records again.
-async fn commit(
-    consumer: &mut GroupConsumer,
-    uncommitted: &mut Uncommitted,
-    out: &mut Out,
-) -> Result<()> {
+/// Flushes the output, and commits if there are `uncommitted` records. A commit that was fenced or
+/// went unanswered only causes a warning: at worst another member prints the records again.
+async fn commit(consumer: &mut GroupConsumer, uncommitted: u64, out: &mut Out) -> Result<()> {
     out.flush()?;
-    if uncommitted.records > 0 {
-        match consumer.commit().await {
-            Ok(()) => {}
-            Err(error @ CommitError::Fenced { .. }) => eprintln!("seam: {error}"),
-            Err(error @ CommitError::Unknown { .. }) => eprintln!("seam: {error}"),
-            Err(error @ CommitError::Over(_)) => return Err(error.into()),
-        }
+    if uncommitted > 0
+        && let Err(error) = consumer.commit().await
+    {
+        let (CommitError::Fenced { .. } | CommitError::Unknown { .. }) = error else {
+            return Err(error.into());
+        };
+        eprintln!("seam: {error}");
     }
-    *uncommitted = Uncommitted {
-        records: 0,
-        since: Instant::now(),
-    };
     Ok(())
 }
 
-/// The end of each range now.
-async fn ends(client: &Client, topic: &str) -> Result<BTreeMap<u32, Offset>> {
-    let ranges = client.admin().describe_topic(topic).await?.config.ranges;
-    let mut ends = BTreeMap::new();
-    for range in 0..ranges {
-        ends.insert(range, client.offsets(topic, range).await?.latest);
-    }
-    Ok(ends)
-}
-
-/// Whether the member has all that it is to have, and has read it.
-fn at_end(consumer: &GroupConsumer, ends: &BTreeMap<u32, Offset>) -> bool {
+/// Returns whether the member owns all ranges assigned to it and has read each up to its entry in
+/// `ends`, which is indexed by range.
+fn at_end(consumer: &GroupConsumer, ends: &[Offset]) -> bool {
     let assignment = consumer.assignment();
-    let read =
-        |(range, next): (&u32, &Option<Offset>)| next.is_some_and(|next| next >= ends[range]);
+    let read = |(range, next): (&u32, &Option<Offset>)| *next >= Some(ends[*range as usize]);
     assignment.joined && assignment.waiting == 0 && assignment.ranges.iter().all(read)
 }

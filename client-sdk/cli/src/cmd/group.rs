@@ -1,31 +1,31 @@
-//! `seam group`: consumer groups, their members, ranges, committed offsets and lags.
+//! `seam group`: lists, describes, resets and deletes consumer groups.
 
-use super::place::{PLACES, Place};
+use super::position::{POSITION_HELP, parse_position};
 use crate::args::Global;
-use crate::output::Out;
+use crate::output::{Out, or_dash};
 use crate::session;
 use anyhow::Result;
 use clap::Subcommand;
-use seamlog::{GroupInfo, GroupRange, ResetTo};
+use seamlog::{GroupInfo, GroupMember, GroupRange, ReadFrom, ResetTo};
+use serde_json::json;
 use std::collections::BTreeMap;
 
-/// What can be asked of consumer groups.
+/// List, describe, reset or delete consumer groups.
 #[derive(Clone, Debug, Subcommand)]
 #[command(after_help = "\
-A group shares out a topic's ranges among its members and remembers how far they came. It is made
-by its first member: `seam consume TOPIC --group NAME`, or the SDK's `consumer(topic).group(name)`.")]
+A group divides a topic's ranges among its members and stores how far they have read. Its first
+member creates it: `seam consume TOPIC --group NAME`, or the SDK's `consumer(topic).group(name)`.")]
 pub enum GroupCommand {
     /// Show the names of all groups.
     #[command(after_help = "Example:\n  seam group list")]
     List,
-    /// Show a group's members and, topic by topic, who has which range, what is committed and what
-    /// is not (the lag).
+    /// Show a group's members, and the owner, committed offset and lag of each range.
     #[command(after_help = "\
 Examples:
   seam group describe billing
-  seam group describe billing --json | jq '[.topics[].ranges[].lag] | add'     records behind in all
+  seam group describe billing --json | jq '[.topics[].ranges[].lag] | add'     the total lag
 
-A member that was killed is shown until the others have noticed (its session timeout).")]
+A killed member stays in the list until its session times out.")]
     Describe { group: String },
     /// Move a group's committed offsets, backward to read again or forward to skip.
     #[command(after_help = "\
@@ -34,19 +34,21 @@ Examples:
   seam group reset billing --topic events --to 2026-11-29T12:00:00Z
   seam group reset billing --topic events --to 5000 --range 0
 
-Refused while members consume the topic: stop them first. Whoever was killed is waited for, for its session timeout.
-With --force live members go on from the new place.")]
+Stop the members that consume the topic first, or use --force. If a member was killed, the command
+waits until its session times out.")]
     Reset {
         group: String,
         /// The topic whose offsets are moved.
         #[arg(long)]
         topic: String,
-        #[arg(long, value_name = "WHERE", help = format!("Where to: {PLACES}"))]
-        to: Place,
-        /// Only this range; may be given several times.
+        /// The new position of the group.
+        #[arg(long, value_name = "WHERE", value_parser = parse_position)]
+        #[arg(help = format!("The new position: {POSITION_HELP}"))]
+        to: ReadFrom,
+        /// Move only this range; may be repeated. By default all ranges move.
         #[arg(long, value_name = "INDEX")]
         range: Vec<u32>,
-        /// Even while members consume the topic.
+        /// Reset even while members consume the topic. They continue from the new position.
         #[arg(long)]
         force: bool,
     },
@@ -54,15 +56,13 @@ With --force live members go on from the new place.")]
     #[command(after_help = "Example:\n  seam group delete billing")]
     Delete {
         group: String,
-        /// Even while it has members; they end with an error.
+        /// Delete the group even if it has members. They stop with an error.
         #[arg(long)]
         force: bool,
     },
 }
 
 impl GroupCommand {
-    /// # Errors
-    /// No such group, one in use, or the cluster cannot be reached.
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
         let groups = session::open(global)?.groups();
         match self {
@@ -81,30 +81,19 @@ impl GroupCommand {
                 range,
                 force,
             } => {
-                let moved = groups
-                    .reset(&group, &topic, ResetTo(to.0), &range, force)
-                    .await?;
-                let moved: BTreeMap<u32, u64> = moved
-                    .into_iter()
-                    .map(|(range, offset)| (range, offset.0))
-                    .collect();
+                let moved = groups.reset(&group, &topic, ResetTo(to), &range, force);
+                let moved = BTreeMap::from_iter(moved.await?);
                 if out.is_json() {
-                    return out.json(
-                        &serde_json::json!({ "group": group, "topic": topic, "committed": moved }),
-                    );
+                    return out.json(&json!({"group": group, "topic": topic, "committed": moved}));
                 }
-                let rows: Vec<_> = moved
+                let rows = moved
                     .iter()
-                    .map(|(range, offset)| vec![range.to_string(), offset.to_string()])
-                    .collect();
-                out.table(&["RANGE", "COMMITTED"], &rows)
+                    .map(|(range, offset)| [range.to_string(), offset.to_string()]);
+                out.table(&["RANGE", "COMMITTED"], rows)
             }
             GroupCommand::Delete { group, force } => {
                 groups.delete(&group, force).await?;
-                if out.is_json() {
-                    return out.json(&serde_json::json!({ "deleted": group }));
-                }
-                out.line(format!("{group} is deleted"))
+                out.json_or_line(&json!({ "deleted": group }), format!("{group} is deleted"))
             }
         }
     }
@@ -114,61 +103,38 @@ fn describe(group: &GroupInfo, out: &mut Out) -> Result<()> {
     if out.is_json() {
         return out.json(group);
     }
-    out.line(format!(
-        "group {}, generation {}",
-        group.name, group.generation
-    ))?;
-    out.line("")?;
-    let ranges_of = |id: &String| {
-        let all = group.topics.iter().flat_map(|topic| &topic.ranges);
-        all.filter(|range| range.owner.as_ref() == Some(id))
-            .count()
-            .to_string()
+    let (name, generation) = (&group.name, group.generation);
+    out.line(format!("group {name}, generation {generation}\n"))?;
+    let member_row = |member: &GroupMember| {
+        let ranges = group.topics.iter().flat_map(|topic| &topic.ranges);
+        let owned = ranges.filter(|range| range.owner.as_ref() == Some(&member.id));
+        [
+            member.id.clone(),
+            owned.count().to_string(),
+            member.topics.join(" "),
+            crate::units::millis(member.session_timeout_ms),
+            member.label.clone(),
+        ]
     };
-    let rows: Vec<_> = group
-        .members
-        .iter()
-        .map(|member| {
-            let timeout = crate::units::millis(member.session_timeout_ms);
-            vec![
-                member.id.clone(),
-                ranges_of(&member.id),
-                member.topics.join(" "),
-                timeout,
-                member.label.clone(),
-            ]
-        })
-        .collect();
-    if rows.is_empty() {
+    if group.members.is_empty() {
         out.line("no members")?;
     } else {
-        out.table(
-            &["MEMBER", "RANGES", "TOPICS", "SESSION TIMEOUT", "LABEL"],
-            &rows,
-        )?;
+        let headings = ["MEMBER", "RANGES", "TOPICS", "SESSION TIMEOUT", "LABEL"];
+        out.table(&headings, group.members.iter().map(member_row))?;
     }
     for topic in &group.topics {
-        out.line("")?;
-        out.line(format!("topic {}", topic.topic))?;
-        let rows: Vec<_> = topic.ranges.iter().map(range_row).collect();
-        out.table(&["  RANGE", "COMMITTED", "END", "LAG", "OWNER"], &rows)?;
+        out.line(format!("\ntopic {}", topic.topic))?;
+        let rows = topic.ranges.iter().map(range_row);
+        out.table(&["  RANGE", "COMMITTED", "END", "LAG", "OWNER"], rows)?;
     }
     Ok(())
 }
 
-fn range_row(range: &GroupRange) -> Vec<String> {
-    let number =
-        |value: Option<u64>| value.map_or_else(|| "-".to_owned(), |value| value.to_string());
-    let owner = range.owner.clone().unwrap_or_else(|| "-".to_owned());
-    let owner = match &range.moving_to {
-        Some(heir) => format!("{owner}, handing over to {heir}"),
-        None => owner,
-    };
-    vec![
-        format!("  {}", range.range),
-        number(range.committed),
-        number(range.end),
-        number(range.lag),
-        owner,
-    ]
+fn range_row(range: &GroupRange) -> [String; 5] {
+    let mut owner = or_dash(range.owner.as_ref());
+    if let Some(next) = &range.moving_to {
+        owner += &format!(", handing over to {next}");
+    }
+    let [committed, end, lag] = [range.committed, range.end, range.lag].map(or_dash);
+    [format!("  {}", range.range), committed, end, lag, owner]
 }

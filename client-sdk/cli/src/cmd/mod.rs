@@ -1,12 +1,12 @@
-//! The commands that talk to a cluster as any client does, through the SDK. One file a command;
-//! formatting beside it.
+//! The commands that use a cluster through the SDK, like any other client. Each command is a clap
+//! type whose `run` method carries it out and prints the result.
 
 pub mod completion;
 pub mod consume;
 mod consume_group;
 pub mod group;
 pub mod nodes;
-mod place;
+mod position;
 pub mod produce;
 pub mod range;
 mod record_view;

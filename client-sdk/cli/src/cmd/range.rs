@@ -1,40 +1,39 @@
-//! `seam range`: the way out for a range whose head's end no answer can decide.
+//! `seam range accept-loss`: lets a range continue after it has lost too many replicas of its head.
 
 use crate::args::Global;
 use crate::output::Out;
 use crate::session;
 use anyhow::{Context, Result, bail};
 use clap::Subcommand;
-use seamlog::{Admin, RangeInfo, SegmentInfo};
+use seamlog::{Admin, RangeInfo, TopicInfo};
 
-/// What can be done about one range of a topic.
+/// Commands for one range of a topic.
 #[derive(Clone, Debug, Subcommand)]
 pub enum RangeCommand {
-    /// Give up what no replica of a stuck range can tell of, so that it goes on. Cannot be undone.
+    /// Give up the unreachable records of a stuck range so that it continues. Cannot be undone.
     #[command(after_help = "\
-A range is stuck when too many replicas of its head are lost, or do not know where their tails end: nobody can say any more which
-records were acked. `seam topic describe` says so. Bring the nodes back if you can; nothing is lost then.
+A range is stuck when its open segment has lost so many replicas that Seamlog cannot know which
+records were acknowledged. If you can bring the nodes back, do that instead: nothing is lost then.
 
-Otherwise this fixes the end at what the replicas that answer hold, and goes on behind a gap entry: every later offset lies above
-all that were ever shown, and readers are told which offsets were given up. Nodes that come back later do not change it.
+This command ends the segment at the records that the reachable replicas hold. The range continues
+at a much higher offset, and readers are told of the gap. Nodes that return later change nothing.
 
 Examples:
-  seam range accept-loss events --range 0                                  say what would be given up
-  seam range accept-loss events --range 0 --i-accept-the-loss-of 17        give it up; 17 is the segment")]
+  seam range accept-loss events --range 0                             show what would be lost
+  seam range accept-loss events --range 0 --i-accept-the-loss-of 17   accept it for segment 17")]
     AcceptLoss {
         topic: String,
-        /// Which range of it.
+        /// The stuck range.
         #[arg(long, value_name = "INDEX")]
         range: u32,
-        /// Do it. The segment that is stuck, as the command without this flag names it.
+        /// Confirm with the id of the stuck segment. Run the command without this flag to see it.
         #[arg(long, value_name = "SEGMENT")]
         i_accept_the_loss_of: Option<u64>,
     },
 }
 
 impl RangeCommand {
-    /// # Errors
-    /// No such topic or range, one that is not stuck, or metad cannot be reached.
+    /// Accepts the loss if the user confirmed it. Otherwise fails with an explanation.
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
         let RangeCommand::AcceptLoss {
             topic,
@@ -46,49 +45,38 @@ impl RangeCommand {
             return warn(&admin, &topic, range, global).await;
         };
         let accepted = admin.accept_loss(&topic, range, segment).await?;
-        if out.is_json() {
-            return out.json(
-                &serde_json::json!({ "topic": topic, "range": range, "segment": segment, "accepted": accepted }),
-            );
-        }
-        out.line(format!(
-            "{topic}, range {range}: what nobody can tell of segment {segment} is given up"
-        ))?;
-        out.line(format!(
-            "segment {} follows behind a gap entry; `seam topic describe {topic}` shows when it is open",
+        let json = serde_json::json!({
+            "topic": topic, "range": range, "segment": segment, "accepted": accepted,
+        });
+        let text = format!(
+            "{topic}, range {range}: the unreachable records of segment {segment} are given up\n\
+             segment {} follows after a gap; `seam topic describe {topic}` shows when it is open",
             accepted.candidate
-        ))
+        );
+        out.json_or_line(&json, text)
     }
 }
 
-/// Says what would be given up, and fails: nothing was.
+/// Returns the range with this index, or an error that names the valid indexes.
+pub(super) fn find_range(topic: &TopicInfo, index: u32) -> Result<&RangeInfo> {
+    let (name, last) = (&topic.name, topic.config.ranges - 1);
+    let range = topic.ranges.iter().find(|range| range.index == index);
+    range.with_context(|| format!("topic {name:?} has no range {index}, only 0 to {last}"))
+}
+
+/// Always fails, with a message that says what would be lost and how to confirm.
 async fn warn(admin: &Admin, topic: &str, range: u32, global: &Global) -> Result<()> {
     let described = admin.describe_topic(topic).await?;
-    let of = described.ranges.iter().find(|it| it.index == range);
-    let of = of.with_context(|| {
-        format!(
-            "topic {topic:?} has ranges 0 to {}, not {range}",
-            described.ranges.len() - 1
-        )
-    })?;
-    let (Some(why), Some(head)) = (&of.stuck, head(of)) else {
+    let info = find_range(&described, range)?;
+    let (Some(why), Some(head)) = (&info.stuck, info.head()) else {
         bail!("range {range} of {topic:?} is not stuck: there is nothing to give up");
     };
-    let start = head.start.unwrap_or_default();
+    let (segment, start) = (head.id, head.start.unwrap_or_default());
     let config = global.config.display();
     bail!(
         "range {range} of {topic:?} is stuck: {why}\n\
-         Records at offset {start} and above that no replica which answers holds would be lost for ever, acked ones among them.\n\
-         To give them up, say so: seam --config {config} range accept-loss {topic} --range {range} \
-         --i-accept-the-loss-of {}",
-        head.id
+         Records from offset {start} on that no reachable replica holds would be lost for ever, \
+         even acknowledged ones.\nTo give them up, run: seam --config {config} range accept-loss \
+         {topic} --range {range} --i-accept-the-loss-of {segment}"
     )
-}
-
-/// The open segment of the chain.
-fn head(range: &RangeInfo) -> Option<&SegmentInfo> {
-    range
-        .segments
-        .iter()
-        .find(|segment| segment.state == "open")
 }

@@ -1,20 +1,25 @@
-//! How a record is printed: its value as it is, or all of it as one line of JSON.
+//! Prints a record: its raw value, or all its fields as one line of JSON.
 
 use crate::output::Out;
 use anyhow::Result;
 use bytes::Bytes;
-use seamlog::ConsumedRecord;
+use seamlog::{ConsumeError, ConsumedRecord};
 use serde::Serialize;
 
-/// One line.
-///
-/// # Errors
-/// Standard output cannot be written.
-pub fn print(record: &ConsumedRecord, out: &mut Out) -> Result<()> {
-    if out.is_json() {
-        return out.json_line(&RecordJson::from(record));
+/// Prints one item of a consumer's stream and returns the number of records printed, 1 or 0. An
+/// error after which the stream continues becomes a warning; any other error is returned.
+pub fn print(item: Result<ConsumedRecord, ConsumeError>, out: &mut Out) -> Result<u64> {
+    match item {
+        Ok(record) if out.is_json() => out.json_line(&to_json(&record))?,
+        Ok(record) => out.bytes_line(record.value.as_deref().unwrap_or_default())?,
+        Err(error) => {
+            out.flush()?;
+            anyhow::ensure!(error.is_passing(), error);
+            eprintln!("seam: {error}");
+            return Ok(0);
+        }
     }
-    out.bytes_line(record.value.as_deref().unwrap_or_default())
+    Ok(1)
 }
 
 #[derive(Serialize)]
@@ -33,7 +38,7 @@ struct HeaderJson<'a> {
     value: Content<'a>,
 }
 
-/// Text where it is text, else hexadecimal under a key that says so.
+/// Bytes in JSON: a string if they are valid UTF-8, otherwise `{"hex": "..."}`.
 #[derive(Serialize)]
 #[serde(untagged)]
 enum Content<'a> {
@@ -41,31 +46,23 @@ enum Content<'a> {
     Bytes { hex: String },
 }
 
-impl<'a> std::convert::From<&'a Bytes> for Content<'a> {
-    fn from(bytes: &'a Bytes) -> Self {
-        match std::str::from_utf8(bytes) {
-            Ok(text) => Content::Text(text),
-            Err(_) => Content::Bytes {
-                hex: bytes.iter().map(|byte| format!("{byte:02x}")).collect(),
-            },
-        }
-    }
+fn content(bytes: &Bytes) -> Content<'_> {
+    let hex = || bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+    std::str::from_utf8(bytes).map_or_else(|_| Content::Bytes { hex: hex() }, Content::Text)
 }
 
-impl<'a> std::convert::From<&'a ConsumedRecord> for RecordJson<'a> {
-    fn from(record: &'a ConsumedRecord) -> Self {
-        let headers = record.headers.iter().map(|(name, value)| HeaderJson {
-            name,
-            value: value.into(),
-        });
-        RecordJson {
-            range: record.range,
-            offset: record.offset.0,
-            timestamp_ms: record.timestamp_ms,
-            key: record.key.as_ref().map(Into::into),
-            value: record.value.as_ref().map(Into::into),
-            headers: headers.collect(),
-        }
+fn to_json(record: &ConsumedRecord) -> RecordJson<'_> {
+    let headers = record.headers.iter().map(|(name, value)| HeaderJson {
+        name,
+        value: content(value),
+    });
+    RecordJson {
+        range: record.range,
+        offset: record.offset.0,
+        timestamp_ms: record.timestamp_ms,
+        key: record.key.as_ref().map(content),
+        value: record.value.as_ref().map(content),
+        headers: headers.collect(),
     }
 }
 
@@ -84,7 +81,7 @@ mod tests {
             value: Some(Bytes::from_static(b"hello")),
             headers: vec![("raw".into(), Bytes::from_static(&[0xff, 0x00]))],
         };
-        let json = serde_json::to_value(RecordJson::from(&record)).expect("JSON");
+        let json = serde_json::to_value(to_json(&record)).expect("JSON");
         let expected = serde_json::json!({
             "range": 1, "offset": 7, "timestamp_ms": 3, "key": null, "value": "hello",
             "headers": [{ "name": "raw", "value": { "hex": "ff00" } }],

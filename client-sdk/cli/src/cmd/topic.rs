@@ -1,131 +1,103 @@
 //! `seam topic`: create, list, describe, alter, delete.
 
-use super::topic_args::{FixedSettings, LiveSettings, new_topic};
+use super::topic_args::{AlterFlags, CreateFlags};
 use super::topic_view;
 use crate::args::Global;
 use crate::output::Out;
 use crate::session;
 use anyhow::{Result, ensure};
 use clap::Subcommand;
-use seamlog::AlterTopic;
+use serde_json::json;
 use std::io::{self, IsTerminal};
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum TopicCommand {
-    /// Make a new topic.
+    /// Create a topic.
     #[command(after_help = "\
 Examples:
   seam topic create events
   seam topic create events --segment-bytes 64MiB --max-age 10m --ranges 4
   seam topic create logs --retention-bytes 10GiB --retention-age 7d
-  seam topic create old --anticipation off          the old behaviour, for comparison")]
+  seam topic create slow --anticipation off       prepare no segment ahead, for comparison")]
     Create {
-        /// 1 to 128 of a-z A-Z 0-9 . _ -, not beginning with `seam.`
+        /// The name: 1 to 128 of the characters a-z A-Z 0-9 . _ -, not beginning with `seam.`
         topic: String,
         #[command(flatten)]
-        fixed: FixedSettings,
-        #[command(flatten)]
-        live: LiveSettings,
+        settings: CreateFlags,
     },
     /// Show all topics.
     #[command(after_help = "Examples:\n  seam topic list\n  seam topic list --all")]
     List {
-        /// Those that Seamlog keeps for itself too: `seam.group.NAME` is the log of a consumer
-        /// group.
+        /// Include Seamlog's internal topics, such as `seam.group.NAME`, a consumer group's log.
         #[arg(long)]
         all: bool,
     },
-    /// Show a topic's settings and, range by range, its chain of segments and where they lie.
-    #[command(
-        after_help = "Examples:\n  seam topic describe events\n  seam topic describe events --json | jq '.ranges[].segments[].replicas'"
-    )]
+    /// Show a topic's settings, and the segments of each range with their nodes.
+    #[command(after_help = "\
+Examples:
+  seam topic describe events
+  seam topic describe events --json | jq '.ranges[].segments[].replicas'")]
     Describe { topic: String },
-    /// Change settings; they hold from the next prepared segment on, those of retention at once.
-    #[command(
-        after_help = "Examples:\n  seam topic alter events --segment-bytes 256MiB --max-age 0\n  seam topic alter events --retention-bytes 1GiB"
-    )]
+    /// Change settings. Retention changes at once, the rest from the next prepared segment on.
+    #[command(after_help = "\
+Examples:
+  seam topic alter events --segment-bytes 256MiB --max-age 0
+  seam topic alter events --retention-bytes 1GiB")]
     Alter {
         topic: String,
         #[command(flatten)]
-        live: LiveSettings,
+        settings: AlterFlags,
     },
     /// Delete a topic and all its records.
-    #[command(
-        after_help = "Examples:\n  seam topic delete events\n  seam topic delete events --yes       ask nothing"
-    )]
+    #[command(after_help = "Example:\n  seam topic delete events --yes")]
     Delete {
         topic: String,
-        /// Do not ask on a terminal whether that is meant.
+        /// Do not ask for confirmation. The command asks only on a terminal.
         #[arg(long, short)]
         yes: bool,
     },
 }
 
 impl TopicCommand {
-    /// Asks before records are deleted. Scripts are not asked.
-    ///
-    /// # Errors
-    /// The answer was no, or standard input is closed.
-    pub fn confirm(&self) -> Result<()> {
-        let TopicCommand::Delete { topic, yes: false } = self else {
-            return Ok(());
-        };
-        if !io::stdin().is_terminal() {
-            return Ok(());
+    /// Asks the user to confirm `delete`, and fails unless the answer is yes. Does nothing for the
+    /// other commands, with `--yes`, or if standard input is not a terminal.
+    pub fn confirm_deletion(&self) -> Result<()> {
+        if let TopicCommand::Delete { topic, yes: false } = self
+            && io::stdin().is_terminal()
+        {
+            eprint!("Delete {topic} with all its records? Type yes: ");
+            let mut answer = String::new();
+            io::stdin().read_line(&mut answer)?;
+            let confirmed = matches!(answer.trim(), "yes" | "y");
+            ensure!(confirmed, "{topic} was not deleted");
         }
-        eprint!("Delete {topic} with all its records? Type yes: ");
-        let mut answer = String::new();
-        io::stdin().read_line(&mut answer)?;
-        ensure!(
-            matches!(answer.trim(), "yes" | "y"),
-            "{topic} was not deleted"
-        );
         Ok(())
     }
 
-    /// # Errors
-    /// Settings out of bounds, no such topic, or metad cannot be reached.
+    /// Runs the command without asking; call [`Self::confirm_deletion`] first.
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
+        let admin = || session::open(global).map(|client| client.admin());
         match self {
-            TopicCommand::Create { topic, fixed, live } => {
-                let config = new_topic(&fixed, &live)?;
+            TopicCommand::Create { topic, settings } => {
+                let config = settings.config()?;
                 seam_wire::topic::validate_user_name(&topic)?;
-                let made = session::open(global)?
-                    .admin()
-                    .create_topic(&topic, config)
-                    .await?;
-                topic_view::settings(&made, out)
+                topic_view::settings(&admin()?.create_topic(&topic, config).await?, out)
             }
             TopicCommand::List { all } => {
-                let mut topics = session::open(global)?.admin().list_topics().await?;
+                let mut topics = admin()?.list_topics().await?;
                 topics.retain(|topic| all || !seamlog::is_internal(&topic.name));
                 topic_view::list(&topics, out)
             }
-            TopicCommand::Describe { topic } => topic_view::describe(
-                &session::open(global)?
-                    .admin()
-                    .describe_topic(&topic)
-                    .await?,
-                out,
-            ),
-            TopicCommand::Alter { topic, live } => {
-                let change = live.changes();
-                ensure!(
-                    change != AlterTopic::default(),
-                    "nothing to change: give at least one setting, see `seam topic alter --help`"
-                );
-                let changed = session::open(global)?
-                    .admin()
-                    .alter_topic(&topic, change)
-                    .await?;
-                topic_view::settings(&changed, out)
+            TopicCommand::Describe { topic } => {
+                topic_view::describe(&admin()?.describe_topic(&topic).await?, out)
+            }
+            TopicCommand::Alter { topic, settings } => {
+                let changes = settings.changes()?;
+                topic_view::settings(&admin()?.alter_topic(&topic, changes).await?, out)
             }
             TopicCommand::Delete { topic, yes: _ } => {
-                session::open(global)?.admin().delete_topic(&topic).await?;
-                if out.is_json() {
-                    return out.json(&serde_json::json!({ "deleted": topic }));
-                }
-                out.line(format!("{topic} is deleted"))
+                admin()?.delete_topic(&topic).await?;
+                out.json_or_line(&json!({ "deleted": topic }), format!("{topic} is deleted"))
             }
         }
     }

@@ -1,223 +1,160 @@
-//! The settings of a topic as flags, and how they become a `TopicConfig`. Bounds and defaults are
-//! those of the type.
+//! Generates the flags of `seam topic create` and `alter` from [`TopicConfig::SETTINGS`].
 
 use crate::units;
-use clap::Args;
+use anyhow::{Result, ensure};
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
-use seam_wire::topic::{TopicConfigError, UnknownWord};
-use seamlog::{AckMode, AlterTopic, Anticipation, Placement, TopicConfig};
-use std::str::FromStr;
+use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
+use seam_wire::topic::{SettingUnit, TopicSetting};
+use seamlog::{AlterTopic, TopicConfig};
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
 
-/// A flag that takes the words of a setting. `meaning` is for `--help`.
-fn words<T>(
-    all: &'static [T],
-    word: fn(T) -> &'static str,
-    meaning: fn(T) -> &'static str,
-) -> impl TypedValueParser<Value = T>
-where
-    T: FromStr<Err = UnknownWord> + Copy + Send + Sync,
-{
-    let values = all
-        .iter()
-        .map(|value| PossibleValue::new(word(*value)).help(meaning(*value)));
-    PossibleValuesParser::new(values).try_map(|word| word.parse())
-}
+/// The settings that the user gave, by field name. If `NEW` is `true` there is a flag for every
+/// setting, otherwise only for those that can be altered.
+#[derive(Clone, Debug)]
+pub struct SettingFlags<const NEW: bool>(Map<String, Value>);
 
-fn anticipations() -> impl TypedValueParser<Value = Anticipation> {
-    words(Anticipation::ALL, Anticipation::word, |value| match value {
-        Anticipation::Soft => "Before the segment is full, as early as this cluster's rolls need",
-        Anticipation::AtOpen => {
-            "As soon as the segment is open: a spare stands ready for unplanned rolls too"
+pub type CreateFlags = SettingFlags<true>;
+pub type AlterFlags = SettingFlags<false>;
+
+impl CreateFlags {
+    /// Returns the validated settings of a new topic. The ack quorum defaults to a majority.
+    pub fn config(&self) -> Result<TopicConfig> {
+        let mut config = TopicConfig::deserialize(&self.0)?;
+        if !self.0.contains_key("ack_quorum") {
+            config.ack_quorum = config.replicas / 2 + 1;
         }
-        Anticipation::Off => {
-            "Only when the segment is full: appends wait for the successor. For comparison"
-        }
-    })
-}
-
-fn acks() -> impl TypedValueParser<Value = AckMode> {
-    words(AckMode::ALL, AckMode::word, |value| match value {
-        AckMode::Durable => "Synced to disk by the ack quorum",
-        AckMode::Replicated => "Received by the ack quorum; lost if all of it loses power at once",
-    })
-}
-
-fn placements() -> impl TypedValueParser<Value = Placement> {
-    words(Placement::ALL, Placement::word, |value| match value {
-        Placement::Balanced => "Over failure domains, then by load and free space",
-        Placement::RoundRobin => "To the next nodes in order",
-        Placement::Sticky => "The primary stays where it is, the followers as in balanced",
-    })
-}
-
-/// Settings that only a new topic takes.
-#[derive(Clone, Debug, Default, Args)]
-pub struct FixedSettings {
-    /// Slices of the key space, each with its own order [default: 1].
-    #[arg(long, value_name = "N")]
-    pub ranges: Option<u32>,
-    /// Copies of each segment [default: 3].
-    #[arg(long, value_name = "N")]
-    pub replicas: Option<u8>,
-    /// Copies that must hold a record before it is acked [default: a majority of the replicas].
-    #[arg(long, value_name = "N")]
-    pub ack_quorum: Option<u8>,
-    /// What an ack means [default: durable].
-    #[arg(long, value_parser = acks())]
-    pub ack: Option<AckMode>,
-}
-
-/// Settings that can change later; they hold from the next prepared segment on, those of retention
-/// at once.
-#[derive(Clone, Debug, Default, Args)]
-pub struct LiveSettings {
-    /// Roll at this fill, e.g. 64MiB; 16KiB to 64GiB [new topics: 1GiB].
-    #[arg(long, value_name = "SIZE", value_parser = units::parse_bytes)]
-    pub segment_bytes: Option<u64>,
-    /// Roll after so many records; 0: no limit [new topics: 0].
-    #[arg(long, value_name = "N")]
-    pub segment_records: Option<u64>,
-    /// Roll a segment that has records at this age, e.g. 10m; 0: no limit [new topics: 0].
-    #[arg(long, value_name = "TIME", value_parser = units::parse_millis)]
-    pub max_age: Option<u64>,
-    /// Keep at least so much of each range, in whole sealed segments, and delete the oldest beyond
-    /// it, e.g. 10GiB; 0: no limit [new topics: 0].
-    #[arg(long, value_name = "SIZE", value_parser = units::parse_bytes)]
-    pub retention_bytes: Option<u64>,
-    /// Delete a segment so long after it was sealed, e.g. 7d; 0: no limit [new topics: 0].
-    #[arg(long, value_name = "TIME", value_parser = units::parse_millis)]
-    pub retention_age: Option<u64>,
-    /// When a roll is announced [new topics: soft].
-    #[arg(long, value_parser = anticipations())]
-    pub anticipation: Option<Anticipation>,
-    /// Where a successor's replicas go [new topics: balanced].
-    #[arg(long, value_parser = placements())]
-    pub placement: Option<Placement>,
-}
-
-impl LiveSettings {
-    /// The flags that were given, as a change to a topic.
-    #[must_use]
-    pub fn changes(&self) -> AlterTopic {
-        AlterTopic {
-            placement: self.placement,
-            anticipation: self.anticipation,
-            segment_bytes: self.segment_bytes,
-            segment_records: self.segment_records,
-            max_age_ms: self.max_age,
-            retention_bytes: self.retention_bytes,
-            retention_ms: self.retention_age,
-        }
+        config.validate()?;
+        Ok(config)
     }
 }
 
-/// The settings of a new topic; what no flag gives keeps its default.
-///
-/// # Errors
-/// A value out of its bounds.
-pub fn new_topic(
-    fixed: &FixedSettings,
-    live: &LiveSettings,
-) -> Result<TopicConfig, TopicConfigError> {
-    let default = TopicConfig::default();
-    let replicas = fixed.replicas.unwrap_or(default.replicas);
-    let config = TopicConfig {
-        ranges: fixed.ranges.unwrap_or(default.ranges),
-        replicas,
-        ack_quorum: fixed.ack_quorum.unwrap_or(replicas / 2 + 1),
-        ack: fixed.ack.unwrap_or(default.ack),
-        placement: live.placement.unwrap_or(default.placement),
-        anticipation: live.anticipation.unwrap_or(default.anticipation),
-        segment_bytes: live.segment_bytes.unwrap_or(default.segment_bytes),
-        segment_records: live.segment_records.unwrap_or(default.segment_records),
-        max_age_ms: live.max_age.unwrap_or(default.max_age_ms),
-        retention_bytes: live.retention_bytes.unwrap_or(default.retention_bytes),
-        retention_ms: live.retention_age.unwrap_or(default.retention_ms),
+impl AlterFlags {
+    /// Returns the requested changes. Fails if no flag was given.
+    pub fn changes(&self) -> Result<AlterTopic> {
+        let hint = "give at least one setting, see `seam topic alter --help`";
+        ensure!(!self.0.is_empty(), "nothing to change: {hint}");
+        Ok(AlterTopic::deserialize(&self.0)?)
+    }
+}
+
+/// Builds the flag of `setting`. The flag parses its text into the setting's JSON value.
+fn flag(setting: &'static TopicSetting) -> Arg {
+    let help = format!(
+        "{} [new topics: {}]",
+        setting.help(),
+        setting.default_text()
+    );
+    let arg = Arg::new(setting.name).long(setting.flag).help(help);
+    let (placeholder, parse): (_, fn(&str) -> Result<u64>) = match setting.unit {
+        SettingUnit::Count => ("N", |text| Ok(text.parse()?)),
+        SettingUnit::Bytes => ("SIZE", |text| Ok(units::parse_bytes(text)?)),
+        SettingUnit::Millis => ("TIME", |text| Ok(units::parse_millis(text)?)),
+        SettingUnit::Word(words) => {
+            let choice = |&(word, meaning)| PossibleValue::new(word).help(meaning);
+            let parser = PossibleValuesParser::new(words.iter().map(choice));
+            return arg.value_name("MODE").value_parser(parser.map(Value::from));
+        }
     };
-    config.validate()?;
-    Ok(config)
+    arg.value_name(placeholder).value_parser(move |text: &str| {
+        let value = Value::from(parse(text)?);
+        // A number that overflows the field's type is a usage error.
+        TopicConfig::deserialize(json!({ setting.name: value }))?;
+        anyhow::Ok(value)
+    })
+}
+
+/// Iterates over all settings for a `new` topic, and otherwise over the alterable ones.
+fn settings(new: bool) -> impl Iterator<Item = &'static TopicSetting> {
+    let all = TopicConfig::SETTINGS.iter();
+    all.filter(move |setting| new || AlterTopic::SETTINGS.contains(&setting.name))
+}
+
+impl<const NEW: bool> Args for SettingFlags<NEW> {
+    fn augment_args(command: Command) -> Command {
+        command.args(settings(NEW).map(flag))
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Self::augment_args(command)
+    }
+}
+
+impl<const NEW: bool> FromArgMatches for SettingFlags<NEW> {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let given = |name: &str| Some((name.into(), matches.get_one::<Value>(name)?.clone()));
+        let given = settings(NEW).filter_map(|setting| given(setting.name));
+        Ok(Self(given.collect()))
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        Self::from_arg_matches(matches).map(|given| self.0.extend(given.0))
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[test]
-    fn without_flags_a_topic_has_the_defaults() {
-        let config = new_topic(&FixedSettings::default(), &LiveSettings::default()).expect("valid");
-        assert_eq!(config, TopicConfig::default());
+    fn parse<F: Args>(flags: &str) -> Result<F> {
+        let command = F::augment_args(Command::new("topic").no_binary_name(true));
+        let matches = command.try_get_matches_from(flags.split_whitespace())?;
+        Ok(F::from_arg_matches(&matches)?)
+    }
+
+    fn create(flags: &str) -> TopicConfig {
+        parse(flags)
+            .and_then(|flags: CreateFlags| flags.config())
+            .expect(flags)
     }
 
     #[test]
-    fn the_quorum_follows_the_replicas_unless_given() {
-        for (replicas, quorum) in [(1, 1), (2, 2), (3, 2), (5, 3)] {
-            let fixed = FixedSettings {
-                replicas: Some(replicas),
-                ..FixedSettings::default()
-            };
-            assert_eq!(
-                new_topic(&fixed, &LiveSettings::default())
-                    .expect("valid")
-                    .ack_quorum,
-                quorum
-            );
+    fn missing_flags_give_the_defaults_and_a_majority_quorum() {
+        assert_eq!(create(""), TopicConfig::default());
+        let quorums = [1, 2, 3, 5].map(|count| create(&format!("--replicas {count}")).ack_quorum);
+        assert_eq!(quorums, [1, 2, 2, 3]);
+    }
+
+    #[test]
+    fn invalid_settings_are_rejected_with_the_reason() {
+        for (flags, reason) in [
+            ("--ack-quorum 1", "ack quorum 1 of 3 replicas"),
+            ("--ack-quorum 4", "larger than the number of replicas"),
+            ("--ranges 0", "ranges must be 1 to 256, not 0"),
+            ("--segment-bytes 1KiB", "must be 16KiB to 64GiB, not 1KiB"),
+            ("--replicas 300", "'300' for '--replicas"),
+            ("--placement random", "balanced, round-robin, sticky"),
+        ] {
+            let config = parse(flags).and_then(|flags: CreateFlags| flags.config());
+            let error = config.expect_err(flags).to_string();
+            assert!(error.contains(reason), "{error}");
         }
-        let unsafe_quorum = FixedSettings {
-            ack_quorum: Some(1),
-            ..FixedSettings::default()
-        };
-        assert_eq!(
-            new_topic(&unsafe_quorum, &LiveSettings::default()),
-            Err(TopicConfigError::QuorumOfOne(3))
-        );
     }
 
     #[test]
-    fn a_change_holds_the_flags_that_were_given_and_no_others() {
-        let live = LiveSettings {
-            max_age: Some(0),
-            ..LiveSettings::default()
-        };
-        assert_eq!(
-            live.changes(),
-            AlterTopic {
-                max_age_ms: Some(0),
-                ..AlterTopic::default()
-            }
-        );
-        assert_eq!(LiveSettings::default().changes(), AlterTopic::default());
+    fn alter_changes_only_the_given_and_alterable_settings() {
+        let alter = |flags| parse::<AlterFlags>(flags)?.changes();
+        let mut changes = alter("--max-age 0").expect("valid");
+        assert_eq!(changes.max_age_ms.take(), Some(0));
+        assert_eq!(changes, AlterTopic::default());
+        assert!(alter("").is_err() && alter("--ranges 2").is_err());
     }
 
     #[test]
-    fn every_flag_reaches_its_setting() {
-        let fixed = FixedSettings {
-            ranges: Some(4),
-            replicas: Some(5),
-            ack_quorum: Some(4),
-            ack: Some(AckMode::Replicated),
-        };
-        let live = LiveSettings {
-            segment_bytes: Some(1 << 20),
-            segment_records: Some(7),
-            max_age: Some(600_000),
-            retention_bytes: Some(10 << 30),
-            retention_age: Some(604_800_000),
-            anticipation: Some(Anticipation::AtOpen),
-            placement: Some(Placement::Sticky),
-        };
-        let expected = TopicConfig {
-            ranges: 4,
-            replicas: 5,
-            ack_quorum: 4,
-            ack: AckMode::Replicated,
-            placement: Placement::Sticky,
-            anticipation: Anticipation::AtOpen,
-            segment_bytes: 1 << 20,
-            segment_records: 7,
-            max_age_ms: 600_000,
-            retention_bytes: 10 << 30,
-            retention_ms: 604_800_000,
-        };
-        assert_eq!(new_topic(&fixed, &live), Ok(expected));
+    fn every_flag_reaches_its_json_key() {
+        let config = json!(create(
+            "--ranges 4 --replicas 5 --ack-quorum 4 --ack replicated --placement round-robin \
+             --anticipation at-open --segment-bytes 1MiB --segment-records 7 --max-age 10m \
+             --retention-bytes 1GiB --retention-age 7d"
+        ));
+        let expected = json!({
+            "ranges": 4, "replicas": 5, "ack_quorum": 4, "ack": "replicated",
+            "placement": "round-robin", "anticipation": "at-open", "segment_bytes": 1 << 20,
+            "segment_records": 7, "max_age_ms": 600_000, "retention_bytes": 1 << 30,
+            "retention_ms": 604_800_000,
+        });
+        for (key, value) in expected.as_object().expect("an object") {
+            assert_eq!(&config[key], value, "{key}");
+        }
     }
 }

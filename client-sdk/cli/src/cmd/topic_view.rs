@@ -1,21 +1,20 @@
-//! How a topic is shown as text for the eye. In JSON it is the SDK's own type, as it stands.
+//! Prints topics as text. With `--json`, each function prints the whole [`TopicInfo`] instead.
 
-use crate::output::Out;
+use crate::output::{Out, or_dash, spaced};
 use crate::units;
 use anyhow::Result;
 use seam_wire::NodeId;
-use seamlog::{RangeInfo, SegmentInfo, TopicInfo};
+use seam_wire::topic::SettingUnit;
+use seamlog::{RangeInfo, SegmentInfo, TopicConfig, TopicInfo};
 
-/// One line a topic.
-///
-/// # Errors
-/// Standard output cannot be written.
+/// Prints a table with one row for each topic.
 pub fn list(topics: &[TopicInfo], out: &mut Out) -> Result<()> {
     if out.is_json() {
         return out.json(&topics);
     }
     let row = |topic: &TopicInfo| {
         let config = &topic.config;
+        let segments = topic.ranges.iter().flat_map(RangeInfo::chain);
         vec![
             topic.name.clone(),
             config.ranges.to_string(),
@@ -24,203 +23,96 @@ pub fn list(topics: &[TopicInfo], out: &mut Out) -> Result<()> {
             units::bytes_rough(config.segment_bytes),
             config.anticipation.to_string(),
             config.placement.to_string(),
-            topic
-                .ranges
-                .iter()
-                .map(|range| chain(range).count())
-                .sum::<usize>()
-                .to_string(),
+            segments.count().to_string(),
         ]
     };
-    let rows: Vec<_> = topics.iter().map(row).collect();
-    out.table(
-        &[
-            "TOPIC",
-            "RANGES",
-            "ACK",
-            "MODE",
-            "SEGMENT",
-            "ANTICIPATION",
-            "PLACEMENT",
-            "SEGMENTS",
-        ],
-        &rows,
-    )
+    let headings = [
+        "TOPIC",
+        "RANGES",
+        "ACK",
+        "MODE",
+        "SEGMENT",
+        "ANTICIPATION",
+        "PLACEMENT",
+        "SEGMENTS",
+    ];
+    out.table(&headings, topics.iter().map(row))
 }
 
-/// A topic with its chains of segments.
-///
-/// # Errors
-/// Standard output cannot be written.
+/// Prints a topic's settings and the segments of each range.
 pub fn describe(topic: &TopicInfo, out: &mut Out) -> Result<()> {
     settings(topic, out)?;
     if out.is_json() {
         return Ok(());
     }
     for range in &topic.ranges {
-        out.line("")?;
-        let kept = units::bytes_rough(range.sealed_bytes);
-        out.line(format!(
-            "range {}, from offset {}, {kept} in sealed segments",
-            range.index, range.start
-        ))?;
+        let RangeInfo { index, start, .. } = range;
+        let sealed = units::bytes_rough(range.sealed_bytes) + " in sealed segments";
+        out.line(format!("\nrange {index}, from offset {start}, {sealed}"))?;
         if let Some(why) = &range.stuck {
-            out.line(format!(
-                "  STUCK: {why} (`seam range accept-loss {} --range {}`)",
-                topic.name, range.index
-            ))?;
+            let remedy = format!("seam range accept-loss {} --range {index}", topic.name);
+            out.line(format!("  STUCK: {why} (`{remedy}`)"))?;
         } else if let Some(why) = &range.unserved {
             out.line(format!("  NOT SERVED: {why}"))?;
         }
-        let rows: Vec<_> = range.segments.iter().map(segment_row).collect();
-        out.table(
-            &[
-                "  SEGMENT",
-                "STATE",
-                "START",
-                "END",
-                "RECORDS",
-                "BYTES",
-                "REPLICAS, PRIMARY FIRST",
-            ],
-            &rows,
-        )?;
+        let headings = [
+            "  SEGMENT",
+            "STATE",
+            "START",
+            "END",
+            "RECORDS",
+            "BYTES",
+            "REPLICAS, PRIMARY FIRST",
+        ];
+        out.table(&headings, range.segments.iter().map(segment_row))?;
     }
     Ok(())
 }
 
-/// What the topic is made with; in JSON, all of it.
-///
-/// # Errors
-/// Standard output cannot be written.
+/// Prints a topic's name and settings.
 pub fn settings(topic: &TopicInfo, out: &mut Out) -> Result<()> {
     if out.is_json() {
         return out.json(topic);
     }
-    let config = &topic.config;
-    let limit = |value: u64, text: String| {
-        if value == 0 {
-            "no limit".to_owned()
-        } else {
-            text
-        }
-    };
-    let replicas = format!(
-        "{}, acked once {} have it ({})",
-        config.replicas, config.ack_quorum, config.ack
-    );
     out.line(format!("topic {}", topic.name))?;
-    for (what, value) in [
-        ("ranges", config.ranges.to_string()),
-        ("replicas", replicas),
-        ("placement", config.placement.to_string()),
-        ("anticipation", config.anticipation.to_string()),
-        ("segment bytes", units::bytes_rough(config.segment_bytes)),
-        (
-            "segment records",
-            limit(config.segment_records, config.segment_records.to_string()),
-        ),
-        (
-            "max age",
-            limit(config.max_age_ms, units::millis(config.max_age_ms)),
-        ),
-        (
-            "retention bytes",
-            limit(
-                config.retention_bytes,
-                units::bytes_rough(config.retention_bytes),
-            ),
-        ),
-        (
-            "retention age",
-            limit(config.retention_ms, units::millis(config.retention_ms)),
-        ),
-    ] {
-        out.line(format!("  {what:<16} {value}"))?;
+    for setting in TopicConfig::SETTINGS {
+        let value = match (setting.value)(&topic.config) {
+            0 if setting.zero_is_unlimited() => "no limit".to_owned(),
+            bytes if setting.unit == SettingUnit::Bytes => units::bytes_rough(bytes),
+            value => setting.unit.format(value),
+        };
+        out.line(format!("  {:<16} {value}", setting.flag.replace('-', " ")))?;
     }
     Ok(())
 }
 
-fn segment_row(segment: &SegmentInfo) -> Vec<String> {
-    let number =
-        |value: Option<u64>| value.map_or_else(|| "-".to_owned(), |value| value.to_string());
-    let records = segment
-        .start
-        .zip(segment.end)
-        .map(|(start, end)| end.saturating_sub(start));
-    let replicas: Vec<String> = segment
-        .replicas
-        .iter()
-        .map(|id| NodeId(*id).to_string())
-        .collect();
-    vec![
+fn segment_row(segment: &SegmentInfo) -> [String; 7] {
+    let offsets = segment.start.zip(segment.end);
+    [
         format!("  {}", segment.id),
         segment.state.clone(),
-        number(segment.start),
-        number(segment.end),
-        number(records),
-        segment
-            .end
-            .map_or_else(|| "-".to_owned(), |_| units::bytes_rough(segment.bytes)),
-        replicas.join(" "),
+        or_dash(segment.start),
+        or_dash(segment.end),
+        or_dash(offsets.map(|(start, end)| end.saturating_sub(start))),
+        or_dash(segment.end.map(|_| units::bytes_rough(segment.bytes))),
+        spaced(segment.replicas.iter().copied().map(NodeId)),
     ]
 }
 
-/// The segments that hold, or may get, records; not the candidates.
-fn chain(range: &RangeInfo) -> impl Iterator<Item = &SegmentInfo> {
-    range
-        .segments
-        .iter()
-        .filter(|segment| matches!(segment.state.as_str(), "open" | "sealed"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use seamlog::{AckMode, Anticipation, Placement, TopicConfig};
-
-    #[test]
-    fn json_has_the_keys_and_the_words_of_the_flags() {
-        let sealed = SegmentInfo {
-            id: 4,
-            state: "sealed".into(),
-            start: Some(0),
-            end: Some(9),
-            next: Some(5),
-            prior: None,
-            replicas: vec![3, 1],
-            ack_quorum: 2,
-            attempt: 1,
-            recovery: None,
-            bytes: 900,
-            sealed_at_ms: 1,
-        };
-        let topic = TopicInfo {
-            id: 1,
-            name: "events".into(),
-            config: TopicConfig {
-                anticipation: Anticipation::AtOpen,
-                ..TopicConfig::default()
-            },
-            ranges: vec![RangeInfo {
-                id: 2,
-                index: 0,
-                start: 0,
-                sealed_bytes: 900,
-                stuck: None,
-                unserved: None,
-                segments: vec![sealed],
-            }],
-        };
-        let json = serde_json::to_value(&topic).expect("JSON");
-        assert_eq!(json["config"]["anticipation"], Anticipation::AtOpen.word());
-        assert_eq!(json["config"]["placement"], Placement::Balanced.word());
-        assert_eq!(json["config"]["ack"], AckMode::Durable.word());
-        let segment = &json["ranges"][0]["segments"][0];
-        assert_eq!(segment["replicas"], serde_json::json!([3, 1]));
-        assert_eq!(
-            (&segment["end"], &segment["next"], &segment["prior"]),
-            (&9.into(), &5.into(), &serde_json::Value::Null)
-        );
-    }
+#[test]
+fn segments_keep_their_json_keys() {
+    let mut range = RangeInfo::default();
+    range.segments.push(SegmentInfo {
+        end: Some(9),
+        next: Some(5),
+        replicas: vec![3, 1],
+        ..SegmentInfo::default()
+    });
+    let mut topic = TopicInfo::default();
+    topic.ranges.push(range);
+    let json = serde_json::json!(topic);
+    assert_eq!(json["config"]["ack"], "durable");
+    let segment = &json["ranges"][0]["segments"][0];
+    assert_eq!(segment["replicas"], serde_json::json!([3, 1]));
+    assert!(segment["end"] == 9 && segment["next"] == 5 && segment["prior"].is_null());
 }

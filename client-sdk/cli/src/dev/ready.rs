@@ -7,7 +7,7 @@ use super::daemon::{Daemon, State};
 use super::every_daemon;
 use super::layout::Layout;
 use super::probe::Probe;
-use crate::output::explain;
+use crate::output::error_line;
 use anyhow::{Result, bail};
 use std::cell::RefCell;
 use std::fmt;
@@ -211,7 +211,7 @@ async fn missing_member(probe: &Probe, member: &Node, wants_leader: bool) -> Opt
     let why = match probe.leader_seen_by(&member.name()).await {
         Ok(leader) if !wants_leader || !leader.is_empty() => return None,
         Ok(_) => "it knows no leader".to_owned(),
-        Err(error) => explain(&error),
+        Err(error) => error_line(&error),
     };
     Some(Missing::Leader {
         member: member.name(),
@@ -257,7 +257,7 @@ async fn missing_router(probe: &Probe, nodes: &[&Node]) -> Option<Missing> {
         if let Err(error) = probe.router(router).await {
             return Some(Missing::Router {
                 name: router.name(),
-                why: explain(&error),
+                why: error_line(&error),
                 answering,
                 of: routers.len(),
             });

@@ -67,7 +67,7 @@ async fn a_killed_primary_is_recovered() {
     assert!(
         rolls
             .iter()
-            .any(|roll| roll.segment == killed.id && roll.by_recovery),
+            .any(|roll| roll.segment.0 == killed.id && roll.by_recovery),
         "{killed:?}: {rolls:?}"
     );
 }

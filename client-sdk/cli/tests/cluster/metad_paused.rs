@@ -98,12 +98,12 @@ async fn metad_paused() {
     assert!(
         rolls
             .iter()
-            .all(|roll| !roll.by_recovery && roll.appends_waited == 0),
+            .all(|roll| !roll.by_recovery && roll.stats.appends_waited == 0),
         "{rolls:?}"
     );
     for (roll, segment) in rolls.iter().zip(&recorded) {
         assert_eq!(
-            (roll.segment, Some(roll.start), Some(roll.end)),
+            (roll.segment.0, Some(roll.start.0), Some(roll.end.0)),
             (segment.id, segment.start, segment.end)
         );
     }

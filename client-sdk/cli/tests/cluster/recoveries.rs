@@ -90,7 +90,7 @@ pub async fn kill_primary(cluster: &Cluster, client: &Client, topic: &str) -> Se
             ended = rolls(client, topic)
                 .await
                 .into_iter()
-                .find(|roll| roll.segment == killed.id);
+                .find(|roll| roll.segment.0 == killed.id);
             ended.is_some()
         })
         .await;

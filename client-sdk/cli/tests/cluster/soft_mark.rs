@@ -45,8 +45,9 @@ async fn soft_mark_adapts() {
     load.set_rate(FAST_PER_S);
     let before = rolls(&client, TOPIC).await.len();
     let mut all = Vec::new();
-    let is_ahead =
-        |roll: &RollRecord| !roll.not_ready && roll.appends_waited == 0 && !roll.by_recovery;
+    let is_ahead = |roll: &RollRecord| {
+        !roll.stats.not_ready && roll.stats.appends_waited == 0 && !roll.by_recovery
+    };
     let judged = loop {
         let seen = all.len().max(before);
         eventually("a roll after the change", async || {
@@ -74,15 +75,15 @@ async fn soft_mark_adapts() {
     // It adapted because it had to: the mark went down as rate and latency went up.
     let fast = judged
         .iter()
-        .max_by_key(|roll| roll.rate_bytes_per_s)
+        .max_by_key(|roll| roll.stats.rate_bytes_per_s)
         .expect("some");
     assert!(
-        fast.rate_bytes_per_s > 4 * SLOW_PER_S * RECORD_BYTES,
+        fast.stats.rate_bytes_per_s > 4 * SLOW_PER_S * RECORD_BYTES,
         "{told}"
     );
-    assert!(fast.announce_to_ready_us > TRIPS * 200_000, "{told}");
+    assert!(fast.stats.announce_to_ready_us > TRIPS * 200_000, "{told}");
     assert!(
-        fast.soft_mark_bytes < all[before - 1].soft_mark_bytes,
+        fast.stats.soft_mark_bytes < all[before - 1].stats.soft_mark_bytes,
         "{told}"
     );
 }
@@ -92,19 +93,19 @@ fn told(rolls: &[RollRecord]) -> String {
 }
 
 fn brief(roll: &RollRecord) -> String {
-    let RollRecord {
-        segment,
+    let segment = roll.segment.0;
+    let seam_wire::roll::RollStats {
         not_ready,
         appends_waited,
         overrun_bytes,
         soft_mark_bytes,
         bytes,
         ..
-    } = roll;
+    } = roll.stats;
     let (rate, took, slack) = (
-        roll.rate_bytes_per_s,
-        roll.announce_to_ready_us,
-        roll.slack_us,
+        roll.stats.rate_bytes_per_s,
+        roll.stats.announce_to_ready_us,
+        roll.stats.ready_to_switch_us,
     );
     format!(
         "segment {segment}: not_ready {not_ready}, waited {appends_waited}, overrun {overrun_bytes}, mark {soft_mark_bytes} \

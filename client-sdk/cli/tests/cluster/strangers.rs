@@ -7,11 +7,12 @@ use crate::raw::{endpoint, nameless, nameless_endpoint, turned_away};
 use quinn::ConnectionError;
 use seam_grpc::admin_client::AdminClient;
 use seam_grpc::metadata_client::MetadataClient;
-use seam_grpc::{DrainNodeRequest, RegisterRequest, StatusRequest};
+use seam_grpc::{AdminMessage, RegisterRequest, StatusRequest};
 use seam_transport::grpc::{GrpcConfig, channel};
 use seam_transport::pki::DevCa;
 use seam_transport::quic::code;
 use seam_transport::{Role, TlsMaterial, TlsPaths};
+use seam_wire::admin::{AdminChange, AdminRequest};
 use seamlog::TopicConfig;
 use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -142,10 +143,12 @@ async fn grpc_too(cluster: &Cluster, foreign: &TlsPaths) {
     let node = dial(&TlsMaterial::load(&node).expect("the cluster's"));
     let drain = soon(
         "an answer",
-        AdminClient::new(node).drain_node(DrainNodeRequest {
-            node_id: 2,
-            drain: true,
-        }),
+        AdminClient::new(node).call(AdminMessage::pack(&AdminRequest::Change(
+            AdminChange::DrainNode {
+                node: seam_wire::NodeId(2),
+                drain: true,
+            },
+        ))),
     )
     .await;
     assert_eq!(

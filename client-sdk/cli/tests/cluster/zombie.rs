@@ -51,7 +51,7 @@ async fn a_primary_that_was_paused_and_returns_is_harmless() {
     assert!(
         rolls
             .iter()
-            .any(|roll| roll.segment == stopped.id && roll.by_recovery),
+            .any(|roll| roll.segment.0 == stopped.id && roll.by_recovery),
         "{stopped:?}: {rolls:?}"
     );
 }

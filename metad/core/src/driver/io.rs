@@ -1,9 +1,10 @@
 //! What goes into the driver and what comes out. The shell carries these; it decides nothing.
 
 use crate::command::{Command, Outcome};
+pub use seam_wire::admin::AdminChange as Admin;
 use seam_wire::error::WireError;
 use seam_wire::report::Report;
-use seam_wire::topic::{Anticipation, Placement, TopicConfig};
+pub use seam_wire::topic::AlterTopic as TopicPatch;
 use seam_wire::{Epoch, Incarnation, NodeId, SegmentId, Tick, TopicId, TraceContext};
 
 /// A caller who waits for an answer; the shell draws it, unique among those unanswered.
@@ -17,66 +18,6 @@ pub struct Token(pub u64);
 /// One stream of heartbeats from a node to this leader, numbered by the shell and never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SessionId(pub u64);
-
-/// Settings to change; `None` keeps the value.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct TopicPatch {
-    pub placement: Option<Placement>,
-    pub anticipation: Option<Anticipation>,
-    pub segment_bytes: Option<u64>,
-    pub segment_records: Option<u64>,
-    pub max_age_ms: Option<u64>,
-    pub retention_bytes: Option<u64>,
-    pub retention_ms: Option<u64>,
-}
-
-impl TopicPatch {
-    pub(super) fn applied_to(&self, config: &TopicConfig) -> TopicConfig {
-        TopicConfig {
-            placement: self.placement.unwrap_or(config.placement),
-            anticipation: self.anticipation.unwrap_or(config.anticipation),
-            segment_bytes: self.segment_bytes.unwrap_or(config.segment_bytes),
-            segment_records: self.segment_records.unwrap_or(config.segment_records),
-            max_age_ms: self.max_age_ms.unwrap_or(config.max_age_ms),
-            retention_bytes: self.retention_bytes.unwrap_or(config.retention_bytes),
-            retention_ms: self.retention_ms.unwrap_or(config.retention_ms),
-            ..config.clone()
-        }
-    }
-}
-
-/// An operator's request that changes something. Those that only read are answered from `Meta` by
-/// the shell.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Admin {
-    CreateTopic {
-        name: String,
-        config: TopicConfig,
-    },
-    AlterTopic {
-        name: String,
-        patch: TopicPatch,
-    },
-    DeleteTopic {
-        name: String,
-    },
-    /// One range of the topic, or all of them.
-    RollTopic {
-        name: String,
-        range_index: Option<u32>,
-    },
-    DrainNode {
-        node: NodeId,
-        drain: bool,
-    },
-    /// What no replica that answers holds of this open segment, the head of the range, is given up.
-    /// Refused while an answer may still decide its end.
-    AcceptLoss {
-        name: String,
-        range_index: u32,
-        segment: SegmentId,
-    },
-}
 
 /// Something happened.
 #[derive(Clone, Debug, PartialEq, Eq)]

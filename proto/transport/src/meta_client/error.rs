@@ -10,6 +10,9 @@ pub enum MetaError {
     /// changes.
     #[error("{}", .0.message())]
     Refused(Status),
+    /// The leader carried out an admin request, but this process cannot decode the answer.
+    #[error("{}", .0.message())]
+    Undecodable(Status),
     /// Most members and this process do not trust each other's certificates: asking again is
     /// pointless before certificates or settings change. With `unsure` an earlier attempt broke off
     /// in another way and may have taken effect; a refusal can be lost with its connection.
@@ -33,7 +36,7 @@ impl MetaError {
     pub fn code(&self) -> Option<Code> {
         match self {
             MetaError::Refused(status) => Some(status.code()),
-            MetaError::Untrusted { .. } | MetaError::Deadline { .. } => None,
+            _ => None,
         }
     }
 

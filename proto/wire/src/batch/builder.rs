@@ -1,34 +1,33 @@
-//! Builds a batch record by record. The base offset is 0: whoever gives out offsets stamps it.
+//! Builds a batch record by record. Its base offset is 0 until the primary assigns one.
 
 use super::compress::{self, Compression};
-use super::error::BatchError;
-use super::header::{
-    AT_ATTRIBUTES, AT_BASE_TIMESTAMP, AT_LAST_OFFSET_DELTA, AT_LEADER_EPOCH, AT_LENGTH, AT_MAGIC,
-    AT_MAX_TIMESTAMP, AT_RECORD_COUNT, BATCH_HEADER_LEN, LENGTH_END, MAGIC,
-};
+use super::error::{BatchError, check_limit};
+use super::header::{AT_BASE_TIMESTAMP, AT_MAX_TIMESTAMP, BATCH_HEADER_LEN, ProducerStamp};
 use super::limits::BatchLimits;
 use super::{stamp, varint};
-use crate::ProducerId;
+use crate::field::set_field;
 use bytes::Bytes;
 
 /// Collects records into one batch. The same records give the same bytes.
 #[derive(Clone, Debug)]
 pub struct BatchBuilder {
     compression: Compression,
-    producer: Option<(ProducerId, i16, i32)>,
+    producer: Option<ProducerStamp>,
     limits: BatchLimits,
-    /// Room for the header, then the encoded records.
+    /// Space for the batch header, followed by the encoded, uncompressed records.
     bytes: Vec<u8>,
     record_count: usize,
+    /// Number of record headers, over all records.
     header_count: usize,
+    /// Timestamp of the first record.
     base_timestamp_ms: i64,
     max_timestamp_ms: i64,
 }
 
 impl BatchBuilder {
-    /// `producer`: id (at most `i64::MAX`), epoch and sequence of the first record, none of them
-    /// negative.
-    pub fn new(compression: Compression, producer: Option<(ProducerId, i16, i32)>) -> Self {
+    /// Creates an empty builder with the default limits. Without a `producer`, segd cannot
+    /// recognize a retry of the batch.
+    pub fn new(compression: Compression, producer: Option<ProducerStamp>) -> Self {
         BatchBuilder {
             compression,
             producer,
@@ -37,26 +36,26 @@ impl BatchBuilder {
             record_count: 0,
             header_count: 0,
             base_timestamp_ms: 0,
-            max_timestamp_ms: 0,
+            max_timestamp_ms: i64::MIN,
         }
     }
 
-    /// Other limits than the default ones.
+    /// Replaces the default limits.
     #[must_use]
     pub fn limits(mut self, limits: BatchLimits) -> Self {
         self.limits = limits;
         self
     }
 
-    /// Another producer, for a sequence that is known only when the batch is closed.
+    /// Replaces the producer, for callers that know the sequence only once the batch is full.
     #[must_use]
-    pub fn producer(mut self, producer: Option<(ProducerId, i16, i32)>) -> Self {
+    pub fn producer(mut self, producer: Option<ProducerStamp>) -> Self {
         self.producer = producer;
         self
     }
 
-    /// Adds a record. Errors leave the batch as it was: the record alone is too large, or the batch
-    /// would be (build this one and put the record in the next).
+    /// Adds a record. Fails and leaves the batch unchanged if the record or the batch would exceed
+    /// a limit, or if the distance from the first record's timestamp overflows.
     pub fn push(
         &mut self,
         timestamp_ms: i64,
@@ -64,19 +63,23 @@ impl BatchBuilder {
         value: Option<&[u8]>,
         headers: &[(String, Bytes)],
     ) -> Result<(), BatchError> {
-        let base_timestamp_ms = if self.record_count == 0 {
-            timestamp_ms
-        } else {
-            self.base_timestamp_ms
+        if self.is_empty() {
+            self.base_timestamp_ms = timestamp_ms;
+        }
+        let Some(delta) = timestamp_ms.checked_sub(self.base_timestamp_ms) else {
+            let index = u32::try_from(self.record_count).expect("bounded by the record limit");
+            return Err(BatchError::record(index, "timestamp delta overflows"));
         };
-        let index = u32::try_from(self.record_count).expect("bounded by the record limit");
-        let delta = timestamp_ms
-            .checked_sub(base_timestamp_ms)
-            .ok_or(BatchError::record(
-                index,
-                "timestamp is more than i64 away from the first record's",
-            ))?;
-        let body_len = body_len(delta, self.record_count, key, value, headers);
+        let header_len = |(name, content): &(String, Bytes)| {
+            nullable_len(Some(name.as_bytes())) + nullable_len(Some(content))
+        };
+        let body_len = 1
+            + varint::len(delta)
+            + varint::len(self.record_count as i64)
+            + nullable_len(key)
+            + nullable_len(value)
+            + varint::len(headers.len() as i64)
+            + headers.iter().map(header_len).sum::<usize>();
         let record_len = varint::len(body_len as i64) + body_len;
         self.check_room(record_len, headers.len())?;
 
@@ -94,49 +97,30 @@ impl BatchBuilder {
             put_nullable(out, Some(content));
         }
 
-        let first = self.record_count == 0;
-        self.base_timestamp_ms = base_timestamp_ms;
-        self.max_timestamp_ms = if first {
-            timestamp_ms
-        } else {
-            self.max_timestamp_ms.max(timestamp_ms)
-        };
+        self.max_timestamp_ms = self.max_timestamp_ms.max(timestamp_ms);
         self.record_count += 1;
         self.header_count += headers.len();
         Ok(())
     }
 
+    /// Checks that one more record, of `record_len` bytes and with `headers` headers, fits.
     fn check_room(&self, record_len: usize, headers: usize) -> Result<(), BatchError> {
         let limits = &self.limits;
-        BatchError::bound("bytes of the record", record_len, limits.max_record_bytes)?;
-        BatchError::bound(
-            "records of the batch",
-            self.record_count + 1,
-            limits.max_records,
-        )?;
-        BatchError::bound(
-            "record headers of the batch",
-            self.header_count + headers,
-            limits.max_headers,
-        )?;
-        let records_len = self.bytes.len() - BATCH_HEADER_LEN + record_len;
-        BatchError::bound(
-            "bytes of records",
-            records_len,
-            limits.max_uncompressed_bytes,
-        )?;
-        match self.compression {
-            Compression::None => BatchError::bound(
-                "bytes of the batch",
-                records_len + BATCH_HEADER_LEN,
-                limits.max_batch_bytes,
-            ),
-            // What it will shrink to is known only when it is built.
-            Compression::Lz4 => Ok(()),
+        let headers = self.header_count + headers;
+        let batch_len = self.bytes.len() + record_len;
+        let body_len = batch_len - BATCH_HEADER_LEN;
+        check_limit("bytes of the record", record_len, limits.max_record_bytes)?;
+        check_limit("records of the batch", self.len() + 1, limits.max_records)?;
+        check_limit("record headers of the batch", headers, limits.max_headers)?;
+        check_limit("bytes of records", body_len, limits.max_uncompressed_bytes)?;
+        // Only `build` knows the size of a compressed batch.
+        if self.compression == Compression::None {
+            check_limit("bytes of the batch", batch_len, limits.max_batch_bytes)?;
         }
+        Ok(())
     }
 
-    /// Records so far.
+    /// Returns the number of records.
     pub fn len(&self) -> usize {
         self.record_count
     }
@@ -145,14 +129,13 @@ impl BatchBuilder {
         self.record_count == 0
     }
 
-    /// Bytes of the batch so far, header included, before compression: exact without it, about an
-    /// upper bound with it.
+    /// Returns the size of the batch before compression, header included.
     pub fn approx_bytes(&self) -> usize {
         self.bytes.len()
     }
 
-    /// The batch. Errors: no record in it, a producer out of range, or above the batch limit even
-    /// when compressed.
+    /// Returns the encoded batch. Fails if it has no record, if a producer field is out of range,
+    /// or if it exceeds `max_batch_bytes` after compression.
     pub fn build(self) -> Result<Bytes, BatchError> {
         if self.record_count == 0 {
             return Err(BatchError::Empty);
@@ -163,65 +146,24 @@ impl BatchBuilder {
                 compress::lz4_into(&self.bytes[BATCH_HEADER_LEN..], vec![0; BATCH_HEADER_LEN])?
             }
         };
-        BatchError::bound(
-            "bytes of the batch",
-            batch.len(),
-            self.limits.max_batch_bytes,
-        )?;
-        let rest_len =
-            i32::try_from(batch.len() - LENGTH_END).map_err(|_| BatchError::TooLarge {
-                what: "bytes of the batch",
-                actual: batch.len() as u64,
-                limit: i32::MAX as u64,
-            })?;
-        let record_count = i32::try_from(self.record_count).map_err(|_| BatchError::TooLarge {
-            what: "records of the batch",
-            actual: self.record_count as u64,
-            limit: i32::MAX as u64,
-        })?;
-
-        let mut put = |at: usize, field: &[u8]| batch[at..at + field.len()].copy_from_slice(field);
-        put(AT_LENGTH, &rest_len.to_be_bytes());
-        put(AT_LEADER_EPOCH, &(-1i32).to_be_bytes());
-        put(AT_MAGIC, &MAGIC.to_be_bytes());
-        put(
-            AT_ATTRIBUTES,
-            &u16::from(self.compression.codec()).to_be_bytes(),
-        );
-        put(AT_LAST_OFFSET_DELTA, &(record_count - 1).to_be_bytes());
-        put(AT_BASE_TIMESTAMP, &self.base_timestamp_ms.to_be_bytes());
-        put(AT_MAX_TIMESTAMP, &self.max_timestamp_ms.to_be_bytes());
-        put(AT_RECORD_COUNT, &record_count.to_be_bytes());
+        let max_bytes = self.limits.max_batch_bytes.min(i32::MAX as usize);
+        check_limit("bytes of the batch", batch.len(), max_bytes)?;
+        check_limit("records of the batch", self.record_count, i32::MAX as usize)?;
+        let (base_ms, max_ms) = (self.base_timestamp_ms, self.max_timestamp_ms);
+        set_field(&mut batch, AT_BASE_TIMESTAMP, base_ms.to_be_bytes());
+        set_field(&mut batch, AT_MAX_TIMESTAMP, max_ms.to_be_bytes());
         stamp::write_producer(&mut batch, self.producer)?;
-        stamp::write_crc(&mut batch);
+        let attributes = self.compression.codec().into();
+        stamp::finish_header(&mut batch, attributes, self.record_count as i32);
         Ok(Bytes::from(batch))
     }
 }
 
 impl Default for BatchBuilder {
-    /// Uncompressed, without a producer.
+    /// Creates a builder without compression and without a producer.
     fn default() -> Self {
         BatchBuilder::new(Compression::default(), None)
     }
-}
-
-/// Bytes of a record after its length field.
-fn body_len(
-    timestamp_delta: i64,
-    offset_delta: usize,
-    key: Option<&[u8]>,
-    value: Option<&[u8]>,
-    headers: &[(String, Bytes)],
-) -> usize {
-    let each = |(name, content): &(String, Bytes)| {
-        nullable_len(Some(name.as_bytes())) + nullable_len(Some(content))
-    };
-    1 + varint::len(timestamp_delta)
-        + varint::len(offset_delta as i64)
-        + nullable_len(key)
-        + nullable_len(value)
-        + varint::len(headers.len() as i64)
-        + headers.iter().map(each).sum::<usize>()
 }
 
 fn nullable_len(field: Option<&[u8]>) -> usize {

@@ -1,62 +1,50 @@
-//! Why a batch is refused, with the numbers that show it, and what to do about it.
+//! The reasons for rejecting a record batch.
 
 use crate::error::{ErrorCode, WireError};
 use thiserror::Error;
 
-/// A batch that cannot be read, is not true, or could not be built. Always definite: nothing of it
-/// was taken.
+/// A batch is malformed, exceeds a limit, or cannot be built. None of its records was accepted.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum BatchError {
-    #[error("batch is cut short: {need} bytes needed, {have} there; send whole batches")]
+    #[error("batch is truncated: {have} of {need} bytes; send whole batches")]
     Truncated { need: usize, have: usize },
-    #[error("{extra} bytes follow the batch of {length}; send exactly one batch here")]
+    #[error("{extra} bytes follow a batch of {length} bytes; send exactly one batch")]
     TrailingBytes { length: usize, extra: usize },
-    #[error(
-        "batch length field {0} is below the 49 bytes of the header's rest; the batch is damaged"
-    )]
+    #[error("batch length field {0} is below the minimum of 49; the batch is damaged")]
     Length(i32),
-    #[error("magic byte {0} is not 2; only record batch format v2 is spoken here")]
+    #[error("magic byte {0} is not 2; only record batch format v2 is supported")]
     Magic(i8),
-    #[error("offsets from {base_offset} over {records} records leave 0..=i64::MAX")]
+    #[error("{records} records from offset {base_offset} do not fit into 0..=i64::MAX")]
     Offsets { base_offset: i64, records: u32 },
     #[error("compression {name} (codec {codec}) is not supported; use none or lz4")]
     UnsupportedCompression { codec: u8, name: &'static str },
-    #[error(
-        "attributes {0:#06x} ask for transactions, control batches, log-append time or more; none is supported"
-    )]
+    #[error("unsupported attributes {0:#06x}, such as transaction, control or log-append time")]
     Attributes(u16),
-    #[error(
-        "counts are not true: record count {record_count}, last offset delta {last_offset_delta}; \
-             count must be at least 1 and one more than the delta"
-    )]
+    #[error("record count {record_count} must be positive and last delta {last_offset_delta} + 1")]
     Counts {
         record_count: i32,
         last_offset_delta: i32,
     },
-    #[error(
-        "producer id {id}, epoch {epoch}, base sequence {base_sequence}: with an id none may be negative or above its type"
-    )]
+    #[error("producer id {id}, epoch {epoch} or base sequence {base_sequence} is out of range")]
     Producer {
         id: i128,
         epoch: i16,
         base_sequence: i32,
     },
-    #[error(
-        "checksum {computed:#010x} of the content differs from the stored {stored:#010x}; the batch is damaged, send it again"
-    )]
+    #[error("batch checksum is {computed:#010x}, expected {stored:#010x}; send the batch again")]
     Crc { stored: u32, computed: u32 },
+    /// The record at position `index` of the batch, counted from 0, is malformed.
     #[error("record {index}: {fault}")]
     Record { index: u32, fault: &'static str },
-    #[error("{extra} bytes follow the last of {records} records; the record count is not true")]
+    #[error("{extra} bytes follow the last of {records} records; the record count is wrong")]
     TrailingRecordBytes { records: u32, extra: usize },
-    #[error("max timestamp {stored} is not the largest of the records' ({largest})")]
+    #[error("the header's max timestamp is {stored}, but the largest timestamp is {largest}")]
     MaxTimestamp { stored: i64, largest: i64 },
+    /// The LZ4 frame is invalid or unsupported, or the encoder failed.
     #[error("LZ4: {0}")]
     Decompress(String),
-    /// `what` names the limit in words; counts are in its own unit.
-    #[error(
-        "{what}: {actual} is above the limit of {limit}; send smaller batches or raise the limit"
-    )]
+    /// `what` names the limited quantity, and with it the unit of `actual` and `limit`.
+    #[error("{what}: {actual} is above the limit of {limit}; send less or raise the limit")]
     TooLarge {
         what: &'static str,
         actual: u64,
@@ -64,8 +52,8 @@ pub enum BatchError {
     },
     #[error("a batch needs at least one record")]
     Empty,
-    #[error("gap entry: {why}; it is damaged")]
-    Gap { why: &'static str },
+    #[error("invalid gap entry: {0}")]
+    Gap(&'static str),
 }
 
 impl BatchError {
@@ -73,20 +61,7 @@ impl BatchError {
         BatchError::Record { index, fault }
     }
 
-    /// `Ok` when `actual` is within `limit`.
-    pub(crate) fn bound(what: &'static str, actual: usize, limit: usize) -> Result<(), Self> {
-        if actual <= limit {
-            Ok(())
-        } else {
-            Err(BatchError::TooLarge {
-                what,
-                actual: actual as u64,
-                limit: limit as u64,
-            })
-        }
-    }
-
-    /// The stable code: `BatchTooLarge` for a limit, `BadBatch` for all else.
+    /// Returns `BatchTooLarge` for an exceeded limit and `BadBatch` for any other error.
     pub fn code(&self) -> ErrorCode {
         if matches!(self, BatchError::TooLarge { .. }) {
             ErrorCode::BatchTooLarge
@@ -94,6 +69,22 @@ impl BatchError {
             ErrorCode::BadBatch
         }
     }
+}
+
+/// Fails with [`BatchError::TooLarge`] if `actual` exceeds `limit`.
+pub(super) fn check_limit(
+    what: &'static str,
+    actual: usize,
+    limit: usize,
+) -> Result<(), BatchError> {
+    if actual <= limit {
+        return Ok(());
+    }
+    Err(BatchError::TooLarge {
+        what,
+        actual: actual as u64,
+        limit: limit as u64,
+    })
 }
 
 impl From<BatchError> for WireError {

@@ -1,16 +1,17 @@
-//! The batch header: what servers read of a batch. Looks at no record, so a header alone proves
-//! nothing about them.
+//! Parses the header of a batch. A valid header proves nothing about the records after it.
 
 use super::compress::Compression;
 use super::error::BatchError;
+use super::gap::{GAP_LEN, check_span};
 use crate::field::field;
 use crate::{Offset, ProducerId};
 
-/// Bytes before the records.
+/// Size of the batch header in bytes.
 pub const BATCH_HEADER_LEN: usize = 61;
-/// Bytes up to and including the length field, which does not count them.
+/// Byte position after the length field. That field counts the bytes from here on.
 pub(super) const LENGTH_END: usize = 12;
 
+// Byte positions of the header's fields.
 pub(super) const AT_LENGTH: usize = 8;
 pub(super) const AT_LEADER_EPOCH: usize = 12;
 pub(super) const AT_MAGIC: usize = 16;
@@ -24,63 +25,62 @@ pub(super) const AT_PRODUCER_EPOCH: usize = 51;
 pub(super) const AT_BASE_SEQUENCE: usize = 53;
 pub(super) const AT_RECORD_COUNT: usize = 57;
 
+/// The version of the batch format.
 pub(super) const MAGIC: i8 = 2;
-/// A control batch. The one kind that is known here is the gap entry.
+/// The attribute bit of a control batch. The gap entry is the only supported control batch.
 pub(super) const GAP_BIT: u16 = 0x20;
 const COMPRESSION_BITS: u16 = 0b111;
 
-/// A parsed header.
+/// A producer's id, its epoch, and the sequence number of a batch's first record. The id is at most
+/// `i64::MAX`, and the other two are not negative.
+pub type ProducerStamp = (ProducerId, i16, i32);
+
+/// A parsed batch header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchHeader {
     /// Offset of the first record.
     pub base_offset: Offset,
-    /// The whole batch, header and length field included. Bytes.
+    /// Size of the whole batch in bytes, header included.
     pub length: u32,
     /// CRC-32C as stored; [`super::verify_crc`] checks it.
     pub crc: u32,
     pub compression: Compression,
-    /// Always `record_count - 1`; 0 of a gap entry.
+    /// `record_count - 1`, or 0 for a gap entry.
     pub last_offset_delta: u32,
+    /// Timestamp of the first record, in milliseconds since the Unix epoch.
     pub base_timestamp_ms: i64,
     pub max_timestamp_ms: i64,
-    /// Id, epoch and sequence of the first record; `None` for a producer without idempotence.
-    pub producer: Option<(ProducerId, i16, i32)>,
-    /// At least 1; 0 of a gap entry.
+    /// `None` if the producer is not idempotent.
+    pub producer: Option<ProducerStamp>,
+    /// At least 1, or 0 for a gap entry.
     pub record_count: u32,
-    /// A gap entry: so many offsets from the base on were given up.
+    /// For a gap entry, the number of offsets that it skips from `base_offset` on.
     pub gap: Option<u64>,
 }
 
 impl BatchHeader {
-    /// Reads the header of the batch at the front of `bytes`, which may go on after it. Checks the
-    /// header's own structure: the whole batch is there, counts agree with each other, offsets fit.
-    /// Neither checksum nor records are looked at.
+    /// Parses the header of the first batch in `bytes`. Checks that the whole batch is present and
+    /// that the header's fields are consistent. Checks neither the checksum nor the records.
     pub fn parse(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
-        if bytes.len() < BATCH_HEADER_LEN {
-            return Err(BatchError::Truncated {
-                need: BATCH_HEADER_LEN,
-                have: bytes.len(),
-            });
-        }
+        check_present(bytes, BATCH_HEADER_LEN)?;
         let magic = i8::from_be_bytes(field(bytes, AT_MAGIC));
         if magic != MAGIC {
             return Err(BatchError::Magic(magic));
         }
         let length = parse_length(bytes)?;
         let gap = parse_gap(bytes, length)?;
-        let (record_count, last_offset_delta) = if gap.is_some() {
-            (0, 0)
-        } else {
-            parse_counts(bytes)?
+        let record_count = match gap {
+            Some(_) => 0,
+            None => parse_record_count(bytes)?,
         };
         let base_offset = check_offsets(i64::from_be_bytes(field(bytes, 0)), record_count)?;
-        gap.map_or(Ok(()), |span| super::gap::check(base_offset, span))?;
+        gap.map_or(Ok(()), |span| check_span(base_offset, span))?;
         Ok(BatchHeader {
             base_offset,
             length,
             crc: u32::from_be_bytes(field(bytes, AT_CRC)),
             compression: parse_attributes(bytes)?,
-            last_offset_delta,
+            last_offset_delta: record_count.saturating_sub(1),
             base_timestamp_ms: i64::from_be_bytes(field(bytes, AT_BASE_TIMESTAMP)),
             max_timestamp_ms: i64::from_be_bytes(field(bytes, AT_MAX_TIMESTAMP)),
             producer: parse_producer(bytes)?,
@@ -89,13 +89,13 @@ impl BatchHeader {
         })
     }
 
-    /// The offset after the last record, or after the gap.
+    /// Returns the offset after the last record, or after the gap.
     pub fn next_offset(&self) -> Offset {
         self.base_offset
             .plus(self.gap.unwrap_or(u64::from(self.record_count)))
     }
 
-    /// The batch is to hold records: a gap entry is refused as the control batch that it is.
+    /// Returns the header unchanged, or an error if the batch is a gap entry.
     pub fn with_records(self) -> Result<BatchHeader, BatchError> {
         if self.gap.is_some() {
             Err(BatchError::Attributes(GAP_BIT))
@@ -117,27 +117,29 @@ impl BatchHeader {
     }
 }
 
-/// The sequence `records` after `sequence`. Sequences run from 0 to `i32::MAX` and then from 0
-/// again.
+/// Returns `sequence + records`. Sequences wrap from `i32::MAX` to 0.
 pub fn sequence_after(sequence: i32, records: u32) -> i32 {
     let wrapped = (i64::from(sequence) + i64::from(records)) & i64::from(i32::MAX);
     i32::try_from(wrapped).expect("masked to 31 bits")
 }
 
+fn check_present(bytes: &[u8], need: usize) -> Result<(), BatchError> {
+    let have = bytes.len();
+    if have < need {
+        return Err(BatchError::Truncated { need, have });
+    }
+    Ok(())
+}
+
+/// Returns the size of the whole batch in bytes.
 fn parse_length(bytes: &[u8]) -> Result<u32, BatchError> {
     let rest = i32::from_be_bytes(field(bytes, AT_LENGTH));
-    let rest_len = usize::try_from(rest).map_err(|_| BatchError::Length(rest))?;
-    if rest_len < BATCH_HEADER_LEN - LENGTH_END {
+    if rest < (BATCH_HEADER_LEN - LENGTH_END) as i32 {
         return Err(BatchError::Length(rest));
     }
-    let whole = rest_len + LENGTH_END;
-    if whole > bytes.len() {
-        return Err(BatchError::Truncated {
-            need: whole,
-            have: bytes.len(),
-        });
-    }
-    Ok(u32::try_from(whole).expect("an i32 plus 12 fits u32"))
+    let whole = rest as u32 + LENGTH_END as u32;
+    check_present(bytes, whole as usize)?;
+    Ok(whole)
 }
 
 fn parse_attributes(bytes: &[u8]) -> Result<Compression, BatchError> {
@@ -150,37 +152,34 @@ fn parse_attributes(bytes: &[u8]) -> Result<Compression, BatchError> {
     Ok(compression)
 }
 
-/// The span of a gap entry; `None`: it holds records, or says so.
+/// Returns the number of offsets that a gap entry skips, or `None` for an ordinary batch.
 fn parse_gap(bytes: &[u8], length: u32) -> Result<Option<u64>, BatchError> {
     if u16::from_be_bytes(field(bytes, AT_ATTRIBUTES)) != GAP_BIT {
         return Ok(None);
     }
     let count = |at| i32::from_be_bytes(field(bytes, at));
-    super::gap::parse_span(
-        bytes,
-        length,
-        (count(AT_RECORD_COUNT), count(AT_LAST_OFFSET_DELTA)),
-    )
-    .map(Some)
+    if (count(AT_RECORD_COUNT), count(AT_LAST_OFFSET_DELTA)) != (0, -1) {
+        return Err(BatchError::Attributes(GAP_BIT)); // Another kind of control batch.
+    }
+    if length as usize != GAP_LEN {
+        return Err(BatchError::Gap("it is not 69 bytes long"));
+    }
+    Ok(Some(u64::from_be_bytes(field(bytes, BATCH_HEADER_LEN))))
 }
 
-fn parse_counts(bytes: &[u8]) -> Result<(u32, u32), BatchError> {
+fn parse_record_count(bytes: &[u8]) -> Result<u32, BatchError> {
     let record_count = i32::from_be_bytes(field(bytes, AT_RECORD_COUNT));
     let last_offset_delta = i32::from_be_bytes(field(bytes, AT_LAST_OFFSET_DELTA));
-    let lie = BatchError::Counts {
-        record_count,
-        last_offset_delta,
-    };
-    match (
-        u32::try_from(record_count),
-        u32::try_from(last_offset_delta),
-    ) {
-        (Ok(count), Ok(delta)) if count == delta + 1 => Ok((count, delta)),
-        (Ok(_) | Err(_), Ok(_) | Err(_)) => Err(lie),
+    if record_count < 1 || record_count - 1 != last_offset_delta {
+        return Err(BatchError::Counts {
+            record_count,
+            last_offset_delta,
+        });
     }
+    Ok(record_count as u32)
 }
 
-/// The offset of every record, and the one after the last, must be a non-negative `i64`.
+/// Returns `base_offset` if both it and `base_offset + records` lie in `0..=i64::MAX`.
 pub(super) fn check_offsets(base_offset: i64, records: u32) -> Result<Offset, BatchError> {
     match u64::try_from(base_offset) {
         Ok(base) if base_offset.checked_add(i64::from(records)).is_some() => Ok(Offset(base)),
@@ -191,22 +190,26 @@ pub(super) fn check_offsets(base_offset: i64, records: u32) -> Result<Offset, Ba
     }
 }
 
-fn parse_producer(bytes: &[u8]) -> Result<Option<(ProducerId, i16, i32)>, BatchError> {
+fn parse_producer(bytes: &[u8]) -> Result<Option<ProducerStamp>, BatchError> {
     let id = i64::from_be_bytes(field(bytes, AT_PRODUCER_ID));
     let epoch = i16::from_be_bytes(field(bytes, AT_PRODUCER_EPOCH));
     let base_sequence = i32::from_be_bytes(field(bytes, AT_BASE_SEQUENCE));
-    // Kafka clients without idempotence leave all sorts of things in the other two fields.
+    // Kafka clients without idempotence leave arbitrary values in the other two fields.
     if id == -1 {
         return Ok(None);
     }
-    match u64::try_from(id) {
-        Ok(known) if epoch >= 0 && base_sequence >= 0 => {
-            Ok(Some((ProducerId(known), epoch, base_sequence)))
-        }
-        Ok(_) | Err(_) => Err(BatchError::Producer {
-            id: id.into(),
-            epoch,
-            base_sequence,
-        }),
+    check_producer(id.into(), epoch, base_sequence)?;
+    Ok(Some((ProducerId(id as u64), epoch, base_sequence)))
+}
+
+/// Checks the bounds of the parts of a [`ProducerStamp`].
+pub(super) fn check_producer(id: i128, epoch: i16, base_sequence: i32) -> Result<(), BatchError> {
+    if (0..=i64::MAX.into()).contains(&id) && epoch >= 0 && base_sequence >= 0 {
+        return Ok(());
     }
+    Err(BatchError::Producer {
+        id,
+        epoch,
+        base_sequence,
+    })
 }

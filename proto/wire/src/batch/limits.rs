@@ -1,30 +1,24 @@
-//! What a batch may cost, in bytes and in counts. Every number a stranger's batch can make us spend
-//! stands here.
+//! Limits on the memory and work that an untrusted batch can cause.
 
-/// Default bound of a whole batch as it travels and is stored. Bytes.
+/// Default of [`BatchLimits::max_batch_bytes`].
 pub const MAX_BATCH_BYTES: usize = 8 << 20;
-/// Default bound of a batch's records once decompressed. Bytes.
+/// Default of [`BatchLimits::max_uncompressed_bytes`].
 pub const MAX_UNCOMPRESSED_BYTES: usize = 64 << 20;
-/// Default bound of one encoded record. Bytes.
+/// Default of [`BatchLimits::max_record_bytes`].
 pub const MAX_RECORD_BYTES: usize = 1 << 20;
-/// Default bound of the records of one batch: a decoded record costs far more than the 7 bytes it
-/// may have on the wire.
-pub const MAX_RECORDS_PER_BATCH: usize = 1 << 20;
-/// Default bound of the record headers of one batch, all records together, for the same reason.
-pub const MAX_HEADERS_PER_BATCH: usize = 1 << 20;
 
-/// The bounds a batch is checked against. `Default` gives the constants of this module.
+/// The inclusive limits that a batch is checked against.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchLimits {
-    /// The whole batch, compressed. Bytes.
+    /// Size of the whole batch as it is sent and stored, after compression.
     pub max_batch_bytes: usize,
-    /// The records, decompressed. Bytes.
+    /// Size of all records of the batch after decompression.
     pub max_uncompressed_bytes: usize,
-    /// One encoded record. Bytes.
+    /// Size of one encoded record, with its key and headers.
     pub max_record_bytes: usize,
-    /// Records of the batch.
+    /// Number of records. A record of 7 bytes takes far more memory once it is decoded.
     pub max_records: usize,
-    /// Headers of all records of the batch together.
+    /// Number of record headers, over all records of the batch.
     pub max_headers: usize,
 }
 
@@ -34,8 +28,8 @@ impl Default for BatchLimits {
             max_batch_bytes: MAX_BATCH_BYTES,
             max_uncompressed_bytes: MAX_UNCOMPRESSED_BYTES,
             max_record_bytes: MAX_RECORD_BYTES,
-            max_records: MAX_RECORDS_PER_BATCH,
-            max_headers: MAX_HEADERS_PER_BATCH,
+            max_records: 1 << 20,
+            max_headers: 1 << 20,
         }
     }
 }

@@ -1,8 +1,7 @@
-//! Reads the records of a batch: all of them or none. Decompression, counts and nesting are bounded
-//! before memory is spent.
+//! Verifies and decodes the records of a batch. Each limit is checked before memory is allocated.
 
 use super::compress;
-use super::error::BatchError;
+use super::error::{BatchError, check_limit};
 use super::header::{AT_ATTRIBUTES, BATCH_HEADER_LEN, BatchHeader};
 use super::limits::BatchLimits;
 use super::varint::{take_i32, take_i64};
@@ -27,53 +26,41 @@ pub fn verify_crc(batch: &[u8]) -> Result<(), BatchError> {
     check_crc(&header, batch)
 }
 
-/// Checks that `batch` is exactly one batch and that all it says is true: header, checksum, size,
-/// and every record, with offset deltas 0, 1, 2 ... and nothing left over. At most
-/// `max_uncompressed` bytes are spent on decompression; the other limits are the default ones.
+/// Like [`verify_with`], with the default limits except for the decompressed size in bytes.
 pub fn verify(batch: &[u8], max_uncompressed: usize) -> Result<BatchHeader, BatchError> {
-    verify_with(
-        batch,
-        &BatchLimits {
-            max_uncompressed_bytes: max_uncompressed,
-            ..BatchLimits::default()
-        },
-    )
+    let limits = BatchLimits {
+        max_uncompressed_bytes: max_uncompressed,
+        ..BatchLimits::default()
+    };
+    verify_with(batch, &limits)
 }
 
-/// As [`verify`], with every limit named.
+/// Checks that `batch` is exactly one valid batch within `limits`: its header, its checksum and
+/// every record. Rejects gap entries.
 pub fn verify_with(batch: &[u8], limits: &BatchLimits) -> Result<BatchHeader, BatchError> {
-    BatchError::bound("bytes of the batch", batch.len(), limits.max_batch_bytes)?;
-    let header = check_whole(batch, limits)?;
-    let section = compress::open(
-        &batch[BATCH_HEADER_LEN..],
-        header.compression,
-        limits.max_uncompressed_bytes,
-    )?;
+    let (header, section) = unpack(batch, limits)?;
     walk(&section, &header, limits, |_, _| ())?;
     Ok(header)
 }
 
-/// The records of exactly one batch, checked as [`verify`] checks them, under the default limits
-/// but without one on the batch or on a single record: what was let in must stay readable when
-/// those are lowered.
+/// Verifies and decodes exactly one batch. Applies the default limits, except those on the size of
+/// the batch and of a record: stored batches must stay readable when these are lowered.
 pub fn records(batch: &Bytes) -> Result<Vec<Record>, BatchError> {
     let limits = BatchLimits {
         max_batch_bytes: usize::MAX,
         max_record_bytes: usize::MAX,
         ..BatchLimits::default()
     };
-    let header = check_whole(batch, &limits)?;
-    let section = batch.slice(BATCH_HEADER_LEN..);
-    let section = match compress::open(&section, header.compression, limits.max_uncompressed_bytes)?
-    {
-        Cow::Borrowed(_) => section.clone(),
+    let (header, section) = unpack(batch, &limits)?;
+    let section = match section {
+        Cow::Borrowed(plain) => batch.slice_ref(plain),
         Cow::Owned(mut opened) => {
-            // Records may live long: they keep this buffer, so it keeps no spare room.
+            // The records keep this buffer alive, so release its spare capacity.
             opened.shrink_to_fit();
             Bytes::from(opened)
         }
     };
-    // A record takes at least 7 bytes, so a lying count reserves no more than the bytes can bear.
+    // A record takes at least 7 bytes. That bounds the allocation if the count is wrong.
     let mut out = Vec::with_capacity((header.record_count as usize).min(section.len() / 7));
     walk(&section, &header, &limits, |raw, headers| {
         out.push(Record {
@@ -92,45 +79,46 @@ pub fn records(batch: &Bytes) -> Result<Vec<Record>, BatchError> {
 
 fn check_crc(header: &BatchHeader, batch: &[u8]) -> Result<(), BatchError> {
     let computed = crc32c::crc32c(&batch[AT_ATTRIBUTES..header.length as usize]);
-    if computed == header.crc {
-        Ok(())
-    } else {
-        Err(BatchError::Crc {
-            stored: header.crc,
-            computed,
-        })
+    let stored = header.crc;
+    if computed != stored {
+        return Err(BatchError::Crc { stored, computed });
     }
+    Ok(())
 }
 
-/// Header, exact length, record count and checksum; no gap entry.
-fn check_whole(batch: &[u8], limits: &BatchLimits) -> Result<BatchHeader, BatchError> {
+/// Checks everything but the records. Returns the header and the decompressed record bytes.
+fn unpack<'b>(
+    batch: &'b [u8],
+    limits: &BatchLimits,
+) -> Result<(BatchHeader, Cow<'b, [u8]>), BatchError> {
+    check_limit("bytes of the batch", batch.len(), limits.max_batch_bytes)?;
     let header = BatchHeader::parse(batch)?.with_records()?;
     let length = header.length as usize;
-    if batch.len() > length {
-        return Err(BatchError::TrailingBytes {
-            length,
-            extra: batch.len() - length,
-        });
+    let extra = batch.len() - length;
+    if extra > 0 {
+        return Err(BatchError::TrailingBytes { length, extra });
     }
     check_crc(&header, batch)?;
-    BatchError::bound(
-        "records of the batch",
-        header.record_count as usize,
-        limits.max_records,
-    )?;
-    Ok(header)
+    let count = header.record_count as usize;
+    check_limit("records of the batch", count, limits.max_records)?;
+    let section = &batch[BATCH_HEADER_LEN..];
+    let section = compress::decompress(section, header.compression, limits.max_uncompressed_bytes)?;
+    Ok((header, section))
 }
 
+/// A decoded record that borrows from the batch.
 struct RawRecord<'s> {
+    /// Position of the record in its batch, from 0.
     offset_delta: u32,
     timestamp_ms: i64,
     key: Option<&'s [u8]>,
     value: Option<&'s [u8]>,
 }
 
+/// The names and values of one record's headers.
 type RawHeaders<'s> = Vec<(&'s str, &'s [u8])>;
 
-/// Shows `each` every record of the opened section, in order, with its headers.
+/// Decodes the uncompressed `section` and calls `each` with every record and its headers.
 fn walk<'s>(
     mut section: &'s [u8],
     header: &BatchHeader,
@@ -141,7 +129,11 @@ fn walk<'s>(
     let mut headers_left = limits.max_headers;
     let mut largest = i64::MIN;
     for index in 0..header.record_count {
-        let body = take_body(&mut section, index, limits)?;
+        let before = section.len();
+        let missing = BatchError::record(index, "is missing or truncated");
+        let body = take_nullable(&mut section).flatten().ok_or(missing)?;
+        let record_len = before - section.len();
+        check_limit("bytes of the record", record_len, limits.max_record_bytes)?;
         record_headers.clear();
         let raw = read_record(body, index, header, headers_left, &mut record_headers)?;
         headers_left -= record_headers.len();
@@ -154,37 +146,14 @@ fn walk<'s>(
             extra: section.len(),
         });
     }
-    if largest != header.max_timestamp_ms {
-        return Err(BatchError::MaxTimestamp {
-            stored: header.max_timestamp_ms,
-            largest,
-        });
+    let stored = header.max_timestamp_ms;
+    if largest != stored {
+        return Err(BatchError::MaxTimestamp { stored, largest });
     }
     Ok(())
 }
 
-fn take_body<'s>(
-    section: &mut &'s [u8],
-    index: u32,
-    limits: &BatchLimits,
-) -> Result<&'s [u8], BatchError> {
-    let before = section.len();
-    let fault = BatchError::record(
-        index,
-        "is missing or cut short; the record count is not true",
-    );
-    let len = take_i32(section)
-        .and_then(|len| usize::try_from(len).ok())
-        .ok_or(fault.clone())?;
-    let body = section.split_off(..len).ok_or(fault)?;
-    BatchError::bound(
-        "bytes of the record",
-        before - section.len(),
-        limits.max_record_bytes,
-    )?;
-    Ok(body)
-}
-
+/// Decodes one record, and appends its headers, at most `headers_left`, to `headers`.
 fn read_record<'s>(
     mut body: &'s [u8],
     index: u32,
@@ -194,35 +163,26 @@ fn read_record<'s>(
 ) -> Result<RawRecord<'s>, BatchError> {
     let fault = |what| BatchError::record(index, what);
     let input = &mut body;
-    // Record attributes: Kafka gives them no meaning and no rule.
+    // Skip the record's attributes, which Kafka does not use.
     input.split_off_first().ok_or(fault("has no attributes"))?;
-    let delta_ms = take_i64(input).ok_or(fault("timestamp delta is no varint"))?;
-    let timestamp_ms = header
-        .base_timestamp_ms
-        .checked_add(delta_ms)
-        .ok_or(fault("timestamp leaves i64"))?;
-    let offset_delta = take_i32(input).ok_or(fault("offset delta is no varint"))?;
+    let delta_ms = take_i64(input).ok_or(fault("timestamp delta is not a valid varint"))?;
+    let timestamp_ms = header.base_timestamp_ms.checked_add(delta_ms);
+    let timestamp_ms = timestamp_ms.ok_or(fault("timestamp overflows"))?;
+    let offset_delta = take_i32(input).ok_or(fault("offset delta is not a valid varint"))?;
     if i64::from(offset_delta) != i64::from(index) {
-        return Err(fault(
-            "offset delta is not the record's position in the batch",
-        ));
+        return Err(fault("offset delta differs from the record's position"));
     }
-    let key = take_nullable(input).ok_or(fault("key is cut short"))?;
-    let value = take_nullable(input).ok_or(fault("value is cut short"))?;
-    let count = take_i32(input)
-        .and_then(|n| usize::try_from(n).ok())
-        .ok_or(fault("header count is not a count"))?;
-    BatchError::bound(
-        "record headers of the batch (of those left)",
-        count,
-        headers_left,
-    )?;
+    let key = take_nullable(input).ok_or(fault("key is truncated"))?;
+    let value = take_nullable(input).ok_or(fault("value is truncated"))?;
+    let count = take_i32(input).and_then(|count| usize::try_from(count).ok());
+    let count = count.ok_or(fault("header count is invalid"))?;
+    check_limit("further record headers of the batch", count, headers_left)?;
     for _ in 0..count {
         let name = take_nullable(input)
             .flatten()
-            .ok_or(fault("header key is missing or cut short"))?;
+            .ok_or(fault("header key is missing or truncated"))?;
         let name = std::str::from_utf8(name).map_err(|_| fault("header key is not UTF-8"))?;
-        let content = take_nullable(input).ok_or(fault("header value is cut short"))?;
+        let content = take_nullable(input).ok_or(fault("header value is truncated"))?;
         headers.push((name, content.unwrap_or_default()));
     }
     if !input.is_empty() {
@@ -236,8 +196,8 @@ fn read_record<'s>(
     })
 }
 
-/// A length and as many bytes; `Some(None)` for length -1, `None` for what is cut short or below
-/// -1.
+/// Consumes a length-prefixed byte string. Returns `Some(None)` for the length -1 (null), and
+/// `None` if the input is malformed.
 fn take_nullable<'s>(input: &mut &'s [u8]) -> Option<Option<&'s [u8]>> {
     let len = take_i32(input)?;
     if len == -1 {

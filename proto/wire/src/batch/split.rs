@@ -1,12 +1,11 @@
-//! Batches laid back to back, as payloads and segment files hold them, taken apart by their headers
-//! alone.
+//! Splits a buffer of consecutive batches, using only their headers.
 
 use super::error::BatchError;
 use super::header::BatchHeader;
 use bytes::Bytes;
 
-/// The batches of `bytes`, in order, without a copy. After an error nothing more comes: where the
-/// next one would start is unknown. Neither checksums nor records are looked at.
+/// Iterates over the batches in `bytes` without copying, and ends after the first error. Checks
+/// neither checksums nor records.
 pub fn split(mut bytes: Bytes) -> impl Iterator<Item = Result<Bytes, BatchError>> {
     std::iter::from_fn(move || {
         if bytes.is_empty() {
@@ -22,7 +21,7 @@ pub fn split(mut bytes: Bytes) -> impl Iterator<Item = Result<Bytes, BatchError>
     })
 }
 
-/// The headers of the batches of `bytes`, in order; as [`split`].
+/// Like [`split`], but yields the header of each batch.
 pub fn headers(bytes: &Bytes) -> impl Iterator<Item = Result<BatchHeader, BatchError>> + use<> {
     split(bytes.clone()).map(|batch| BatchHeader::parse(&batch?))
 }

@@ -1,73 +1,68 @@
-//! Writing into a batch that stands already: the base offset (outside the checksum) and the
-//! producer (inside it).
+//! Writes header fields into an encoded batch.
 
 use super::error::BatchError;
-use super::header::{
-    self, AT_BASE_SEQUENCE, AT_CRC, AT_PRODUCER_EPOCH, AT_PRODUCER_ID, BatchHeader,
-};
-use crate::{Offset, ProducerId};
+use super::header::*;
+use crate::Offset;
+use crate::field::set_field;
 use bytes::{Bytes, BytesMut};
 
-/// Gives the batch at the front of `batch` its base offset, in place. The checksum stays true.
-/// Errors: no whole batch there, or its offsets would leave `0..=i64::MAX`; nothing is written
-/// then.
+/// Sets the base offset of the first batch in `batch`. The checksum does not cover this field.
+/// Fails without writing if the header is invalid or an offset would exceed `i64::MAX`.
 pub fn stamp_base_offset(batch: &mut [u8], base_offset: Offset) -> Result<(), BatchError> {
     let parsed = BatchHeader::parse(batch)?;
     let base = i64::try_from(base_offset.0).unwrap_or(i64::MAX);
-    header::check_offsets(base, parsed.record_count)?;
+    check_offsets(base, parsed.record_count)?;
     batch[..8].copy_from_slice(&base.to_be_bytes());
     Ok(())
 }
 
-/// As [`stamp_base_offset`], for shared bytes: in place when nobody else holds them, else on a
-/// copy.
+/// Like [`stamp_base_offset`], but copies the bytes first if they are shared.
 pub fn stamped(batch: Bytes, base_offset: Offset) -> Result<Bytes, BatchError> {
-    let mut own = batch
-        .try_into_mut()
-        .unwrap_or_else(|shared| BytesMut::from(shared.as_ref()));
+    let mut own = BytesMut::from(batch);
     stamp_base_offset(&mut own, base_offset)?;
     Ok(own.freeze())
 }
 
-/// Gives the batch at the front of `batch` another producer and makes the checksum anew: for a
-/// producer that starts over in a new epoch with batches it still holds. Errors: no whole batch
-/// there, or a field out of range; nothing is written then.
-pub fn stamp_producer(
-    batch: &mut [u8],
-    producer: (ProducerId, i16, i32),
-) -> Result<(), BatchError> {
+/// Replaces the producer of the first batch in `batch` and recomputes the checksum. A producer does
+/// this to resend batches in a new epoch. Fails without writing if the header is invalid or a
+/// producer field is out of range.
+pub fn stamp_producer(batch: &mut [u8], producer: ProducerStamp) -> Result<(), BatchError> {
     let parsed = BatchHeader::parse(batch)?;
     write_producer(batch, Some(producer))?;
     write_crc(&mut batch[..parsed.length as usize]);
     Ok(())
 }
 
+/// Writes the producer fields, all -1 for `None`. Does not update the checksum.
 pub(super) fn write_producer(
     batch: &mut [u8],
-    producer: Option<(ProducerId, i16, i32)>,
+    producer: Option<ProducerStamp>,
 ) -> Result<(), BatchError> {
-    let (id, epoch, base_sequence) = match producer {
-        None => (-1, -1, -1),
-        Some((id, epoch, base_sequence)) => {
-            let refused = BatchError::Producer {
-                id: id.0.into(),
-                epoch,
-                base_sequence,
-            };
-            match i64::try_from(id.0) {
-                Ok(id) if epoch >= 0 && base_sequence >= 0 => (id, epoch, base_sequence),
-                Ok(_) | Err(_) => return Err(refused),
-            }
-        }
+    let Some((id, epoch, base_sequence)) = producer else {
+        batch[AT_PRODUCER_ID..AT_RECORD_COUNT].fill(0xff);
+        return Ok(());
     };
-    batch[AT_PRODUCER_ID..AT_PRODUCER_EPOCH].copy_from_slice(&id.to_be_bytes());
-    batch[AT_PRODUCER_EPOCH..AT_BASE_SEQUENCE].copy_from_slice(&epoch.to_be_bytes());
-    batch[AT_BASE_SEQUENCE..AT_BASE_SEQUENCE + 4].copy_from_slice(&base_sequence.to_be_bytes());
+    check_producer(id.0.into(), epoch, base_sequence)?;
+    set_field(batch, AT_PRODUCER_ID, id.0.to_be_bytes());
+    set_field(batch, AT_PRODUCER_EPOCH, epoch.to_be_bytes());
+    set_field(batch, AT_BASE_SEQUENCE, base_sequence.to_be_bytes());
     Ok(())
 }
 
+/// Completes a new batch: writes its length, constant fields, attributes, counts and checksum.
+pub(super) fn finish_header(batch: &mut [u8], attributes: u16, records: i32) {
+    let length = i32::try_from(batch.len() - LENGTH_END).expect("callers bound the size");
+    set_field(batch, AT_LENGTH, length.to_be_bytes());
+    set_field(batch, AT_LEADER_EPOCH, (-1i32).to_be_bytes());
+    set_field(batch, AT_MAGIC, MAGIC.to_be_bytes());
+    set_field(batch, AT_ATTRIBUTES, attributes.to_be_bytes());
+    set_field(batch, AT_LAST_OFFSET_DELTA, (records - 1).to_be_bytes());
+    set_field(batch, AT_RECORD_COUNT, records.to_be_bytes());
+    write_crc(batch);
+}
+
 /// Computes and writes the checksum of exactly one batch.
-pub(super) fn write_crc(batch: &mut [u8]) {
-    let crc = crc32c::crc32c(&batch[header::AT_ATTRIBUTES..]);
-    batch[AT_CRC..header::AT_ATTRIBUTES].copy_from_slice(&crc.to_be_bytes());
+fn write_crc(batch: &mut [u8]) {
+    let crc = crc32c::crc32c(&batch[AT_ATTRIBUTES..]);
+    set_field(batch, AT_CRC, crc.to_be_bytes());
 }

@@ -1,4 +1,4 @@
-//! Why a frame is refused. Whatever it is, the stream it came on is over.
+//! The reasons for rejecting a frame. After a read error the stream cannot be used any more.
 
 use super::header::Family;
 use crate::error::{ErrorCode, WireError};
@@ -7,15 +7,13 @@ use thiserror::Error;
 /// A frame that cannot be read or written.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum FrameError {
-    #[error("magic {0:#06x} is not a frame's; is the peer speaking this protocol?")]
+    #[error("bad frame magic {0:#06x}; does the peer speak Seamlog's protocol?")]
     Magic(u16),
     #[error("frame version {0} is not 1; bring both ends to the same release")]
     Version(u8),
     #[error("frame family {0} is unknown; bring both ends to the same release")]
     UnknownFamily(u8),
-    #[error(
-        "flags {0:#04x} or unused bytes are set that mean nothing in version 1; bring both ends to the same release"
-    )]
+    #[error("unknown flags {0:#04x} or reserved bytes set; bring both ends to the same release")]
     Reserved(u8),
     #[error("{what} of {len} bytes is above the limit of {limit}; send less in one frame")]
     TooLarge {
@@ -23,14 +21,13 @@ pub enum FrameError {
         len: u64,
         limit: u64,
     },
-    #[error("frame takes {need} bytes, {have} are there")]
+    #[error("the frame should have {need} bytes but has {have}")]
     Length { need: usize, have: usize },
-    #[error(
-        "frame checksum {computed:#010x} differs from the stored {stored:#010x}; open a new stream and send it again"
-    )]
+    #[error("frame checksum is {computed:#010x}, expected {stored:#010x}; resend on a new stream")]
     Crc { stored: u32, computed: u32 },
     #[error("a {found:?} frame on a stream of {expected:?}")]
     WrongFamily { expected: Family, found: Family },
+    /// postcard cannot encode or decode the message; `fault` is its error text.
     #[error("{family:?} message: {fault}; bring both ends to the same release")]
     Message { family: Family, fault: String },
     #[error("{extra} bytes follow the message; bring both ends to the same release")]

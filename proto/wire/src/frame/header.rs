@@ -7,9 +7,9 @@ use crate::{Epoch, RangeId, SegmentId, TraceContext};
 
 /// Bytes of the header.
 pub const HEADER_LEN: usize = 72;
-/// Bound of an encoded message. Bytes.
+/// The largest encoded message, without header and payload.
 pub const MAX_META_BYTES: usize = 4 << 20;
-/// Bound of a payload. Bytes.
+/// The largest payload of one frame.
 pub const MAX_PAYLOAD_BYTES: usize = 16 << 20;
 
 const MAGIC: u16 = 0x4C53;
@@ -18,6 +18,7 @@ const FLAG_TRACE: u8 = 1;
 const AT_FLAGS: usize = 36;
 const AT_TRACE: usize = 37;
 const AT_PADDING: usize = 62;
+/// Byte position of the checksum in the header.
 pub(super) const AT_CRC: usize = 68;
 
 /// Which enum of [`crate::msg`] a frame carries. Numbers are on the wire: never reuse one.
@@ -54,15 +55,16 @@ pub struct FrameHeader {
     pub payload_len: u32,
     pub range: RangeId,
     pub segment: SegmentId,
+    /// The sender's epoch for `segment`.
     pub epoch: Epoch,
     pub trace: Option<TraceContext>,
-    /// As stored; [`super::decode`] checks it.
+    /// The stored CRC-32C of the whole frame; [`super::decode`] checks it.
     pub crc: u32,
 }
 
 impl FrameHeader {
-    /// Reads a header. An `Ok` says what the body will cost, within the limits, and nothing about
-    /// whether it is sound.
+    /// Parses a header. `Ok` promises that the body's length is within the limits, but not that the
+    /// frame is intact.
     pub fn parse(bytes: &[u8; HEADER_LEN]) -> Result<FrameHeader, FrameError> {
         let magic = u16::from_le_bytes(field(bytes, 0));
         if magic != MAGIC {
@@ -133,7 +135,7 @@ fn parse_trace(bytes: &[u8; HEADER_LEN]) -> Result<Option<TraceContext>, FrameEr
     }))
 }
 
-/// Both lengths as the header holds them, if they are within the limits.
+/// Checks the lengths of message and payload against their limits. Returns both in that order.
 pub(super) fn check_lengths(meta: u64, payload: u64) -> Result<(u32, u32), FrameError> {
     let fit = |what, len: u64, limit: usize| match u32::try_from(len) {
         Ok(fits) if len <= limit as u64 => Ok(fits),

@@ -1,5 +1,5 @@
-//! Frames: how a message of [`crate::msg`] and its payload travel on a QUIC stream. Not the stream
-//! itself: reading and writing bytes is the transport's.
+//! Encodes and decodes frames, which carry a message of [`crate::msg`] and its payload on a QUIC
+//! stream. `seam-transport` does the I/O.
 //!
 //! A header of 72 bytes, little-endian, then the message in postcard, then the payload as it is:
 //!
@@ -18,9 +18,8 @@
 //! | 62 | padding | 6 bytes | zeroes |
 //! | 68 | crc | u32 | CRC-32C of the 68 bytes before, the message and the payload |
 //!
-//! A reader takes the header first, knows from it what the rest costs, and refuses it before
-//! anything is allocated. After an error the stream is of no more use: where the next frame starts
-//! is unknown.
+//! A reader parses the header first, so it can reject an oversized frame before it allocates. After
+//! an error the start of the next frame is unknown, and the stream must be closed.
 
 mod error;
 mod header;
@@ -30,7 +29,7 @@ pub use header::{Family, FrameHeader, HEADER_LEN, MAX_META_BYTES, MAX_PAYLOAD_BY
 
 use crate::msg::{FromRouter, FromSegd, Peer, ToRouter, ToSegd};
 use crate::{Epoch, RangeId, SegmentId, TraceContext};
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use header::{AT_CRC, check_lengths};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -59,12 +58,15 @@ impl Message for Peer {
 /// A message with its address, trace and payload.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Frame<M> {
+    /// The range that the message is about; 0 if the message needs none.
     pub range: RangeId,
+    /// The segment that the message is about; 0 if the message needs none.
     pub segment: SegmentId,
+    /// The sender's epoch for `segment`.
     pub epoch: Epoch,
     pub trace: Option<TraceContext>,
     pub msg: M,
-    /// Opaque here; whose it is, the message says.
+    /// Record batches, or empty. Each message's documentation says which.
     pub payload: Bytes,
 }
 
@@ -73,27 +75,24 @@ pub struct Frame<M> {
 pub struct EncodedFrame {
     /// Header and message.
     pub head: Bytes,
-    /// The frame's payload, not a copy.
+    /// Shares its memory with the frame's payload.
     pub payload: Bytes,
 }
 
 impl EncodedFrame {
-    /// Bytes of both parts.
+    /// Returns the size of the whole frame in bytes.
     pub fn len(&self) -> usize {
         self.head.len() + self.payload.len()
     }
 
-    /// Never: a frame has a header.
+    /// Returns `false` for every encoded frame, because each has a header.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
     /// Both parts in one buffer; copies the payload.
     pub fn to_bytes(&self) -> Bytes {
-        let mut out = BytesMut::with_capacity(self.len());
-        out.extend_from_slice(&self.head);
-        out.extend_from_slice(&self.payload);
-        out.freeze()
+        [&self.head[..], &self.payload[..]].concat().into()
     }
 }
 
@@ -142,14 +141,10 @@ impl<M> Frame<M> {
 }
 
 impl<M: Message> Frame<M> {
-    /// Errors only when message or payload are above their limits.
+    /// Encodes the frame. Fails if the message or the payload exceeds its limit.
     pub fn encode(&self) -> Result<EncodedFrame, FrameError> {
-        let mut head = postcard::to_extend(&self.msg, vec![0; HEADER_LEN]).map_err(|e| {
-            FrameError::Message {
-                family: M::FAMILY,
-                fault: e.to_string(),
-            }
-        })?;
+        let mut head =
+            postcard::to_extend(&self.msg, vec![0; HEADER_LEN]).map_err(bad_message::<M>)?;
         let (meta_len, payload_len) =
             check_lengths((head.len() - HEADER_LEN) as u64, self.payload.len() as u64)?;
         let mut header = FrameHeader {
@@ -173,23 +168,24 @@ impl<M: Message> Frame<M> {
         })
     }
 
-    /// A whole frame in one buffer, nothing after it: header and body in one step.
+    /// Decodes a buffer that holds exactly one frame.
     pub fn from_bytes(mut frame: Bytes) -> Result<Self, FrameError> {
-        let Some((header_bytes, _)) = frame.split_first_chunk::<HEADER_LEN>() else {
-            return Err(FrameError::Length {
-                need: HEADER_LEN,
-                have: frame.len(),
-            });
+        let (need, have) = (HEADER_LEN, frame.len());
+        let Some(&header_bytes) = frame.first_chunk() else {
+            return Err(FrameError::Length { need, have });
         };
-        let header_bytes = *header_bytes;
         let header = FrameHeader::parse(&header_bytes)?;
         decode(&header, &header_bytes, frame.split_off(HEADER_LEN))
     }
 }
 
-/// The frame of a parsed header and the [`FrameHeader::body_len`] bytes that follow it. The payload
-/// shares `body`'s memory. Checks the length, the checksum, the family, and that the message takes
-/// all of its bytes.
+fn bad_message<M: Message>(error: postcard::Error) -> FrameError {
+    let (family, fault) = (M::FAMILY, error.to_string());
+    FrameError::Message { family, fault }
+}
+
+/// Decodes a frame from its header, parsed and raw, and the [`FrameHeader::body_len`] bytes after
+/// it. Checks the length, the checksum and the family. The payload shares `body`'s memory.
 pub fn decode<M: Message>(
     header: &FrameHeader,
     header_bytes: &[u8; HEADER_LEN],
@@ -202,23 +198,16 @@ pub fn decode<M: Message>(
         });
     }
     let computed = crc32c::crc32c_append(crc32c::crc32c(&header_bytes[..AT_CRC]), &body);
-    if computed != header.crc {
-        return Err(FrameError::Crc {
-            stored: header.crc,
-            computed,
-        });
+    let stored = header.crc;
+    if computed != stored {
+        return Err(FrameError::Crc { stored, computed });
     }
-    if header.family != M::FAMILY {
-        return Err(FrameError::WrongFamily {
-            expected: M::FAMILY,
-            found: header.family,
-        });
+    let (expected, found) = (M::FAMILY, header.family);
+    if found != expected {
+        return Err(FrameError::WrongFamily { expected, found });
     }
     let payload = body.split_off(header.meta_len as usize);
-    let (msg, rest) = postcard::take_from_bytes(&body).map_err(|e| FrameError::Message {
-        family: M::FAMILY,
-        fault: e.to_string(),
-    })?;
+    let (msg, rest) = postcard::take_from_bytes(&body).map_err(bad_message::<M>)?;
     if !rest.is_empty() {
         return Err(FrameError::TrailingMeta { extra: rest.len() });
     }

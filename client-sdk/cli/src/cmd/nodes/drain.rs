@@ -1,5 +1,5 @@
-//! `seam nodes drain|undrain`: takes a segd node out of use, so that it can be stopped and nobody
-//! notices, and back in.
+//! `seam nodes drain` and `undrain`: takes a segd node out of use, so that stopping it disturbs no
+//! client, and puts it back.
 
 use crate::args::Global;
 use crate::dev::drain;
@@ -8,61 +8,42 @@ use crate::output::Out;
 use crate::session;
 use anyhow::{Context, Result};
 use seamlog::{Admin, NodeInfo};
+use serde_json::json;
 
-/// Nothing new is placed on the node, and its write heads move away; returns once they have.
-///
-/// # Errors
-/// No such node, too few others, metad cannot be reached, or a head does not move in time; the node
-/// is in use again then.
+/// Drains the node `name` and waits until its open segments have rolled to other nodes. Fails if
+/// too few other nodes remain or a roll takes too long; the node then stays in use.
 pub async fn drain(name: &str, global: &Global, out: &mut Out) -> Result<()> {
     let admin = session::open(global)?.admin();
-    let (node, others) = session::patiently(global, find(&admin, name)).await?;
+    let (node, others) = session::with_hint(global, find(&admin, name)).await?;
     let topics = admin.list_topics().await?;
     drain::refuse_if_too_few(&topics, others)?;
     drain::run(&admin, &[node.id], &Progress::new()).await?;
     let stay = drain::thinned(&admin.list_topics().await?, &[node.id]);
-    if out.is_json() {
-        return out.json(
-            &serde_json::json!({ "node": node.name, "state": "draining", "sealed_replicas": stay }),
-        );
-    }
-    let name = &node.name;
-    out.line(format!(
-        "{name} is drained: nothing is written there, and nothing new is placed there"
-    ))?;
+    let mut text = format!("{name} is drained: it takes no writes and gets no new segments\n");
     if stay > 0 {
-        let replicas = crate::units::count(stay as u64, "replica");
-        out.line(format!(
-            "{replicas} of sealed segments stay there: while the node is away, those segments have one less"
-        ))?;
+        let segments = crate::units::count(stay as u64, "sealed segment");
+        text += &format!("{segments} will have one replica less while {name} is stopped\n");
     }
-    out.line(format!(
-        "`seam nodes undrain {name}` takes it back into use"
-    ))
+    text += &format!("`seam nodes undrain {name}` takes it back into use");
+    let json = json!({ "node": name, "state": "draining", "sealed_replicas": stay });
+    out.json_or_line(&json, text)
 }
 
-/// # Errors
-/// No such node, or metad cannot be reached.
+/// Lets metad place new segments on the node `name` again.
 pub async fn undrain(name: &str, global: &Global, out: &mut Out) -> Result<()> {
     let admin = session::open(global)?.admin();
-    let (node, _) = session::patiently(global, find(&admin, name)).await?;
+    let (node, _) = session::with_hint(global, find(&admin, name)).await?;
     admin.drain_node(node.id, false).await?;
-    if out.is_json() {
-        return out.json(&serde_json::json!({ "node": node.name, "state": "live" }));
-    }
-    out.line(format!("{} is in use again", node.name))
+    let json = json!({ "node": name, "state": "live" });
+    out.json_or_line(&json, format!("{name} is in use again"))
 }
 
-/// The node, and how many others take new segments.
+/// Returns the node `name` and the number of other nodes that can take new segments.
 async fn find(admin: &Admin, name: &str) -> Result<(NodeInfo, usize)> {
     let mut nodes = admin.list_nodes().await?;
     let at = nodes.iter().position(|node| node.name == name);
-    let node = nodes.remove(at.with_context(|| {
-        format!("there is no node {name:?}; `seam nodes` shows those there are")
-    })?);
-    let others = nodes
-        .iter()
-        .filter(|other| other.state == "live" && !other.disk_failed)
-        .count();
-    Ok((node, others))
+    let missing = || format!("there is no node {name:?}; `seam nodes` lists the nodes");
+    let node = nodes.remove(at.with_context(missing)?);
+    nodes.retain(|other| other.state == "live" && !other.disk_failed);
+    Ok((node, nodes.len()))
 }

@@ -1,4 +1,4 @@
-//! `seam nodes`: the segd nodes as metad sees them.
+//! `seam nodes`: lists the segd nodes as metad sees them.
 
 mod drain;
 
@@ -11,24 +11,26 @@ use seamlog::{NodeInfo, TopicInfo};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// List the segd nodes: state, failure domain, load, free space. Dead nodes that hold nothing any
-/// more are left out, but not of the JSON.
+/// List the segd nodes with their state, failure domain, load and free space.
 #[derive(Clone, Debug, Args)]
-#[command(
-    after_help = "Examples:\n  seam nodes\n  seam nodes --json | jq '.[] | select(.state != \"live\" or .disk_failed)'\n  seam nodes drain segd-3"
-)]
+#[command(after_help = "\
+Examples:
+  seam nodes
+  seam nodes --json | jq '.[] | select(.state != \"live\" or .disk_failed)'
+  seam nodes drain segd-3")]
 pub struct Nodes {
+    /// `None` lists the nodes.
     #[command(subcommand)]
     command: Option<NodesCommand>,
-    /// Dead nodes that hold nothing too: those that were removed.
+    /// Also list dead nodes that hold no replica. The JSON output always includes them.
     #[arg(long)]
     all: bool,
 }
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum NodesCommand {
-    /// Take a node out of use before it is stopped: its write heads move away, and nothing new is
-    /// placed there. What is sealed stays.
+    /// Take a node out of use before you stop it. Its open segments roll to other nodes and it gets
+    /// no new ones. Sealed segments stay on the node.
     #[command(after_help = "Example:\n  seam nodes drain segd-3")]
     Drain { node: String },
     /// Take a drained node back into use.
@@ -37,13 +39,11 @@ pub enum NodesCommand {
 }
 
 impl Nodes {
-    /// # Errors
-    /// metad cannot be reached, or as [`drain`] says.
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
         match &self.command {
             Some(NodesCommand::Drain { node }) => drain::drain(node, global, out).await,
             Some(NodesCommand::Undrain { node }) => drain::undrain(node, global, out).await,
-            None => session::patiently(global, self.list(global, out)).await,
+            None => session::with_hint(global, self.list(global, out)).await,
         }
     }
 
@@ -54,11 +54,13 @@ impl Nodes {
             return out.json(&nodes);
         }
         let known = nodes.len();
+        let is_dead = |node: &NodeInfo| node.state == "dead";
         if !self.all && nodes.iter().any(is_dead) {
-            let holders = holders(&admin.list_topics().await?);
+            let topics = admin.list_topics().await?;
+            let segments = topics.iter().flat_map(TopicInfo::segments);
+            let holders: BTreeSet<_> = segments.flat_map(|segment| &segment.replicas).collect();
             nodes.retain(|node| !is_dead(node) || holders.contains(&node.id));
         }
-        let rows: Vec<_> = nodes.iter().map(row).collect();
         let headings = [
             "NODE",
             "STATE",
@@ -68,51 +70,36 @@ impl Nodes {
             "REPLICAS",
             "WRITES",
             "FREE",
-            "HEARD OF",
+            "HEARTBEAT",
         ];
-        out.table(&headings, &rows)?;
+        out.table(&headings, nodes.iter().map(row))?;
         match known - nodes.len() {
             0 => Ok(()),
-            left_out => out.line(format!(
-                "{left_out} dead without data: `seam nodes --all` shows them too"
-            )),
+            hidden => out.line(format!("dead nodes without data: {hidden}; see --all")),
         }
     }
 }
 
-fn is_dead(node: &NodeInfo) -> bool {
-    node.state == "dead"
-}
-
-/// The nodes that some segment has for a replica, however old.
-fn holders(topics: &[TopicInfo]) -> BTreeSet<u32> {
-    let segments = topics
-        .iter()
-        .flat_map(|topic| &topic.ranges)
-        .flat_map(|range| &range.segments);
-    segments
-        .flat_map(|segment| segment.replicas.iter().copied())
-        .collect()
+/// Returns the node's state for a table, with a note if its disk has failed.
+pub(super) fn state_text(node: &NodeInfo) -> String {
+    match node.disk_failed {
+        true => format!("{}, disk failed", node.state),
+        false => node.state.clone(),
+    }
 }
 
 fn row(node: &NodeInfo) -> Vec<String> {
+    let heartbeat_age = Duration::from_millis(node.heartbeat_age_ms);
     vec![
         node.name.clone(),
-        if node.disk_failed {
-            format!("{}, disk failed", node.state)
-        } else {
-            node.state.clone()
-        },
+        state_text(node),
         node.domain.clone(),
         node.addr.clone(),
         node.primaries.to_string(),
         node.replicas.to_string(),
         format!("{}/s", units::bytes_rough(node.write_bytes_per_s)),
         units::bytes_rough(node.free_bytes),
-        format!(
-            "{} ago",
-            units::span(Duration::from_millis(node.heartbeat_age_ms))
-        ),
+        format!("{} ago", units::span(heartbeat_age)),
     ]
 }
 
@@ -121,13 +108,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_whose_disk_failed_is_not_shown_as_live_alone() {
-        let told = serde_json::json!({
-            "id": 2, "name": "segd-2", "addr": "127.0.0.1:1", "domain": "zone-a", "state": "live", "incarnation": 1,
-            "free_bytes": 0, "write_bytes_per_s": 0, "primaries": 0, "replicas": 3, "heartbeat_age_ms": 40,
-            "disk_failed": true,
-        });
-        let mut node: NodeInfo = serde_json::from_value(told).expect("a node");
+    fn the_state_column_shows_a_failed_disk() {
+        let mut node = NodeInfo {
+            state: "live".into(),
+            disk_failed: true,
+            ..NodeInfo::default()
+        };
         assert_eq!(row(&node)[1], "live, disk failed");
         node.disk_failed = false;
         assert_eq!(row(&node)[1], "live");

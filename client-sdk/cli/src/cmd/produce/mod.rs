@@ -1,13 +1,12 @@
-//! `seam produce`: standard input to records, one a line.
+//! `seam produce`: writes each line of standard input as one record.
 //!
-//! One thread reads lines, the producer takes them as fast as it has room, and their outcomes are
-//! collected in order. At the first record that fails nothing more is read; what was taken before
-//! still gets its outcome. A failure names its line. The same at the first Ctrl-C; the second one
-//! ends the command and says how many records have no outcome.
+//! A thread reads the lines, the producer takes them as fast as it has room, and a task collects
+//! their outcomes in order. After the first failed record or the first Ctrl-C, the command stops
+//! reading and waits for the records in flight. A second Ctrl-C ends the wait.
 
 mod lines;
 mod send;
-mod written;
+mod tally;
 
 use crate::args::Global;
 use crate::interrupt::Signals;
@@ -17,14 +16,12 @@ use crate::{session, units};
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use clap::Args;
 use seamlog::{Client, Compression};
-use send::End;
 use std::pin::pin;
-use std::str::FromStr;
 use std::time::{Duration, Instant};
+use tally::SharedTally;
 use tokio::sync::oneshot;
-use written::Tally;
 
-/// Write standard input to a topic, one record a line.
+/// Write standard input to a topic, one record per line.
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -37,12 +34,12 @@ pub struct Produce {
     /// The key of every record; records with the same key keep their order.
     #[arg(long, value_name = "TEXT")]
     key: Option<String>,
-    /// Each line has a key of its own: what stands before this text. `\t` is a tab.
+    /// Split each line into key and value at the first occurrence of this text. `\t` is a tab.
     #[arg(long, value_name = "TEXT", conflicts_with = "key", value_parser = separator)]
     key_separator: Option<String>,
     /// A header of every record; may be given more than once.
-    #[arg(long = "header", value_name = "NAME=VALUE")]
-    headers: Vec<Header>,
+    #[arg(long = "header", value_name = "NAME=VALUE", value_parser = parse_header)]
+    headers: Vec<(String, String)>,
     /// Write to this range, whatever the key.
     #[arg(long, value_name = "INDEX")]
     range: Option<u32>,
@@ -50,8 +47,8 @@ pub struct Produce {
     /// OTEL_EXPORTER_OTLP_ENDPOINT.
     #[arg(long, value_name = "SHARE", default_value_t = 0.0)]
     trace_share: f64,
-    /// The most a batch may take, 1KiB to 8MiB; routers may allow less. A line must fit into one,
-    /// and no line may take more than 1 MB (1000000 bytes) with its key and headers.
+    /// The largest batch, 1KiB to 8MiB; routers may allow less. Each line must fit into one batch,
+    /// and may take at most 1 MB (1000000 bytes) with its key and headers.
     #[arg(long, value_name = "SIZE", value_parser = units::parse_bytes, default_value = "1MiB")]
     max_batch_bytes: u64,
     /// Compress batches with LZ4.
@@ -64,38 +61,23 @@ fn separator(text: &str) -> Result<String> {
     Ok(text.replace("\\t", "\t"))
 }
 
-/// `name=value`; the value may hold further equals signs.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Header {
-    name: String,
-    value: String,
+/// Splits `name=value` at the first equals sign.
+fn parse_header(text: &str) -> Result<(String, String)> {
+    let (name, value) = text.split_once('=').context("write NAME=VALUE")?;
+    ensure!(!name.is_empty(), "a header needs a name");
+    Ok((name.to_owned(), value.to_owned()))
 }
 
-impl FromStr for Header {
-    type Err = anyhow::Error;
-
-    fn from_str(text: &str) -> Result<Self> {
-        let (name, value) = text.split_once('=').context("write NAME=VALUE")?;
-        if name.is_empty() {
-            bail!("a header needs a name before the equals sign");
-        }
-        Ok(Header {
-            name: name.to_owned(),
-            value: value.to_owned(),
-        })
-    }
-}
-
-/// How long routers that are just started again are waited for.
-const ROUTER_PATIENCE: Duration = Duration::from_secs(5);
-const ROUTER_PAUSE: Duration = Duration::from_millis(200);
+/// How long the command tries to reach a router, which may be restarting.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 async fn reach_router(client: &Client) -> Result<(), seamlog::Error> {
-    let until = Instant::now() + ROUTER_PATIENCE;
+    let until = Instant::now() + CONNECT_TIMEOUT;
     loop {
         match client.connect_router().await {
             Err(error) if error.is_retryable() && Instant::now() < until => {
-                tokio::time::sleep(ROUTER_PAUSE).await
+                tokio::time::sleep(RETRY_PAUSE).await
             }
             done => return done,
         }
@@ -103,70 +85,56 @@ async fn reach_router(client: &Client) -> Result<(), seamlog::Error> {
 }
 
 impl Produce {
-    /// # Errors
-    /// No such topic, no router that can be reached, or a record that could not be written; what
-    /// was written before is reported all the same.
+    /// Writes the input and prints a summary, even if a record fails or a signal arrives.
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
         let client = session::open(global)?;
-        // Before anything is read: a wrong address is not a matter for the deadline of the records.
+        // Report a wrong router address now, and not when the first record times out.
         reach_router(&client).await?;
-        let compression = if self.lz4 {
-            Compression::Lz4
-        } else {
-            Compression::None
-        };
-        let mut builder = client
-            .producer(&self.topic)
-            .compression(compression)
-            .trace_share(self.trace_share);
-        builder =
-            builder.max_batch_bytes(usize::try_from(self.max_batch_bytes).unwrap_or(usize::MAX));
+        let max_batch_bytes = usize::try_from(self.max_batch_bytes).unwrap_or(usize::MAX);
+        let builder = client.producer(&self.topic).trace_share(self.trace_share);
+        let mut builder = builder.max_batch_bytes(max_batch_bytes);
+        if self.lz4 {
+            builder = builder.compression(Compression::Lz4);
+        }
         if let Some(range) = self.range {
             builder = builder.range(range);
         }
         let producer = builder.build().await?;
-        // Until here a signal ends the command at once: nothing was sent.
+        // Up to here a signal kills the command, which is fine because nothing was sent.
         let mut signals = Signals::watch()?;
-        let (began, tally) = (Instant::now(), Tally::default());
+        let (began, tally) = (Instant::now(), SharedTally::default());
         let (stop, stopped) = oneshot::channel();
         let mut writing = pin!(self.write(&producer, &tally, stopped));
-        let ended = tokio::select! {
+        let interrupted = tokio::select! {
             ended = &mut writing => ended?,
             signal = signals.next() => {
-                // Fails when the input has ended by itself: there is nothing to stop then.
+                // Sending fails only if the input has already ended.
                 let _ = stop.send(signal);
-                tell_waiting(&tally);
+                if let waiting @ 1.. = tally.lock().in_flight() {
+                    eprintln!("seam: waiting for {}; again to quit", count(waiting, "ack"));
+                }
                 tokio::select! {
                     ended = &mut writing => ended?,
-                    again = signals.next() => End::Quit(again),
+                    again = signals.next() => Some(again),
                 }
             }
         };
-        let written = tally.lock();
-        written.show(&self.topic, began.elapsed(), out)?;
-        match (ended, written.complaint()) {
-            (End::Quit(signal), _) => {
-                let unknown = count(written.unknown(), "record");
-                Err(anyhow!(signal).context(format!(
-                    "{unknown} without an ack may have been written, or not"
-                )))
+        let tally = tally.lock();
+        tally.show(&self.topic, began.elapsed(), out)?;
+        match (interrupted, tally.failure_text()) {
+            (Some(signal), _) if tally.in_flight() > 0 => {
+                let records = count(tally.in_flight(), "record");
+                let doubt = format!("{records} without an ack may or may not have been written");
+                return Err(anyhow!(signal).context(doubt));
             }
-            (End::Input | End::Stopped(_), Some(complaint)) => bail!(complaint),
-            (End::Stopped(signal), None) => Err(signal.into()),
-            (End::Input, None) => {
-                if written.sent == 0 && !out.is_json() {
-                    eprintln!("seam: 0 records: standard input was empty");
-                }
-                Ok(())
-            }
+            (_, Some(failure)) => bail!(failure),
+            (Some(signal), None) => bail!(signal),
+            (None, None) => {}
         }
-    }
-}
-
-fn tell_waiting(tally: &Tally) {
-    let waiting = tally.lock().unknown();
-    if waiting > 0 {
-        eprintln!("seam: waiting for {}; again to quit", count(waiting, "ack"));
+        if tally.sent == 0 && !out.is_json() {
+            eprintln!("seam: 0 records: standard input was empty");
+        }
+        Ok(())
     }
 }
 
@@ -176,8 +144,7 @@ mod tests {
 
     #[test]
     fn headers_parse() {
-        let header: Header = "a=b=c".parse().expect("taken");
-        assert_eq!((header.name.as_str(), header.value.as_str()), ("a", "b=c"));
-        assert!("=b".parse::<Header>().is_err() && "ab".parse::<Header>().is_err());
+        assert_eq!(parse_header("a=b=c").ok(), Some(("a".into(), "b=c".into())));
+        assert!(parse_header("=b").is_err() && parse_header("ab").is_err());
     }
 }

@@ -1,23 +1,22 @@
-//! `seam roll explain`: how the last rolls and recoveries went, phase by phase, from what metad
-//! keeps with the chain.
+//! `seam roll explain`: shows the phases of recent rolls and recoveries, from metad's history.
 
-use super::timeline::Timeline;
+use super::timeline::{Timeline, primary, range_index};
 use super::{waterfall, why};
 use crate::args::Global;
-use crate::output::Out;
+use crate::cmd::range::find_range;
+use crate::output::{Out, or_dash};
 use crate::session;
-use anyhow::{Result, bail};
+use anyhow::Result;
 use clap::Args;
-use seamlog::{RollRecord, TopicInfo};
+use seam_wire::admin::TracedRoll;
+use seam_wire::roll::RollCause;
+use seamlog::{RollAnnouncement, RollRecovery, TopicInfo};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
 
-/// Show how the last rolls went: each phase on one timeline, the critical path, and why it began
-/// when it did.
+/// Show why the last rolls started, their phases on a timeline, and the critical path.
 ///
-/// Durations are measured on one clock each and chained; clocks of different machines are never
-/// compared. Where only the sum of a message's two ways is known, it is split evenly. Needs no
-/// trace collector.
+/// Each duration is measured on one machine's clock, and the phases are chained by their messages.
+/// A round trip is split evenly between its two directions. No trace collector is needed.
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -26,42 +25,26 @@ Examples:
   seam roll explain events --json | jq '.[].phases[] | select(.critical)'")]
 pub struct Explain {
     topic: String,
-    /// Only this range of it.
+    /// Show only this range.
     #[arg(long, value_name = "INDEX")]
     range: Option<u32>,
-    /// How many rolls of each range, the newest; 0: all that are kept.
+    /// How many of the newest rolls of each range to show; 0 shows all that metad keeps.
     #[arg(long, value_name = "COUNT", default_value_t = 1)]
     last: u32,
 }
 
 impl Explain {
-    /// # Errors
-    /// No such topic or range, or metad cannot be reached.
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
         let admin = session::open(global)?.admin();
-        let topic = session::patiently(global, async {
-            Ok(admin.describe_topic(&self.topic).await?)
-        })
-        .await?;
-        if let Some(index) = self
-            .range
-            .filter(|index| topic.ranges.iter().all(|range| range.index != *index))
-        {
-            bail!(
-                "topic {:?} has no range {index}; its ranges are 0 to {}",
-                self.topic,
-                topic.ranges.len() - 1
-            );
+        let topic = session::with_hint(global, admin.describe_topic(&self.topic)).await?;
+        let mut rolls = admin.traced_rolls(&self.topic, self.last).await?;
+        if let Some(index) = self.range {
+            let range = find_range(&topic, index)?;
+            rolls.retain(|(roll, _)| roll.range.0 == range.id);
         }
-        let places = Places::of(&topic);
-        let mut rolls = admin.roll_history(&self.topic, self.last).await?;
-        rolls.retain(|roll| {
-            self.range
-                .is_none_or(|index| places.range(roll.range) == Some(index))
-        });
         if out.is_json() {
-            let told: Vec<Value> = rolls.iter().map(|roll| self.json(roll, &places)).collect();
-            return out.json(&told);
+            let rolls = rolls.iter().map(|roll| to_json(roll, &topic));
+            return out.json(&Vec::from_iter(rolls));
         }
         if rolls.is_empty() {
             return out.line(format!("{}: no roll is recorded yet", self.topic));
@@ -70,93 +53,75 @@ impl Explain {
             if index > 0 {
                 out.line("")?;
             }
-            self.show(roll, &places, out)?;
+            show(roll, &topic, out)?;
         }
         Ok(())
     }
-
-    fn show(&self, roll: &RollRecord, places: &Places, out: &mut Out) -> Result<()> {
-        let range = places
-            .range(roll.range)
-            .map_or_else(|| format!("with id {}", roll.range), |i| i.to_string());
-        let (from, to) = (places.primary(roll.segment), places.primary(roll.next));
-        let (segment, next) = (roll.segment, roll.next);
-        out.line(format!(
-            "{} range {range}: segment {segment} ({from}) to {next} ({to}) at offset {}",
-            self.topic, roll.end
-        ))?;
-        match &roll.recovery {
-            Some(recovery) => out.line(format!("  {}", why::recovered(recovery)))?,
-            None => {
-                out.line(format!("  {}", why::announced(roll)))?;
-                out.line(format!("  {}", why::switched(roll)))?;
-            }
-        }
-        if !roll.trace_id.is_empty() {
-            out.line(format!("  trace {}", roll.trace_id))?;
-        }
-        waterfall::draw(&Timeline::of(roll, places), out)
-    }
-
-    fn json(&self, roll: &RollRecord, places: &Places) -> Value {
-        let line = Timeline::of(roll, places);
-        json!({
-            "topic": self.topic,
-            "range": places.range(roll.range),
-            "segment": roll.segment,
-            "next": roll.next,
-            "start": roll.start,
-            "end": roll.end,
-            "by_recovery": roll.by_recovery,
-            "why": roll.recovery.as_ref().map_or_else(|| why::announced(roll), why::recovered),
-            "switched_by": roll.switched_by,
-            "not_ready": roll.not_ready,
-            "appends_waited": roll.appends_waited,
-            "overrun_bytes": roll.overrun_bytes,
-            "announced": roll.announced,
-            "recovery": roll.recovery,
-            "trace_id": roll.trace_id,
-            "critical_path_us": line.total_us,
-            "slack_us": line.slack_us(),
-            "phases": line.phases,
-        })
-    }
 }
 
-/// Where segments lie, and which range is which.
-#[derive(Clone, Debug, Default)]
-pub struct Places {
-    primaries: BTreeMap<u64, u32>,
-    ranges: BTreeMap<u64, u32>,
+fn show((roll, trace): &TracedRoll, topic: &TopicInfo, out: &mut Out) -> Result<()> {
+    let range = format!("{} range {}", topic.name, or_dash(range_index(topic, roll)));
+    let [old, new] =
+        [roll.segment, roll.next].map(|id| format!("{} ({})", id.0, primary(topic, id)));
+    let end = roll.end;
+    out.line(format!("{range}: segment {old} to {new} at offset {end}"))?;
+    out.line(format!("  {}", why::started(roll)))?;
+    if roll.recovery.is_none() {
+        out.line(format!("  {}", why::switched(&roll.stats)))?;
+    }
+    if let Some(trace) = trace {
+        out.line(format!("  trace {:032x}", trace.trace_id))?;
+    }
+    waterfall::draw(&Timeline::of(roll, topic), out)
 }
 
-impl Places {
-    pub fn of(topic: &TopicInfo) -> Places {
-        let segments = topic.ranges.iter().flat_map(|range| &range.segments);
-        Places {
-            primaries: segments
-                .filter_map(|it| it.replicas.first().map(|node| (it.id, *node)))
-                .collect(),
-            ranges: topic
-                .ranges
-                .iter()
-                .map(|range| (range.id, range.index))
-                .collect(),
-        }
-    }
+fn to_json((roll, trace): &TracedRoll, topic: &TopicInfo) -> Value {
+    let timeline = Timeline::of(roll, topic);
+    json!({
+        "topic": topic.name,
+        "range": range_index(topic, roll),
+        "segment": roll.segment,
+        "next": roll.next,
+        "start": roll.start,
+        "end": roll.end,
+        "by_recovery": roll.by_recovery,
+        "why": why::started(roll),
+        "switched_by": roll.stats.switched_by.map_or("", RollCause::name),
+        "not_ready": roll.stats.not_ready,
+        "appends_waited": roll.stats.appends_waited,
+        "overrun_bytes": roll.stats.overrun_bytes,
+        "announced": roll.stats.announced.map(announcement_json),
+        "recovery": roll.recovery.and_then(recovery_json),
+        "trace_id": trace.map_or(String::new(), |trace| format!("{:032x}", trace.trace_id)),
+        "critical_path_us": timeline.total_us,
+        "slack_us": timeline.standby_us(),
+        "phases": timeline.phases,
+    })
+}
 
-    pub fn range(&self, id: u64) -> Option<u32> {
-        self.ranges.get(&id).copied()
-    }
+fn announcement_json(announcement: RollAnnouncement) -> Value {
+    let mut json = json!(announcement);
+    json["cause"] = announcement.cause.name().into();
+    json
+}
 
-    pub fn node(&self, id: u32) -> String {
-        format!("segd-{id}")
-    }
+/// Returns the leader's and the agent's measures as one flat object. An unknown cause is `""`.
+fn recovery_json(recovery: RollRecovery) -> Option<Value> {
+    let mut json = json!(recovery);
+    json["cause"] = json["cause"].as_str().unwrap_or_default().into();
+    let fields = json.as_object_mut()?;
+    let mut agent = fields.remove("stats")?;
+    fields.append(agent.as_object_mut()?);
+    fields.remove("bytes");
+    Some(json)
+}
 
-    /// The primary of a segment; a segment that is gone has none any more.
-    pub fn primary(&self, segment: u64) -> String {
-        self.primaries
-            .get(&segment)
-            .map_or_else(|| format!("primary of {segment}"), |node| self.node(*node))
-    }
+#[test]
+fn a_recovery_keeps_its_json_keys() {
+    let expected = json!({
+        "epoch": 0, "agent": 0, "cause": "", "detect_us": 0, "wait_us": 0, "appoint_us": 0,
+        "work_us": 0, "fence_us": 0, "begin_us": null, "safe_us": 0, "promised": 0,
+        "copied_records": 0,
+    });
+    assert_eq!(recovery_json(RollRecovery::default()), Some(expected));
 }

@@ -1,4 +1,4 @@
-//! `seam roll`: an operator moves the write head by hand, and reads how rolls went.
+//! `seam roll`: rolls a topic's ranges on request, or explains earlier rolls.
 
 mod explain;
 mod now;
@@ -8,30 +8,29 @@ mod why;
 
 use crate::args::Global;
 use crate::output::Out;
-use anyhow::{Context, Result};
+use anyhow::Result;
 use clap::{Args, Subcommand};
 
 /// Move a topic's write head to a new segment now, or explain how it moved before.
 #[derive(Clone, Debug, Args)]
-#[command(
-    args_conflicts_with_subcommands = true,
-    after_help = "\
+#[command(args_conflicts_with_subcommands = true)]
+#[command(after_help = "\
 Examples:
   seam roll events
-  seam roll events --range 0
-  seam roll events --no-wait           ask for it, and do not wait until the head has moved
+  seam roll events --range 0 --no-wait
   seam roll explain events
-  seam roll -- explain                 a topic that has the name of a command"
-)]
+  seam roll -- explain                 roll a topic that is named `explain`")]
 pub struct Roll {
+    /// `None` rolls `topic` now.
     #[command(subcommand)]
     command: Option<RollCommand>,
+    /// The topic to roll.
     #[arg(required = true)]
     topic: Option<String>,
-    /// Only this range of it.
+    /// Roll only this range.
     #[arg(long, value_name = "INDEX")]
     range: Option<u32>,
-    /// Return as soon as the roll is asked for.
+    /// Request the roll, but do not wait until it is complete.
     #[arg(long)]
     no_wait: bool,
 }
@@ -42,21 +41,10 @@ pub enum RollCommand {
 }
 
 impl Roll {
-    /// # Errors
-    /// No such topic or range, metad cannot be reached, or the head does not move in time.
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
         match self.command {
             Some(RollCommand::Explain(explain)) => explain.run(global, out).await,
-            None => {
-                now::roll(
-                    &self.topic.context("name a topic")?,
-                    self.range,
-                    !self.no_wait,
-                    global,
-                    out,
-                )
-                .await
-            }
+            None => self.roll_now(global, out).await,
         }
     }
 }
@@ -74,21 +62,12 @@ mod tests {
     }
 
     #[test]
-    fn a_topic_is_rolled_and_explain_is_asked() {
+    fn a_topic_name_is_told_apart_from_the_subcommand() {
         let now = parse("seam roll events --range 2");
-        assert_eq!(
-            (now.topic.as_deref(), now.range, now.command.is_none()),
-            (Some("events"), Some(2), true)
-        );
-        assert!(
-            parse("seam roll explain events --range 2 --last 3")
-                .command
-                .is_some()
-        );
-        assert_eq!(
-            parse("seam roll -- explain").topic.as_deref(),
-            Some("explain")
-        );
-        Cli::try_parse_from(["seam", "roll"]).expect_err("a topic is wanted");
+        assert_eq!((now.topic.as_deref(), now.range), (Some("events"), Some(2)));
+        let explain = parse("seam roll explain events --range 2 --last 3");
+        assert!(now.command.is_none() && explain.command.is_some());
+        assert_eq!(parse("seam roll -- explain").topic, Some("explain".into()));
+        Cli::try_parse_from(["seam", "roll"]).expect_err("a topic is required");
     }
 }

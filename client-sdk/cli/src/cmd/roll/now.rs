@@ -1,103 +1,72 @@
 //! `seam roll TOPIC`: asks for a roll and waits until metad has recorded it, so that `seam roll
 //! explain` shows it at once.
 
-use super::explain::Places;
-use super::timeline::Timeline;
+use super::Roll;
+use super::timeline::{Timeline, range_index};
 use crate::args::Global;
-use crate::output::Out;
+use crate::output::{Out, or_dash, spaced};
 use crate::{session, units};
-use anyhow::{Result, bail};
+use anyhow::{Context, Result, bail};
 use seamlog::{Admin, RollRecord};
 use serde_json::json;
-use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-/// A roll takes milliseconds, or some round trips to metad.
-const PATIENCE: Duration = Duration::from_secs(10);
-const GLANCE: Duration = Duration::from_millis(20);
-/// Rolls of each range that are looked through: under load others may follow at once.
-const LAST: u32 = 16;
+/// How long to wait for the rolls, which normally take a few round trips to metad.
+const TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// How many recent rolls of each range to search. Under load, more rolls may follow at once.
+const HISTORY_DEPTH: u32 = 16;
 
-/// # Errors
-/// No such topic or range, metad cannot be reached, or the head does not move in time.
-pub async fn roll(
-    topic: &str,
-    range: Option<u32>,
-    wait: bool,
-    global: &Global,
-    out: &mut Out,
-) -> Result<()> {
-    let admin = session::open(global)?.admin();
-    let asked =
-        session::patiently(global, async { Ok(admin.roll_topic(topic, range).await?) }).await?;
-    if !wait {
-        if out.is_json() {
-            return out.json(&json!({ "topic": topic, "rolling": asked }));
+impl Roll {
+    /// Requests the rolls. Unless `--no-wait` is given, prints each or fails after `TIMEOUT`.
+    pub(super) async fn roll_now(self, global: &Global, out: &mut Out) -> Result<()> {
+        let topic = &self.topic.context("name a topic")?;
+        let admin = session::open(global)?.admin();
+        let mut pending = session::with_hint(global, admin.roll_topic(topic, self.range)).await?;
+        let mut json = json!({ "topic": topic, "rolling": pending });
+        if self.no_wait {
+            let text = format!("{topic}: asked to roll segment {}", spaced(pending));
+            return out.json_or_line(&json, text);
         }
-        return out.line(format!("{topic}: asked to roll segment {}", listed(&asked)));
-    }
-    if asked.is_empty() && !out.is_json() {
-        return out.line(format!("{topic}: its head has just moved by itself"));
-    }
-    let (rolled, left) = await_all(&admin, topic, &asked).await?;
-    let places = Places::of(&admin.describe_topic(topic).await?);
-    if out.is_json() {
-        let told = |roll: &RollRecord| {
-            let took_us = Timeline::of(roll, &places).worked_us();
-            json!({ "range": places.range(roll.range), "segment": roll.segment, "next": roll.next, "offset": roll.end, "took_us": took_us })
-        };
-        out.json(&json!({ "topic": topic, "rolling": asked, "rolled": rolled.iter().map(told).collect::<Vec<_>>() }))?;
-    } else {
-        for roll in &rolled {
-            let range = places
-                .range(roll.range)
-                .map_or_else(String::new, |index| format!(" range {index}"));
-            let took = units::span(Duration::from_micros(
-                Timeline::of(roll, &places).worked_us(),
+        if pending.is_empty() && !out.is_json() {
+            return out.line(format!("{topic}: its head has just moved by itself"));
+        }
+        let rolls = await_rolls(&admin, topic, &pending).await?;
+        let info = admin.describe_topic(topic).await?;
+        let (mut rolled, mut lines) = (Vec::new(), Vec::new());
+        for roll in &rolls {
+            let (old, new, offset) = (roll.segment.0, roll.next.0, roll.end);
+            let range = range_index(&info, roll);
+            let took_us = Timeline::of(roll, &info).worked_us();
+            rolled.push(json!({
+                "range": range, "segment": old, "next": new, "offset": offset, "took_us": took_us,
+            }));
+            let (range, took) = (or_dash(range), units::span(Duration::from_micros(took_us)));
+            lines.push(format!(
+                "{topic} range {range}: {old} → {new} at offset {offset} after {took}"
             ));
-            out.line(format!(
-                "{topic}{range}: {} → {} at offset {} after {took}",
-                roll.segment, roll.next, roll.end
-            ))?;
+            pending.retain(|segment| *segment != old);
         }
+        json["rolled"] = rolled.into();
+        out.json_or_line(&json, lines.join("\n"))?;
+        if !pending.is_empty() {
+            out.flush()?;
+            let late = spaced(pending);
+            bail!("segment {late} did not roll in {TIMEOUT:?}; see `seam topic describe {topic}`");
+        }
+        Ok(())
     }
-    if !left.is_empty() {
-        out.flush()?;
-        let (left, patience) = (listed(&left), PATIENCE.as_secs());
-        bail!(
-            "segment {left} was asked to roll and has not within {patience} s; see `seam topic describe {topic}`"
-        );
-    }
-    Ok(())
 }
 
-/// The rolls of these segments, and the segments that were not rolled in time.
-async fn await_all(
-    admin: &Admin,
-    topic: &str,
-    asked: &[u64],
-) -> Result<(Vec<RollRecord>, Vec<u64>)> {
-    let deadline = Instant::now() + PATIENCE;
+/// Waits until all `segments` have rolled or `TIMEOUT` has passed. Returns the recorded rolls.
+async fn await_rolls(admin: &Admin, topic: &str, segments: &[u64]) -> Result<Vec<RollRecord>> {
+    let deadline = Instant::now() + TIMEOUT;
     loop {
-        let mut rolled = admin.roll_history(topic, LAST).await?;
-        rolled.retain(|roll| asked.contains(&roll.segment));
-        let done: BTreeSet<u64> = rolled.iter().map(|roll| roll.segment).collect();
-        let left: Vec<u64> = asked
-            .iter()
-            .copied()
-            .filter(|segment| !done.contains(segment))
-            .collect();
-        if left.is_empty() || Instant::now() >= deadline {
-            return Ok((rolled, left));
+        let mut rolls = admin.roll_history(topic, HISTORY_DEPTH).await?;
+        rolls.retain(|roll| segments.contains(&roll.segment.0));
+        if rolls.len() == segments.len() || Instant::now() >= deadline {
+            return Ok(rolls);
         }
-        tokio::time::sleep(GLANCE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
-}
-
-fn listed(segments: &[u64]) -> String {
-    segments
-        .iter()
-        .map(ToString::to_string)
-        .collect::<Vec<_>>()
-        .join(" ")
 }

@@ -1,543 +1,345 @@
-//! The phases of one roll or recovery on one timeline.
+//! Arranges the phases of one roll or recovery on a timeline.
 //!
-//! The record holds durations, each measured on one clock. A phase begins with the message that
-//! ends another, so they chain without comparing clocks. What is known of a message's two ways is
-//! their sum only; it is split evenly between them.
+//! A [`RollRecord`] holds durations that were each measured on one clock. A phase begins with the
+//! message that ends another, so the phases can be chained without comparing clocks. A round trip
+//! is split evenly between its two directions.
 
-use super::explain::Places;
-use seamlog::{RollRecord, RollRecovery};
+use seam_wire::roll::GateStats;
+use seam_wire::{NodeId, SegmentId};
+use seamlog::{RollRecord, RollRecovery, TopicInfo};
 use serde::Serialize;
+use std::ops::Range;
 
-/// A stretch of the timeline, in microseconds from the roll's beginning.
+/// The name of the phase in which a ready successor stands by and nobody waits.
+pub const STANDBY: &str = "slack";
+
+/// One phase. Its start and end count microseconds from the start of the timeline.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Phase {
+    /// The phase's name, such as `seal`.
     pub phase: &'static str,
-    /// The process whose clock measured it.
+    /// The process whose clock measured the phase.
     #[serde(rename = "where")]
-    pub place: String,
+    pub process: String,
     pub start_us: u64,
     pub end_us: u64,
     pub took_us: u64,
-    /// On the critical path: all these together are the total, one after the other.
+    /// Whether the phase is on the critical path, whose phases follow each other without gaps.
     pub critical: bool,
+    /// What happens in the phase, in one sentence.
     pub about: &'static str,
 }
 
-/// All of them, in the order they begin.
+fn about(phase: &str) -> &'static str {
+    match phase {
+        "announce" => "the request for a successor travels to metad",
+        "placement" => "metad chooses the new segment's nodes",
+        "commit" => "metad commits the placement",
+        "open" => "the nodes create the new segment's replicas",
+        "ready" => "metad commits that the new segment is ready",
+        "deliver" => "metad's update travels to the old primary or the recovery agent",
+        STANDBY => "a ready successor stands by",
+        "switch" => "the roll is due, and the old primary switches",
+        "due" => "the roll is due, but no successor is ready",
+        "begin" => "the start offset travels to the new primary",
+        "gate" => "the new primary waits until the old segment is decided",
+        "seal" => "an ack quorum stores the seal entry",
+        "begun" => "the new primary's confirmation travels back",
+        "first_commit" => "the new segment commits and acknowledges its first records",
+        "first_delivery" => "the new primary sends its first records to a reader",
+        "record" => "metad commits the roll, while writes continue",
+        "detect" => "metad notices that the old primary has failed",
+        "wait" => "metad waits until it can appoint a recovery agent",
+        "appoint" => "metad commits the appointment",
+        "fence" => "the agent fences a recovery quorum",
+        "copy" => "the agent copies records until enough replicas hold them",
+        "report" => "the agent's result travels to metad",
+        "decide" => "metad commits the old segment's end",
+        "push" => "the decision travels to the new primary",
+        _ => unreachable!("phase {phase} has no description"),
+    }
+}
+
+/// All phases of one roll or recovery.
 #[derive(Clone, Debug, Default)]
 pub struct Timeline {
+    /// Sorted by start.
     pub phases: Vec<Phase>,
-    /// The end of the critical path: from the announcement (or the last sign of life) until the
-    /// successor serves.
+    /// The length of the critical path: from the announcement, or from a failed primary's last
+    /// heartbeat, until the new segment serves appends. Includes the standby time.
     pub total_us: u64,
 }
 
 impl Timeline {
-    pub fn of(record: &RollRecord, places: &Places) -> Timeline {
-        let mut line = Timeline::default();
-        match &record.recovery {
-            Some(recovery) => line.recovery(record, recovery, places),
-            None => line.planned(record, places),
+    /// Builds the timeline of `roll`. `topic` supplies the names of the primaries.
+    pub fn of(roll: &RollRecord, topic: &TopicInfo) -> Timeline {
+        let mut timeline = Timeline::default();
+        match &roll.recovery {
+            Some(recovery) => timeline.add_recovery(roll, recovery, topic),
+            None => timeline.add_planned_roll(roll, topic),
         }
-        line.phases
-            .sort_by_key(|phase| (phase.start_us, phase.end_us));
-        line
+        timeline.phases.sort_by_key(|it| (it.start_us, it.end_us));
+        timeline
     }
 
-    /// Of the critical path, how long a ready successor only stood by: nobody waited for that.
-    pub fn slack_us(&self) -> u64 {
-        self.phases
-            .iter()
-            .filter(|phase| phase.phase == SLACK)
-            .map(|phase| phase.took_us)
-            .sum()
+    /// Returns how long the ready successor stood by before the roll was due.
+    pub fn standby_us(&self) -> u64 {
+        let standby = self.phases.iter().find(|phase| phase.phase == STANDBY);
+        standby.map_or(0, |phase| phase.took_us)
     }
 
-    /// What the roll or recovery took.
+    /// Returns the length of the critical path without the standby time.
     pub fn worked_us(&self) -> u64 {
-        self.total_us - self.slack_us()
+        self.total_us - self.standby_us()
     }
 
-    /// A stretch beside the critical path.
-    fn beside(
-        &mut self,
-        phase: &'static str,
-        place: &str,
-        start_us: u64,
-        took_us: u64,
-        about: &'static str,
-    ) {
-        let place = place.to_owned();
+    /// Adds a phase off the critical path and returns its end.
+    fn add(&mut self, phase: &'static str, process: &str, start_us: u64, took_us: u64) -> u64 {
         self.phases.push(Phase {
             phase,
-            place,
+            process: process.to_owned(),
             start_us,
             end_us: start_us + took_us,
             took_us,
             critical: false,
-            about,
+            about: about(phase),
         });
+        start_us + took_us
     }
 
-    /// The next stretch of the critical path.
-    fn then(&mut self, phase: &'static str, place: &str, took_us: u64, about: &'static str) {
-        self.beside(phase, place, self.total_us, took_us, about);
-        self.phases.last_mut().expect("one was just added").critical = true;
-        self.total_us += took_us;
-    }
-
-    fn planned(&mut self, record: &RollRecord, places: &Places) {
-        let (old, new) = (places.primary(record.segment), places.primary(record.next));
-        let (metad, there) = ("metad", record.announce_us / 2);
-        self.then("announce", &old, there, "the soft mark on its way to metad");
-        self.then(
-            "placement",
-            metad,
-            record.placement_us,
-            "the successor's nodes are chosen",
-        );
-        let commit_us = record.commit_us.saturating_sub(record.placement_us);
-        self.then(
-            "commit",
-            metad,
-            commit_us,
-            "the plan goes through metad's log",
-        );
-        self.then(
-            "open",
-            metad,
-            record.open_us,
-            "the successor's replicas open it",
-        );
-        self.then(
-            "ready",
-            metad,
-            record.ready_us,
-            "that it is ready goes through the log",
-        );
-        self.then(
-            "deliver",
-            &old,
-            record.announce_us - there,
-            "that word on its way to the old primary",
-        );
-        // Wanted before it was ready: the wait lies beside the phases above.
-        let held_us = record.switch_us.min(record.slack_us);
-        self.then(
-            SLACK,
-            &old,
-            record.slack_us - held_us,
-            "a ready successor stands by",
-        );
-        self.then("switch", &old, held_us, "due, until the head moved");
-        let switched = self.total_us;
-        if record.switch_us > record.slack_us {
-            let from = switched.saturating_sub(record.switch_us);
-            self.beside(
-                "due",
-                &old,
-                from,
-                switched - from,
-                "due already, with no successor ready",
-            );
-        }
-
-        // Seal and begin run side by side; the successor's own clock starts with the begin's
-        // arrival.
-        let there = record.begin_us / 2;
-        let begun = switched + there;
-        let opened = begun + record.gate_us;
-        let sealed = switched + record.seal_us;
-        let answered = switched + record.begin_us;
-        let served = serves(record).map_or(opened, |us| begun + us);
-        let by_gate = served >= sealed && served >= answered;
-        if by_gate {
-            self.then(
-                "begin",
-                &old,
-                there,
-                "the begin on its way to the successor",
-            );
-            self.then(
-                "gate",
-                &new,
-                record.gate_us,
-                "until the old segment was known to be decided there",
-            );
-            self.first_commit(record, &new, begun, opened);
-        } else {
-            self.beside(
-                "begin",
-                &old,
-                switched,
-                there,
-                "the begin on its way to the successor",
-            );
-            self.beside(
-                "gate",
-                &new,
-                begun,
-                record.gate_us,
-                "until the old segment was known to be decided there",
-            );
-            self.first_commit_beside(record, &new, begun, opened);
-        }
-        let seal = "until the seal entry was durable on a quorum";
-        if !by_gate && sealed >= answered {
-            self.then("seal", &old, record.seal_us, seal);
-        } else {
-            self.beside("seal", &old, switched, record.seal_us, seal);
-        }
-        let back = "the successor's answer on its way back";
-        if !by_gate && sealed < answered {
-            self.phases
-                .iter_mut()
-                .filter(|phase| phase.phase == "begin")
-                .for_each(|phase| phase.critical = true);
-            self.total_us += there;
-            self.then("begun", &old, record.begin_us - there, back);
-        } else {
-            self.beside("begun", &old, begun, record.begin_us - there, back);
-        }
-        self.first_delivery(record, &new, begun);
-        let told = sealed + record.record_after_us;
-        self.beside(
-            "record",
-            metad,
-            told,
-            record.record_us,
-            "the roll goes through metad's log, off the write path",
-        );
-    }
-
-    fn recovery(&mut self, record: &RollRecord, recovery: &RollRecovery, places: &Places) {
-        let (metad, agent, new) = (
-            "metad",
-            places.node(recovery.agent),
-            places.primary(record.next),
-        );
-        self.then(
-            "detect",
-            metad,
-            recovery.detect_us,
-            "the old primary was last heard of, until given up",
-        );
-        self.then(
-            "wait",
-            metad,
-            recovery.wait_us,
-            "until the agent's appointment was proposed",
-        );
-        self.then(
-            "appoint",
-            metad,
-            recovery.appoint_us,
-            "the appointment goes through metad's log",
-        );
-        let appointed = self.total_us;
-        self.beside(
-            "open",
-            metad,
-            appointed,
-            record.open_us,
-            "the candidate's replicas open it",
-        );
-        let opened = appointed + record.open_us;
-        self.beside(
-            "ready",
-            metad,
-            opened,
-            record.ready_us,
-            "that it is ready goes through the log",
-        );
-        let trips = recovery.work_us.saturating_sub(recovery.safe_us);
-        self.then(
-            "deliver",
-            &agent,
-            trips / 2,
-            "the appointment on its way to the agent",
-        );
-        let seen = self.total_us;
-        let fence_us = recovery.fence_us.min(recovery.safe_us);
-        self.then(
-            "fence",
-            &agent,
-            fence_us,
-            "a quorum promises to ack the old primary nothing more",
-        );
-        self.then(
-            "copy",
-            &agent,
-            recovery.safe_us - fence_us,
-            "records are copied until the end is safe",
-        );
-        self.then(
-            "report",
-            &agent,
-            trips - trips / 2,
-            "that word on its way to metad",
-        );
-        self.then(
-            "decide",
-            metad,
-            record.record_us,
-            "the end goes through metad's log",
-        );
-        let decided = self.total_us;
-        // Begun by the agent, ahead of the decision; or by the decision itself.
-        let begun = recovery.begin_us.map_or(decided, |us| seen + us);
-        let opened = begun + record.gate_us;
-        self.beside(
-            "gate",
-            &new,
-            begun,
-            record.gate_us,
-            "begun, until the decision opened its gate",
-        );
-        self.then(
-            "push",
-            &new,
-            opened.saturating_sub(decided),
-            "the decision on its way to the successor",
-        );
-        self.first_commit(record, &new, begun, opened.max(decided));
-        self.first_delivery(record, &new, begun);
-    }
-
-    /// On the critical path only if an append was there before the gate opened: else it is the
-    /// application's own time.
-    fn first_commit(&mut self, record: &RollRecord, place: &str, begun: u64, opened: u64) {
-        match serves(record) {
-            Some(us) => self.then(
-                "first_commit",
-                place,
-                (begun + us).saturating_sub(opened),
-                FIRST_COMMIT,
-            ),
-            None => self.first_commit_beside(record, place, begun, opened),
+    /// Extends the critical path by the added phases with these `names`.
+    fn make_critical(&mut self, names: &[&str]) {
+        let phases = self.phases.iter_mut();
+        for phase in phases.filter(|phase| names.contains(&phase.phase)) {
+            phase.critical = true;
+            self.total_us += phase.took_us;
         }
     }
 
-    fn first_commit_beside(&mut self, record: &RollRecord, place: &str, begun: u64, opened: u64) {
-        if let Some(us) = record.first_commit_us {
-            let from = (begun + record.first_append_us.unwrap_or(us)).max(opened);
-            self.beside(
-                "first_commit",
-                place,
-                from,
-                (begun + us).saturating_sub(from),
-                FIRST_COMMIT,
-            );
-        }
+    /// Adds a phase at the end of the critical path and returns its end.
+    pub(super) fn then(&mut self, phase: &'static str, process: &str, took_us: u64) -> u64 {
+        self.add(phase, process, self.total_us, took_us);
+        self.make_critical(&[phase]);
+        self.total_us
     }
 
-    fn first_delivery(&mut self, record: &RollRecord, place: &str, begun: u64) {
-        if let Some(us) = record.first_delivery_us {
-            let from = record.first_commit_us.map_or(us, |commit| commit.min(us));
-            self.beside(
-                "first_delivery",
-                place,
-                begun + from,
-                us - from,
-                "its first records leave for a tail",
-            );
+    fn add_planned_roll(&mut self, roll: &RollRecord, topic: &TopicInfo) {
+        let (old, new) = (&primary(topic, roll.segment), &primary(topic, roll.next));
+        let (stats, opening) = (&roll.stats, &roll.opening);
+        self.then("announce", old, roll.announce_us() / 2);
+        self.then("placement", "metad", opening.placement_us);
+        let commit_us = opening.commit_us.saturating_sub(opening.placement_us);
+        self.then("commit", "metad", commit_us);
+        self.then("open", "metad", opening.open_us);
+        self.then("ready", "metad", roll.ready_us);
+        self.then("deliver", old, roll.announce_us().div_ceil(2));
+        let switch_us = stats.switch_wait_us.min(stats.ready_to_switch_us);
+        self.then(STANDBY, old, stats.ready_to_switch_us - switch_us);
+        let switched = self.then("switch", old, switch_us);
+        // If the roll was due before the successor was ready, the wait overlaps the phases above.
+        if stats.switch_wait_us > switch_us {
+            let due = switched.saturating_sub(stats.switch_wait_us);
+            self.add("due", old, due, switched - due);
+        }
+
+        // Three chains run in parallel from the switch on. The one that ends last is critical.
+        let begun = self.add("begin", old, switched, stats.begin_us / 2);
+        let opened = self.add("gate", new, begun, roll.gate.gate_us);
+        let committed = self.add_first_commit(&roll.gate, new, begun..opened);
+        let sealed = self.add("seal", old, switched, stats.seal_us);
+        let confirmed = self.add("begun", old, begun, stats.begin_us.div_ceil(2));
+        self.make_critical(match committed {
+            Some(end) if end >= sealed.max(confirmed) => &["begin", "gate", "first_commit"],
+            None if opened >= sealed.max(confirmed) => &["begin", "gate"],
+            _ if sealed >= confirmed => &["seal"],
+            _ => &["begin", "begun"],
+        });
+        self.add_first_delivery(&roll.gate, new, begun);
+        let reported = sealed + stats.record_after_us;
+        self.add("record", "metad", reported, roll.record_us);
+    }
+
+    fn add_recovery(&mut self, roll: &RollRecord, recovery: &RollRecovery, topic: &TopicInfo) {
+        let (agent, new) = (&recovery.agent.to_string(), &primary(topic, roll.next));
+        let stats = &recovery.stats;
+        self.then("detect", "metad", recovery.detect_us);
+        self.then("wait", "metad", recovery.wait_us);
+        let appointed = self.then("appoint", "metad", recovery.appoint_us);
+        let created = self.add("open", "metad", appointed, roll.opening.open_us);
+        self.add("ready", "metad", created, roll.ready_us);
+        let round_trip_us = recovery.work_us.saturating_sub(stats.safe_us);
+        let delivered = self.then("deliver", agent, round_trip_us / 2);
+        self.then("fence", agent, stats.fence_us.min(stats.safe_us));
+        self.then("copy", agent, stats.safe_us.saturating_sub(stats.fence_us));
+        self.then("report", agent, round_trip_us.div_ceil(2));
+        let decided = self.then("decide", "metad", roll.record_us);
+        // The agent may begin the new segment early. Otherwise metad's decision begins it.
+        let begun = stats.begin_us.map_or(decided, |us| delivered + us);
+        let opened = self.add("gate", new, begun, roll.gate.gate_us);
+        let pushed = self.then("push", new, opened.saturating_sub(decided));
+        let committed = self.add_first_commit(&roll.gate, new, begun..pushed);
+        if committed.is_some() {
+            self.make_critical(&["first_commit"]);
+        }
+        self.add_first_delivery(&roll.gate, new, begun);
+    }
+
+    /// Adds the first commit, if there was one. `closed` runs from the begin until the gate opened.
+    /// Returns the phase's end only if the append waited for the gate: the time until a later
+    /// append belongs to the application and not to the roll.
+    fn add_first_commit(&mut self, gate: &GateStats, new: &str, closed: Range<u64>) -> Option<u64> {
+        let commit_us = gate.first_commit_us?;
+        let start = (closed.start + gate.first_append_us.unwrap_or(commit_us)).max(closed.end);
+        let took_us = (closed.start + commit_us).saturating_sub(start);
+        let end = self.add("first_commit", new, start, took_us);
+        (gate.first_append_us? <= gate.gate_us && gate.gate_us <= commit_us).then_some(end)
+    }
+
+    fn add_first_delivery(&mut self, gate: &GateStats, new: &str, begun: u64) {
+        if let Some(us) = gate.first_delivery_us {
+            let from = gate.first_commit_us.map_or(us, |commit| commit.min(us));
+            self.add("first_delivery", new, begun + from, us - from);
         }
     }
 }
 
-pub const SLACK: &str = "slack";
-const FIRST_COMMIT: &str = "its first records, until they were committed and acked";
+/// Returns the name of a segment's primary, or a placeholder if `topic` does not list the segment.
+pub fn primary(topic: &TopicInfo, SegmentId(id): SegmentId) -> String {
+    let segment = topic.segments().find(|segment| segment.id == id);
+    let node = segment.and_then(|segment| segment.replicas.first());
+    node.map_or(format!("primary of {id}"), |node| NodeId(*node).to_string())
+}
 
-/// From the begin, when the first append that waited for the gate was committed.
-fn serves(record: &RollRecord) -> Option<u64> {
-    let waited = record
-        .first_append_us
-        .is_some_and(|us| us <= record.gate_us);
-    record
-        .first_commit_us
-        .filter(|us| waited && *us >= record.gate_us)
+/// Returns the index of the range that rolled, or `None` if `topic` does not have that range.
+pub fn range_index(topic: &TopicInfo, roll: &RollRecord) -> Option<u32> {
+    let range = topic.ranges.iter().find(|range| range.id == roll.range.0);
+    range.map(|range| range.index)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn check(record: &RollRecord) -> Timeline {
-        let line = Timeline::of(record, &Places::default());
+    /// Builds the timeline and checks that its critical path has no gap and adds up to the total.
+    fn check(roll: RollRecord) -> Timeline {
+        let line = Timeline::of(&roll, &TopicInfo::default());
         let mut at = 0;
         for phase in line.phases.iter().filter(|phase| phase.critical) {
-            assert_eq!(
-                phase.start_us, at,
-                "a gap before {phase:?} in {:#?}",
-                line.phases
-            );
+            assert_eq!(phase.start_us, at, "a gap before {phase:?} in {line:#?}");
             assert_eq!(phase.end_us, phase.start_us + phase.took_us);
             at = phase.end_us;
         }
-        assert_eq!(
-            at, line.total_us,
-            "the critical path is the total: {:#?}",
-            line.phases
-        );
+        assert_eq!(at, line.total_us, "{line:#?}");
         line
     }
 
-    fn find<'a>(line: &'a Timeline, name: &str) -> &'a Phase {
-        let found = line.phases.iter().find(|phase| phase.phase == name);
-        found.unwrap_or_else(|| panic!("no {name} in {:#?}", line.phases))
+    /// Returns when the phase `name` runs and whether it is critical.
+    fn find(line: &Timeline, name: &str) -> (Range<u64>, bool) {
+        let phase = line.phases.iter().find(|it| it.phase == name).expect(name);
+        (phase.start_us..phase.end_us, phase.critical)
     }
 
+    /// A roll whose successor is ready at 2,800 µs and that switches at 52,800 µs.
     fn planned() -> RollRecord {
-        RollRecord {
-            announce_us: 100,
-            placement_us: 10,
-            commit_us: 1_000,
-            open_us: 800,
-            ready_us: 900,
-            slack_us: 50_000,
-            seal_us: 400,
-            begin_us: 200,
-            gate_us: 350,
-            record_us: 1_100,
-            record_after_us: 20_000,
-            announce_to_ready_us: 2_800,
-            first_append_us: Some(20),
-            first_commit_us: Some(360),
-            first_delivery_us: Some(380),
-            ..RollRecord::default()
-        }
+        let mut roll = RollRecord::default();
+        roll.stats.announce_to_ready_us = 2_800;
+        roll.opening.placement_us = 10;
+        roll.opening.commit_us = 1_000;
+        roll.opening.open_us = 800;
+        roll.ready_us = 900;
+        roll.stats.ready_to_switch_us = 50_000;
+        roll.stats.seal_us = 400;
+        roll.stats.begin_us = 200;
+        roll.gate.gate_us = 350;
+        roll.gate.first_append_us = Some(20);
+        roll.gate.first_commit_us = Some(360);
+        roll.gate.first_delivery_us = Some(380);
+        roll.stats.record_after_us = 20_000;
+        roll.record_us = 1_000;
+        roll
     }
 
     #[test]
-    fn a_planned_roll_chains_to_the_first_commit() {
-        let line = check(&planned());
-        assert_eq!(line.total_us, 2_800 + 50_000 + 100 + 360);
-        assert_eq!(
-            (line.slack_us(), line.worked_us()),
-            (50_000, 2_800 + 100 + 360),
-            "standing by is no work"
-        );
-        assert_eq!(
-            (find(&line, "slack").start_us, find(&line, "switch").took_us),
-            (2_800, 0)
-        );
-        assert_eq!(
-            (find(&line, "seal").start_us, find(&line, "seal").critical),
-            (52_800, false)
-        );
-        assert_eq!(find(&line, "first_delivery").end_us, 52_800 + 100 + 380);
-        assert_eq!(find(&line, "record").start_us, 52_800 + 400 + 20_000);
+    fn a_planned_roll_ends_with_the_first_commit() {
+        let line = check(planned());
+        assert_eq!(line.total_us, 52_800 + 100 + 360);
+        assert_eq!(line.worked_us(), 2_800 + 100 + 360);
+        assert_eq!(find(&line, "slack"), (2_800..52_800, true));
+        assert_eq!(find(&line, "switch"), (52_800..52_800, true));
+        assert_eq!(find(&line, "seal"), (52_800..53_200, false));
+        assert_eq!(find(&line, "first_delivery").0.end, 52_800 + 100 + 380);
+        assert_eq!(find(&line, "record").0.start, 53_200 + 20_000);
     }
 
     #[test]
     fn the_slower_of_seal_and_begin_is_critical() {
-        let sealed = check(&RollRecord {
-            seal_us: 9_000,
-            ..planned()
-        });
-        assert!(find(&sealed, "seal").critical && !find(&sealed, "gate").critical);
-        assert_eq!(sealed.total_us, 52_800 + 9_000);
-        let begun = check(&RollRecord {
-            begin_us: 9_000,
-            gate_us: 1,
-            first_commit_us: Some(2),
-            ..planned()
-        });
-        assert!(find(&begun, "begun").critical && !find(&begun, "seal").critical);
-        assert_eq!(begun.total_us, 52_800 + 9_000);
+        let (mut slow_seal, mut slow_begin) = (planned(), planned());
+        slow_seal.stats.seal_us = 9_000;
+        slow_begin.stats.begin_us = 9_000;
+        for (roll, critical, other) in [(slow_seal, "seal", "gate"), (slow_begin, "begun", "seal")]
+        {
+            let line = check(roll);
+            assert!(find(&line, critical).1 && !find(&line, other).1);
+            assert_eq!(line.total_us, 52_800 + 9_000);
+        }
     }
 
     #[test]
-    fn who_had_to_wait_for_a_successor_sees_it_beside() {
-        let line = check(&RollRecord {
-            slack_us: 5,
-            switch_us: 2_000,
-            not_ready: true,
-            ..planned()
-        });
-        let due = find(&line, "due");
-        assert_eq!(
-            (due.start_us, due.end_us, due.critical),
-            (805, 2_805, false)
-        );
-        assert_eq!(
-            (find(&line, "slack").took_us, find(&line, "switch").took_us),
-            (0, 5)
-        );
+    fn the_wait_for_a_late_successor_overlaps_its_preparation() {
+        let mut roll = planned();
+        roll.stats.ready_to_switch_us = 5;
+        roll.stats.switch_wait_us = 2_000;
+        let line = check(roll);
+        assert_eq!(find(&line, "due"), (805..2_805, false));
+        assert_eq!(find(&line, "switch"), (2_800..2_805, true));
+        assert_eq!(line.standby_us(), 0);
     }
 
     #[test]
-    fn idle_time_before_the_first_append_is_not_the_rolls() {
-        let idle = RollRecord {
-            first_append_us: Some(7_000_000),
-            first_commit_us: Some(7_000_500),
-            ..planned()
-        };
-        let line = check(&idle);
+    fn idle_time_before_the_first_append_does_not_count() {
+        let mut roll = planned();
+        roll.gate.first_append_us = Some(7_000_000);
+        roll.gate.first_commit_us = Some(7_000_500);
+        let line = check(roll);
         assert_eq!(line.total_us, 52_800 + 100 + 350);
-        let commit = find(&line, "first_commit");
-        assert_eq!((commit.took_us, commit.critical), (500, false));
+        assert_eq!(find(&line, "first_commit"), (7_052_900..7_053_400, false));
     }
 
     #[test]
-    fn odd_records_have_a_sound_timeline_too() {
-        check(&RollRecord::default());
-        check(&RollRecord {
-            first_commit_us: Some(1),
-            first_delivery_us: Some(0),
-            ..RollRecord::default()
-        });
-        check(&RollRecord {
-            commit_us: 1,
-            placement_us: 5,
-            switch_us: 1_000_000,
-            ..RollRecord::default()
-        });
-        check(&RollRecord {
-            recovery: Some(RollRecovery::default()),
-            ..RollRecord::default()
-        });
-        let lost = RollRecovery {
-            fence_us: 9,
-            safe_us: 3,
-            ..RollRecovery::default()
-        };
-        check(&RollRecord {
-            recovery: Some(lost),
-            gate_us: 5,
-            ..planned()
-        });
+    fn missing_or_contradictory_measures_still_give_a_gapless_path() {
+        let mut odd = RollRecord::default();
+        odd.gate.first_commit_us = Some(1);
+        odd.gate.first_delivery_us = Some(0);
+        odd.opening.placement_us = 5;
+        odd.stats.switch_wait_us = 1_000_000;
+        let mut odd_recovery = RollRecovery::default();
+        odd_recovery.stats.fence_us = 9;
+        odd_recovery.stats.safe_us = 3;
+        for roll in [RollRecord::default(), odd, planned()] {
+            for recovery in [None, Some(RollRecovery::default()), Some(odd_recovery)] {
+                check(RollRecord { recovery, ..roll });
+            }
+        }
     }
 
     #[test]
-    fn a_recovery_chains_from_the_last_sign_of_life() {
-        let recovery = RollRecovery {
-            detect_us: 300_000,
-            wait_us: 100,
-            appoint_us: 1_000,
-            work_us: 2_000,
-            fence_us: 700,
-            begin_us: Some(800),
-            safe_us: 1_500,
-            ..RollRecovery::default()
-        };
-        let record = RollRecord {
-            by_recovery: true,
-            recovery: Some(recovery),
-            open_us: 900,
-            ready_us: 800,
-            record_us: 1_000,
-            gate_us: 2_000,
-            first_append_us: Some(1_900),
-            first_commit_us: Some(2_400),
-            ..RollRecord::default()
-        };
-        let line = check(&record);
-        let decided = 300_000 + 100 + 1_000 + 2_000 + 1_000;
-        assert_eq!(find(&line, "decide").end_us, decided);
-        assert_eq!(find(&line, "gate").start_us, 301_100 + 250 + 800);
-        assert_eq!((decided, find(&line, "push").took_us), (304_100, 50));
+    fn a_recovery_starts_at_the_last_heartbeat() {
+        let mut roll = planned();
+        let recovery = roll.recovery.insert(RollRecovery::default());
+        recovery.detect_us = 300_000;
+        recovery.wait_us = 100;
+        recovery.appoint_us = 1_000;
+        recovery.work_us = 2_000;
+        recovery.stats.fence_us = 700;
+        recovery.stats.begin_us = Some(800);
+        recovery.stats.safe_us = 1_500;
+        roll.gate.gate_us = 2_000;
+        roll.gate.first_commit_us = Some(2_400);
+        let line = check(roll);
+        assert_eq!(find(&line, "fence").0.start, 301_100 + 250);
+        assert_eq!(find(&line, "gate").0.start, 301_100 + 250 + 800);
+        assert_eq!(find(&line, "decide"), (303_100..304_100, true));
+        assert_eq!(find(&line, "push"), (304_100..304_150, true));
         assert_eq!(line.total_us, 304_150 + 400);
-        assert_eq!(find(&line, "fence").start_us, 301_100 + 250);
     }
 }

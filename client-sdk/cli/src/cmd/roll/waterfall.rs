@@ -1,153 +1,84 @@
-//! A timeline drawn with characters: one line a phase, its bar where it lies in time.
+//! Draws a timeline as text, with one line and one bar for each phase.
 
-use super::timeline::{Phase, SLACK, Timeline};
-use super::why::micros;
+use super::timeline::{Phase, STANDBY, Timeline};
+use super::why::as_millis;
 use crate::output::Out;
 use anyhow::Result;
 
-/// Columns of the bars.
+/// The width of the whole timeline, in characters.
 const WIDTH: u64 = 48;
-/// Columns of a slack that would leave the others too few.
-const FOLDED: u64 = 8;
+/// The width to which a long standby phase is shrunk, in characters.
+const SHRUNK_WIDTH: u64 = 8;
 
-/// # Errors
-/// Standard output cannot be written.
+/// Prints the table of phases and the length of the critical path.
 pub fn draw(line: &Timeline, out: &mut Out) -> Result<()> {
-    let scale = Scale::of(line);
-    let row = |phase: &Phase| {
-        vec![
-            format!(
-                "  {} {}",
-                if phase.critical { mark(phase) } else { " " },
-                phase.phase
-            ),
-            phase.place.clone(),
-            micros(phase.start_us),
-            micros(phase.end_us),
-            micros(phase.took_us),
-            scale.bar(phase),
-        ]
-    };
-    let rows: Vec<_> = line.phases.iter().map(row).collect();
-    let legend = "* CRITICAL PATH, = BESIDE IT, ~ SUCCESSOR STANDS BY";
-    out.table(
-        &["    PHASE", "WHERE", "START", "END", "TOOK", legend],
-        &rows,
-    )?;
-    let slack = match line.slack_us() {
-        0 => String::new(),
-        slack_us => format!(
-            "; before the switch the ready successor stood by for {}",
-            micros(slack_us)
-        ),
-    };
-    out.line(format!(
-        "  critical path {}{slack}",
-        micros(line.worked_us())
-    ))
+    let rows = line.phases.iter().map(|phase| {
+        let mark = if phase.critical { symbol(phase) } else { " " };
+        let (name, process) = (format!("  {mark} {}", phase.phase), phase.process.clone());
+        let [start, end, took] = [phase.start_us, phase.end_us, phase.took_us].map(as_millis);
+        [name, process, start, end, took, bar(line, phase)]
+    });
+    let legend = "* CRITICAL PATH, = IN PARALLEL, ~ SUCCESSOR STANDS BY";
+    let headings = ["    PHASE", "WHERE", "START", "END", "TOOK", legend];
+    out.table(&headings, rows)?;
+    let mut summary = format!("  critical path {}", as_millis(line.worked_us()));
+    if line.standby_us() > 0 {
+        summary += "; before the switch the ready successor stood by for ";
+        summary += &as_millis(line.standby_us());
+    }
+    out.line(summary)
 }
 
-fn mark(phase: &Phase) -> &'static str {
+fn symbol(phase: &Phase) -> &'static str {
     match (phase.critical, phase.phase) {
-        (true, SLACK) => "~",
+        (true, STANDBY) => "~",
         (true, _) => "*",
         (false, _) => "=",
     }
 }
 
-/// From microseconds to columns. A long slack is folded, or everything else would be a dot.
-struct Scale {
-    fold: Option<(u64, u64)>,
-    rest_us: u64,
+/// Returns the column of the time `at_us`. A standby that fills more than half of the timeline is
+/// shrunk, so that the other phases stay visible.
+fn column(line: &Timeline, at_us: u64) -> u64 {
+    let end_us = line.phases.iter().fold(1, |end, it| end.max(it.end_us));
+    let is_long_standby = |phase: &&Phase| phase.phase == STANDBY && phase.took_us > end_us / 2;
+    let Some(standby) = line.phases.iter().find(is_long_standby) else {
+        return at_us * WIDTH / end_us;
+    };
+    let shrunk_us = at_us.saturating_sub(standby.start_us).min(standby.took_us);
+    (at_us - shrunk_us) * (WIDTH - SHRUNK_WIDTH) / (end_us - standby.took_us).max(1)
+        + shrunk_us * SHRUNK_WIDTH / standby.took_us
 }
 
-impl Scale {
-    fn of(line: &Timeline) -> Scale {
-        let end = line
-            .phases
-            .iter()
-            .map(|phase| phase.end_us)
-            .max()
-            .unwrap_or(0);
-        let slack = line
-            .phases
-            .iter()
-            .find(|phase| phase.phase == SLACK && phase.took_us > end / 2);
-        let fold = slack.map(|slack| (slack.start_us, slack.end_us));
-        Scale {
-            fold,
-            rest_us: (end - fold.map_or(0, |(from, to)| to - from)).max(1),
-        }
-    }
-
-    fn column(&self, at_us: u64) -> u64 {
-        let Some((from, to)) = self.fold else {
-            return at_us * WIDTH / self.rest_us;
-        };
-        let open = |us: u64| us * (WIDTH - FOLDED) / self.rest_us;
-        if at_us <= from {
-            open(at_us)
-        } else if at_us < to {
-            open(from) + (at_us - from) * FOLDED / (to - from)
-        } else {
-            open(at_us - (to - from)) + FOLDED
-        }
-    }
-
-    fn bar(&self, phase: &Phase) -> String {
-        let (from, to) = (self.column(phase.start_us), self.column(phase.end_us));
-        let length = usize::try_from((to - from).max(1)).unwrap_or(1);
-        format!(
-            "{}{}",
-            " ".repeat(usize::try_from(from).unwrap_or(0)),
-            mark(phase).repeat(length)
-        )
-    }
+fn bar(line: &Timeline, phase: &Phase) -> String {
+    let [from, to] = [phase.start_us, phase.end_us].map(|us| column(line, us) as usize);
+    " ".repeat(from) + &symbol(phase).repeat((to - from).max(1))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn phase(name: &'static str, start_us: u64, end_us: u64) -> Phase {
-        let (place, took_us) = (String::new(), end_us - start_us);
-        Phase {
-            phase: name,
-            place,
-            start_us,
-            end_us,
-            took_us,
-            critical: true,
-            about: "",
+    /// Returns the bars of consecutive phases, each given by name and duration.
+    fn bars(phases: &[(&'static str, u64)]) -> Vec<String> {
+        let mut line = Timeline::default();
+        for (name, took_us) in phases {
+            line.then(name, "", *took_us);
         }
+        line.phases.iter().map(|phase| bar(&line, phase)).collect()
     }
 
     #[test]
-    fn bars_follow_each_other_over_a_folded_slack() {
-        let phases = vec![
-            phase("open", 0, 100),
-            phase("slack", 100, 1_000_100),
-            phase("gate", 1_000_100, 1_000_200),
-        ];
-        let line = Timeline {
-            phases,
-            total_us: 1_000_200,
-        };
-        let scale = Scale::of(&line);
-        let bars: Vec<String> = line.phases.iter().map(|phase| scale.bar(phase)).collect();
+    fn a_long_standby_is_shrunk() {
+        let bars = bars(&[("open", 100), (STANDBY, 1_000_000), ("gate", 100)]);
         assert_eq!(bars[0], "*".repeat(20));
-        assert_eq!(bars[1], format!("{}{}", " ".repeat(20), "~".repeat(8)));
-        assert_eq!(bars[2], format!("{}{}", " ".repeat(28), "*".repeat(20)));
+        assert_eq!(bars[1], " ".repeat(20) + &"~".repeat(8));
+        assert_eq!(bars[2], " ".repeat(28) + &"*".repeat(20));
     }
 
     #[test]
-    fn the_shortest_phase_is_seen() {
-        let line = Timeline {
-            phases: vec![phase("open", 0, 100), phase("gate", 100, 100)],
-            total_us: 100,
-        };
-        let scale = Scale::of(&line);
-        assert_eq!(scale.bar(&line.phases[0]).len(), WIDTH as usize);
-        assert_eq!(scale.bar(&line.phases[1]).trim(), "*");
+    fn an_empty_phase_is_visible() {
+        let bars = bars(&[("open", 100), ("gate", 0)]);
+        assert_eq!((bars[0].len(), bars[1].trim()), (WIDTH as usize, "*"));
     }
 }

@@ -1,137 +1,88 @@
-//! Why a roll was announced and switched when it was, in words.
+//! Explains in a sentence why a roll or recovery started, and why the head switched.
 
 use crate::units;
-use seamlog::{RollAnnouncement, RollRecord, RollRecovery};
+use seam_wire::meta::RollReason::{Drain, Operator, ReplicaLost};
+use seam_wire::roll::MarkBasis::{AtOpen, Floor, Lead, Off, Unmeasured};
+use seam_wire::roll::RollCause::{Age, Asked, Bytes, Records};
+use seam_wire::roll::{Announcement, RecoveryCause, RecoveryStats, RollRecord, RollStats};
 
-/// Which soft mark was chosen, and why.
-pub fn announced(roll: &RollRecord) -> String {
-    let Some(told) = &roll.announced else {
-        return "not announced: nobody asked for a successor".to_owned();
-    };
-    let amount = |n: u64| amount(&told.cause, n);
-    match told.cause.as_str() {
-        "operator" => {
-            return format!(
-                "asked for by hand, at {} of {}",
-                amount(told.fill),
-                amount(told.hard)
-            );
-        }
-        "drain" => {
-            return format!(
-                "one of its nodes is drained: asked for at {} of {}",
-                amount(told.fill),
-                amount(told.hard)
-            );
-        }
-        "replica-lost" => {
-            return format!(
-                "a replica was lost: asked for at {} of {}",
-                amount(told.fill),
-                amount(told.hard)
-            );
-        }
-        _ => {}
-    }
-    let mark = format!(
-        "announced at {} of {}, soft mark {}",
-        amount(told.fill),
-        amount(told.hard),
-        amount(told.mark)
-    );
-    format!("{mark}: {}", basis(told))
-}
-
-fn basis(told: &RollAnnouncement) -> String {
-    let lead = amount(&told.cause, told.lead);
-    let latency = micros(told.roll_latency_us);
-    let product = if told.cause == "age" {
-        format!("{latency} of roll latency x {}", told.safety)
-    } else {
-        format!(
-            "{}/s x {latency} of roll latency x {}",
-            amount(&told.cause, told.rate_per_s),
-            told.safety
-        )
-    };
-    let floor = "the least lead, a tenth of it";
-    // At this rate the segment is full before a successor can be ready.
-    if told.lead >= told.hard && matches!(told.basis.as_str(), "lead" | "unmeasured") {
-        let assumed = if told.basis == "unmeasured" {
-            " (assumed)"
-        } else {
-            ""
-        };
-        return format!("at once, for {product}{assumed} is {lead}, more than the whole segment");
-    }
-    match told.basis.as_str() {
-        "lead" => format!("{lead} before the hard cap, for {product}"),
-        "floor" => format!("{floor}; {product} asks for {lead} only"),
-        "unmeasured" if told.hard.saturating_sub(told.mark) > told.lead => {
-            format!(
-                "no roll was measured yet, so {floor}; {product} (assumed) asks for {lead} only"
-            )
-        }
-        "unmeasured" => {
-            format!("no roll was measured yet: {lead} before the hard cap, for {product} (assumed)")
-        }
-        "at-open" => "anticipation = at-open: as soon as the segment was open".to_owned(),
-        "off" => "anticipation = off: not before the hard cap".to_owned(),
-        other => format!("basis {other}"),
+/// Says what caused the recovery, or why the primary announced the roll when it did.
+pub fn started(roll: &RollRecord) -> String {
+    match (&roll.recovery, &roll.stats.announced) {
+        (Some(recovery), _) => recovered(recovery),
+        (None, Some(announcement)) => announced(announcement),
+        (None, None) => "not announced: the primary did not ask for a successor".to_owned(),
     }
 }
 
-/// Why the head switched, and who had to wait.
-pub fn switched(roll: &RollRecord) -> String {
-    let due = match roll.switched_by.as_str() {
-        "" => return String::new(),
-        "bytes" | "records" => "switched at the hard cap".to_owned(),
-        "age" => "switched at the maximum age".to_owned(),
-        "operator" | "drain" | "replica-lost" => {
-            "switched as soon as a successor was ready".to_owned()
-        }
-        other => format!("switched by {other}"),
+fn announced(figures: &Announcement) -> String {
+    let amount = match figures.cause {
+        Records => |records| units::count(records, "record"),
+        Age => units::millis,
+        Bytes | Asked(_) => units::bytes_rough,
     };
-    let ready = if roll.not_ready {
-        format!(
-            "no successor was ready then: {} written past it",
-            units::bytes_rough(roll.overrun_bytes)
-        )
-    } else {
-        "a ready successor stood by".to_owned()
+    let fill = format!("at {} of {}", amount(figures.fill), amount(figures.hard));
+    let rate = match figures.cause {
+        Asked(Operator) => return format!("asked for by hand, {fill}"),
+        Asked(Drain) => return format!("one of its nodes is drained: asked for {fill}"),
+        Asked(ReplicaLost) => return format!("a replica was lost: asked for {fill}"),
+        Age => String::new(),
+        Bytes | Records => format!("{}/s x ", amount(figures.rate_per_s)),
     };
-    let waited = units::count(roll.appends_waited, "append");
-    format!("{due}; {ready}; {waited} waited")
-}
-
-/// Why the old primary was given up.
-pub fn recovered(recovery: &RollRecovery) -> String {
-    let cause = match recovery.cause.as_str() {
-        "silent" => "its primary's node fell silent",
-        "session-broken" => "its primary's node lost its session with metad and opened no other",
-        "restarted" => "its primary's process was restarted",
-        "disk-failed" => "its primary's disk failed",
-        "stalled" => "it made no progress, by complaint",
-        _ => "the metad leader that knew why is gone",
-    };
-    format!(
-        "recovered: {cause}; epoch {}, {} promised, {} copied",
-        recovery.epoch,
-        units::count(recovery.promised.into(), "replica"),
-        units::count(recovery.copied_records, "record"),
-    )
-}
-
-fn amount(cause: &str, n: u64) -> String {
-    match cause {
-        "records" => units::count(n, "record"),
-        "age" => units::millis(n),
-        _ => units::bytes_rough(n),
+    let (mark, lead) = (amount(figures.mark), amount(figures.lead));
+    let latency = as_millis(figures.roll_latency_us);
+    let mut product = format!("{rate}{latency} of roll latency x {}", figures.safety);
+    if figures.basis == Unmeasured {
+        product += " (assumed: no roll was measured yet)";
     }
+    let minimum = format!("the minimum lead of a tenth, because {product} is only {lead}");
+    let reason = match figures.basis {
+        Lead | Unmeasured if figures.lead >= figures.hard => {
+            format!("at once, because {product} is {lead}, more than the whole segment")
+        }
+        Unmeasured if figures.hard.saturating_sub(figures.mark) > figures.lead => minimum,
+        Lead | Unmeasured => format!("{lead} before the hard cap, for {product}"),
+        Floor => minimum,
+        AtOpen => "anticipation = at-open: as soon as the segment was open".to_owned(),
+        Off => "anticipation = off: not before the hard cap".to_owned(),
+    };
+    format!("announced {fill}, soft mark {mark}: {reason}")
 }
 
-/// Milliseconds with three digits behind the point.
-pub fn micros(us: u64) -> String {
+/// Says why the head switched and how many appends waited. Empty if no cause is recorded.
+pub fn switched(stats: &RollStats) -> String {
+    let when = match stats.switched_by {
+        None => return String::new(),
+        Some(Bytes | Records) => "at the hard cap",
+        Some(Age) => "at the maximum age",
+        Some(Asked(_)) => "as soon as a successor was ready",
+    };
+    let overrun = units::bytes_rough(stats.overrun_bytes);
+    let ready = match stats.not_ready {
+        true => &format!("no successor was ready then: {overrun} written past the cap"),
+        false => "a ready successor stood by",
+    };
+    let waited = units::count(stats.appends_waited, "append");
+    format!("switched {when}; {ready}; {waited} waited")
+}
+
+fn recovered(recovery: &RecoveryStats) -> String {
+    let cause = match recovery.cause {
+        Some(RecoveryCause::Silent) => "its primary's node stopped sending heartbeats",
+        Some(RecoveryCause::SessionBroken) => "its primary's node lost its session with metad",
+        Some(RecoveryCause::Restarted) => "its primary's process was restarted",
+        Some(RecoveryCause::DiskFailed) => "its primary's disk failed",
+        Some(RecoveryCause::Stalled) => "a node reported that the segment made no progress",
+        None => "the cause is unknown because metad's leader changed",
+    };
+    let epoch = recovery.epoch.0;
+    let fenced = units::count(recovery.stats.promised.into(), "replica");
+    let copied = units::count(recovery.stats.copied_records, "record");
+    format!("recovered: {cause}; epoch {epoch}, {fenced} fenced, {copied} copied")
+}
+
+/// Formats microseconds as milliseconds with three decimals.
+pub fn as_millis(us: u64) -> String {
     format!("{}.{:03} ms", us / 1000, us % 1000)
 }
 
@@ -139,70 +90,47 @@ pub fn micros(us: u64) -> String {
 mod tests {
     use super::*;
 
-    fn told(cause: &str, basis: &str) -> RollAnnouncement {
-        RollAnnouncement {
-            cause: cause.to_owned(),
-            basis: basis.to_owned(),
-            hard: 1 << 20,
-            mark: 900 << 10,
-            fill: 901 << 10,
-            lead: 60 << 10,
-            rate_per_s: 1 << 20,
-            roll_latency_us: 20_000,
-            safety: 3,
-        }
-    }
-
-    fn why(cause: &str, basis: &str) -> String {
-        announced(&RollRecord {
-            announced: Some(told(cause, basis)),
-            ..RollRecord::default()
-        })
-    }
+    const FIGURES: Announcement = Announcement {
+        cause: Bytes,
+        basis: Lead,
+        hard: 1 << 20,
+        mark: 900 << 10,
+        fill: 901 << 10,
+        lead: 60 << 10,
+        rate_per_s: 1 << 20,
+        roll_latency_us: 20_000,
+        safety: 3,
+    };
 
     #[test]
-    fn each_mark_says_where_it_comes_from() {
+    fn each_cause_and_basis_has_its_explanation() {
+        let lead = "before the hard cap, for 1 MiB/s x 20.000 ms of roll latency x 3";
         for (cause, basis, part) in [
-            (
-                "bytes",
-                "lead",
-                "before the hard cap, for 1 MiB/s x 20.000 ms of roll latency x 3",
-            ),
-            ("bytes", "floor", "the least lead, a tenth of it; 1 MiB/s"),
-            (
-                "bytes",
-                "unmeasured",
-                "no roll was measured yet, so the least lead",
-            ),
-            ("bytes", "at-open", "at-open"),
-            ("bytes", "off", "not before the hard cap"),
-            ("records", "lead", "records before the hard cap"),
-            ("age", "floor", "ms of roll latency x 3 asks for"),
-            ("operator", "floor", "by hand"),
-            ("drain", "floor", "drained"),
-            ("replica-lost", "floor", "a replica was lost"),
+            (Bytes, Lead, lead),
+            (Bytes, Floor, "the minimum lead of a tenth, because 1 MiB/s"),
+            (Bytes, Unmeasured, "no roll was measured yet) is only"),
+            (Bytes, AtOpen, "at-open"),
+            (Bytes, Off, "not before the hard cap"),
+            (Records, Lead, "records before the hard cap"),
+            (Age, Floor, "because 20.000 ms of roll latency x 3 is only"),
+            (Asked(Operator), Floor, "by hand"),
+            (Asked(Drain), Floor, "drained"),
+            (Asked(ReplicaLost), Floor, "a replica was lost"),
         ] {
-            let text = why(cause, basis);
-            assert!(text.contains(part), "{cause} {basis}: {text}");
+            let text = announced(&Announcement {
+                cause,
+                basis,
+                ..FIGURES
+            });
+            assert!(text.contains(part), "{cause:?} {basis:?}: {text}");
         }
     }
 
     #[test]
     fn a_lead_larger_than_the_segment_is_not_before_its_cap() {
-        let told = RollAnnouncement {
-            hard: 256 << 10,
-            mark: 0,
-            fill: 0,
-            lead: 508 << 10,
-            ..told("bytes", "lead")
-        };
-        let text = announced(&RollRecord {
-            announced: Some(told),
-            ..RollRecord::default()
-        });
-        assert!(
-            text.ends_with("is 508 KiB, more than the whole segment") && !text.contains("before"),
-            "{text}"
-        );
+        let lead = 2 << 20;
+        let text = announced(&Announcement { lead, ..FIGURES });
+        assert!(text.ends_with("is 2 MiB, more than the whole segment"));
+        assert!(!text.contains("before"), "{text}");
     }
 }

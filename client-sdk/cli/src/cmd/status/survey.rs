@@ -1,65 +1,67 @@
-//! What a cluster's parts say of themselves. Each is asked by itself and all at once, so that one
-//! that is down hides no other and costs its own patience only.
+//! Collects the state of a cluster. All processes are queried separately and concurrently, so one
+//! that is down neither hides nor delays the others.
 
 use anyhow::Result;
 use futures::future::{join, join_all};
-use seamlog::{Client, ClientConfig, NodeInfo, Peer, TopicInfo};
+use seamlog::{Client, ClientConfig, NodeInfo, Peer, SegmentInfo, TopicInfo};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How long each may take to answer.
-const PATIENCE_MS: u64 = 3_000;
+/// How long each process may take to answer.
+const TIMEOUT_MS: u64 = 3_000;
 
+/// The state of a cluster, as `seam status --json` prints it.
 #[derive(Debug, Serialize)]
 pub struct Survey {
-    /// Everything answers, and nothing below needs somebody.
+    /// Every metad member and router answers, metad has a leader, no node is `silent`, and `ranges`
+    /// is empty.
     pub healthy: bool,
-    pub metad: Vec<Asked>,
-    /// Those of the settings; there may be others.
-    pub routers: Vec<Asked>,
-    /// `null` while metad does not answer.
+    pub metad: Vec<PeerStatus>,
+    /// The routers in the config file; the cluster may have more.
+    pub routers: Vec<PeerStatus>,
+    /// `None` if metad's leader did not answer.
     pub nodes: Option<Vec<NodeInfo>>,
-    /// Ranges that are stuck or miss replicas.
-    pub ranges: Vec<Trouble>,
+    /// Only the ranges that are stuck or under-replicated.
+    pub ranges: Vec<UnhealthyRange>,
+    /// Number of ranges of all topics, healthy or not.
     pub range_count: u64,
-    /// Why nodes and ranges are unknown.
+    /// The error, if the nodes and topics could not be listed.
     pub unknown: Option<String>,
 }
 
-/// A process of the settings.
+/// The result of querying one metad member or router.
 #[derive(Debug, Serialize)]
-pub struct Asked {
+pub struct PeerStatus {
     pub name: String,
     pub addr: String,
-    /// `leader`, `follower`, `no leader`, `answers` or `no answer`.
+    /// `leader`, `follower` or `no leader` for a member, `answers` for a router, or `no answer`.
     pub state: &'static str,
     pub error: Option<String>,
 }
 
-/// A range that needs somebody.
+/// A range that is stuck or under-replicated.
 #[derive(Debug, PartialEq, Eq, Serialize)]
-pub struct Trouble {
+pub struct UnhealthyRange {
     pub topic: String,
+    /// The index of the range in its topic.
     pub range: u32,
+    /// Why the head cannot be recovered, if that is the case.
     pub stuck: Option<String>,
-    /// Segments with a replica on a node that is dead or whose disk failed.
+    /// Number of segments with a replica on a node that is dead or silent or has a failed disk.
     pub segments_short: u64,
-    /// Those nodes.
-    pub missing: Vec<String>,
+    /// The names of these nodes.
+    pub missing: BTreeSet<String>,
 }
 
 impl Survey {
-    /// # Errors
-    /// The settings cannot be used.
+    /// Queries the cluster. Fails only if no client can be created from `config`.
     pub async fn take(config: &ClientConfig) -> Result<Survey> {
-        let patient = ClientConfig {
-            request_timeout_ms: config.request_timeout_ms.min(PATIENCE_MS),
-            ..config.clone()
-        };
-        let whole = Client::connect(patient.clone())?;
+        let mut bounded = config.clone();
+        bounded.request_timeout_ms = config.request_timeout_ms.min(TIMEOUT_MS);
+        let whole = Client::connect(bounded.clone())?;
         let processes = join(
-            join_all(patient.metad.iter().map(|peer| member(&patient, peer))),
-            join_all(patient.routers.iter().map(|peer| router(&patient, peer))),
+            join_all(bounded.metad.iter().map(|peer| member(&bounded, peer))),
+            join_all(bounded.routers.iter().map(|peer| router(&bounded, peer))),
         );
         let admin = whole.admin();
         let ((metad, routers), (nodes, topics)) =
@@ -69,14 +71,12 @@ impl Survey {
             Ok((nodes, topics)) => (Some(nodes), topics, None),
             Err(error) => (None, Vec::new(), Some(error.to_string())),
         };
-        let ranges = troubles(nodes.as_deref().unwrap_or_default(), &topics);
-        let all_silent = nodes.iter().flatten().any(|node| node.state == "silent");
-        let answered = metad
-            .iter()
-            .chain(&routers)
-            .all(|peer| peer.error.is_none() && peer.state != "no leader");
+        let ranges = unhealthy_ranges(nodes.as_deref().unwrap_or_default(), &topics);
+        let any_silent = nodes.iter().flatten().any(|node| node.state == "silent");
+        let mut peers = metad.iter().chain(&routers);
+        let answered = peers.all(|peer| peer.error.is_none() && peer.state != "no leader");
         Ok(Survey {
-            healthy: answered && unknown.is_none() && ranges.is_empty() && !all_silent,
+            healthy: answered && unknown.is_none() && ranges.is_empty() && !any_silent,
             range_count: topics.iter().map(|topic| topic.ranges.len() as u64).sum(),
             metad,
             routers,
@@ -87,140 +87,97 @@ impl Survey {
     }
 }
 
-async fn member(config: &ClientConfig, peer: &Peer) -> Asked {
-    let alone = ClientConfig {
-        metad: vec![peer.clone()],
-        routers: Vec::new(),
-        ..config.clone()
-    };
+async fn member(config: &ClientConfig, peer: &Peer) -> PeerStatus {
+    let mut alone = config.clone();
+    alone.metad = vec![peer.clone()];
+    alone.routers.clear();
     let status = async { Client::connect(alone)?.admin().status().await };
-    asked(
-        peer,
-        status.await.map(|status| match status.leader.as_str() {
-            "" => "no leader",
-            leader if leader == peer.name => "leader",
-            _ => "follower",
-        }),
-    )
+    let state = status.await.map(|status| match status.leader.as_str() {
+        "" => "no leader",
+        leader if leader == peer.name => "leader",
+        _ => "follower",
+    });
+    peer_status(peer, state)
 }
 
-async fn router(config: &ClientConfig, peer: &Peer) -> Asked {
-    let alone = ClientConfig {
-        routers: vec![peer.clone()],
-        ..config.clone()
-    };
+async fn router(config: &ClientConfig, peer: &Peer) -> PeerStatus {
+    let mut alone = config.clone();
+    alone.routers = vec![peer.clone()];
     let reached = async { Client::connect(alone)?.connect_router().await };
-    asked(peer, reached.await.map(|()| "answers"))
+    peer_status(peer, reached.await.map(|()| "answers"))
 }
 
-fn asked(peer: &Peer, answer: Result<&'static str, seamlog::Error>) -> Asked {
-    let (state, error) = match answer {
-        Ok(state) => (state, None),
-        Err(error) => ("no answer", Some(error.to_string())),
-    };
-    Asked {
+fn peer_status(peer: &Peer, answer: Result<&'static str, seamlog::Error>) -> PeerStatus {
+    PeerStatus {
         name: peer.name.clone(),
         addr: peer.addr.clone(),
-        state,
-        error,
+        state: answer.as_ref().map_or("no answer", |state| state),
+        error: answer.err().map(|error| error.to_string()),
     }
 }
 
-/// It serves nobody, as far as metad can tell. Where all are silent none is declared dead.
-fn is_gone(node: &NodeInfo) -> bool {
+/// Returns whether the node serves no replica. `silent` counts too, because metad declares no node
+/// dead while all are silent.
+fn is_down(node: &NodeInfo) -> bool {
     matches!(node.state.as_str(), "dead" | "silent") || node.disk_failed
 }
 
-fn troubles(nodes: &[NodeInfo], topics: &[TopicInfo]) -> Vec<Trouble> {
-    let gone = nodes.iter().filter(|node| is_gone(node));
-    let gone: BTreeMap<u32, &str> = gone.map(|node| (node.id, node.name.as_str())).collect();
-    let ranges = topics
-        .iter()
-        .flat_map(|topic| topic.ranges.iter().map(move |range| (topic, range)));
-    let trouble = ranges.map(|(topic, range)| {
-        let kept = range
-            .segments
-            .iter()
-            .filter(|segment| matches!(segment.state.as_str(), "open" | "sealed"));
-        let missing_of = kept.map(|segment| {
-            segment
-                .replicas
-                .iter()
-                .filter_map(|id| gone.get(id).copied())
-                .collect()
-        });
-        let short: Vec<Vec<&str>> = missing_of
-            .filter(|missing: &Vec<&str>| !missing.is_empty())
-            .collect();
-        let missing: BTreeSet<&str> = short.iter().flatten().copied().collect();
-        Trouble {
-            topic: topic.name.clone(),
-            range: range.index,
-            stuck: range.stuck.clone(),
-            segments_short: short.len() as u64,
-            missing: missing.into_iter().map(str::to_owned).collect(),
+fn unhealthy_ranges(nodes: &[NodeInfo], topics: &[TopicInfo]) -> Vec<UnhealthyRange> {
+    let down = nodes.iter().filter(|node| is_down(node));
+    let down: BTreeMap<_, _> = down.map(|node| (node.id, &node.name)).collect();
+    let is_short = |segment: &&SegmentInfo| segment.replicas.iter().any(|id| down.contains_key(id));
+    let mut found = Vec::new();
+    for topic in topics {
+        for range in &topic.ranges {
+            let replicas = range.chain().flat_map(|segment| &segment.replicas);
+            let missing = replicas.filter_map(|id| down.get(id).copied());
+            found.push(UnhealthyRange {
+                topic: topic.name.clone(),
+                range: range.index,
+                stuck: range.stuck.clone(),
+                segments_short: range.chain().filter(is_short).count() as u64,
+                missing: missing.cloned().collect(),
+            });
         }
-    });
-    trouble
-        .filter(|trouble| trouble.stuck.is_some() || trouble.segments_short > 0)
-        .collect()
+    }
+    found.retain(|range| range.stuck.is_some() || range.segments_short > 0);
+    found
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
 
-    fn node(id: u32, state: &str) -> NodeInfo {
-        let told = json!({
-            "id": id, "name": format!("segd-{id}"), "addr": "", "domain": "", "state": state, "incarnation": 1, "free_bytes": 0,
-            "write_bytes_per_s": 0, "primaries": 0, "replicas": 0, "heartbeat_age_ms": 0, "disk_failed": false,
+    /// Checks one range with `segments`, each given by state and replicas. Node 2 is dead.
+    fn check(segments: &[(&str, [u32; 3])], stuck: Option<&str>) -> Vec<UnhealthyRange> {
+        let nodes = [(1, "live"), (2, "dead"), (3, "draining"), (4, "live")];
+        let nodes = nodes.map(|(id, state)| NodeInfo {
+            id,
+            name: format!("segd-{id}"),
+            state: state.into(),
+            ..NodeInfo::default()
         });
-        serde_json::from_value(told).expect("a node")
-    }
-
-    fn topic(segments: &[(&str, [u32; 3])], stuck: Option<&str>) -> TopicInfo {
-        let segment = |(state, replicas): &(&str, [u32; 3])| {
-            json!({
-                "id": 1, "state": state, "start": 0, "end": null, "next": null, "prior": null, "replicas": replicas,
-                "ack_quorum": 2, "attempt": 1, "recovery": null, "bytes": 0, "sealed_at_ms": 0,
-            })
-        };
-        let segments: Vec<_> = segments.iter().map(segment).collect();
-        let range = json!({ "id": 1, "index": 0, "start": 0, "sealed_bytes": 0, "stuck": stuck, "segments": segments });
-        let config = seamlog::TopicConfig::default();
-        serde_json::from_value(
-            json!({ "id": 1, "name": "events", "config": config, "ranges": [range] }),
-        )
-        .expect("a topic")
+        let segments = segments.iter().map(|&(state, replicas)| SegmentInfo {
+            state: state.into(),
+            replicas: replicas.into(),
+            ..SegmentInfo::default()
+        });
+        let mut topic = TopicInfo::default();
+        topic.ranges.push(seamlog::RangeInfo {
+            segments: segments.collect(),
+            stuck: stuck.map(String::from),
+            ..Default::default()
+        });
+        unhealthy_ranges(&nodes, &[topic])
     }
 
     #[test]
-    fn ranges_that_need_somebody_are_found() {
-        let nodes = [
-            node(1, "live"),
-            node(2, "dead"),
-            node(3, "draining"),
-            node(4, "live"),
-        ];
-        let well = topic(&[("sealed", [1, 3, 4]), ("reclaimed", [1, 2, 3])], None);
-        assert_eq!(troubles(&nodes, &[well]), []);
-        let short = topic(
-            &[
-                ("sealed", [1, 2, 3]),
-                ("sealed", [1, 3, 4]),
-                ("open", [2, 1, 4]),
-            ],
-            None,
-        );
-        let found = troubles(&nodes, &[short]);
-        assert_eq!(
-            (found[0].segments_short, found[0].missing.as_slice()),
-            (2, &["segd-2".to_owned()][..])
-        );
-        assert_eq!(
-            troubles(&nodes, &[topic(&[], Some("nobody can tell"))]).len(),
-            1
-        );
+    fn stuck_and_under_replicated_ranges_are_found() {
+        let whole = ("sealed", [1, 3, 4]);
+        assert_eq!(check(&[whole, ("reclaimed", [1, 2, 3])], None), []);
+        let found = check(&[("sealed", [1, 2, 3]), whole, ("open", [2, 1, 4])], None);
+        assert_eq!(found[0].segments_short, 2);
+        assert_eq!(found[0].missing, ["segd-2".to_owned()].into());
+        assert_eq!(check(&[], Some("two replicas are lost")).len(), 1);
     }
 }

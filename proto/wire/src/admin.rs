@@ -1,0 +1,185 @@
+//! The requests and answers of metad's admin service.
+//!
+//! metad builds the answers, the SDK returns them unchanged, and `seam --json` prints them.
+
+use crate::roll::RollRecord;
+use crate::topic::{AlterTopic, TopicConfig};
+use crate::{NodeId, SegmentId, TraceContext};
+use serde::{Deserialize, Serialize};
+
+/// A request to metad's leader. Each variant names the type of its answer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AdminRequest {
+    /// Changes the cluster's state. [`AdminChange`] names the answers.
+    Change(AdminChange),
+    /// Answered with `Vec<TopicInfo>`.
+    ListTopics,
+    /// Asks for the topic with this name. Answered with [`TopicInfo`].
+    DescribeTopic(String),
+    /// Answered with `Vec<NodeInfo>`.
+    ListNodes,
+    /// Asks for the `last` newest rolls of each range of the topic `name`; 0 asks for all that
+    /// metad keeps. Answered with `Vec<TracedRoll>`, range by range and oldest first.
+    RollHistory { name: String, last: u32 },
+}
+
+/// An operator's request that changes the cluster's state. `name` is the name of a topic.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AdminChange {
+    /// Answered with [`TopicInfo`].
+    CreateTopic { name: String, config: TopicConfig },
+    /// Answered with the changed [`TopicInfo`].
+    AlterTopic { name: String, patch: AlterTopic },
+    /// Deletes the topic with all its records. Answered with `()`.
+    DeleteTopic { name: String },
+    /// Asks the head of one range, or of all ranges for `None`, to roll. Answered with the ids of
+    /// these segments as `Vec<u64>`.
+    RollTopic {
+        name: String,
+        range_index: Option<u32>,
+    },
+    /// Starts draining the node, or stops if `drain` is `false`. Answered with `()`.
+    DrainNode { node: NodeId, drain: bool },
+    /// Gives up the records of the head `segment` that no reachable replica holds. Refused unless
+    /// the range is stuck. Answered with [`AcceptedLoss`].
+    AcceptLoss {
+        name: String,
+        range_index: u32,
+        segment: SegmentId,
+    },
+}
+
+impl From<AdminChange> for AdminRequest {
+    fn from(change: AdminChange) -> Self {
+        AdminRequest::Change(change)
+    }
+}
+
+/// A roll and its trace. The trace is `None` if there was none or the old segment is deleted.
+pub type TracedRoll = (RollRecord, Option<TraceContext>);
+
+/// A topic with its ranges and their segments.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TopicInfo {
+    pub id: u64,
+    pub name: String,
+    pub config: TopicConfig,
+    pub ranges: Vec<RangeInfo>,
+}
+
+impl TopicInfo {
+    /// Iterates over the segments of all ranges, candidates included.
+    pub fn segments(&self) -> impl Iterator<Item = &SegmentInfo> {
+        self.ranges.iter().flat_map(|range| &range.segments)
+    }
+}
+
+/// One range of a topic.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RangeInfo {
+    /// Identifies the range in the whole cluster.
+    pub id: u64,
+    /// The position of the range in its topic, from 0.
+    pub index: u32,
+    /// The log start: the first offset that retention has not deleted.
+    pub start: u64,
+    /// Total size of the retained sealed segments.
+    pub sealed_bytes: u64,
+    /// Set if writes have stopped because too many replicas of the head are lost to recover it. The
+    /// text names the replicas and the remedy.
+    pub stuck: Option<String>,
+    /// Set to an explanation if the head's nodes send no heartbeats. This may pass by itself.
+    pub unserved: Option<String>,
+    /// The chain in offset order, followed by the candidates.
+    pub segments: Vec<SegmentInfo>,
+}
+
+impl RangeInfo {
+    /// Iterates over the sealed segments and the open one, in offset order.
+    pub fn chain(&self) -> impl Iterator<Item = &SegmentInfo> {
+        let segments = self.segments.iter();
+        segments.filter(|segment| matches!(segment.state.as_str(), "open" | "sealed"))
+    }
+
+    /// Returns the open segment, or `None` while the range's first segment is being prepared.
+    pub fn head(&self) -> Option<&SegmentInfo> {
+        self.segments.iter().find(|segment| segment.state == "open")
+    }
+}
+
+/// One segment of a range.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SegmentInfo {
+    pub id: u64,
+    /// `planned`, `ready`, `open`, `sealed`, `trimmed`, `reclaiming` or `reclaimed`.
+    pub state: String,
+    /// The first offset; `None` for a candidate.
+    pub start: Option<u64>,
+    /// The offset after the last record; `None` until the segment is sealed.
+    pub end: Option<u64>,
+    /// The id of the successor; `None` until the segment is sealed.
+    pub next: Option<u64>,
+    /// The id of the segment that this one was prepared to follow; `None` for a range's first.
+    pub prior: Option<u64>,
+    /// The ids of the segment's nodes. The first one is the primary.
+    pub replicas: Vec<u32>,
+    /// Number of replicas that must hold a record before it is acknowledged.
+    pub ack_quorum: u32,
+    /// Counts the candidates that metad prepared for `prior`, from 1.
+    pub attempt: u32,
+    /// The latest recovery, if there was one. It is still running if the segment is open.
+    pub recovery: Option<RecoveryInfo>,
+    /// Size of the segment's batches; 0 until it is sealed.
+    pub bytes: u64,
+    /// When the segment was sealed, in Unix milliseconds on the metad leader's clock; 0 before.
+    pub sealed_at_ms: u64,
+}
+
+/// A recovery of a segment whose primary failed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecoveryInfo {
+    /// The epoch with which the agent fences the replicas.
+    pub epoch: u64,
+    /// The id of the node that runs the recovery.
+    pub agent: u32,
+    /// The id of the successor, unless the agent finds a seal entry that names another.
+    pub candidate: u64,
+    /// Whether an operator gave up the records that no reachable replica holds.
+    pub loss_accepted: bool,
+}
+
+/// The recovery that metad started because an operator accepted a loss.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AcceptedLoss {
+    /// The epoch of the recovery.
+    pub epoch: u64,
+    /// The id of the new segment, which starts with a gap entry.
+    pub candidate: u64,
+}
+
+/// A segd node as metad's leader sees it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeInfo {
+    pub id: u32,
+    /// The name in the node's certificate, such as `segd-3`.
+    pub name: String,
+    /// The QUIC address, as `host:port`.
+    pub addr: String,
+    /// The failure domain, such as a rack or zone.
+    pub domain: String,
+    /// `live`, `draining`, `dead`, or `silent`: overdue with heartbeats but not declared dead.
+    pub state: String,
+    /// Rises with each start of the node's process.
+    pub incarnation: u64,
+    /// Free space on the data disk; 0 if this leader has had no heartbeat from the node.
+    pub free_bytes: u64,
+    pub write_bytes_per_s: u64,
+    /// Number of unsealed segments whose primary is on this node.
+    pub primaries: u32,
+    /// Number of unsealed segments with a replica on this node.
+    pub replicas: u32,
+    /// Time since the last heartbeat; 0 if this leader has had none.
+    pub heartbeat_age_ms: u64,
+    /// The disk is full or broken. The node takes no writes until it is repaired and restarted.
+    pub disk_failed: bool,
+}

@@ -1,0 +1,141 @@
+//! Turns the table of topic settings into types, and into data for checks, flags and docs.
+
+use super::{TopicConfig, TopicConfigError};
+use crate::units;
+use std::ops::RangeInclusive;
+
+/// What the value of a setting counts, and so how people write it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SettingUnit {
+    Count,
+    Bytes,
+    Millis,
+    /// One of these words, each paired with its meaning. The value is the word's index.
+    Word(&'static [(&'static str, &'static str)]),
+}
+
+impl SettingUnit {
+    /// Formats `value` as a flag accepts it: `3`, `64MiB`, `10m` or `sticky`.
+    pub fn format(self, value: u64) -> String {
+        match self {
+            Self::Count => value.to_string(),
+            Self::Bytes => units::bytes(value),
+            Self::Millis => units::millis(value),
+            Self::Word(words) => words[value as usize].0.to_owned(),
+        }
+    }
+}
+
+/// The description of one field of [`TopicConfig`].
+#[derive(Debug)]
+pub struct TopicSetting {
+    /// The field's name, which is also its JSON key.
+    pub name: &'static str,
+    /// The flag of `seam topic create` and `alter`, without the leading dashes.
+    pub flag: &'static str,
+    /// The field's doc comment.
+    pub meaning: &'static str,
+    pub unit: SettingUnit,
+    /// The valid values; [`ANY`] if the setting has no bounds.
+    pub bounds: RangeInclusive<u64>,
+    /// Reads this setting's value from a config.
+    pub value: fn(&TopicConfig) -> u64,
+}
+
+/// The bounds of a setting that accepts every value. For a number, 0 then means no limit.
+pub const ANY: RangeInclusive<u64> = 0..=u64::MAX;
+
+impl TopicSetting {
+    /// Returns the default as a flag accepts it.
+    pub fn default_text(&self) -> String {
+        self.unit.format((self.value)(&TopicConfig::default()))
+    }
+
+    /// Returns the meaning, followed by the bounds if the setting has any.
+    pub fn help(&self) -> String {
+        if self.bounds == ANY {
+            return self.meaning.to_owned();
+        }
+        format!("{} Allowed: {}.", self.meaning, self.bounds_text())
+    }
+
+    /// Returns whether 0 switches the setting off. That holds for every number without bounds.
+    pub fn zero_is_unlimited(&self) -> bool {
+        self.bounds == ANY && !matches!(self.unit, SettingUnit::Word(_))
+    }
+
+    fn bounds_text(&self) -> String {
+        let (min, max) = (*self.bounds.start(), *self.bounds.end());
+        format!("{} to {}", self.unit.format(min), self.unit.format(max))
+    }
+
+    /// Fails if this setting's value in `config` is out of bounds.
+    pub(super) fn check(&self, config: &TopicConfig) -> Result<(), TopicConfigError> {
+        let value = (self.value)(config);
+        if self.bounds.contains(&value) {
+            return Ok(());
+        }
+        Err(TopicConfigError::OutOfBounds {
+            setting: self.flag,
+            bounds: self.bounds_text(),
+            value: self.unit.format(value),
+        })
+    }
+}
+
+/// Declares [`TopicConfig`], [`super::AlterTopic`] and their `SETTINGS` from one table. A row is a
+/// doc comment followed by `name: type = default, flag, unit, bounds;`.
+macro_rules! topic_settings {
+    (fixed { $($fixed:tt)* } alterable { $($alterable:tt)* }) => {
+        topic_settings!(@config $($fixed)* $($alterable)*);
+        topic_settings!(@alter $($alterable)*);
+    };
+    (@config $(
+        $(#[doc = $doc:literal])+
+        $name:ident: $type:ty = $default:expr, $flag:literal, $unit:expr, $bounds:expr;
+    )*) => {
+        /// The settings of a topic. `Default` is what `seam topic create` gives without flags.
+        #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+        #[serde(deny_unknown_fields, default)]
+        pub struct TopicConfig {
+            $($(#[doc = $doc])+ pub $name: $type,)*
+        }
+
+        impl Default for TopicConfig {
+            fn default() -> Self {
+                Self { $($name: $default,)* }
+            }
+        }
+
+        impl TopicConfig {
+            /// The description of each field, in declaration order.
+            pub const SETTINGS: &[TopicSetting] = &[$(TopicSetting {
+                name: stringify!($name),
+                flag: $flag,
+                meaning: concat!($($doc),+).trim_ascii(),
+                unit: $unit,
+                bounds: $bounds,
+                value: |config| config.$name as u64,
+            }),*];
+        }
+    };
+    (@alter $($(#[$doc:meta])+ $name:ident: $type:ty = $($rest:expr),+;)*) => {
+        /// Changes to a topic's settings; `None` keeps the value. Retention settings apply at once,
+        /// the others from the next segment that metad prepares.
+        #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+        pub struct AlterTopic {
+            $($(#[$doc])+ pub $name: Option<$type>,)*
+        }
+
+        impl AlterTopic {
+            /// The names of the settings that can change after a topic is created.
+            pub const SETTINGS: &[&str] = &[$(stringify!($name)),*];
+
+            /// Returns `config` with these changes, without validating it.
+            pub fn applied_to(&self, config: &TopicConfig) -> TopicConfig {
+                TopicConfig { $($name: self.$name.unwrap_or(config.$name),)* ..config.clone() }
+            }
+        }
+    };
+}
+pub(super) use topic_settings;
