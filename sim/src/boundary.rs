@@ -1,7 +1,7 @@
-//! The boundary as an invariant: the same load with and without rolls, delays fixed. An append or a
-//! delivery at a boundary with a ready successor costs at most one router-segd round trip more than
-//! the worst of the twin without rolls; and one sync, where an entry of the roll itself is in a
-//! disk's way.
+//! Measures what a roll costs, by running the same load with and without rolls at fixed delays.
+//!
+//! If the successor is ready, a roll may add one round trip between router and segd to the worst
+//! latency, plus one disk sync when a record queues behind a journal entry of the roll.
 
 use crate::campaign::{self, Violation};
 use crate::world::plan::{FaultMode, Plan};
@@ -9,14 +9,13 @@ use crate::world::stats::Stats;
 use crate::world::trace::TraceMode;
 use seam_wire::topic::{Anticipation, Placement};
 
-/// One hop of the network, fixed in a run: on one machine, in a rack, in a region, between regions.
-/// Microseconds.
+/// One-way network delays on one machine, in a rack, in a region and between regions.
 pub const HOPS_US: [u64; 4] = [100, 700, 3_000, 20_000];
-/// One sync of a disk, fixed. Microseconds.
+/// The fixed duration of a disk sync.
 pub const SYNC_US: u64 = 100;
 
-/// The worst of what was sent after the first of them all had come: what the very first wait for
-/// (streams that are opened, a tail that is placed) is no boundary's. `None`: nothing was.
+/// Returns the highest latency among (completion time, latency) pairs. Records sent before the
+/// first completion do not count, because they waited for streams to open.
 fn worst(latencies: &[(u64, u64)]) -> Option<u64> {
     let warm = latencies.iter().map(|(at, _)| *at).min()?;
     latencies
@@ -26,48 +25,36 @@ fn worst(latencies: &[(u64, u64)]) -> Option<u64> {
         .max()
 }
 
-/// The worst of one run. Microseconds.
+/// The highest latencies of one run, from sending a record to its ack and to its delivery.
 #[derive(Clone, Copy, Debug)]
-pub struct Worst {
+pub struct WorstLatencies {
     pub ack_us: u64,
     pub delivery_us: u64,
     pub stats: Stats,
 }
 
+/// The parameters of a run.
 #[derive(Clone, Copy, Debug)]
-pub struct Twins {
-    pub with_rolls: Worst,
-    pub without: Worst,
-}
-
-/// How the twins are built and driven.
-#[derive(Clone, Copy, Debug)]
-pub struct Setting {
-    /// Of a segment in the run that rolls.
+pub struct RunSetup {
+    /// The number of records per segment. 0 means that the run has no rolls.
     pub records: u64,
-    /// One hop of the network.
+    /// The one-way network delay between any two processes.
     pub hop_us: u64,
     pub placement: Placement,
     pub anticipation: Anticipation,
 }
 
-/// Runs both twins of a seed.
-pub fn twins(seed: u64, setting: Setting) -> Result<Twins, Violation> {
-    let run = |segment_records: u64| {
-        let outcome = campaign::run_plan(plan(seed, segment_records, setting), TraceMode::Off)?;
-        Ok(Worst {
-            ack_us: worst(&outcome.ack_latencies).expect("records were acked"),
-            delivery_us: worst(&outcome.delivery_latencies).expect("records were delivered"),
-            stats: outcome.stats,
-        })
-    };
-    Ok(Twins {
-        with_rolls: run(setting.records)?,
-        without: run(0)?,
+/// Runs one producer and one consumer without faults, and returns their highest latencies.
+pub fn measure(seed: u64, setting: RunSetup) -> Result<WorstLatencies, Violation> {
+    let outcome = campaign::run_plan(plan(seed, setting), TraceMode::Off)?;
+    Ok(WorstLatencies {
+        ack_us: worst(&outcome.ack_latencies).expect("records were acked"),
+        delivery_us: worst(&outcome.delivery_latencies).expect("records were delivered"),
+        stats: outcome.stats,
     })
 }
 
-fn plan(seed: u64, segment_records: u64, setting: Setting) -> Plan {
+fn plan(seed: u64, setting: RunSetup) -> Plan {
     let hop_us = setting.hop_us;
     let mut plan = Plan::draw(seed, FaultMode::None);
     plan.sizes.routers = 1;
@@ -78,13 +65,13 @@ fn plan(seed: u64, segment_records: u64, setting: Setting) -> Plan {
     plan.topic.ack_quorum = 2;
     plan.topic.placement = setting.placement;
     plan.topic.anticipation = setting.anticipation;
-    plan.topic.segment_records = segment_records;
+    plan.topic.segment_records = setting.records;
     plan.topic.max_age_ms = 0;
     plan.topic.retention_bytes = 0;
     plan.topic.retention_ms = 0;
     plan.load.batches = 600;
-    // No multiple of anything else, so that batches meet the switch in every phase; and never so
-    // many on their way that one waits for room.
+    // The interval is no multiple of another delay, so batches meet the switch in every phase. It
+    // is also long enough that the producer's window never fills.
     plan.load.gap_us = 997 + hop_us / 4 + seed * 37 % 200;
     plan.load.max_records = 1;
     plan.load.in_flight = 64;

@@ -1,5 +1,4 @@
-//! Many seeds: each a world of its own, on as many threads as asked. A broken rule is caught and
-//! named by its seed.
+//! Runs many seeds on several threads and collects their counters and failures.
 
 use crate::world::plan::{FaultMode, Plan};
 use crate::world::sometimes::{Reached, Sometimes};
@@ -7,135 +6,95 @@ use crate::world::stats::Stats;
 use crate::world::trace::TraceMode;
 use crate::world::{Outcome, World};
 use serde::{Deserialize, Serialize};
-use std::cell::{Cell, RefCell};
-use std::panic::{self, AssertUnwindSafe};
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, Once};
+use std::ops::Range;
+use std::sync::Mutex;
 use std::time::Instant;
 
-/// A seed that broke a rule, and the rule.
+/// A run that violated a rule.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Violation {
     pub seed: u64,
+    /// The location and message of the failed assertion.
     pub what: String,
 }
 
-thread_local! {
-    static RUNNING: Cell<bool> = const { Cell::new(false) };
-    static LAST_PANIC: RefCell<String> = const { RefCell::new(String::new()) };
-}
-
-/// Keeps panics of the worlds quiet: the campaign tells of them. Those of others, the model's too,
-/// go where they went.
-fn keep_panics() {
-    static ONCE: Once = Once::new();
-    ONCE.call_once(|| {
-        let before = panic::take_hook();
-        panic::set_hook(Box::new(move |info| {
-            if RUNNING.get() {
-                LAST_PANIC.set(info.to_string());
-            } else {
-                before(info);
-            }
-        }));
-    });
-}
-
-/// Runs one seed to its end, or to the first broken rule.
-pub fn run_seed(seed: u64, mode: FaultMode, trace: TraceMode) -> Result<Outcome, Violation> {
-    run_plan(Plan::draw(seed, mode), trace)
-}
-
+/// Runs a plan to its end or to the first violation.
 pub fn run_plan(plan: Plan, trace: TraceMode) -> Result<Outcome, Violation> {
-    keep_panics();
     let seed = plan.seed;
-    RUNNING.set(true);
-    let result = panic::catch_unwind(AssertUnwindSafe(|| World::new(plan, trace).run()));
-    RUNNING.set(false);
-    result.map_err(|_| {
-        let what = LAST_PANIC.with(|last| last.borrow().clone());
-        Violation { seed, what }
-    })
+    crate::panics::catch(|| World::new(plan, trace).run()).map_err(|what| Violation { seed, what })
 }
 
-/// What a campaign saw.
+/// The totals of a campaign.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Summary {
+    /// The number of seeds that ran, including failed ones.
     pub seeds: u64,
+    /// The summed counters of the seeds that passed.
     pub stats: Stats,
-    /// Seeds that reached each state.
+    /// For each situation, the number of seeds that reached it.
     pub in_seeds: Reached,
     pub violations: Vec<Violation>,
 }
 
-/// When a campaign begins no more seeds. Those begun are finished, so that what was run has no
-/// holes.
-#[derive(Clone, Copy, Debug)]
-pub struct Stop {
-    /// After so many violations.
-    pub violations: usize,
-    /// At this moment.
-    pub at: Option<Instant>,
+/// A range of seeds to run. A campaign that stops early finishes the seeds that it has started, so
+/// the seeds that ran are always consecutive.
+pub struct Campaign {
+    pub seeds: Range<u64>,
+    pub faults: FaultMode,
+    /// The number of threads.
+    pub jobs: usize,
+    /// No seed starts after this number of seeds has failed.
+    pub max_violations: usize,
+    /// No seed starts after this time.
+    pub deadline: Option<Instant>,
 }
 
-impl Default for Stop {
-    fn default() -> Self {
-        Stop {
-            violations: 1,
-            at: None,
+impl Campaign {
+    /// Returns a campaign on two threads that stops at the first violation.
+    pub fn new(seeds: Range<u64>, faults: FaultMode) -> Self {
+        Campaign {
+            seeds,
+            faults,
+            jobs: 2,
+            max_violations: 1,
+            deadline: None,
         }
     }
-}
 
-impl Stop {
-    fn is_due(&self, summary: &Summary) -> bool {
-        summary.violations.len() >= self.violations.max(1)
-            || self.at.is_some_and(|at| Instant::now() >= at)
-    }
-}
-
-/// Runs `seeds` seeds from `from` on, on `jobs` threads, or fewer if it is to stop before.
-/// `progress` hears of every finished seed.
-pub fn run(
-    from: u64,
-    seeds: u64,
-    jobs: usize,
-    mode: FaultMode,
-    stop: Stop,
-    progress: impl Fn(u64, &Summary) + Sync,
-) -> Summary {
-    let next = AtomicU64::new(from);
-    let summary = Mutex::new(Summary::default());
-    std::thread::scope(|scope| {
-        for _ in 0..jobs.max(1) {
-            scope.spawn(|| {
-                loop {
-                    // Under the lock: whoever finds that it is enough has taken no seed.
-                    let seed = {
-                        let summary = summary.lock().expect("no thread dies with it");
-                        if stop.is_due(&summary) || next.load(Ordering::Relaxed) >= from + seeds {
-                            return;
-                        }
-                        next.fetch_add(1, Ordering::Relaxed)
-                    };
-                    let outcome = run_seed(seed, mode, TraceMode::Off);
-                    let mut summary = summary.lock().expect("no thread dies with it");
-                    summary.seeds += 1;
-                    match outcome {
-                        Ok(outcome) => {
-                            summary.stats.add(&outcome.stats);
-                            summary.in_seeds.add(&outcome.stats.reached.once());
-                        }
-                        Err(violation) => summary.violations.push(violation),
+    /// Runs the seeds. Calls `progress` after each, with the seed and the totals so far.
+    pub fn run(&self, progress: impl Fn(u64, &Summary) + Sync) -> Summary {
+        let shared = Mutex::new((self.seeds.clone(), Summary::default()));
+        let lock = || shared.lock().expect("no thread panics with the lock");
+        let next_seed = || {
+            let (seeds, summary) = &mut *lock();
+            let stop = summary.violations.len() >= self.max_violations.max(1)
+                || self.deadline.is_some_and(|at| Instant::now() >= at);
+            if stop { None } else { seeds.next() }
+        };
+        let work = || {
+            while let Some(seed) = next_seed() {
+                let outcome = run_plan(Plan::draw(seed, self.faults), TraceMode::Off);
+                let (_, summary) = &mut *lock();
+                summary.seeds += 1;
+                match outcome {
+                    Ok(outcome) => {
+                        summary.stats.add(&outcome.stats);
+                        summary.in_seeds.add(&outcome.stats.reached.once());
                     }
-                    progress(seed, &summary);
+                    Err(violation) => summary.violations.push(violation),
                 }
-            });
-        }
-    });
-    let mut summary = summary.into_inner().expect("no thread dies with it");
-    summary.violations.sort_by_key(|violation| violation.seed);
-    summary
+                progress(seed, summary);
+            }
+        };
+        std::thread::scope(|scope| {
+            for _ in 0..self.jobs.max(1) {
+                scope.spawn(work);
+            }
+        });
+        let mut summary = std::mem::take(&mut lock().1);
+        summary.violations.sort_by_key(|violation| violation.seed);
+        summary
+    }
 }
 
 impl Summary {
@@ -146,10 +105,10 @@ impl Summary {
         self.violations.extend(other.violations);
     }
 
-    /// What a campaign must have met to mean anything; what it did not is named.
+    /// Names the events and situations that a campaign in `mode` must cover and this one did not.
     pub fn never_seen(&self, mode: FaultMode) -> Vec<&'static str> {
         let stats = &self.stats;
-        let mut wanted = vec![
+        let mut required = vec![
             ("acks", stats.acks),
             ("deliveries", stats.deliveries),
             ("planned rolls", stats.rolls - stats.unplanned_rolls),
@@ -158,8 +117,8 @@ impl Summary {
             ("trimmed replicas deleted", stats.trimmed_replicas),
         ];
         if mode == FaultMode::All {
-            wanted.extend([
-                ("candidates given back", stats.reclaimed),
+            required.extend([
+                ("reclaimed candidates", stats.reclaimed),
                 ("crashes", stats.crashes),
                 ("pauses", stats.pauses),
                 ("lost metad leaders", stats.leaders_lost),
@@ -171,12 +130,9 @@ impl Summary {
                 ("switches with no successor ready", stats.switches_not_ready),
             ]);
         }
-        let never = wanted
-            .into_iter()
-            .filter(|(_, count)| *count == 0)
-            .map(|(name, _)| name);
-        never
-            .chain(stats.reached.never(mode).map(Sometimes::words))
-            .collect()
+        required.retain(|(_, count)| *count == 0);
+        let situations = stats.reached.never(mode).map(Sometimes::words);
+        let events = required.into_iter().map(|(name, _)| name);
+        events.chain(situations).collect()
     }
 }

@@ -1,8 +1,10 @@
-//! The proof tools: a world simulator over the real cores, and the campaigns that run it.
+//! Checks the real cores in two ways: [`world`] simulates whole clusters with random faults, and
+//! [`model`] explores every order of the roll protocol's steps. See `docs/testing.md`.
 
 pub mod boundary;
 pub mod campaign;
 pub mod model;
+mod panics;
 pub mod report;
 pub mod scenario;
 pub mod shrink;

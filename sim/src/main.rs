@@ -1,232 +1,168 @@
-//! `sim`: campaigns of simulated worlds, and the replay of one seed.
+//! The `sim` command: runs campaigns of seeds, replays and shrinks failures, and checks the model.
 
-use anyhow::{Result, bail};
-use clap::{Parser, Subcommand, ValueEnum};
-use sim::campaign::{self, Stop};
-use sim::report::{self, Report};
-use sim::scenario::Scenario;
+use anyhow::{Context, Result, bail};
+use clap::{Args, Parser};
+use sim::campaign::{self, Campaign};
+use sim::report::{self, CampaignReport};
+use sim::scenario::{Scenario, rule_of};
 use sim::world::plan::{FaultMode, Plan};
 use sim::world::trace::TraceMode;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+/// Simulates whole clusters of the real cores. Each seed is one repeatable run.
 #[derive(Parser)]
-#[command(
-    name = "sim",
-    about = "Simulates whole clusters of the real cores, seed by seed"
-)]
-struct Args {
-    #[command(subcommand)]
-    command: Command,
-}
-
-#[derive(Clone, Copy, ValueEnum)]
-enum Faults {
-    None,
-    All,
-}
-
-impl From<Faults> for FaultMode {
-    fn from(faults: Faults) -> Self {
-        match faults {
-            Faults::None => FaultMode::None,
-            Faults::All => FaultMode::All,
-        }
-    }
-}
-
-#[derive(Subcommand)]
+#[command(name = "sim")]
 enum Command {
-    /// Runs many seeds; fails if one breaks a rule, and from 1,000 seeds on if they met too little.
-    Run {
-        #[arg(long, default_value_t = 1000)]
-        seeds: u64,
-        #[arg(long, default_value_t = 0)]
-        from: u64,
-        #[arg(long, default_value_t = 2)]
-        jobs: usize,
-        #[arg(long, value_enum, default_value = "all")]
-        faults: Faults,
-        /// Begin no more seeds after so many violations.
-        #[arg(long, default_value_t = 1)]
-        stop_after: usize,
-        /// Begin no more seeds after so many minutes: a long campaign is run in as many parts as it
-        /// takes
-        #[arg(long)]
-        minutes: Option<u64>,
-        /// The report as JSON, on standard output; progress goes to standard error.
-        #[arg(long)]
-        json: bool,
-        /// Put a known bug back (`sim traps --list`), to see it caught.
-        #[arg(long)]
-        trap: Option<String>,
-    },
-    /// Adds up the reports (`sim run --json`) of a campaign that was run in parts.
+    /// Run many seeds. Fails if a seed violates a rule, or if 1,000 seeds or more miss a required
+    /// situation.
+    Run(RunArgs),
+    /// Add up the reports of a campaign that ran in parts.
     Sum {
+        /// Files with the output of `sim run --json`.
         #[arg(required = true)]
         files: Vec<PathBuf>,
+        /// Print the sum as JSON.
         #[arg(long)]
         json: bool,
     },
-    /// Makes what a seed (or a scenario) shows small, and keeps it in a file: fewer faults,
-    /// clients, nodes, less time.
+    /// Reduce a failing run to fewer faults, processes and batches, and save it as a scenario.
     Shrink {
-        what: String,
-        #[arg(long, value_enum, default_value = "all")]
-        faults: Faults,
-        /// As in `run`.
-        #[arg(long)]
-        trap: Option<String>,
-        /// The file to write.
+        /// A seed, or the path of a scenario file.
+        source: String,
+        #[command(flatten)]
+        setup: Setup,
+        /// The scenario file to write.
         #[arg(long)]
         out: PathBuf,
     },
-    /// Puts every known bug back, one by one; fails if the campaign and the model both miss one.
+    /// Switch on each known bug in turn. Fails if both the campaign and the model miss one.
     Traps(sim::traps::TrapArgs),
-    /// Explores the states of the roll protocol's machines.
+    /// Check the roll protocol in every order of its steps.
     Model(sim::model::ModelArgs),
-    /// Runs one seed again, or a scenario that was kept in a file.
-    Replay {
-        what: String,
-        #[arg(long, value_enum, default_value = "all")]
-        faults: Faults,
-        /// Every event, a line each.
-        #[arg(long)]
-        trace: bool,
-        /// Only the hash of the trace.
-        #[arg(long)]
-        trace_hash: bool,
-        /// The plan drawn from the seed.
-        #[arg(long)]
-        plan: bool,
-        /// As in `run`.
-        #[arg(long)]
-        trap: Option<String>,
-    },
+    /// Run one seed or one saved scenario.
+    Replay(ReplayArgs),
 }
 
-fn main() -> Result<()> {
-    match Args::parse().command {
-        Command::Run {
-            seeds,
-            from,
-            jobs,
-            faults,
-            stop_after,
-            minutes,
-            json,
-            trap,
-        } => {
-            activate(trap)?;
-            let at = minutes.map(|minutes| Instant::now() + Duration::from_secs(60 * minutes));
-            run(&Run {
-                seeds,
-                from,
-                jobs,
-                faults,
-                stop: Stop {
-                    violations: stop_after,
-                    at,
-                },
-                json,
-            })
-        }
-        Command::Sum { files, json } => tell(&Report::sum(&files)?, json),
-        Command::Model(args) => sim::model::run(args),
-        Command::Traps(args) => sim::traps::run(&args),
-        Command::Replay {
-            what,
-            faults,
-            trace,
-            trace_hash,
-            plan,
-            trap,
-        } => {
-            activate(trap)?;
-            replay(&what, faults, trace, trace_hash, plan)
-        }
-        Command::Shrink {
-            what,
-            faults,
-            trap,
-            out,
-        } => {
-            activate(trap.clone())?;
-            shrink(&what, faults, trap, &out)
-        }
-    }
+/// The options that `run`, `replay` and `shrink` share.
+#[derive(Args)]
+struct Setup {
+    /// The faults that seeds may draw.
+    #[arg(long, value_enum, default_value = "all")]
+    faults: FaultMode,
+    /// Switch on a known bug (see `sim traps --list`).
+    #[arg(long)]
+    trap: Option<String>,
 }
 
-/// One trap at most, for the whole process.
-fn activate(name: Option<String>) -> Result<()> {
-    if let Some(name) = name {
-        sim::traps::activate(&name)?;
-    }
-    Ok(())
-}
-
-/// Which seeds, and how.
-struct Run {
+#[derive(Args)]
+struct RunArgs {
+    /// The number of seeds.
+    #[arg(long, default_value_t = 1000)]
     seeds: u64,
+    /// The first seed.
+    #[arg(long, default_value_t = 0)]
     from: u64,
+    /// The number of threads.
+    #[arg(long, default_value_t = 2)]
     jobs: usize,
-    faults: Faults,
-    stop: Stop,
+    #[command(flatten)]
+    setup: Setup,
+    /// Start no more seeds after this number of seeds has failed.
+    #[arg(long, default_value_t = 1)]
+    stop_after: usize,
+    /// Start no more seeds after this number of minutes.
+    #[arg(long)]
+    minutes: Option<u64>,
+    /// Print the report as JSON. Progress goes to standard error.
+    #[arg(long)]
     json: bool,
 }
 
-fn run(run: &Run) -> Result<()> {
-    let began = Instant::now();
-    let commit = report::commit();
-    let faults = run.faults;
-    let summary = campaign::run(
-        run.from,
-        run.seeds,
-        run.jobs,
-        faults.into(),
-        run.stop,
-        |seed, summary| {
-            if let Some(violation) = summary
-                .violations
-                .iter()
-                .find(|violation| violation.seed == seed)
-            {
-                eprintln!("seed {seed}: {}", violation.what);
-                let flag = if matches!(faults, Faults::None) {
-                    " --faults none"
-                } else {
-                    ""
-                };
-                eprintln!("  replay with: sim replay {seed}{flag} --trace");
-                eprintln!(
-                    "  make it small with: sim shrink {seed}{flag} --out sim/bugbase/NAME.json"
-                );
-            }
-            if summary.seeds.is_multiple_of(1_000) {
-                let minutes = began.elapsed().as_secs_f64() / 60.0;
-                eprintln!(
-                    "{} of {} seeds, {:.0} a minute",
-                    summary.seeds,
-                    run.seeds,
-                    summary.seeds as f64 / minutes
-                );
-            }
-        },
-    );
-    let seconds = began.elapsed().as_secs_f64();
-    tell(
-        &Report {
-            commit,
-            faults: faults.into(),
-            from: vec![run.from],
-            seconds,
-            summary,
-        },
-        run.json,
-    )
+#[derive(Args)]
+struct ReplayArgs {
+    /// A seed, or the path of a scenario file.
+    source: String,
+    #[command(flatten)]
+    setup: Setup,
+    /// Print a line for each event.
+    #[arg(long)]
+    trace: bool,
+    /// Print the hash of the trace instead of the counters.
+    #[arg(long)]
+    trace_hash: bool,
+    /// Print the plan before running it.
+    #[arg(long)]
+    plan: bool,
 }
 
-fn tell(report: &Report, json: bool) -> Result<()> {
+fn main() -> Result<()> {
+    match Command::parse() {
+        Command::Run(args) => run(&args),
+        Command::Sum { files, json } => print_and_judge(&CampaignReport::sum(&files)?, json),
+        Command::Model(args) => sim::model::run(args),
+        Command::Traps(args) => sim::traps::run(&args),
+        Command::Replay(args) => replay(&args),
+        Command::Shrink { source, setup, out } => shrink(&source, setup, &out),
+    }
+}
+
+impl Setup {
+    fn activate_trap(&self) -> Result<()> {
+        if let Some(name) = &self.trap {
+            seam_wire::traps::activate(sim::traps::named(name)?);
+        }
+        Ok(())
+    }
+
+    /// Draws the plan if `source` is a number, and reads it from that file otherwise.
+    fn plan(&self, source: &str) -> Result<Plan> {
+        match source.parse() {
+            Ok(seed) => Ok(Plan::draw(seed, self.faults)),
+            Err(_) => Ok(Scenario::read(Path::new(source))?.plan),
+        }
+    }
+}
+
+fn run(args: &RunArgs) -> Result<()> {
+    args.setup.activate_trap()?;
+    let began = Instant::now();
+    let commit = report::commit();
+    let faults = args.setup.faults;
+    let campaign = Campaign {
+        seeds: args.from..args.from + args.seeds,
+        faults,
+        jobs: args.jobs,
+        max_violations: args.stop_after,
+        deadline: args.minutes.map(|n| began + Duration::from_secs(60 * n)),
+    };
+    let flag = match faults {
+        FaultMode::None => " --faults none",
+        FaultMode::All => "",
+    };
+    let summary = campaign.run(|seed, summary| {
+        if let Some(violation) = summary.violations.last().filter(|last| last.seed == seed) {
+            eprintln!("seed {seed}: {}", violation.what);
+            eprintln!("  replay with: sim replay {seed}{flag} --trace");
+            eprintln!("  shrink with: sim shrink {seed}{flag} --out sim/bugbase/NAME.json");
+        }
+        let done = summary.seeds;
+        if done.is_multiple_of(1_000) {
+            let rate = done as f64 * 60.0 / began.elapsed().as_secs_f64();
+            eprintln!("{done} of {} seeds, {rate:.0} a minute", args.seeds);
+        }
+    });
+    let report = CampaignReport {
+        commit,
+        faults,
+        from: vec![args.from],
+        seconds: began.elapsed().as_secs_f64(),
+        summary,
+    };
+    print_and_judge(&report, args.json)
+}
+
+fn print_and_judge(report: &CampaignReport, json: bool) -> Result<()> {
     if json {
         println!("{}", serde_json::to_string_pretty(report)?)
     } else {
@@ -235,72 +171,43 @@ fn tell(report: &Report, json: bool) -> Result<()> {
     report.verdict()
 }
 
-/// The plan of a seed, or of a scenario's file.
-fn plan_of(what: &str, faults: Faults) -> Result<Plan> {
-    match what.parse() {
-        Ok(seed) => Ok(Plan::draw(seed, faults.into())),
-        Err(_) => Ok(Scenario::read(Path::new(what))?.plan),
-    }
-}
-
-fn replay(
-    what: &str,
-    faults: Faults,
-    trace: bool,
-    trace_hash: bool,
-    show_plan: bool,
-) -> Result<()> {
-    let plan = plan_of(what, faults)?;
-    if show_plan {
+fn replay(args: &ReplayArgs) -> Result<()> {
+    args.setup.activate_trap()?;
+    let plan = args.setup.plan(&args.source)?;
+    if args.plan {
         println!("{plan:#?}");
     }
-    let mode = match (trace, trace_hash) {
+    let mode = match (args.trace, args.trace_hash) {
         (true, _) => TraceMode::Print,
         (false, true) => TraceMode::Hash,
         (false, false) => TraceMode::Off,
     };
     match campaign::run_plan(plan, mode) {
-        Ok(outcome) if trace_hash => println!("{:016x}", outcome.trace_hash),
+        Ok(outcome) if args.trace_hash => println!("{:016x}", outcome.trace_hash),
         Ok(outcome) => println!("{:#?}", outcome.stats),
-        Err(violation) => bail!("{what}: {}", violation.what),
+        Err(violation) => bail!("{}: {}", args.source, violation.what),
     }
     Ok(())
 }
 
-fn shrink(what: &str, faults: Faults, trap: Option<String>, out: &Path) -> Result<()> {
-    let plan = plan_of(what, faults)?;
+fn shrink(source: &str, setup: Setup, out: &Path) -> Result<()> {
+    setup.activate_trap()?;
+    let plan = setup.plan(source)?;
     let size = |plan: &Plan| {
-        let nodes = plan.sizes.all();
-        format!(
-            "{} faults, {nodes} processes, {} batches",
-            plan.faults.len(),
-            plan.load.batches
-        )
+        let (faults, processes, batches) = (plan.faults.len(), plan.sizes.all(), plan.load.batches);
+        format!("{faults} faults, {processes} processes, {batches} batches")
     };
     let before = size(&plan);
-    let Some(shrunk) = sim::shrink::shrink(plan) else {
-        bail!("{what} breaks no rule")
-    };
-    println!(
-        "{before}; after {} runs: {}",
-        shrunk.tries,
-        size(&shrunk.plan)
-    );
-    println!("{}", shrunk.what);
-    let breaks = sim::scenario::rule_of(&shrunk.what);
-    let said = shrunk
-        .what
-        .lines()
-        .nth(1)
-        .unwrap_or(&shrunk.what)
-        .to_owned();
-    Scenario {
-        what: said,
-        trap,
-        breaks,
+    let shrunk = sim::shrink::shrink(plan).with_context(|| format!("{source} violates no rule"))?;
+    let (after, message) = (size(&shrunk.plan), shrunk.message);
+    println!("{before}; after {} runs: {after}\n{message}", shrunk.runs);
+    let scenario = Scenario {
+        what: message.lines().nth(1).unwrap_or(&message).to_owned(),
+        trap: setup.trap,
+        breaks: rule_of(&message),
         plan: shrunk.plan,
-    }
-    .write(out)?;
-    println!("kept in {}", out.display());
+    };
+    scenario.write(out)?;
+    println!("saved in {}", out.display());
     Ok(())
 }

@@ -1,46 +1,41 @@
-//! A scenario: one plan, written out, kept as a file in `bugbase`. Unlike a seed it means the same
-//! for ever, whatever more is drawn from seeds later.
+//! Plans saved as files in `sim/bugbase`. A seed changes its meaning when the simulator learns to
+//! draw new faults; a saved plan does not.
 
-use crate::campaign::{self, Violation};
-use crate::world::Outcome;
 use crate::world::plan::Plan;
-use crate::world::trace::TraceMode;
 use anyhow::{Context, Result};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::path::Path;
 
+/// A plan that once violated a rule.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Scenario {
-    /// What it showed, in words.
+    /// A description of the failure.
     pub what: String,
-    /// The trap that has to be put back for it to break the rule; `None`: it broke it before a
-    /// defect was mended.
+    /// The trap that makes the plan fail. `None` if the plan showed a real bug, now fixed.
     pub trap: Option<String>,
-    /// The rule: R1 to R15, I1 to I20, or liveness.
+    /// The violated rule, as [`rule_of`] returns it.
     pub breaks: String,
     pub plan: Plan,
 }
 
 impl Scenario {
     pub fn read(file: &Path) -> Result<Scenario> {
-        let text = std::fs::read_to_string(file)
-            .with_context(|| format!("cannot read {}", file.display()))?;
-        serde_json::from_str(&text).with_context(|| format!("{} is no scenario", file.display()))
+        read_json(file)
     }
 
     pub fn write(&self, file: &Path) -> Result<()> {
         let text = serde_json::to_string_pretty(self)? + "\n";
         std::fs::write(file, text).with_context(|| format!("cannot write {}", file.display()))
     }
-
-    /// Runs it with what is active in this process: no trap, unless one was put back.
-    pub fn run(&self, trace: TraceMode) -> Result<Outcome, Violation> {
-        campaign::run_plan(self.plan.clone(), trace)
-    }
 }
 
-/// The rule that a message says was broken: its first `R1:`, `I15:` or `liveness:`, else the line
-/// of code that panicked.
+pub(crate) fn read_json<T: DeserializeOwned>(file: &Path) -> Result<T> {
+    let bytes = std::fs::read(file).with_context(|| format!("cannot read {}", file.display()))?;
+    serde_json::from_slice(&bytes).with_context(|| format!("cannot parse {}", file.display()))
+}
+
+/// Returns the first rule label in the panic message `what`: an invariant's number, or `liveness`.
+/// If there is none, returns the first line, which holds the location of the panic.
 pub fn rule_of(what: &str) -> String {
     let is_name = |name: &str| {
         let numbered = name
@@ -48,16 +43,10 @@ pub fn rule_of(what: &str) -> String {
             .is_some_and(|number| number.parse::<u8>().is_ok());
         numbered || name == "liveness"
     };
-    let words: Vec<&str> = what.split_whitespace().collect();
-    let rule = words
-        .iter()
-        .enumerate()
-        .find_map(|(nth, word)| match word.strip_suffix(':') {
-            Some(name) => is_name(name).then_some(name),
-            // metad's words: "R2 is broken: ...".
-            None => (is_name(word) && words[nth..].get(1..3) == Some(&["is", "broken:"]))
-                .then_some(*word),
-        });
+    // metad writes " is broken:" after the label.
+    let text = what.replace(" is broken:", ":");
+    let mut words = text.split_whitespace();
+    let rule = words.find_map(|word| word.strip_suffix(':').filter(|name| is_name(name)));
     rule.unwrap_or_else(|| what.lines().next().unwrap_or_default())
         .to_owned()
 }
@@ -65,25 +54,18 @@ pub fn rule_of(what: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::world::plan::FaultMode;
+    use crate::{campaign, world::plan::FaultMode, world::trace::TraceMode};
 
     #[test]
-    fn a_rule_is_found_in_what_is_said_of_it() {
-        let assertion =
-            "panicked at a.rs:1:2:\nassertion `left == right` failed: R1: it was acked\n  left: 1";
-        assert_eq!(rule_of(assertion), "R1");
-        assert_eq!(
-            rule_of("panicked at a.rs:1:2:\nafter Trim { range: R1 }: R2 is broken: no hole (x)"),
-            "R2"
-        );
-        assert_eq!(
-            rule_of("panicked at a.rs:1:2:\nliveness: nothing: R1: x"),
-            "liveness"
-        );
-        assert_eq!(
-            rule_of("panicked at a.rs:1:2:\nindex out of bounds"),
-            "panicked at a.rs:1:2:"
-        );
+    fn the_rule_is_extracted_from_a_panic_message() {
+        for (message, rule) in [
+            ("assertion failed: R1: it was acked\n  left: 1", "R1"),
+            ("after Trim { range: R1 }: R2 is broken: no hole (x)", "R2"),
+            ("liveness: nothing: R1: x", "liveness"),
+            ("index out of bounds", "panicked at a.rs:1:2:"),
+        ] {
+            assert_eq!(rule_of(&format!("panicked at a.rs:1:2:\n{message}")), rule);
+        }
     }
 
     #[test]

@@ -1,6 +1,7 @@
-//! Makes a plan that breaks a rule small: takes out whole classes of faults, single faults,
-//! clients, nodes and time, for as long as the same rule is broken. What is left out leaves the
-//! luck of the rest alone, since every process and every way between two has its own numbers.
+//! Reduces a failing plan: removes faults, clients, nodes and time while the same rule still fails.
+//!
+//! Each process and each pair of processes has its own random generator, so removing one of them
+//! does not change what the others draw.
 
 use crate::campaign::run_plan;
 use crate::scenario::rule_of;
@@ -10,26 +11,26 @@ use crate::world::plan::Plan;
 use crate::world::trace::TraceMode;
 use std::mem::discriminant;
 
-/// Runs at most.
-const TRIES: usize = 1_500;
+const MAX_RUNS: usize = 1_500;
 const MS: u64 = 1_000;
 
-/// What was reached.
+/// The smallest failing plan that the search found.
 pub struct Shrunk {
     pub plan: Plan,
-    pub what: String,
-    /// Runs it took.
-    pub tries: usize,
+    /// The panic message with which `plan` fails.
+    pub message: String,
+    /// The number of simulations that the search ran.
+    pub runs: usize,
 }
 
-/// `None`: the plan breaks no rule.
+/// Reduces `plan`. Returns `None` if the plan violates no rule.
 pub fn shrink(plan: Plan) -> Option<Shrunk> {
-    let what = run_plan(plan.clone(), TraceMode::Off).err()?.what;
-    let rule = rule_of(&what);
+    let message = run_plan(plan.clone(), TraceMode::Off).err()?.what;
+    let rule = rule_of(&message);
     let mut shrunk = Shrunk {
         plan,
-        what,
-        tries: 1,
+        message,
+        runs: 1,
     };
     loop {
         let mut smaller = false;
@@ -38,24 +39,24 @@ pub fn shrink(plan: Plan) -> Option<Shrunk> {
                 smaller = true;
             }
         }
-        if !smaller || shrunk.tries >= TRIES {
+        if !smaller || shrunk.runs >= MAX_RUNS {
             return Some(shrunk);
         }
     }
 }
 
 impl Shrunk {
-    /// Takes the first of the step's plans that breaks the rule too.
+    /// Adopts the first plan from `step` that still violates `rule`. Returns whether one did.
     fn take_first(&mut self, step: fn(&Plan) -> Vec<Plan>, rule: &str) -> bool {
         for plan in step(&self.plan) {
-            if self.tries >= TRIES {
+            if self.runs >= MAX_RUNS {
                 return false;
             }
-            self.tries += 1;
+            self.runs += 1;
             if let Err(violation) = run_plan(plan.clone(), TraceMode::Off)
                 && rule_of(&violation.what) == rule
             {
-                (self.plan, self.what) = (plan, violation.what);
+                (self.plan, self.message) = (plan, violation.what);
                 return true;
             }
         }
@@ -69,7 +70,7 @@ fn changed(plan: &Plan, change: impl FnOnce(&mut Plan)) -> Plan {
     plan
 }
 
-/// Without one kind of fault.
+/// Returns one plan for each kind of fault, without that kind.
 fn classes(plan: &Plan) -> Vec<Plan> {
     let mut kinds = Vec::new();
     for (_, fault) in &plan.faults {
@@ -92,47 +93,32 @@ fn single_faults(plan: &Plan) -> Vec<Plan> {
         .collect()
 }
 
-/// Without what makes the network, the disks, the clocks, the readers and the topic less than
-/// plain.
+/// Returns plans that each lack one source of noise, such as jitter, clock drift or retention.
 fn calmer(plan: &Plan) -> Vec<Plan> {
     let mut plans = Vec::new();
-    let mut unless = |plain: bool, change: fn(&mut Plan)| {
-        if !plain {
-            plans.push(changed(plan, change));
+    let unchanged = format!("{plan:?}");
+    let mut add = |change: fn(&mut Plan)| {
+        let plan = changed(plan, change);
+        if format!("{plan:?}") != unchanged {
+            plans.push(plan);
         }
     };
-    unless(plan.drift.is_empty(), |plan| plan.drift.clear());
-    unless(plan.net.ordered, |plan| {
-        plan.net.ordered = true;
-        plan.net.loss_ppm = 0;
-        plan.net.dup_ppm = 0;
-    });
-    unless(plan.net.break_ppm == 0, |plan| plan.net.break_ppm = 0);
-    unless(plan.net.slow_ppm == 0, |plan| plan.net.slow_ppm = 0);
-    unless(plan.net.jitter_us == 0, |plan| plan.net.jitter_us = 0);
-    unless(plan.disk.slow_ppm == 0, |plan| plan.disk.slow_ppm = 0);
-    unless(!plan.disk.sectors, |plan| plan.disk.sectors = false);
-    unless(!plan.metad.coalesce, |plan| plan.metad.coalesce = false);
-    unless(plan.metad.retained >= 4096, |plan| {
-        plan.metad.retained = 4096
-    });
-    unless(plan.candidates >= 4, |plan| plan.candidates = 4);
-    unless(plan.load.tail_step_us == 0, |plan| {
-        plan.load.tail_step_us = 0
-    });
-    unless(plan.load.rolls_by_hand == 0, |plan| {
-        plan.load.rolls_by_hand = 0
-    });
-    unless(plan.load.max_records == 1, |plan| plan.load.max_records = 1);
-    unless(plan.load.in_flight == 1, |plan| plan.load.in_flight = 1);
-    unless(plan.topic.max_age_ms == 0, |plan| plan.topic.max_age_ms = 0);
-    unless(
-        plan.topic.retention_bytes == 0 && plan.topic.retention_ms == 0,
-        |plan| {
-            plan.topic.retention_bytes = 0;
-            plan.topic.retention_ms = 0;
-        },
-    );
+    add(|plan| plan.drift.clear());
+    add(|plan| (plan.net.ordered, plan.net.loss_ppm, plan.net.dup_ppm) = (true, 0, 0));
+    add(|plan| plan.net.break_ppm = 0);
+    add(|plan| plan.net.slow_ppm = 0);
+    add(|plan| plan.net.jitter_us = 0);
+    add(|plan| plan.disk.slow_ppm = 0);
+    add(|plan| plan.disk.sectors = false);
+    add(|plan| plan.metad.coalesce = false);
+    add(|plan| plan.metad.retained = 4096);
+    add(|plan| plan.candidates = 4);
+    add(|plan| plan.load.tail_step_us = 0);
+    add(|plan| plan.load.rolls_by_hand = 0);
+    add(|plan| plan.load.max_records = 1);
+    add(|plan| plan.load.in_flight = 1);
+    add(|plan| plan.topic.max_age_ms = 0);
+    add(|plan| (plan.topic.retention_bytes, plan.topic.retention_ms) = (0, 0));
     plans
 }
 
@@ -153,7 +139,7 @@ fn clients(plan: &Plan) -> Vec<Plan> {
     plans
 }
 
-/// With the last node of a kind away, and what was to befall it.
+/// Returns plans that each lack the last server of one kind, and the faults that target it.
 fn nodes(plan: &Plan) -> Vec<Plan> {
     let mut plans = Vec::new();
     let sizes = plan.sizes;
@@ -167,7 +153,7 @@ fn nodes(plan: &Plan) -> Vec<Plan> {
                     to.retain(|who| *who != gone);
                 }
             }
-            plan.faults.retain(|(_, fault)| !strikes(fault, gone));
+            plan.faults.retain(|(_, fault)| !fault.targets(gone));
         }));
     };
     if sizes.segds > plan.topic.replicas {
@@ -184,36 +170,11 @@ fn nodes(plan: &Plan) -> Vec<Plan> {
     plans
 }
 
-fn strikes(fault: &Fault, who: Proc) -> bool {
-    match fault {
-        Fault::Crash { who: struck, .. }
-        | Fault::Pause { who: struck, .. }
-        | Fault::BreakPipes { who: struck, .. } => *struck == who,
-        Fault::LoseDisk { node, .. }
-        | Fault::FailDisk { node }
-        | Fault::DiskError { node, .. }
-        | Fault::Rot { node, .. }
-        | Fault::Misdirect { node, .. }
-        | Fault::Drain { node, .. }
-        | Fault::SlowDisk { node, .. } => Proc::Segd(*node) == who,
-        Fault::BreakLink { a, b } => Proc::Segd(*a) == who || Proc::Segd(*b) == who,
-        Fault::At { .. }
-        | Fault::Cut { .. }
-        | Fault::Ruin { .. }
-        | Fault::PowerLoss { .. }
-        | Fault::Leaderless { .. }
-        | Fault::SlowMetad { .. } => false,
-    }
-}
-
-/// Fewer batches, an earlier healing.
+/// Returns plans with fewer batches or an earlier end of the faults.
 fn time(plan: &Plan) -> Vec<Plan> {
     let mut plans = Vec::new();
-    for batches in [
-        plan.load.batches / 2,
-        plan.load.batches * 3 / 4,
-        plan.load.batches.saturating_sub(1),
-    ] {
+    let all = plan.load.batches;
+    for batches in [all / 2, all * 3 / 4, all.saturating_sub(1)] {
         if batches > 0 && batches < plan.load.batches {
             plans.push(changed(plan, |plan| plan.load.batches = batches));
         }

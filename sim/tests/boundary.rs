@@ -1,13 +1,12 @@
-//! A roll costs at most one round trip, once: twin runs with and without rolls, same seed and load,
-//! delays fixed, from 0.1 to 20 ms a hop.
+//! A roll costs at most one round trip. Compares runs with and without rolls, with the same seed
+//! and load, at fixed network delays from 0.1 to 20 ms.
 
 use seam_wire::topic::{Anticipation, Placement};
-use sim::boundary::{HOPS_US, SYNC_US, Setting, twins};
+use sim::boundary::{HOPS_US, RunSetup, SYNC_US, measure};
 
-/// Compares the twins of 24 seeds, each with segments of several sizes. Returns how many rolls
-/// there were, and how often one was felt.
-fn compare(anticipation: Anticipation, hops_us: &[u64], sizes: &[u64]) -> (u64, u32) {
-    let (mut rolls, mut felt) = (0, 0);
+/// Compares 24 seeds at each segment size in `sizes`. Returns the total number of rolls.
+fn compare(anticipation: Anticipation, hops_us: &[u64], sizes: &[u64]) -> u64 {
+    let (mut rolls, mut slowed_runs) = (0, 0);
     for seed in 0..24 {
         let placement = [
             Placement::Balanced,
@@ -16,54 +15,49 @@ fn compare(anticipation: Anticipation, hops_us: &[u64], sizes: &[u64]) -> (u64, 
         ][seed as usize % 3];
         let hop_us = hops_us[seed as usize / 3 % hops_us.len()];
         for &records in sizes {
-            let setting = Setting {
+            let setting = RunSetup {
                 records,
                 hop_us,
                 placement,
                 anticipation,
             };
-            let twins = twins(seed, setting).expect("no rule is broken");
-            let (with, without) = (twins.with_rolls, twins.without);
-            assert_eq!(without.stats.rolls, 0, "the twin does not roll");
+            let run = |records| measure(seed, RunSetup { records, ..setting }).expect("it passes");
+            let (with, without) = (run(records), run(0));
+            assert_eq!(without.stats.rolls, 0, "the control run rolled");
             assert_eq!(
                 with.stats.switches_not_ready, 0,
-                "every successor stood by: seed {seed}, {setting:?}"
+                "a successor was not ready: seed {seed}, {setting:?}"
             );
             let most = 2 * hop_us + SYNC_US;
             for (what, with, without) in [
                 ("ack", with.ack_us, without.ack_us),
                 ("delivery", with.delivery_us, without.delivery_us),
             ] {
-                let told = format!(
-                    "seed {seed}, {setting:?}: an {what} took {with} us, {without} us without rolls"
+                assert!(
+                    with <= without + most,
+                    "seed {seed}, {setting:?}: {what} took {with} us, {without} us without rolls"
                 );
-                assert!(with <= without + most, "{told}");
             }
             rolls += with.stats.rolls;
-            felt += u32::from(with.ack_us > without.ack_us);
+            slowed_runs += u32::from(with.ack_us > without.ack_us);
         }
     }
-    (rolls, felt)
+    assert!(
+        slowed_runs > 0,
+        "no batch met a switch, so no roll was measured"
+    );
+    rolls
 }
 
 #[test]
 fn a_boundary_costs_at_most_one_round_trip_between_router_and_segd() {
-    let (rolls, felt) = compare(Anticipation::AtOpen, &HOPS_US, &[40, 61, 97]);
+    let rolls = compare(Anticipation::AtOpen, &HOPS_US, &[40, 61, 97]);
     assert!(rolls >= 400, "only {rolls} rolls");
-    assert!(
-        felt > 0,
-        "no batch ever met a switch: what was compared is not the boundary"
-    );
 }
 
-/// As topics are by default: the successor is asked for at the soft mark, which the node finds by
-/// itself.
+/// The default for topics: the primary computes the soft mark and asks for a successor there.
 #[test]
-fn a_successor_that_is_asked_for_at_the_soft_mark_stands_by_in_time() {
-    let (rolls, felt) = compare(Anticipation::Soft, &HOPS_US[..2], &[97, 151]);
+fn a_successor_requested_at_the_soft_mark_is_ready_in_time() {
+    let rolls = compare(Anticipation::Soft, &HOPS_US[..2], &[97, 151]);
     assert!(rolls >= 150, "only {rolls} rolls");
-    assert!(
-        felt > 0,
-        "no batch ever met a switch: what was compared is not the boundary"
-    );
 }

@@ -1,13 +1,14 @@
-//! A sample of the campaigns, and the seeds that once broke a rule.
+//! Short campaigns, and the seeds that once found a bug.
 
-use sim::campaign::{self, Stop, Summary};
-use sim::world::plan::FaultMode;
+use sim::campaign::{self, Campaign};
+use sim::world::plan::{FaultMode, Plan};
 use sim::world::trace::TraceMode;
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-fn check(summary: &Summary, mode: FaultMode) {
+fn check(seeds: std::ops::Range<u64>, mode: FaultMode) {
+    let summary = Campaign::new(seeds, mode).run(|_, _| ());
     assert!(summary.violations.is_empty(), "{:#?}", summary.violations);
     let never = summary.never_seen(mode);
     assert!(
@@ -19,37 +20,17 @@ fn check(summary: &Summary, mode: FaultMode) {
 
 #[test]
 fn without_faults_nothing_breaks() {
-    check(
-        &campaign::run(
-            1_000_000,
-            400,
-            2,
-            FaultMode::None,
-            Stop::default(),
-            |_, _| (),
-        ),
-        FaultMode::None,
-    );
+    check(1_000_000..1_000_400, FaultMode::None);
 }
 
 #[test]
 fn with_all_faults_nothing_breaks() {
-    check(
-        &campaign::run(
-            2_000_000,
-            1_500,
-            2,
-            FaultMode::All,
-            Stop::default(),
-            |_, _| (),
-        ),
-        FaultMode::All,
-    );
+    check(2_000_000..2_001_500, FaultMode::All);
 }
 
-/// Lines of `none SEED` and `all SEED`; the rest of a line says what it found.
+/// Each line of the file has a fault mode, a seed and a description of the bug.
 #[test]
-fn seeds_that_broke_a_rule_once_do_so_no_more() {
+fn seeds_that_once_failed_now_pass() {
     let mut ran = 0;
     for line in include_str!("../bugbase/seeds.txt")
         .lines()
@@ -59,35 +40,29 @@ fn seeds_that_broke_a_rule_once_do_so_no_more() {
         let (Some(mode), Some(seed)) = (words.next(), words.next()) else {
             continue;
         };
-        let mode = match mode {
-            "none" => FaultMode::None,
-            "all" => FaultMode::All,
-            other => panic!("no faults called {other:?} in {line:?}"),
-        };
+        let mode = clap::ValueEnum::from_str(mode, false).expect("a fault mode");
         let seed: u64 = seed.parse().expect("a seed is a number");
-        campaign::run_seed(seed, mode, TraceMode::Off)
+        campaign::run_plan(Plan::draw(seed, mode), TraceMode::Off)
             .unwrap_or_else(|violation| panic!("{line}: {}", violation.what));
         ran += 1;
     }
     assert!(ran > 0);
 }
 
-/// What is run in several parts is added up by where each began and how many seeds it ran.
+/// `sim sum` relies on this: a report holds only the first seed and the number of seeds.
 #[test]
-fn a_campaign_that_stops_in_time_leaves_no_hole() {
+fn a_campaign_stopped_by_its_deadline_skips_no_seed() {
     let mut time = Duration::from_millis(300);
     let (summary, ran) = loop {
-        let stop = Stop {
-            at: Some(Instant::now() + time),
-            ..Stop::default()
-        };
+        let mut campaign = Campaign::new(5_000..1_005_000, FaultMode::None);
+        campaign.deadline = Some(Instant::now() + time);
         let ran = Mutex::new(BTreeSet::new());
-        let summary = campaign::run(5_000, 1_000_000, 2, FaultMode::None, stop, |seed, _| {
-            ran.lock().expect("no thread dies with it").insert(seed);
+        let summary = campaign.run(|seed, _| {
+            ran.lock().expect("the lock is not poisoned").insert(seed);
         });
-        // On a busy machine the time may be over before a thread has begun.
+        // On a busy machine the deadline can pass before a thread starts.
         if summary.seeds > 0 || time > Duration::from_secs(20) {
-            break (summary, ran.into_inner().expect("no thread dies with it"));
+            break (summary, ran.into_inner().expect("the lock is not poisoned"));
         }
         time *= 2;
     };

@@ -1,4 +1,4 @@
-//! One seed is one run, in whatever process: the whole trace is the same, byte for byte.
+//! A seed gives the same trace in every process, byte for byte.
 
 use std::process::{Command, Output};
 
@@ -36,5 +36,5 @@ fn two_processes_give_the_same_trace() {
     }
     hashes.sort();
     hashes.dedup();
-    assert_eq!(hashes.len(), 3, "other seeds are other runs");
+    assert_eq!(hashes.len(), 3, "different seeds gave the same trace");
 }

@@ -1,36 +1,22 @@
-//! The roll protocol holds in every configuration of the model, as far as its bound reaches, and
-//! gets stuck in none.
+//! The roll protocol is safe and live in every configuration of the model, up to its state bound.
 //!
-//! `sim model --all` goes on to the last state. One test a configuration, so that a runner may
-//! spread them.
+//! Each configuration has its own test so that they can run in parallel.
 
 use segd_core::traps::Trap;
 use sim::model::{ALL, Until, check, check_liveness, named};
 
 fn holds(name: &str) {
     let config = named(name).expect("a test names a configuration");
-    let report = check(config, Trap::None, Until::Generated(config.bound), 2);
+    let report = check(config, Trap::None, Until::AnyFailed(config.bound), 2);
     println!("{report}");
     assert!(report.failures.is_empty(), "{report}");
-    assert!(
-        report.unseen.is_empty(),
-        "a bound too low to see anything: {report}"
-    );
-    assert_eq!(
-        report.exhausted, config.small,
-        "says whether its bound exhausts it: {report}"
-    );
+    assert!(report.unseen.is_empty(), "the bound is too low: {report}");
+    assert_eq!(report.exhausted, config.small, "{report}");
     let liveness = check_liveness(config, Trap::None, config.bound);
     println!("{liveness}");
     assert!(liveness.holds(), "{liveness}");
-    assert!(
-        liveness.found.reach.hopeful > 0,
-        "nothing was seen to go on: {liveness}"
-    );
-    assert_eq!(
-        liveness.found.exhausted, config.small,
-        "says whether its bound exhausts it: {liveness}"
-    );
+    assert!(liveness.reach.live > 0, "no live state: {liveness}");
+    assert_eq!(liveness.exhausted, config.small, "{liveness}");
 }
 
 macro_rules! configurations {

@@ -1,18 +1,19 @@
-//! Each known way to break the protocol, put back into the machines, is caught by the properties as
-//! they are.
+//! The model's ordinary properties catch each trap in the roll protocol.
 //!
-//! A trap is switched on for a whole process, so each test runs itself again as a process of its
-//! own.
+//! A trap applies to a whole process, so each test runs itself again in a child process.
 
-use sim::model::{CASES, Case, TRAP_BOUND, Until, check, check_liveness};
+use seam_wire::traps::Trap;
+use sim::model::{TRAP_BOUND, TrapCase, Until, check, check_liveness};
 use std::env;
 use std::process::Command;
 
 const CHILD: &str = "SIM_MODEL_TRAP";
 
-fn caught(test: &str, name: &str) {
+/// Checks the trap that the test is named after.
+fn caught(test: &str) {
+    let name = &test.replace('_', "-");
     if env::var_os(CHILD).is_some() {
-        return spring(Case::named(name).expect("a test names a trap"));
+        return assert_caught(sim::traps::named(name).expect("a test names a trap"));
     }
     let this = env::current_exe().expect("a test has a program");
     let child = Command::new(this)
@@ -20,84 +21,69 @@ fn caught(test: &str, name: &str) {
         .env(CHILD, name)
         .output();
     let child = child.expect("the test can run itself");
-    let said = String::from_utf8_lossy(&child.stdout);
+    let printed = String::from_utf8_lossy(&child.stdout);
     assert!(
         child.status.success(),
-        "{name} was not caught:\n{said}\n{}",
+        "{name} was not caught:\n{printed}\n{}",
         String::from_utf8_lossy(&child.stderr)
     );
     assert!(
-        said.contains("1 passed"),
-        "the child ran another test: {said}"
+        printed.contains("1 passed"),
+        "the child ran another test: {printed}"
     );
-    println!("{said}");
+    println!("{printed}");
 }
 
-fn spring(case: &Case) {
-    if case.is_stuck() {
-        let liveness = check_liveness(case.config(), case.trap, case.config().bound);
-        println!("{}: {liveness}", case.name);
-        return assert!(
-            !liveness.holds(),
-            "{} gets nothing stuck: {liveness}",
-            case.name
-        );
+fn assert_caught(trap: Trap) {
+    let case = TrapCase::of(trap).expect("the model covers this trap");
+    if case.breaks_liveness() {
+        let liveness = check_liveness(case.config, trap, case.config.bound);
+        println!("{liveness}");
+        return assert!(!liveness.holds(), "no state is stuck");
     }
-    let report = check(
-        case.config(),
-        case.trap,
-        Until::Failed(case.breaks.to_vec(), TRAP_BOUND),
-        2,
-    );
-    println!("{}: {report}", case.name);
+    let until = Until::AllFailed(case.breaks, TRAP_BOUND);
+    let report = check(case.config, trap, until, 2);
+    println!("{report}");
     for property in case.breaks {
-        assert!(
-            report
-                .failures
-                .iter()
-                .any(|failure| failure.property == *property),
-            "{} does not break {property:?}: {report}",
-            case.name
-        );
+        let failed = report.failures.iter().any(|f| f.property == *property);
+        assert!(failed, "{property:?} still holds");
     }
 }
 
 macro_rules! traps {
-    ($($test:ident: $name:literal,)*) => {
-        const TESTED: &[&str] = &[$($name),*];
+    ($($test:ident,)*) => {
+        const TESTED: &[&str] = &[$(stringify!($test)),*];
         $(
             #[test]
             fn $test() {
-                caught(stringify!($test), $name);
+                caught(stringify!($test));
             }
         )*
     };
 }
 
 traps! {
-    v1_any_binder: "V1",
-    v2_copies_vote: "V2",
-    v3_switch_behind_a_closed_gate: "V3",
-    v4_a_primary_resumes: "V4",
-    v5_an_agent_resumes: "V5",
-    v6_the_fence_is_a_flag: "V6",
-    v7_a_lost_disk_votes: "V7",
-    v8_released_and_chosen: "V8",
-    p2_an_early_duplicate: "P2",
-    p3_a_late_completion_acks: "P3",
-    p8_an_end_shown_early: "P8",
-    a_dropped_table: "table-dropped",
-    l1_recovery_waits_for_all: "L1",
-    l2_a_lost_begin: "L2",
-    l3_no_release: "L3",
+    anyone_begins,
+    copied_seals_vote,
+    switch_behind_closed_gate,
+    primary_resumes,
+    agent_resumes,
+    fence_not_rechecked,
+    lost_disk_votes,
+    released_is_chosen,
+    early_duplicate,
+    ack_after_fence,
+    end_shown_early,
+    recovery_waits_for_all,
+    begin_sent_once,
+    no_release,
+    table_dropped,
 }
 
 #[test]
 fn every_trap_is_tested() {
-    assert!(
-        CASES
-            .iter()
-            .map(|case| case.name)
-            .eq(TESTED.iter().copied())
-    );
+    for trap in Trap::ALL {
+        let tested = TESTED.contains(&trap.name().replace('-', "_").as_str());
+        assert_eq!(tested, TrapCase::of(*trap).is_some(), "{trap:?}");
+    }
 }

@@ -1,4 +1,4 @@
-//! Kept scenarios, and how a seed becomes one: found, made small, run again from its file.
+//! The saved scenarios in `sim/bugbase`, and the steps from a failing seed to such a file.
 
 use sim::scenario::Scenario;
 use sim::world::plan::{FaultMode, Plan};
@@ -30,24 +30,24 @@ fn kept() -> Vec<PathBuf> {
 fn kept_scenarios_break_no_rule() {
     for file in kept() {
         let scenario = Scenario::read(&file).expect("a scenario");
-        let outcome = scenario.run(TraceMode::Off);
+        let outcome = sim::campaign::run_plan(scenario.plan, TraceMode::Off);
         outcome.unwrap_or_else(|violation| panic!("{}: {}", file.display(), violation.what));
     }
 }
 
-/// Else they would prove nothing any more: what they once met has moved away from them.
+/// A scenario that passes with its trap no longer reaches the situation that it was saved for.
 #[test]
-fn kept_scenarios_of_a_trap_break_their_rule_when_it_is_put_back() {
+fn kept_scenarios_fail_with_their_trap() {
     let mut ran = 0;
     for file in kept() {
         let scenario = Scenario::read(&file).expect("a scenario");
         let Some(trap) = scenario.trap else { continue };
         let name = file.to_str().expect("a plain name");
         let output = sim(&["replay", name, "--trap", &trap]);
-        let said = String::from_utf8_lossy(&output.stderr);
+        let printed = String::from_utf8_lossy(&output.stderr);
         assert!(
-            !output.status.success() && said.contains(&scenario.breaks),
-            "{name} with {trap}: {said}"
+            !output.status.success() && printed.contains(&scenario.breaks),
+            "{name} with {trap}: {printed}"
         );
         ran += 1;
     }
@@ -55,12 +55,13 @@ fn kept_scenarios_of_a_trap_break_their_rule_when_it_is_put_back() {
 }
 
 #[test]
-fn a_seed_that_breaks_a_rule_is_found_made_small_and_run_again_from_its_file() {
-    // P2 (a duplicate answered before its original is committed) shows within some thirty seeds.
-    let found = sim(&["run", "--seeds", "200", "--jobs", "1", "--trap", "P2"]);
+fn a_failing_seed_is_found_shrunk_and_replayed_from_its_file() {
+    // About one seed in thirty catches this trap.
+    let trap = "early-duplicate";
+    let found = sim(&["run", "--seeds", "200", "--jobs", "1", "--trap", trap]);
     assert!(!found.status.success(), "200 seeds with a broken build");
-    let said = String::from_utf8_lossy(&found.stderr);
-    let seed = said
+    let printed = String::from_utf8_lossy(&found.stderr);
+    let seed = printed
         .lines()
         .find_map(|line| line.strip_prefix("seed ")?.split(':').next())
         .expect("a seed is named");
@@ -68,12 +69,8 @@ fn a_seed_that_breaks_a_rule_is_found_made_small_and_run_again_from_its_file() {
     std::fs::create_dir_all(&dir).expect("a place for the scenario");
     let file = dir.join("small.json");
     let name = file.to_str().expect("a plain name");
-    let shrunk = sim(&["shrink", seed, "--trap", "P2", "--out", name]);
-    assert!(
-        shrunk.status.success(),
-        "{}",
-        String::from_utf8_lossy(&shrunk.stderr)
-    );
+    let shrunk = sim(&["shrink", seed, "--trap", trap, "--out", name]);
+    assert!(shrunk.status.success(), "{shrunk:?}");
     let small = Scenario::read(&file).expect("the scenario that was kept");
     let whole = Plan::draw(seed.parse().expect("a number"), FaultMode::All);
     let size = |plan: &Plan| (plan.faults.len(), plan.sizes.all(), plan.load.batches);
@@ -82,7 +79,7 @@ fn a_seed_that_breaks_a_rule_is_found_made_small_and_run_again_from_its_file() {
         after.0 <= before.0 && after.1 <= before.1 && after.2 <= before.2 && after != before,
         "{before:?} {after:?}"
     );
-    let again = sim(&["replay", name, "--trap", "P2"]);
+    let again = sim(&["replay", name, "--trap", trap]);
     assert!(
         !again.status.success() && String::from_utf8_lossy(&again.stderr).contains(&small.breaks)
     );

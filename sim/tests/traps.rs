@@ -1,54 +1,39 @@
-//! Bugs that were put back, and what finds them: a sample of what the campaign finds soon. `sim
-//! traps` runs all of them.
+//! Tests `sim traps` with a sample of traps that a campaign catches quickly.
 
-use sim::traps::{FAULTS, named};
-use std::collections::BTreeSet;
+use seam_wire::traps::Trap;
 use std::process::{Command, Output};
 
-fn sim(args: &[&str]) -> Output {
+fn sim(command_line: &str) -> Output {
     Command::new(env!("CARGO_BIN_EXE_sim"))
-        .args(args)
+        .args(command_line.split(' '))
         .output()
         .expect("the simulator runs")
 }
 
 #[test]
-fn the_campaign_finds_a_sample_of_the_bugs_that_are_put_back() {
-    let sample = "P2,P4,L2,ack-before-sync,end-from-one,early-reclaim,id-reused,table-dropped,off-by-one-start,\
-                  retried-as-new,placement-in-apply,trim-before-start,short-quorum";
-    let output = sim(&[
-        "traps",
-        "--only",
-        sample,
-        "--seeds",
-        "600",
-        "--jobs",
-        "1",
-        "--campaign-only",
-        "--json",
-    ]);
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{said}");
+fn the_campaign_catches_a_sample_of_the_traps() {
+    let sample = "early-duplicate,inclusive-end,begin-sent-once,ack-before-sync,end-from-one,\
+                  early-reclaim,id-reused,table-dropped,off-by-one-start,retried-as-new,\
+                  placement-in-apply,trim-before-start,short-quorum";
+    let output = sim(&format!(
+        "traps --only {sample} --seeds 600 --jobs 1 --campaign-only --json"
+    ));
+    let printed = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{printed}");
     let rows: Vec<serde_json::Value> = serde_json::from_slice(&output.stdout).expect("a list");
     let names: Vec<&str> = rows.iter().filter_map(|row| row["name"].as_str()).collect();
     assert_eq!(names, sample.split(',').collect::<Vec<_>>());
     for row in rows {
         assert_eq!(row["caught"]["by"], "campaign", "{row}");
-        let seed = row["caught"]["seed"]
-            .as_u64()
-            .expect("a seed is named")
-            .to_string();
-        assert!(
-            sim(&["replay", &seed]).status.success(),
-            "{seed} breaks nothing without the bug"
-        );
+        let replay = sim(&format!("replay {}", row["caught"]["seed"]));
+        assert!(replay.status.success(), "fails without the trap: {row}");
     }
 }
 
 #[test]
-fn a_bug_that_nothing_finds_fails_the_whole() {
-    // One seed without any work for it: a candidate's release is asked in few.
-    let output = sim(&["traps", "--only", "V8", "--seeds", "1", "--campaign-only"]);
+fn a_trap_that_is_not_caught_fails_the_command() {
+    // Seed 0 releases no candidate, so this trap has no effect there.
+    let output = sim("traps --only released-is-chosen --seeds 1 --campaign-only");
     assert!(!output.status.success());
     assert!(
         String::from_utf8_lossy(&output.stderr).contains("not caught"),
@@ -57,16 +42,11 @@ fn a_bug_that_nothing_finds_fails_the_whole() {
 }
 
 #[test]
-fn every_bug_of_the_model_is_listed_and_each_is_another() {
-    for case in sim::model::CASES {
-        assert_eq!(
-            named(case.name).map(|fault| fault.trap),
-            Some(case.trap),
-            "{}",
-            case.name
-        );
+fn every_name_selects_its_own_trap() {
+    for trap in Trap::ALL {
+        for name in trap.names() {
+            assert_eq!(sim::traps::named(name).ok(), Some(*trap));
+        }
     }
-    let traps: BTreeSet<u8> = FAULTS.iter().map(|fault| fault.trap as u8).collect();
-    assert_eq!(traps.len(), FAULTS.len());
-    assert!(FAULTS.len() >= 15 + 12);
+    assert!(Trap::ALL.len() >= 37);
 }

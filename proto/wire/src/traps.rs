@@ -1,90 +1,117 @@
-//! Known ways to get the protocol wrong, to be put back one by one so that the checks can be seen
-//! to catch them.
+//! Known bugs that a simulator can switch on, to prove that its checks catch them.
 //!
-//! Without the feature `traps` every question answers `false` at compile time: release binaries
-//! hold none of this. One trap is active per process (a test process, or `sim --trap`).
+//! Without the feature `traps`, [`active`] is the constant `false`, so the shipped programs contain
+//! none of the bugs. At most one trap is active in a process.
 
-/// The traps of the roll protocol's design by their names there, then other faults. `sim::traps`
-/// says what each breaks.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[repr(u8)]
-pub enum Trap {
-    None = 0,
-    /// A candidate may be begun by anybody, not by its one binder alone.
-    V1AnyBinder,
-    /// An agent copies seal entries, and the gate counts the copies.
-    V2CopiesVote,
-    /// A primary switches behind its own closed gate.
-    V3SwitchBehindClosedGate,
-    /// A restarted primary resumes its segment.
-    V4ResumeAfterRestart,
-    /// A restarted agent goes on under its old epoch.
-    V5AgentResumes,
-    /// The fence is a flag that a write in flight overtakes: its completion acks, and its seal
-    /// entry votes.
-    V6FenceNotRechecked,
-    /// A replica that lost its disk answers as if it were empty.
-    V7LostDiskVotes,
-    /// A candidate is released, and chosen all the same.
-    V8ReleasedIsChosen,
-    /// A duplicate is answered from the table before its original is committed.
-    P2EarlyDuplicate,
-    /// A group commit that completes after the fence acks.
-    P3LateAck,
-    /// The end of an empty first segment is counted inclusively: it has no offset before it.
-    P4InclusiveEnd,
-    /// The end is shown to tails at the switch, before it is decided.
-    P8EndShownEarly,
-    /// Recovery waits for A copies, reachable or not.
-    L1RecoveryWaitsForAll,
-    /// `Begin` is said once, and nothing else stands for it.
-    L2BeginOnce,
+/// Declares [`Trap`]. The comment on a variant is also its description in `sim traps`.
+macro_rules! traps {
+    ($(#[doc = $description:literal] $trap:ident = $($name:literal)|+,)*) => {
+        /// A known bug.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        #[repr(u8)]
+        pub enum Trap {
+            /// No bug.
+            None = 0,
+            $(#[doc = $description] $trap,)*
+        }
+
+        impl Trap {
+            /// Every trap except `None`.
+            pub const ALL: &[Trap] = &[$(Trap::$trap),*];
+
+            /// Returns the command-line name, then the short code if the trap has one.
+            pub fn names(self) -> &'static [&'static str] {
+                [&["none"][..], $(&[$($name),+]),*][self as usize]
+            }
+
+            /// Returns the command-line name.
+            pub fn name(self) -> &'static str {
+                self.names()[0]
+            }
+
+            /// Describes the bug in one sentence.
+            pub fn description(self) -> &'static str {
+                ["No bug.", $($description),*][self as usize].trim()
+            }
+        }
+    };
+}
+
+traps! {
+    /// Any node may begin a candidate, even without the right to do so.
+    V1AnyBinder = "anyone-begins" | "V1",
+    /// A recovery agent copies seal entries, and the gate counts the copies as votes.
+    V2CopiesVote = "copied-seals-vote" | "V2",
+    /// A primary switches while its own gate is closed.
+    V3SwitchBehindClosedGate = "switch-behind-closed-gate" | "V3",
+    /// A restarted primary resumes writing its segment.
+    V4ResumeAfterRestart = "primary-resumes" | "V4",
+    /// A restarted recovery agent continues under its old epoch.
+    V5AgentResumes = "agent-resumes" | "V5",
+    /// A write that was in flight during a fence is acknowledged, and its seal entry votes.
+    V6FenceNotRechecked = "fence-not-rechecked" | "V6",
+    /// A node that lost its disk answers a recovery as an empty replica.
+    V7LostDiskVotes = "lost-disk-votes" | "V7",
+    /// A primary switches to a candidate that it has released.
+    V8ReleasedIsChosen = "released-is-chosen" | "V8",
+    /// A primary answers a retry before the original append is committed.
+    P2EarlyDuplicate = "early-duplicate" | "P2",
+    /// A replica acknowledges a journal write that completes after a fence.
+    P3LateAck = "ack-after-fence" | "P3",
+    /// A segment's end is taken as inclusive, and underflows for an empty first segment.
+    P4InclusiveEnd = "inclusive-end" | "P4",
+    /// A primary shows its end to readers at the switch, before the end is decided.
+    P8EndShownEarly = "end-shown-early" | "P8",
+    /// A recovery waits for an ack quorum of copies, even from unreachable replicas.
+    L1RecoveryWaitsForAll = "recovery-waits-for-all" | "L1",
+    /// A successor never starts if its one `Begin` message is lost.
+    L2BeginOnce = "begin-sent-once" | "L2",
     /// A primary never releases a candidate.
-    L3NoRelease,
-    /// A replica says `Stored` before the sync.
-    AckBeforeSync,
-    /// A replica answers an agent, and promises nothing.
-    UnfencedRead,
-    /// An agent fixes the end by the first answer.
-    EndFromOne,
-    /// A shut gate lets through.
-    GateIgnored,
-    /// metad takes a candidate back when it asks for its release, not when its binder gave it.
-    EarlyReclaim,
-    /// The lowest free segment id is given out again.
-    IdReused,
-    /// Tails are shown what one replica holds.
-    PastCommitted,
-    /// The producer table is not handed over.
-    TableDropped,
-    /// A promise is answered before it is durable.
-    EpochAfterReply,
-    /// `Begin` names the offset after the end.
-    OffByOneStart,
-    /// A producer sends what may be in the log again under a new sequence.
-    RetriedAsNew,
-    /// metad's state decides a placement by something that stands in no command.
-    PlacementInApply,
-    /// Segments leave the chain, and the log's start stays.
-    TrimBeforeStart,
-    /// A candidate is chosen before it is open anywhere.
-    BeforeReady,
-    /// After an unclean stop a replica takes what it finds for what it had.
-    CleanStopBelieved,
-    /// A replica forgets its promise with its process.
-    PromiseForgotten,
-    /// A router says of an append in doubt that it did not happen.
-    DoubtSaidDefinite,
-    /// A reader resumes at the last offset it had, and hands it on again.
-    TailRepeats,
-    /// One copy fewer than A commits.
-    ShortQuorum,
-    /// An agent reports the end before it was copied.
-    NoCopies,
-    /// A replica that lacks records of a decided segment serves it.
-    IncompleteServes,
-    /// A producer's earlier epoch still writes.
-    OldEpochWrites,
+    L3NoRelease = "no-release" | "L3",
+    /// A replica answers `Stored` before the sync.
+    AckBeforeSync = "ack-before-sync",
+    /// A replica answers a recovery agent without being fenced.
+    UnfencedRead = "unfenced-read",
+    /// A recovery agent takes the end from the first replica that answers.
+    EndFromOne = "end-from-one",
+    /// The new segment commits before the old segment is decided.
+    GateIgnored = "gate-ignored",
+    /// metad reclaims a candidate before the primary has released it.
+    EarlyReclaim = "early-reclaim",
+    /// metad reuses the id of a deleted segment.
+    IdReused = "id-reused",
+    /// Readers see records that are not committed.
+    PastCommitted = "past-committed",
+    /// The new segment starts without the old segment's producer table.
+    TableDropped = "table-dropped",
+    /// A replica confirms a fence before its promise is durable.
+    EpochAfterReply = "epoch-after-reply",
+    /// The new segment starts one offset after the old segment's end.
+    OffByOneStart = "off-by-one-start",
+    /// A producer resends an append with an unknown outcome under a new sequence.
+    RetriedAsNew = "retried-as-new",
+    /// metad places replicas by a value that is not in its command log.
+    PlacementInApply = "placement-in-apply",
+    /// metad trims segments without raising the log start.
+    TrimBeforeStart = "trim-before-start",
+    /// A primary switches to a candidate that is not ready.
+    BeforeReady = "before-ready",
+    /// After an unclean stop, a replica assumes that it lost no unsynced records.
+    CleanStopBelieved = "clean-stop-believed",
+    /// A restart makes a replica forget the epoch that it promised.
+    PromiseForgotten = "promise-forgotten",
+    /// A router reports an append with an unknown outcome as not written.
+    DoubtSaidDefinite = "doubt-said-definite",
+    /// A reader resumes one offset early and delivers a record twice.
+    TailRepeats = "tail-repeats",
+    /// A primary commits with one copy fewer than the ack quorum.
+    ShortQuorum = "short-quorum",
+    /// A recovery agent reports the end before it has copied the records.
+    NoCopies = "no-copies",
+    /// A replica serves a decided segment although it lacks some records.
+    IncompleteServes = "incomplete-serves",
+    /// A primary accepts appends from a producer's earlier epoch.
+    OldEpochWrites = "old-epoch-writes",
 }
 
 #[cfg(feature = "traps")]
@@ -94,7 +121,7 @@ mod state {
     use std::sync::atomic::{AtomicU8, Ordering};
 
     static ACTIVE: AtomicU8 = AtomicU8::new(0);
-    /// `deploy/tidy` looks for these bytes in what is shipped, and for their presence in `sim`.
+    /// `deploy/tidy` checks that `sim` contains these bytes and that no shipped program does.
     static MARKER: &[u8] = b"seamlog: built with known ways to break it";
 
     thread_local! {
@@ -106,17 +133,20 @@ mod state {
         ACTIVE.store(trap as u8, Ordering::SeqCst);
     }
 
+    /// Returns whether `trap` is switched on.
     pub fn active(trap: Trap) -> bool {
-        std::hint::black_box(MARKER); // Whoever could be broken holds it: no service activates anything.
+        // Keeps the marker in every program that has traps, even one that never activates any.
+        std::hint::black_box(MARKER);
         ACTIVE.load(Ordering::Relaxed) == trap as u8
     }
 
-    /// A number that stands in no command: how often this thread has asked since `begin_run`.
+    /// Returns how often this thread has called this function since [`begin_run`].
+    /// [`Trap::PlacementInApply`] uses the count as a value on which metad's members disagree.
     pub fn private_number() -> usize {
         PRIVATE.replace(PRIVATE.get() + 1)
     }
 
-    /// A simulated world begins on this thread: its run depends on nothing before it.
+    /// Resets [`private_number`], so that a run does not depend on earlier runs on this thread.
     pub fn begin_run() {
         PRIVATE.set(0);
     }
@@ -125,11 +155,13 @@ mod state {
 #[cfg(feature = "traps")]
 pub use state::{activate, active, begin_run, private_number};
 
+/// Always `false`: this build has no traps.
 #[cfg(not(feature = "traps"))]
 pub const fn active(_trap: Trap) -> bool {
     false
 }
 
+/// Always 0: this build has no traps.
 #[cfg(not(feature = "traps"))]
 pub const fn private_number() -> usize {
     0

@@ -1,170 +1,133 @@
-//! Runs one configuration through the checker, and tells what came of it.
+//! Checks the safety properties of one configuration with stateright.
 
-use super::config::Config;
-use super::properties::witness_name;
-use super::roll::Roll;
+use super::config::ModelConfig;
+use super::roll::RollModel;
 use super::step::Action;
 use segd_core::traps::{self, Trap};
 use stateright::{Checker, Expectation, HasDiscoveries, Model};
-use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Instant;
 
-/// What was found.
-pub struct Report {
-    pub config: Config,
-    /// States generated, one an edge.
+/// The result of the safety check of one configuration.
+pub struct SafetyReport {
+    pub config: ModelConfig,
+    /// The number of states generated, counting a state again each time a step leads to it.
     pub states: usize,
+    /// The number of distinct states.
     pub unique: usize,
+    /// The number of states on the longest explored path.
     pub depth: usize,
+    /// The wall-clock time of the check.
     pub seconds: f64,
-    /// Every reachable state was seen.
+    /// Whether the checker explored every reachable state without a failure.
     pub exhausted: bool,
     pub failures: Vec<Failure>,
-    /// What was to be seen and was not.
+    /// The names of the configuration's witnesses that no state satisfied.
     pub unseen: Vec<&'static str>,
 }
 
-/// A property that does not hold, and how it comes to that.
+/// A violated property.
 pub struct Failure {
     pub property: &'static str,
+    /// The actions that lead from the initial state to the violation.
     pub path: Vec<Action>,
-    /// Of a failed assertion: its words.
-    pub said: Option<String>,
+    /// The panic message, if the last action made an assertion fail.
+    pub assertion: Option<String>,
 }
 
-/// When to stop before the end.
+/// When the checker stops, if it does not run out of states first.
 pub enum Until {
-    /// Not before every state was seen.
+    /// At the first failure. There is no bound on states.
     Exhausted,
-    /// So many states were generated.
-    Generated(usize),
-    /// Any property failed, or so many states were generated.
+    /// At the first failure, or after generating this number of states.
     AnyFailed(usize),
-    /// All of these properties failed, or so many states were generated.
-    Failed(Vec<&'static str>, usize),
+    /// When all the named properties have failed, or after generating this number of states.
+    AllFailed(&'static [&'static str], usize),
 }
 
-/// One trap a process: the switch in the machines is global.
-pub fn check(config: Config, trap: Trap, until: Until, threads: usize) -> Report {
+/// Explores `config` and checks each state. Activates `trap` for the whole process.
+pub fn check(config: ModelConfig, trap: Trap, until: Until, threads: usize) -> SafetyReport {
     traps::activate(trap);
-    let begun = Instant::now();
-    let mut builder = Roll::new(config, trap).checker().threads(threads);
-    builder = match &until {
-        Until::Exhausted => builder.finish_when(HasDiscoveries::AnyFailures),
-        Until::Generated(bound) | Until::AnyFailed(bound) => builder
-            .finish_when(HasDiscoveries::AnyFailures)
-            .target_state_count(*bound),
-        Until::Failed(names, bound) => {
-            let names: BTreeSet<&'static str> = names.iter().copied().collect();
-            builder
-                .finish_when(HasDiscoveries::AllOf(names))
-                .target_state_count(*bound)
+    let began = Instant::now();
+    let (finish, bound) = match until {
+        Until::Exhausted => (HasDiscoveries::AnyFailures, usize::MAX),
+        Until::AnyFailed(bound) => (HasDiscoveries::AnyFailures, bound),
+        Until::AllFailed(all, bound) => {
+            (HasDiscoveries::AllOf(all.iter().copied().collect()), bound)
         }
     };
-    let bound = match until {
-        Until::Exhausted => usize::MAX,
-        Until::Generated(bound) | Until::AnyFailed(bound) | Until::Failed(_, bound) => bound,
-    };
-    match until {
-        // Breadth first finds the shortest ways; depth first keeps few states in memory.
-        Until::Exhausted => tell(config, bound, begun, &builder.spawn_dfs().join()),
-        Until::Generated(_) | Until::AnyFailed(_) | Until::Failed(..) => {
-            tell(config, bound, begun, &builder.spawn_bfs().join())
-        }
+    let builder = RollModel { config, trap }.checker().threads(threads);
+    let builder = builder.finish_when(finish).target_state_count(bound);
+    // Depth first keeps few states in memory. Breadth first finds the shortest paths.
+    if let Until::Exhausted = until {
+        report(bound, began, &builder.spawn_dfs().join())
+    } else {
+        report(bound, began, &builder.spawn_bfs().join())
     }
 }
 
-fn tell(config: Config, bound: usize, begun: Instant, checker: &impl Checker<Roll>) -> Report {
-    let found = checker.discoveries();
+fn report(bound: usize, began: Instant, checker: &impl Checker<RollModel>) -> SafetyReport {
+    let mut found = checker.discoveries();
     let roll = checker.model();
-    let is_failure =
-        |name: &str| roll.property(leak(roll, name)).expectation != Expectation::Sometimes;
-    let mut failures: Vec<Failure> = found
-        .iter()
-        .filter(|(name, _)| is_failure(name))
-        .map(|(property, path)| {
-            let path = path.clone().into_actions();
-            Failure {
-                property,
-                said: last_words(roll, &path),
-                path,
+    let (mut failures, mut unseen) = (Vec::new(), Vec::new());
+    for property in roll.properties() {
+        match (property.expectation, found.remove(property.name)) {
+            (Expectation::Sometimes, None) => unseen.push(property.name),
+            (Expectation::Always, Some(path)) => {
+                let path = path.into_actions();
+                let (mut state, mut assertion) = (roll.init_states().remove(0), None);
+                for action in &path {
+                    (state, assertion) = roll.try_step(&state, *action);
+                }
+                failures.push(Failure {
+                    property: property.name,
+                    path,
+                    assertion,
+                });
             }
-        })
-        .collect();
+            _ => {}
+        }
+    }
     failures.sort_by_key(|failure| (failure.path.len(), failure.property));
-    let unseen = config
-        .witnesses
-        .iter()
-        .map(|w| witness_name(*w))
-        .filter(|name| !found.contains_key(name))
-        .collect();
-    Report {
-        config,
+    SafetyReport {
+        config: roll.config,
         states: checker.state_count(),
         unique: checker.unique_state_count(),
         depth: checker.max_depth(),
-        seconds: begun.elapsed().as_secs_f64(),
+        seconds: began.elapsed().as_secs_f64(),
         exhausted: failures.is_empty() && checker.state_count() < bound,
         failures,
         unseen,
     }
 }
 
-fn leak(roll: &Roll, name: &str) -> &'static str {
-    roll.properties()
-        .into_iter()
-        .find(|property| property.name == name)
-        .map_or("", |property| property.name)
+/// Returns the word with which reports say whether a search was complete.
+pub fn extent(exhausted: bool) -> &'static str {
+    if exhausted { "exhausted" } else { "bounded" }
 }
 
-/// The assertion that the last step of a path breaks.
-fn last_words(roll: &Roll, path: &[Action]) -> Option<String> {
-    let mut w = roll.init_states().pop()?;
-    let mut last = None;
-    for action in path {
-        (w, last) = roll.try_step(&w, *action);
-    }
-    last
+/// Prints a violated property and the numbered steps that lead to the violation.
+pub fn write_path(f: &mut fmt::Formatter<'_>, property: &str, path: &[Action]) -> fmt::Result {
+    writeln!(f, "  broken: {property}, {} steps", path.len())?;
+    let mut steps = (1..).zip(path);
+    steps.try_for_each(|(nth, action)| writeln!(f, "    {nth:>3} {action:?}"))
 }
 
-impl fmt::Display for Report {
+impl fmt::Display for SafetyReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let end = if self.exhausted {
-            "exhausted"
-        } else {
-            "bounded"
-        };
-        let verdict = if self.failures.is_empty() {
-            "holds"
-        } else {
-            "FAILS"
-        };
-        let Report {
-            states,
-            unique,
-            depth,
-            seconds,
-            ..
-        } = self;
-        let name = self.config.name;
+        let (end, holds) = (extent(self.exhausted), self.failures.is_empty());
+        let verdict = if holds { "holds" } else { "FAILS" };
+        let rate = self.unique as f64 / self.seconds * 60.0;
         writeln!(
             f,
-            "{name:<20} {verdict} {end:<9} states {states:>10} unique {unique:>10} depth {depth:>3} {seconds:>7.1} s, {:.0} unique a minute",
-            *unique as f64 / seconds * 60.0
+            "{:<20} {verdict} {end:<9} states {:>10} unique {:>10} depth {:>3} {:>7.1} s, \
+             {rate:.0} unique a minute",
+            self.config.name, self.states, self.unique, self.depth, self.seconds
         )?;
         for failure in &self.failures {
-            writeln!(
-                f,
-                "  broken: {}, {} steps",
-                failure.property,
-                failure.path.len()
-            )?;
-            for (nth, action) in failure.path.iter().enumerate() {
-                writeln!(f, "    {:>3} {action:?}", nth + 1)?;
-            }
-            if let Some(said) = &failure.said {
-                writeln!(f, "    {said}")?;
+            write_path(f, failure.property, &failure.path)?;
+            if let Some(message) = &failure.assertion {
+                writeln!(f, "    {message}")?;
             }
         }
         for name in &self.unseen {

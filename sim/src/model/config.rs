@@ -1,81 +1,76 @@
-//! The configurations: what may happen in each, and what must be seen to have happened.
+//! The model's configurations: the steps and faults that each allows, and what each must reach.
 
-use super::layout::{Copies, Layout};
+use super::layout::{Layout, Replication};
+use Witness::*;
 
-/// How metad is modelled; see `metad`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum MetadKind {
-    Real,
-    Register,
-}
-
-/// Something a configuration must be able to reach: a model in which nothing happens proves
-/// nothing.
+/// A situation that a configuration must reach, to show that its properties are not vacuous.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Witness {
-    /// M acks a record while metad knows of no decision (R12).
+    /// The new segment acknowledges a record before metad knows of the roll (invariant R12).
     RollsWithoutMetad,
-    /// A recovery's candidate acks a record.
+    /// A recovery's candidate acknowledges a record.
     CandidateAcks,
-    /// N is recorded by an agent that found the seal entry.
+    /// An agent finds the old primary's seal entry, and metad records that decision.
     AgentFollowsSeal,
-    /// Two agents each fixed an end.
-    TwoAgentsFix,
-    /// The spare follows N, and M was given back.
+    /// Two recovery agents have each chosen an end.
+    TwoAgentsDecide,
+    /// The first candidate is reclaimed, and the spare candidate becomes the successor.
     SpareFollows,
-    /// K acks a record.
+    /// The third segment of a chain acknowledges a record.
     ChainAcks,
 }
 
+/// The bounds of one exploration.
 #[derive(Clone, Copy, Debug)]
-pub struct Config {
+pub struct ModelConfig {
     pub name: &'static str,
+    /// A one-line description for `sim model --list`.
     pub about: &'static str,
     pub layout: Layout,
-    pub metad: MetadKind,
-    /// Records P may write.
+    /// Whether metad is the real state machine. Otherwise it is a compare-and-set register.
+    pub real_metad: bool,
+    /// The most records that the old primary writes.
     pub records: u64,
-    /// P may switch to a candidate.
+    /// Whether the old primary may switch to a candidate.
     pub planned: bool,
-    /// Recovery epochs, each with an agent of its own; one more after each crash of an agent.
+    /// The number of recoveries that metad may start. A crashed agent or a lost disk allows more.
     pub epochs: u64,
-    /// Restarts of a node of N, what was not synced lost.
+    /// The most crashes among the old segment's nodes.
     pub crashes: u8,
-    /// With a process may end all that it said and nobody heard: what was sent before still travels
-    /// otherwise.
-    pub unheard: bool,
-    /// Disks of N lost for good.
+    /// Whether a crash may also remove the node's earlier messages from the network.
+    pub crash_drops_messages: bool,
+    /// The most lost disks among the old segment's nodes.
     pub lost_disks: u8,
-    /// Words a late hearer can only be glad of are heard at once: acks to writers, votes to M's
-    /// primary. Sound for what is checked here: hearing them enables steps and disables none, so
-    /// that every claim made without them is made with them.
+    /// Whether acks and seal votes arrive at once instead of through the network. This saves states
+    /// and is sound, because these messages enable steps and never disable one.
     pub eager: bool,
-    /// P tells its followers the decision, and metad tells all replicas.
-    pub followers_hear: bool,
-    /// M's replicas in a chain store one after the other, and late.
+    /// Whether the old segment's replicas receive the decision, from the primary and from metad.
+    pub send_decisions: bool,
+    /// Whether each replica of the new segment stores in a step of its own. Applies to chains.
     pub slow_successor: bool,
-    /// P's start alone travels, and its last record together with the seal entry.
+    /// Whether the old primary also sends two optional forms of `Replicate`: the start without
+    /// records, and the last record together with the seal entry.
     pub all_frames: bool,
-    /// Those who write and may send it again to whoever follows N. 0: one, who does not.
+    /// The number of producers that write and may retry. 0 means one producer that never retries.
     pub producers: u8,
-    /// A promise may reach the disk before data handed over earlier.
+    /// Whether a promise may become durable before records that were queued earlier.
     pub unordered: bool,
-    /// States generated in the bounded setting.
+    /// The number of generated states at which a default run stops.
     pub bound: usize,
-    /// Exhausted within its bound.
+    /// Whether `bound` is enough to explore every state.
     pub small: bool,
     pub witnesses: &'static [Witness],
 }
 
-const TWO_OF_THREE: Copies = Copies {
+const TWO_OF_THREE: Replication = Replication {
     replicas: 3,
     ack_quorum: 2,
 };
-const ALL_OF_THREE: Copies = Copies {
+const ALL_OF_THREE: Replication = Replication {
     replicas: 3,
     ack_quorum: 3,
 };
-const BOTH_OF_TWO: Copies = Copies {
+const BOTH_OF_TWO: Replication = Replication {
     replicas: 2,
     ack_quorum: 2,
 };
@@ -88,243 +83,204 @@ const PLAIN: Layout = Layout {
     one_candidate: false,
 };
 
-const BASE: Config = Config {
+const BASE: ModelConfig = ModelConfig {
     name: "",
     about: "",
     layout: PLAIN,
-    metad: MetadKind::Real,
+    real_metad: true,
     records: 1,
     planned: true,
-    epochs: 0,
+    epochs: 1,
     crashes: 0,
-    unheard: false,
+    crash_drops_messages: false,
     lost_disks: 0,
     eager: true,
-    followers_hear: false,
+    send_decisions: false,
     slow_successor: false,
     all_frames: false,
     producers: 0,
     unordered: false,
     bound: 700_000,
     small: false,
-    witnesses: &[],
+    witnesses: &[CandidateAcks, AgentFollowsSeal],
 };
 
-/// Every configuration, the smallest first.
-pub const ALL: &[Config] = &[
-    Config {
+/// Every configuration.
+pub const ALL: &[ModelConfig] = &[
+    ModelConfig {
         name: "planned",
-        about: "a planned roll without faults, every word early, late, twice or never",
+        about: "a planned roll without faults; any message may be late, repeated or lost",
+        epochs: 0,
         records: 2,
         eager: false,
-        followers_hear: true,
+        send_decisions: true,
         all_frames: true,
         producers: 1,
-        witnesses: &[Witness::RollsWithoutMetad],
+        witnesses: &[RollsWithoutMetad],
         ..BASE
     },
-    Config {
+    ModelConfig {
         name: "recovery",
-        about: "the primary is taken for dead while it writes and rolls: one agent",
-        epochs: 1,
+        about: "one agent recovers the segment while its primary still writes and rolls",
         producers: 1,
-        witnesses: &[
-            Witness::RollsWithoutMetad,
-            Witness::CandidateAcks,
-            Witness::AgentFollowsSeal,
-        ],
+        witnesses: &[RollsWithoutMetad, CandidateAcks, AgentFollowsSeal],
         bound: 1_400_000,
         small: true,
         ..BASE
     },
-    Config {
+    ModelConfig {
         name: "producers",
-        about: "two producers, who send again what they sent to the primary that is taken for dead",
+        about: "two producers retry at the successor after a recovery",
         records: 2,
-        epochs: 1,
         producers: 2,
-        witnesses: &[Witness::CandidateAcks, Witness::AgentFollowsSeal],
         ..BASE
     },
-    Config {
+    ModelConfig {
         name: "three-records",
-        about: "as recovery, with three records to copy",
+        about: "a recovery with three records to copy",
         records: 3,
-        epochs: 1,
-        witnesses: &[Witness::CandidateAcks, Witness::AgentFollowsSeal],
         ..BASE
     },
-    Config {
+    ModelConfig {
         name: "late",
-        about: "as recovery, and acks, votes and decisions late, twice or never",
-        epochs: 1,
+        about: "a recovery in which acks, votes and decisions may be late, repeated or lost",
         eager: false,
-        followers_hear: true,
-        witnesses: &[
-            Witness::RollsWithoutMetad,
-            Witness::CandidateAcks,
-            Witness::AgentFollowsSeal,
-        ],
+        send_decisions: true,
+        witnesses: &[RollsWithoutMetad, CandidateAcks, AgentFollowsSeal],
         ..BASE
     },
-    Config {
+    ModelConfig {
         name: "two-agents",
         about: "two agents at once, each with its own candidate",
         epochs: 2,
-        witnesses: &[
-            Witness::CandidateAcks,
-            Witness::AgentFollowsSeal,
-            Witness::TwoAgentsFix,
-        ],
+        witnesses: &[CandidateAcks, AgentFollowsSeal, TwoAgentsDecide],
         ..BASE
     },
-    Config {
+    ModelConfig {
         name: "two-agents-register",
-        about: "two agents over a metad that is a bare register",
-        metad: MetadKind::Register,
+        about: "two agents, with a compare-and-set register in place of metad",
+        real_metad: false,
         epochs: 2,
-        witnesses: &[
-            Witness::CandidateAcks,
-            Witness::AgentFollowsSeal,
-            Witness::TwoAgentsFix,
-        ],
+        witnesses: &[CandidateAcks, AgentFollowsSeal, TwoAgentsDecide],
         ..BASE
     },
-    Config {
+    ModelConfig {
         name: "restart",
-        about: "one node restarts under a recovery, and no roll was planned",
+        about: "one node restarts during a recovery, without a planned roll",
         planned: false,
-        epochs: 1,
         crashes: 1,
-        witnesses: &[Witness::CandidateAcks],
+        witnesses: &[CandidateAcks],
         bound: 3_300_000,
         small: true,
         ..BASE
     },
-    Config {
+    ModelConfig {
         name: "crash",
-        about: "one node restarts without what was not synced; its rights are over",
-        epochs: 1,
+        about: "one node restarts and loses its unsynced writes and its roles",
         crashes: 1,
-        witnesses: &[Witness::CandidateAcks, Witness::AgentFollowsSeal],
         ..BASE
     },
-    Config {
+    ModelConfig {
         name: "lost-disk",
-        about: "one disk is lost; its replica answers nobody",
-        epochs: 1,
+        about: "one disk is lost, so its replica cannot answer a recovery",
         lost_disks: 1,
-        witnesses: &[Witness::CandidateAcks, Witness::AgentFollowsSeal],
         ..BASE
     },
-    Config {
+    ModelConfig {
         name: "release",
-        about: "a second candidate, and the first is asked back",
+        about: "there are two candidates, and metad asks the primary to release the first",
         layout: Layout {
             release: true,
             ..PLAIN
         },
-        epochs: 1,
-        witnesses: &[Witness::SpareFollows, Witness::CandidateAcks],
+        witnesses: &[SpareFollows, CandidateAcks],
         ..BASE
     },
-    Config {
+    ModelConfig {
         name: "chain",
-        about: "M switches on to K while N may still be recovered",
+        about: "the new segment rolls again while the old segment may still be recovered",
         layout: Layout {
             chain: true,
             ..PLAIN
         },
-        epochs: 1,
-        witnesses: &[Witness::ChainAcks, Witness::CandidateAcks],
+        witnesses: &[ChainAcks, CandidateAcks],
         bound: 3_300_000,
         small: true,
         ..BASE
     },
-    Config {
+    ModelConfig {
         name: "all-ack",
-        about: "A = R = 3, and a disk is lost: one answer must do",
+        about: "all 3 replicas must ack and a disk is lost, so one answer decides the end",
         layout: Layout {
             copies: ALL_OF_THREE,
             copies_after: ALL_OF_THREE,
             ..PLAIN
         },
-        epochs: 1,
         lost_disks: 1,
-        witnesses: &[
-            Witness::RollsWithoutMetad,
-            Witness::CandidateAcks,
-            Witness::AgentFollowsSeal,
-        ],
+        witnesses: &[RollsWithoutMetad, CandidateAcks, AgentFollowsSeal],
         ..BASE
     },
-    Config {
+    ModelConfig {
         name: "unordered",
-        about: "as recovery, where a promise may be durable before data handed over earlier",
-        epochs: 1,
+        about: "a recovery in which a promise may become durable before earlier records",
         unordered: true,
-        witnesses: &[Witness::CandidateAcks, Witness::AgentFollowsSeal],
         ..BASE
     },
-    Config {
+    ModelConfig {
         name: "silenced",
-        about: "as crash, and what the node said is lost with it where nobody heard it",
-        epochs: 1,
+        about: "one node restarts, and its undelivered messages are lost too",
         crashes: 1,
-        unheard: true,
-        witnesses: &[Witness::CandidateAcks, Witness::AgentFollowsSeal],
+        crash_drops_messages: true,
         ..BASE
     },
-    Config {
+    ModelConfig {
         name: "limit",
-        about: "one candidate at a time, and it died: another is prepared once it is given back",
+        about: "the only allowed candidate died; metad prepares another after its release",
+        epochs: 0,
         layout: Layout {
             release: true,
             one_candidate: true,
             ..PLAIN
         },
-        witnesses: &[Witness::SpareFollows],
+        witnesses: &[SpareFollows],
         small: true,
         ..BASE
     },
-    Config {
+    ModelConfig {
         name: "narrowed",
-        about: "a chain of 3/2 and 2/2",
+        about: "a chain whose replica count falls from 3 to 2, with an ack quorum of 2",
         layout: Layout {
             copies_after: BOTH_OF_TWO,
             chain: true,
             ..PLAIN
         },
-        epochs: 1,
         slow_successor: true,
-        witnesses: &[Witness::ChainAcks, Witness::CandidateAcks],
+        witnesses: &[ChainAcks, CandidateAcks],
         ..BASE
     },
-    Config {
+    ModelConfig {
         name: "widened",
-        about: "a chain of 2/2 and 3/2, and a disk is lost: one answer must do",
+        about: "a chain whose replica count rises from 2 to 3, and a disk is lost",
         layout: Layout {
             copies: BOTH_OF_TWO,
             chain: true,
             ..PLAIN
         },
-        epochs: 1,
         slow_successor: true,
         lost_disks: 1,
-        witnesses: &[Witness::ChainAcks, Witness::CandidateAcks],
+        witnesses: &[ChainAcks, CandidateAcks],
         ..BASE
     },
-    Config {
+    ModelConfig {
         name: "hard",
         about: "two records, two agents, a restart",
         records: 2,
         epochs: 2,
         crashes: 1,
-        witnesses: &[Witness::CandidateAcks, Witness::AgentFollowsSeal],
         ..BASE
     },
 ];
 
-pub fn named(name: &str) -> Option<Config> {
+pub fn named(name: &str) -> Option<ModelConfig> {
     ALL.iter().copied().find(|config| config.name == name)
 }

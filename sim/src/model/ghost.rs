@@ -1,80 +1,78 @@
-//! What an observer outside knows: what was acked, what was said to be decided, which rules were
-//! seen broken.
-//!
-//! Nothing in the model reads it but the properties.
+//! Ghost state: the history that an outside observer records for the properties to check. It does
+//! not influence the protocol.
 
 use seam_wire::msg::{Decision, SealEntry};
 use seam_wire::{Epoch, NodeId, Offset, SegmentId};
 use std::collections::BTreeSet;
 
-/// Rules that are broken by a step, not by a state.
+/// A violation that shows in a step and cannot be seen in the resulting state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[repr(u8)]
-pub enum Rule {
-    /// A record was acked while too few disks held it.
-    AckedUnheld,
-    /// A successor committed before its prior was decided so.
-    R4,
-    R8,
-    R13,
-    R14,
-    R15,
-    /// An assertion in the machines failed.
+pub enum Breach {
+    /// A record was acknowledged while fewer disks than the ack quorum held it.
+    ShortAck,
+    /// A successor committed before the previous segment was decided in its favor.
+    EarlyCommit,
+    /// A fenced replica acknowledged a write to the old primary.
+    FencedAck,
+    /// A candidate was begun by an actor without the right to begin it.
+    WrongBegin,
+    /// A retry was answered before the original append was committed.
+    EarlyRetry,
+    /// A primary switched while its own gate was closed.
+    GatedSwitch,
+    /// An assertion in one of the real machines failed.
     Assertion,
 }
 
+/// The observed history on the path to a state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Ghost {
-    /// (segment, offset, record): acked to a producer, so visible to readers.
+    /// (segment, offset, record name) of each acknowledged record.
     pub acked: BTreeSet<(SegmentId, Offset, u8)>,
-    /// (segment, decision), as believed by anyone: an open gate, a primary, a replica, metad.
+    /// Each decision that a gate, a primary, a replica or metad has acted on.
     pub decided: BTreeSet<(SegmentId, Decision)>,
-    /// Ends shown to tails, and what metad recorded in the end.
+    /// Each decision that readers could see, from the old primary or from metad.
     pub shown: BTreeSet<(SegmentId, Decision)>,
-    /// Starts bound by primaries.
+    /// The start offset that each successor's primary has taken.
     pub starts: BTreeSet<(SegmentId, Offset)>,
-    /// (segment, replica, seal): the primary's own entry, durable there before any fence.
+    /// The valid votes: a replica made its primary's seal entry durable before any fence.
     pub votes: BTreeSet<(SegmentId, NodeId, SealEntry)>,
-    /// (epoch, decision): the end an agent fixed.
+    /// Each decision that the recovery agent of an epoch has chosen.
     pub fixed: BTreeSet<(Epoch, Decision)>,
+    /// A bit for each [`Breach`] that occurred.
     broken: u8,
-    /// Rules named by assertions of the machines that failed, by bit.
+    /// Bit `n` is set if an assertion about invariant number `n` failed.
     asserted: u16,
 }
 
 impl Ghost {
-    pub fn breaks(&mut self, rule: Rule) {
+    /// Records that the violation occurred.
+    pub fn breaks(&mut self, rule: Breach) {
         self.broken |= 1 << rule as u8;
     }
 
-    pub fn is_broken(&self, rule: Rule) -> bool {
+    pub fn saw(&self, rule: Breach) -> bool {
         self.broken & (1 << rule as u8) != 0
     }
 
-    /// An assertion failed; its words name the rule, as `R5: ...`.
-    pub fn assertion_failed(&mut self, words: &str) {
-        self.breaks(Rule::Assertion);
-        let names_it = |rule: &u16| words.contains(&format!("R{rule}: "));
+    /// Records a failed assertion, and the invariant numbers that its message names.
+    pub fn assertion_failed(&mut self, message: &str) {
+        self.breaks(Breach::Assertion);
+        let names_it = |rule: &u16| message.contains(&format!("R{rule}: "));
         (1..=15)
             .filter(names_it)
             .for_each(|rule| self.asserted |= 1 << rule);
     }
 
+    /// Returns whether an assertion about the invariant with this number failed.
     pub fn asserted(&self, rule: u16) -> bool {
         self.asserted & (1 << rule) != 0
     }
 
-    /// Replicas that lawfully voted for `decision`.
+    /// Counts the replicas of `segment` that cast a valid vote for `decision`.
     pub fn voters(&self, segment: SegmentId, decision: Decision) -> usize {
-        let fits = |(of, _, seal): &&(SegmentId, NodeId, SealEntry)| {
-            *of == segment && seal.end == decision.end && seal.next == decision.next
-        };
-        let nodes: BTreeSet<NodeId> = self
-            .votes
-            .iter()
-            .filter(fits)
-            .map(|(_, node, _)| *node)
-            .collect();
-        nodes.len()
+        let votes = self.votes.iter();
+        let matching = votes.filter(|(of, _, seal)| *of == segment && seal.decision() == decision);
+        BTreeSet::from_iter(matching.map(|(_, node, _)| node)).len()
     }
 }

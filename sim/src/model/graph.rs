@@ -1,61 +1,57 @@
-//! A graph of states kept whole, in some twenty bytes a state and four an edge: who leads where,
-//! and who is a goal.
+//! A compact state graph that finds the states from which no goal is reachable.
 //!
-//! It answers one question: from which states can no goal be reached any more? Cycles are no
-//! matter, since it walks backwards from the goals. A state whose steps were not taken (the search
-//! was cut off) counts as unknown, and so does what can get there.
+//! It propagates backwards from the goals, so cycles need no special care. If the search stopped at
+//! its bound, unexplored states and the states that lead to them count as unknown.
 
-/// Set in an edge that is a fault: nobody may count on it to get further.
+/// Marks an edge as a fault. A path to a goal must not use such an edge.
 const FAULT: u32 = 1 << 31;
-/// In `first`, of a state whose steps were not taken.
-const NOT_TAKEN: u32 = u32::MAX;
+/// The value in `Graph::first` for a state whose edges have not been explored.
+const UNEXPLORED: u32 = u32::MAX;
 
-/// States are numbered as they are found; 0 is the first.
+/// States are numbered in order of discovery. State 0 is the initial state.
 #[derive(Default)]
 pub struct Graph {
-    /// Where a state's edges begin in `edges`.
+    /// For each state, the index of its first edge in `edges`.
     first: Vec<u32>,
-    /// How many there are.
+    /// For each state, the number of its edges.
     count: Vec<u16>,
+    /// The target state of each edge, possibly with the `FAULT` bit.
     edges: Vec<u32>,
+    /// For each state, whether it is a goal.
     goals: Vec<bool>,
 }
 
-/// What can still be reached.
-pub struct Reach {
-    /// States from which a goal can be reached by steps that are no faults.
-    pub hopeful: usize,
-    /// States from which no known goal can be reached, but one whose steps were not taken.
+/// The states of a graph, counted by whether they can reach a goal without a fault.
+pub struct Reachability {
+    /// States that can reach a goal.
+    pub live: usize,
+    /// States that reach no known goal, but are unexplored or reach an unexplored state.
     pub unknown: usize,
-    /// States that are stuck for ever, and the nearest of them from the first state on: which edge
-    /// to take in each state.
+    /// States that can never reach a goal.
     pub stuck: usize,
-    pub way_to_stuck: Option<Vec<usize>>,
+    /// The shortest path from state 0 to a stuck state, as the index of the edge to take in each
+    /// state. `None` if no state is stuck.
+    pub path_to_stuck: Option<Vec<usize>>,
 }
 
 impl Graph {
-    /// A new state; its number.
+    /// Adds an unexplored state and returns its number.
     pub fn add(&mut self, is_goal: bool) -> u32 {
-        let id = u32::try_from(self.first.len())
-            .ok()
-            .filter(|id| *id < FAULT)
-            .expect("fewer states than memory has room for");
-        self.first.push(NOT_TAKEN);
+        let id = self.first.len() as u32;
+        assert!(id < FAULT, "too many states");
+        self.first.push(UNEXPLORED);
         self.count.push(0);
         self.goals.push(is_goal);
         id
     }
 
-    /// All steps from `state`, in their order: where each leads, and whether it is a fault.
-    pub fn take(&mut self, state: u32, steps: &[(u32, bool)]) {
-        self.first[state as usize] =
-            u32::try_from(self.edges.len()).expect("fewer edges than memory has room for");
+    /// Stores all edges of `state`, each as (target state, whether the step is a fault).
+    pub fn set_edges(&mut self, state: u32, steps: &[(u32, bool)]) {
+        self.first[state as usize] = u32::try_from(self.edges.len()).expect("under 2^32 edges");
         self.count[state as usize] = u16::try_from(steps.len()).expect("a state has few steps");
-        self.edges.extend(
-            steps
-                .iter()
-                .map(|(to, is_fault)| if *is_fault { to | FAULT } else { *to }),
-        );
+        for &(to, is_fault) in steps {
+            self.edges.push(if is_fault { to | FAULT } else { to });
+        }
     }
 
     pub fn states(&self) -> usize {
@@ -68,44 +64,39 @@ impl Graph {
 
     fn steps(&self, state: usize) -> &[u32] {
         match self.first[state] {
-            NOT_TAKEN => &[],
+            UNEXPLORED => &[],
             first => &self.edges[first as usize..][..usize::from(self.count[state])],
         }
     }
 
-    /// Walks backwards from the goals.
-    pub fn reach(&self) -> Reach {
+    /// Classifies every state as live, unknown or stuck.
+    pub fn reach(&self) -> Reachability {
         let mut open = self.goals.clone();
         self.spread(&mut open);
-        let hopeful = count(&open);
+        let live = count(&open);
         (0..self.states())
-            .filter(|state| self.first[*state] == NOT_TAKEN)
+            .filter(|state| self.first[*state] == UNEXPLORED)
             .for_each(|state| open[state] = true);
         self.spread(&mut open);
-        let unknown = count(&open) - hopeful;
-        let stuck = self.states() - hopeful - unknown;
-        Reach {
-            hopeful,
+        let unknown = count(&open) - live;
+        let stuck = self.states() - live - unknown;
+        Reachability {
+            live,
             unknown,
             stuck,
-            way_to_stuck: (stuck > 0).then(|| self.way_to(|state| !open[state])),
+            path_to_stuck: (stuck > 0).then(|| self.path_to(|state| !open[state])),
         }
     }
 
-    /// Marks everything that leads to a marked state. States are mostly found before those they
-    /// lead to, so a few passes from the last to the first do, and no edge need be stored
-    /// backwards.
+    /// Marks every state that leads to a marked state. Most edges point to higher numbers, so a few
+    /// passes from last to first are enough and no reverse edges are needed.
     fn spread(&self, marked: &mut [bool]) {
         let mut moved = true;
         while moved {
             moved = false;
             for state in (0..self.states()).rev() {
-                if !marked[state]
-                    && self
-                        .steps(state)
-                        .iter()
-                        .any(|to| to & FAULT == 0 && marked[*to as usize])
-                {
+                let leads_on = |to: &u32| to & FAULT == 0 && marked[*to as usize];
+                if !marked[state] && self.steps(state).iter().any(leads_on) {
                     marked[state] = true;
                     moved = true;
                 }
@@ -113,18 +104,17 @@ impl Graph {
         }
     }
 
-    /// The shortest way from the first state to one that is wanted, faults included; there is one,
-    /// for each was found.
-    fn way_to(&self, wanted: impl Fn(usize) -> bool) -> Vec<usize> {
-        const NOBODY: u32 = u32::MAX;
-        let mut from = vec![NOBODY; self.states()];
+    /// Returns the shortest path from state 0 to a matching state. The path may contain faults.
+    fn path_to(&self, matches: impl Fn(usize) -> bool) -> Vec<usize> {
+        const UNVISITED: u32 = u32::MAX;
+        let mut from = vec![UNVISITED; self.states()];
         let mut queue = std::collections::VecDeque::from([0]);
         while let Some(state) = queue.pop_front() {
-            if wanted(state) {
-                return self.way_back(&from, state);
+            if matches(state) {
+                return self.path_back(&from, state);
             }
             for to in self.steps(state).iter().map(|to| (to & !FAULT) as usize) {
-                if to != 0 && from[to] == NOBODY {
+                if to != 0 && from[to] == UNVISITED {
                     from[to] = state as u32;
                     queue.push_back(to);
                 }
@@ -133,19 +123,17 @@ impl Graph {
         unreachable!("every state was found from the first one")
     }
 
-    fn way_back(&self, from: &[u32], mut state: usize) -> Vec<usize> {
-        let mut way = Vec::new();
+    fn path_back(&self, from: &[u32], mut state: usize) -> Vec<usize> {
+        let mut path = Vec::new();
         while state != 0 {
             let before = from[state] as usize;
-            let edge = self
-                .steps(before)
-                .iter()
-                .position(|to| (to & !FAULT) as usize == state);
-            way.push(edge.expect("it was reached over this edge"));
+            let mut edges = self.steps(before).iter();
+            let edge = edges.position(|to| (to & !FAULT) as usize == state);
+            path.push(edge.expect("it was reached over this edge"));
             state = before;
         }
-        way.reverse();
-        way
+        path.reverse();
+        path
     }
 }
 
@@ -157,7 +145,7 @@ fn count(marked: &[bool]) -> usize {
 mod tests {
     use super::*;
 
-    /// States by number, each with its steps (`None`: not taken); the last one is the goal.
+    /// Builds a graph from each state's edges (`None`: unexplored). The last state is the goal.
     fn graph(steps: &[Option<&[(u32, bool)]>]) -> Graph {
         let mut graph = Graph::default();
         for state in 0..steps.len() {
@@ -165,21 +153,21 @@ mod tests {
         }
         for (state, steps) in steps.iter().enumerate() {
             if let Some(steps) = steps {
-                graph.take(state as u32, steps);
+                graph.set_edges(state as u32, steps);
             }
         }
         graph
     }
 
     #[test]
-    fn a_cycle_with_a_way_out_is_no_trap_and_one_without_is() {
+    fn a_cycle_is_stuck_only_without_an_exit() {
         let way_out = graph(&[
             Some(&[(1, false)]),
             Some(&[(0, false), (2, false)]),
             Some(&[]),
         ])
         .reach();
-        assert_eq!((way_out.hopeful, way_out.unknown, way_out.stuck), (3, 0, 0));
+        assert_eq!((way_out.live, way_out.unknown, way_out.stuck), (3, 0, 0));
         // 1 and 2 lead to each other only.
         let steps: [Option<&[(u32, bool)]>; 4] = [
             Some(&[(3, false), (1, false)]),
@@ -188,25 +176,25 @@ mod tests {
             Some(&[]),
         ];
         let round = graph(&steps).reach();
-        assert_eq!((round.hopeful, round.unknown, round.stuck), (2, 0, 2));
-        assert_eq!(round.way_to_stuck, Some(vec![1]));
+        assert_eq!((round.live, round.unknown, round.stuck), (2, 0, 2));
+        assert_eq!(round.path_to_stuck, Some(vec![1]));
     }
 
     #[test]
-    fn nobody_may_wait_for_a_fault_to_get_further() {
+    fn a_fault_does_not_count_as_an_exit() {
         let reach = graph(&[Some(&[(1, false)]), Some(&[(2, true)]), Some(&[])]).reach();
         assert_eq!(
-            (reach.hopeful, reach.stuck, reach.way_to_stuck),
+            (reach.live, reach.stuck, reach.path_to_stuck),
             (1, 2, Some(vec![]))
         );
     }
 
     #[test]
-    fn what_leads_to_steps_not_taken_is_unknown_and_a_dead_end_is_stuck_all_the_same() {
+    fn unexplored_states_are_unknown_and_dead_ends_are_stuck() {
         let reach = graph(&[Some(&[(1, false), (2, true)]), None, Some(&[]), Some(&[])]).reach();
-        assert_eq!((reach.hopeful, reach.unknown, reach.stuck), (1, 2, 1));
+        assert_eq!((reach.live, reach.unknown, reach.stuck), (1, 2, 1));
         assert_eq!(
-            reach.way_to_stuck,
+            reach.path_to_stuck,
             Some(vec![1]),
             "a fault may lead into it"
         );

@@ -1,8 +1,7 @@
-//! Who is who in every configuration: node and segment ids, specs, and where the segment under test
-//! begins.
+//! The fixed node ids, segment ids and placements of the model.
 //!
-//! `N` is the second segment of its range, so that its start is not 0 and an offset is never
-//! mistaken for a count.
+//! The old segment is the second in its range. Its start is not 0, so code that confuses an offset
+//! with a count fails.
 
 use seam_wire::meta::{Binder, SegmentSpec};
 use seam_wire::msg::Decision;
@@ -10,36 +9,53 @@ use seam_wire::topic::TopicConfig;
 use seam_wire::{Epoch, NodeId, Offset, RangeId, SegmentId, TopicId};
 use segd_core::gate::Gate;
 
+/// The range's first segment. It is already sealed in the initial state.
 pub const ROOT: SegmentId = SegmentId(1);
-/// The segment whose end is in question.
-pub const N: SegmentId = SegmentId(2);
-/// The planned successor of N.
-pub const M: SegmentId = SegmentId(3);
-/// With a release: a second candidate of N. In a chain: K, the planned successor of M.
+/// The old segment, whose end the protocol must decide.
+pub const OLD: SegmentId = SegmentId(2);
+/// The new segment: the planned successor of the old segment.
+pub const NEW: SegmentId = SegmentId(3);
+/// A second candidate after the old segment or, in a chain, the successor of the new segment.
 pub const SPARE: SegmentId = SegmentId(4);
 
+/// The first offset of the old segment.
 pub const START: Offset = Offset(5);
-/// Most replicas of a segment.
+/// The most replicas that a segment has.
 pub const REPLICAS: usize = 3;
-/// Recovery epochs there is room for.
+/// The most recovery epochs in any configuration.
 pub const EPOCHS: usize = 3;
-/// Segments that may follow: M, the spare, and one candidate an epoch.
+/// The most successors: the new segment, the spare, and one candidate per recovery epoch.
 pub const SUCCESSORS: usize = 2 + EPOCHS;
 
-/// Where N's primary lives, beside its own replica.
-pub const P_NODE: NodeId = NodeId(1);
-/// N's replicas, as many as it has.
+/// The node of the old primary.
+pub const PRIMARY_NODE: NodeId = NodeId(1);
+/// The nodes of the old segment's replicas. A segment with fewer replicas uses a prefix.
 const SITES: [NodeId; REPLICAS] = [NodeId(1), NodeId(2), NodeId(3)];
 
-/// R and A of a segment.
+/// Returns all possible recovery epochs, from 1.
+pub fn epochs() -> impl Iterator<Item = Epoch> {
+    (1..=EPOCHS as u64).map(Epoch)
+}
+
+/// Returns the index of a successor in the arrays of the model's state.
+pub fn slot(segment: SegmentId) -> usize {
+    (segment.0 - NEW.0) as usize
+}
+
+/// Returns the decision that a segment ends at `end` and is followed by `next`.
+pub fn boundary(end: Offset, next: SegmentId) -> Decision {
+    Decision { end, next }
+}
+
+/// The replica count and ack quorum of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Copies {
+pub struct Replication {
     pub replicas: u8,
     pub ack_quorum: u8,
 }
 
-impl Copies {
-    /// R - A + 1: as many answers fix an end.
+impl Replication {
+    /// Returns the number of replicas whose answers a recovery needs to find the end.
     pub fn recovery_quorum(self) -> usize {
         usize::from(self.replicas - self.ack_quorum) + 1
     }
@@ -53,81 +69,72 @@ impl Copies {
     }
 }
 
-/// The part of a configuration that names segments.
+/// Which segments exist in a configuration, and how they are replicated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Layout {
-    /// Of N, and of what stood before it.
-    pub copies: Copies,
-    /// Of all that may follow N: the topic was altered while N was open, if it differs.
-    pub copies_after: Copies,
-    /// `SPARE` follows M.
+    /// The replication of the old segment and the root.
+    pub copies: Replication,
+    /// The replication of all successors.
+    pub copies_after: Replication,
+    /// Whether `SPARE` exists as the successor of the new segment.
     pub chain: bool,
-    /// `SPARE` follows N.
+    /// Whether `SPARE` is a second candidate, and metad may ask for the release of the first.
     pub release: bool,
-    /// One candidate of N at a time: `SPARE` is prepared once M was given back.
+    /// Whether metad allows one candidate at a time, so that `SPARE` must wait for that release.
     pub one_candidate: bool,
 }
 
 impl Layout {
-    /// N's replicas.
+    /// Returns the nodes that hold the old segment.
     pub fn sites(&self) -> &'static [NodeId] {
         &SITES[..usize::from(self.copies.replicas)]
     }
 
-    /// Agents live on the followers of N, in turn; where there is but one, on its primary's node
-    /// too.
-    pub fn agent_node(&self, epoch: Epoch) -> NodeId {
-        let second = self.sites().get(2).copied().unwrap_or(P_NODE);
-        if epoch.0 % 2 == 1 { SITES[1] } else { second }
+    /// Returns the node that writes the old segment in `epoch`: the primary's node in epoch 0, and
+    /// then each follower in turn. A single follower alternates with the primary's node.
+    pub fn node_of(&self, epoch: Epoch) -> NodeId {
+        match epoch.0 {
+            0 => PRIMARY_NODE,
+            odd if odd % 2 == 1 => SITES[1],
+            _ => self.sites().get(2).copied().unwrap_or(PRIMARY_NODE),
+        }
     }
 
-    /// The candidate of a recovery epoch of N.
+    /// Returns the candidate that metad prepares for the recovery with this epoch.
     pub fn candidate(&self, epoch: Epoch) -> SegmentId {
-        SegmentId(M.0 + u64::from(self.has_spare()) + epoch.0)
+        SegmentId(NEW.0 + u64::from(self.has_spare()) + epoch.0)
     }
 
     pub fn has_spare(&self) -> bool {
         self.chain || self.release
     }
 
-    /// Where a successor stands in arrays.
-    pub fn slot(&self, segment: SegmentId) -> usize {
-        match segment {
-            M => 0,
-            SPARE if self.has_spare() => 1,
-            other => 1 + (other.0 - self.candidate(Epoch(0)).0) as usize,
-        }
+    /// Returns the segment before `id`, which must not be the root.
+    pub fn prior(&self, id: SegmentId) -> SegmentId {
+        self.spec(id).prior.expect("only the root has no prior")
     }
 
-    /// The topic's settings when `id` was prepared.
-    pub fn config_of(&self, id: SegmentId) -> TopicConfig {
-        self.copies_of(id).config()
-    }
-
-    fn copies_of(&self, id: SegmentId) -> Copies {
-        if id <= N {
+    fn copies_of(&self, id: SegmentId) -> Replication {
+        if id <= OLD {
             self.copies
         } else {
             self.copies_after
         }
     }
 
+    /// Returns the spec that metad creates for segment `id`.
     pub fn spec(&self, id: SegmentId) -> SegmentSpec {
         let (prior, attempt, replicas, binder) = match id {
             ROOT => (None, 1, [1, 2, 3], Binder::Root),
-            N => (Some(ROOT), 1, [1, 2, 3], Binder::Primary),
-            M => (Some(N), 1, [4, 5, 6], Binder::Primary),
-            SPARE if self.chain => (Some(M), 1, [6, 4, 5], Binder::Primary),
-            SPARE if self.release => (Some(N), 2, [5, 6, 4], Binder::Primary),
+            OLD => (Some(ROOT), 1, [1, 2, 3], Binder::Primary),
+            NEW => (Some(OLD), 1, [4, 5, 6], Binder::Primary),
+            SPARE if self.chain => (Some(NEW), 1, [6, 4, 5], Binder::Primary),
+            SPARE if self.release => (Some(OLD), 2, [5, 6, 4], Binder::Primary),
             candidate => {
                 let epoch = Epoch(candidate.0 - self.candidate(Epoch(0)).0);
-                let replicas = if epoch.0 % 2 == 1 {
-                    [5, 6, 4]
-                } else {
-                    [6, 4, 5]
-                };
+                let replicas = [[6, 4, 5], [5, 6, 4]][epoch.0 as usize % 2];
                 let attempt = 1 + u32::from(self.release) + epoch.0 as u32;
-                (Some(N), attempt, replicas, Binder::Recovery(epoch))
+                (Some(OLD), attempt, replicas, Binder::Recovery(epoch))
             }
         };
         let copies = self.copies_of(id);
@@ -137,34 +144,20 @@ impl Layout {
             range: RangeId(1),
             prior,
             attempt,
-            replicas: replicas[..usize::from(copies.replicas)]
-                .iter()
-                .copied()
-                .map(NodeId)
-                .collect(),
+            replicas: replicas.map(NodeId)[..usize::from(copies.replicas)].to_vec(),
             ack_quorum: copies.ack_quorum,
             binder,
             config: copies.config(),
         }
     }
 
-    /// The gate of `id` behind its prior.
+    /// Returns the initial gate of `id`. Only the old segment's gate starts open.
     pub fn gate(&self, id: SegmentId) -> Gate {
-        let prior = self
-            .spec(id)
-            .prior
-            .expect("R4: every segment here but the root has a prior");
-        let prior = self.spec(prior);
-        Gate::after(id, prior.replicas, prior.ack_quorum)
-    }
-
-    /// N's gate: the root was decided before the model begins.
-    pub fn open_gate(&self) -> Gate {
-        let mut gate = self.gate(N);
-        gate.decided(Decision {
-            end: START,
-            next: N,
-        });
+        let prior = self.spec(self.prior(id));
+        let mut gate = Gate::after(id, prior.replicas, prior.ack_quorum);
+        if id == OLD {
+            gate.decided(boundary(START, OLD));
+        }
         gate
     }
 }

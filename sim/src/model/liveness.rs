@@ -1,73 +1,114 @@
-//! From every state the head can still move on, whatever was lost or late before: asked of the
-//! graph of a configuration.
+//! Checks that from every state a successor can still become the head and commit.
 //!
-//! Crashes and lost disks may lead into a state and must not be needed to leave it.
+//! The search builds the state graph depth first. That keeps few whole states in memory, and a
+//! search that hits its bound has finished most of the paths that it started. A crash or a lost
+//! disk may lead into a state, but does not count as a way out of it.
 
-use super::config::Config;
-use super::properties::{LIVE, head_can_go_on};
-use super::reach::{Found, search};
-use super::roll::Roll;
+use super::check::write_path;
+use super::config::ModelConfig;
+use super::graph::{Graph, Reachability};
+use super::properties::{LIVE, head_can_commit};
+use super::roll::RollModel;
+use super::shared::hash_of;
+use super::state::ModelState;
 use super::step::Action;
-use segd_core::traps::{self, Trap};
+use seam_wire::traps::{self, Trap};
+use stateright::Model;
+use std::collections::HashMap;
 use std::fmt;
 use std::time::Instant;
 
-/// What came of one configuration.
-pub struct Liveness {
-    pub config: Config,
-    pub seconds: f64,
-    pub found: Found<Action>,
+/// The most states in a graph. With their edges they take about 3 GiB.
+const MAX_STATES: usize = 58_000_000;
+
+/// The result of the liveness check of one configuration.
+pub struct LivenessReport {
+    config: ModelConfig,
+    /// The wall-clock time of the check.
+    seconds: f64,
+    /// The number of distinct states found.
+    states: usize,
+    /// The number of steps explored.
+    pub edges: usize,
+    /// Whether the search explored every reachable state.
+    pub exhausted: bool,
+    /// How many states can and cannot make progress.
+    pub reach: Reachability,
+    /// The shortest path from the initial state to a stuck state. Empty if no state is stuck.
+    path: Vec<Action>,
 }
 
-/// Searches until `most_edges` steps were taken. One trap a process: the switch in the machines is
-/// global.
-pub fn check_liveness(config: Config, trap: Trap, most_edges: usize) -> Liveness {
+/// Explores about `max_edges` steps at most. Activates `trap` for the whole process.
+pub fn check_liveness(config: ModelConfig, trap: Trap, max_edges: usize) -> LivenessReport {
     traps::activate(trap);
-    let begun = Instant::now();
-    let roll = Roll::new(config, trap);
-    let is_fault =
-        |action: &Action| matches!(action, Action::Crash { .. } | Action::LoseDisk { .. });
-    let found = search(&roll, most_edges, |w| head_can_go_on(&roll, w), is_fault);
-    Liveness {
+    let began = Instant::now();
+    let model = RollModel { config, trap };
+    let mut graph = Graph::default();
+    let exhausted = explore(&model, &mut graph, max_edges);
+    let reach = graph.reach();
+    let (mut state, mut path) = (ModelState::initial(&config), Vec::new());
+    for edge in reach.path_to_stuck.iter().flatten() {
+        let (action, next) = model.next_steps(&state).swap_remove(*edge);
+        state = next;
+        path.push(action);
+    }
+    LivenessReport {
         config,
-        seconds: begun.elapsed().as_secs_f64(),
-        found,
+        seconds: began.elapsed().as_secs_f64(),
+        states: graph.states(),
+        edges: graph.edges(),
+        exhausted,
+        reach,
+        path,
     }
 }
 
-impl Liveness {
-    pub fn holds(&self) -> bool {
-        self.found.stuck.is_none()
-    }
-}
-
-impl fmt::Display for Liveness {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Found {
-            states,
-            edges,
-            exhausted,
-            reach,
-            stuck,
-        } = &self.found;
-        let end = if *exhausted { "exhausted" } else { "bounded" };
-        let verdict = if self.holds() { "goes on" } else { "STUCK" };
-        let (name, seconds, unknown) = (self.config.name, self.seconds, reach.unknown);
-        writeln!(
-            f,
-            "{name:<20} {verdict} {end:<9} states {edges:>10} unique {states:>10} unknown {unknown:>7} {seconds:>7.1} s"
-        )?;
-        if let Some(path) = stuck {
-            writeln!(
-                f,
-                "  broken: {LIVE}: {} states are stuck, the nearest after {} steps",
-                reach.stuck,
-                path.len()
-            )?;
-            for (nth, action) in path.iter().enumerate() {
-                writeln!(f, "    {:>3} {action:?}", nth + 1)?;
+/// Fills `graph`, and returns whether it holds every reachable state.
+fn explore(model: &RollModel, graph: &mut Graph, max_edges: usize) -> bool {
+    let first = ModelState::initial(&model.config);
+    // Like the safety checker, this search identifies a state by its 64-bit hash.
+    let mut ids = HashMap::from([(hash_of(&first), graph.add(head_can_commit(&first)))]);
+    let mut todo = vec![(0, first)];
+    let (mut actions, mut steps) = (Vec::new(), Vec::new());
+    while graph.edges() < max_edges && graph.states() < MAX_STATES {
+        let Some((id, state)) = todo.pop() else { break };
+        model.actions(&state, &mut actions);
+        for action in actions.drain(..) {
+            let is_fault = matches!(action, Action::Crash { .. } | Action::LoseDisk { .. });
+            if let Some(next) = model.next_state(&state, action) {
+                let to = *ids.entry(hash_of(&next)).or_insert_with(|| {
+                    let id = graph.add(head_can_commit(&next));
+                    todo.push((id, next));
+                    id
+                });
+                steps.push((to, is_fault));
             }
         }
-        Ok(())
+        graph.set_edges(id, &steps);
+        steps.clear();
+    }
+    todo.is_empty()
+}
+
+impl LivenessReport {
+    /// Returns whether the search found no stuck state.
+    pub fn holds(&self) -> bool {
+        self.reach.stuck == 0
+    }
+}
+
+impl fmt::Display for LivenessReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let end = super::check::extent(self.exhausted);
+        let verdict = if self.holds() { "live" } else { "STUCK" };
+        writeln!(
+            f,
+            "{:<20} {verdict:<5} {end:<9} states {:>10} unique {:>10} unknown {:>7} {:>7.1} s",
+            self.config.name, self.edges, self.states, self.reach.unknown, self.seconds
+        )?;
+        match self.reach.stuck {
+            0 => Ok(()),
+            stuck => write_path(f, &format!("{LIVE} ({stuck} stuck states)"), &self.path),
+        }
     }
 }

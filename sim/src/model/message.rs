@@ -1,9 +1,9 @@
-//! Messages, and the network: the set of all that were ever sent.
+//! The model's messages and its network.
 //!
-//! Nothing leaves the set, so each message may arrive late, again and again, or never. A message
-//! without an addressee may arrive at each of those it could concern.
+//! The network is the set of all messages ever sent. Delivery does not remove a message, so each
+//! may arrive late, repeatedly or never, at any actor that it concerns.
 
-use super::layout::{Layout, N, P_NODE};
+use super::layout::{Layout, OLD, PRIMARY_NODE};
 use super::shared::hash_of;
 use seam_wire::meta::Binder;
 use seam_wire::msg::{Decision, ReplicaTail, SealEntry};
@@ -12,14 +12,15 @@ use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-/// Most records a segment gets in the model.
-const ROOM: usize = 7;
+/// The most records in a log of the model.
+const MAX_RECORDS: usize = 7;
 
-/// Records by name: a name tells who wrote it, and when.
+/// A short list of records. Each record is a one-byte name (see `record_name`).
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Records {
     len: u8,
-    names: [u8; ROOM],
+    /// The first `len` elements are the records. The rest are 0.
+    names: [u8; MAX_RECORDS],
 }
 
 impl Records {
@@ -40,15 +41,18 @@ impl Records {
         self.len == 0
     }
 
-    /// Records `[from, to)` counted from 0, as far as there are such.
+    /// Returns the records at positions `from..to`, or fewer if the list is shorter.
     pub fn slice(&self, from: u64, to: u64) -> Records {
-        let mut part = Records::default();
-        self.names()
-            .iter()
-            .take(to as usize)
-            .skip(from as usize)
-            .for_each(|name| part.push(*name));
-        part
+        let prefix = self.names().iter().take(to as usize);
+        prefix.skip(from as usize).copied().collect()
+    }
+}
+
+impl FromIterator<u8> for Records {
+    fn from_iter<I: IntoIterator<Item = u8>>(names: I) -> Self {
+        let mut records = Records::default();
+        names.into_iter().for_each(|name| records.push(name));
+        records
     }
 }
 
@@ -58,112 +62,85 @@ impl fmt::Debug for Records {
     }
 }
 
+/// A message. It concerns the old segment unless it names another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Msg {
-    /// The writer of `epoch` to N's replicas.
-    Replicate {
-        epoch: Epoch,
-        base: Offset,
-        records: Records,
-        seal: Option<SealEntry>,
-    },
-    /// A replica of N to the writer of `epoch`.
+    /// The primary or agent of the epoch sends the replicas records that start at the offset,
+    /// optionally followed by the seal entry.
+    Replicate(Epoch, Offset, Records, Option<SealEntry>),
+    /// Replica `node` tells the primary or agent of `epoch` that its records below `end` are
+    /// durable. `sealed` says whether the seal entry is durable too.
     Stored {
         node: NodeId,
         epoch: Epoch,
         end: Offset,
         sealed: bool,
     },
-    /// A replica of `prior` to the primary of `seal.next`.
-    SealHeld {
-        prior: SegmentId,
-        node: NodeId,
-        seal: SealEntry,
-    },
-    /// To the primary of `segment`; with the log below `end`, as far as the producer table tells of
-    /// it.
-    Begin {
-        segment: SegmentId,
-        by: Binder,
-        end: Offset,
-        below: Records,
-    },
-    /// N's primary to N's replicas.
+    /// The segment's replica on the node tells the successor that it holds the seal entry.
+    SealHeld(SegmentId, NodeId, SealEntry),
+    /// Tells a candidate, under the sender's right to begin it, to start at the offset. The records
+    /// are the log below that offset and stand for the producer table.
+    Begin(SegmentId, Binder, Offset, Records),
+    /// The old primary tells its replicas that the segment is decided.
     Decided { decision: Decision },
-    /// An agent to N's replicas.
+    /// An agent asks the replicas to refuse lower epochs.
     Fence { epoch: Epoch },
-    /// A replica of N to the agent of `epoch`.
+    /// Replica `node` confirms the fence to the agent of `epoch` and says what it holds.
     Promised {
         node: NodeId,
         epoch: Epoch,
         tail: ReplicaTail,
     },
 
-    /// To metad: a primary's segment is decided.
-    Sealed {
-        segment: SegmentId,
-        decision: Decision,
-    },
-    /// To metad: an agent fixed N's end.
+    /// A primary reports to metad that its segment is decided.
+    Sealed(SegmentId, Decision),
+    /// An agent reports the result of its recovery to metad.
     Recovered { epoch: Epoch, decision: Decision },
-    /// To metad: N's primary will never choose this candidate.
+    /// The old primary promises metad never to choose this candidate.
     Released { segment: SegmentId },
 
-    /// metad to all: decided and recorded.
-    Recorded {
-        segment: SegmentId,
-        decision: Decision,
-    },
-    /// metad to N's primary: the spare is ready.
+    /// metad publishes that it has sealed the segment.
+    Recorded(SegmentId, Decision),
+    /// metad tells the old primary that the spare candidate is ready.
     SpareReady,
-    /// metad to N's primary: give it back.
+    /// metad asks the old primary to release this candidate.
     ReleaseAsked { segment: SegmentId },
-    /// metad to the primary of `segment`.
+    /// metad tells the old primary and the candidate's primary that the candidate is reclaimed.
     Reclaimed { segment: SegmentId },
 }
 
 impl Msg {
-    /// The node whose process says it, and says it again until it is heard. `None`: metad, or a
-    /// node that never fails here.
-    pub fn speaker(&self, layout: &Layout) -> Option<NodeId> {
-        let writer = |epoch: Epoch| {
-            if epoch == Epoch::PRIMARY {
-                P_NODE
-            } else {
-                layout.agent_node(epoch)
-            }
-        };
-        let primary = |segment: SegmentId| (segment == N).then_some(P_NODE);
+    /// Returns the sending node, or `None` if the sender is metad or a successor, which never
+    /// crash.
+    pub fn sender(&self, layout: &Layout) -> Option<NodeId> {
+        let writer = |epoch| layout.node_of(epoch);
+        let primary = |segment: SegmentId| (segment == OLD).then_some(PRIMARY_NODE);
         match *self {
-            Msg::Replicate { epoch, .. } | Msg::Fence { epoch } | Msg::Recovered { epoch, .. } => {
-                Some(writer(epoch))
-            }
+            Msg::Replicate(epoch, ..) | Msg::Fence { epoch } => Some(writer(epoch)),
+            Msg::Recovered { epoch, .. } => Some(writer(epoch)),
             Msg::Stored { node, .. } | Msg::Promised { node, .. } => Some(node),
-            Msg::SealHeld { prior, node, .. } => (prior == N).then_some(node),
-            Msg::Begin {
-                by: Binder::Recovery(epoch),
-                ..
-            } => Some(writer(epoch)),
-            Msg::Begin { segment, .. } => layout.spec(segment).prior.and_then(primary),
-            Msg::Sealed { segment, .. } => primary(segment),
-            Msg::Decided { .. } | Msg::Released { .. } => Some(P_NODE),
-            Msg::Recorded { .. }
-            | Msg::SpareReady
-            | Msg::ReleaseAsked { .. }
-            | Msg::Reclaimed { .. } => None,
+            Msg::SealHeld(prior, node, _) => (prior == OLD).then_some(node),
+            Msg::Begin(_, Binder::Recovery(epoch), ..) => Some(writer(epoch)),
+            Msg::Begin(segment, ..) => primary(layout.prior(segment)),
+            Msg::Sealed(segment, _) => primary(segment),
+            Msg::Decided { .. } | Msg::Released { .. } => Some(PRIMARY_NODE),
+            Msg::Recorded(..) | Msg::SpareReady => None,
+            Msg::ReleaseAsked { .. } | Msg::Reclaimed { .. } => None,
         }
     }
 }
 
 /// The set of all messages ever sent.
-#[derive(Clone, Default)]
-pub struct Net {
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MessageSet {
+    /// The XOR of the hashes of all messages.
     hash: u64,
+    /// The messages in sorted order, shared between states until one changes the set.
     sent: Arc<Vec<Msg>>,
 }
 
-impl Net {
-    /// True if it was never sent before.
+impl MessageSet {
+    /// Adds a message. Returns `true` if it was not in the set.
     pub fn insert(&mut self, msg: Msg) -> bool {
         let Err(at) = self.sent.binary_search(&msg) else {
             return false;
@@ -173,13 +150,10 @@ impl Net {
         true
     }
 
-    /// Those that are not kept never arrive any more.
+    /// Removes the messages that `keep` rejects, so that they never arrive again.
     pub fn retain(&mut self, keep: impl Fn(&Msg) -> bool) {
-        self.hash = self
-            .iter()
-            .filter(&keep)
-            .fold(0, |hash, msg| hash ^ hash_of(&msg));
         Arc::make_mut(&mut self.sent).retain(keep);
+        self.hash = self.iter().fold(0, |hash, msg| hash ^ hash_of(&msg));
     }
 
     pub fn iter(&self) -> impl Iterator<Item = Msg> + '_ {
@@ -187,22 +161,8 @@ impl Net {
     }
 }
 
-impl Hash for Net {
+impl Hash for MessageSet {
     fn hash<H: Hasher>(&self, state: &mut H) {
         state.write_u64(self.hash);
-    }
-}
-
-impl PartialEq for Net {
-    fn eq(&self, other: &Self) -> bool {
-        self.hash == other.hash && self.sent == other.sent
-    }
-}
-
-impl Eq for Net {}
-
-impl fmt::Debug for Net {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_set().entries(self.sent.iter()).finish()
     }
 }

@@ -1,11 +1,8 @@
-//! metad in the model: its real state under real commands, or a bare register.
+//! metad in the model: either its real state machine or a minimal register.
 //!
-//! `Real` applies `metad_core` commands. `Register` is the least the protocol asks of metad: the
-//! first `CommitRoll` of a candidate by one who may choose it wins. It does not take back
-//! candidates of superseded epochs, as the real one does, so it allows more; the protocol must hold
-//! over it too.
+//! Methods that return messages return what metad publishes after the change.
 
-use super::layout::{Layout, M, N, ROOT, SPARE, START};
+use super::layout::{Layout, NEW, OLD, ROOT, SPARE, START, boundary};
 use super::message::Msg;
 use metad_core::{Command, Limits, Meta, OpeningStats, Outcome, RollBy};
 use seam_wire::meta::{Binder, MetaItem, SegmentSpec, SegmentState};
@@ -14,21 +11,20 @@ use seam_wire::{Epoch, Incarnation, NodeId, SegmentId, TopicId};
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Metad {
+    /// The real state, changed by real commands.
     Real(Box<Meta>),
-    Register {
-        epoch: Epoch,
-        decided: Option<Decision>,
-    },
+    /// The least that the protocol needs from metad: the first permitted decision for the old
+    /// segment wins. The register does not reclaim the candidates of superseded epochs, so it
+    /// allows more behavior than the real metad.
+    Register(MetadFacts),
 }
 
-const LIFE: Incarnation = Incarnation(1);
+const INCARNATION: Incarnation = Incarnation(1);
 
 fn must(meta: &mut Meta, command: Command) {
     let outcome = meta.apply(&command).outcome;
-    assert!(
-        !matches!(outcome, Outcome::Refused { .. }),
-        "the model begins in a lawful state: {command:?}: {outcome:?}"
-    );
+    let refused = matches!(outcome, Outcome::Refused { .. });
+    assert!(!refused, "metad refused {command:?}: {outcome:?}");
 }
 
 fn commit_roll(segment: SegmentId, decision: Decision, by: RollBy) -> Command {
@@ -61,124 +57,96 @@ fn ready(layout: &Layout, segment: SegmentId) -> Command {
     Command::MarkReady {
         segment,
         open_on: layout.spec(segment).replicas,
-        incarnation: LIFE,
+        incarnation: INCARNATION,
         opening,
     }
 }
 
 impl Metad {
-    pub fn register() -> Self {
-        Metad::Register {
-            epoch: Epoch::PRIMARY,
-            decided: None,
-        }
-    }
-
-    /// N is open at `START`, M (and the spare) stand ready.
+    /// Returns a real metad in which the old segment is open and the planned candidates are ready.
     pub fn real(layout: &Layout) -> Self {
-        let limits = Limits {
-            candidates: if layout.one_candidate {
-                1
-            } else {
-                Limits::default().candidates
-            },
-            ..Limits::default()
-        };
+        let mut limits = Limits::default();
+        if layout.one_candidate {
+            limits.candidates = 1;
+        }
         let mut meta = Meta::new(limits);
         for id in 1..=6 {
-            let (name, addr, domain) = (format!("segd-{id}"), format!("a:{id}"), format!("d-{id}"));
-            must(
-                &mut meta,
-                Command::RegisterNode {
-                    id: NodeId(id),
-                    name,
-                    addr,
-                    domain,
-                    incarnation: LIFE,
-                },
-            );
+            let register = Command::RegisterNode {
+                id: NodeId(id),
+                name: format!("segd-{id}"),
+                addr: format!("a:{id}"),
+                domain: format!("d-{id}"),
+                incarnation: INCARNATION,
+            };
+            must(&mut meta, register);
         }
-        let placements = vec![layout.spec(ROOT).replicas];
-        let config = layout.config_of(ROOT);
-        must(
-            &mut meta,
-            Command::CreateTopic {
-                id: TopicId(1),
-                name: "t".into(),
-                config,
-                placements,
-            },
-        );
+        let create = Command::CreateTopic {
+            id: TopicId(1),
+            name: "t".into(),
+            config: layout.spec(ROOT).config,
+            placements: vec![layout.spec(ROOT).replicas],
+        };
+        must(&mut meta, create);
         must(&mut meta, ready(layout, ROOT));
-        let mut segments = vec![N, M];
+        let mut segments = vec![OLD, NEW];
         segments.extend((layout.has_spare() && !layout.one_candidate).then_some(SPARE));
         for id in segments {
             let spec = layout.spec(id);
             must(&mut meta, prepare(&spec));
             must(&mut meta, ready(layout, id));
-            if id == N {
-                must(
-                    &mut meta,
-                    commit_roll(
-                        ROOT,
-                        Decision {
-                            end: START,
-                            next: N,
-                        },
-                        RollBy::Planned,
-                    ),
-                );
-                let (expected, config) = (layout.config_of(N), layout.config_of(M));
-                must(
-                    &mut meta,
-                    Command::AlterTopic {
-                        topic: TopicId(1),
-                        expected,
-                        config,
-                    },
-                );
+            if id == OLD {
+                let seal_root = commit_roll(ROOT, boundary(START, OLD), RollBy::Planned);
+                must(&mut meta, seal_root);
+                let alter = Command::AlterTopic {
+                    topic: TopicId(1),
+                    expected: layout.spec(OLD).config,
+                    config: layout.spec(NEW).config,
+                };
+                must(&mut meta, alter);
             }
-            let seen = meta.segment(id).map(|view| view.spec);
-            assert_eq!(
-                seen.as_ref(),
-                Some(&spec),
-                "the model's own spec is metad's"
-            );
+            assert_eq!(meta.segment(id).map(|view| view.spec), Some(spec));
         }
         meta.forget_version();
         Metad::Real(Box::new(meta))
     }
 
-    fn apply(meta: &mut Meta, command: &Command) -> Vec<Msg> {
+    /// Applies a command to the real metad. The register ignores it.
+    pub fn apply(&mut self, command: &Command) -> Vec<Msg> {
+        let Metad::Real(meta) = self else {
+            return Vec::new();
+        };
         let applied = meta.apply(command);
         meta.forget_version();
         applied.items.iter().filter_map(view_of).collect()
     }
 
-    /// A report asks for `segment`'s decision to be recorded. What the watchers are told.
-    pub fn commit(
-        &mut self,
-        layout: &Layout,
-        segment: SegmentId,
-        decision: Decision,
-        by: RollBy,
-    ) -> Vec<Msg> {
-        match self {
-            Metad::Real(meta) => Self::apply(meta, &commit_roll(segment, decision, by)),
-            Metad::Register { epoch, decided } => {
-                if segment != N
-                    || decided.is_some()
-                    || !may_choose(layout, decision.next, by, *epoch)
-                {
-                    return Vec::new();
-                }
-                *decided = Some(decision);
-                vec![Msg::Recorded { segment, decision }]
+    /// Handles a `Sealed`, `Recovered` or `Released` report.
+    pub fn on_report(&mut self, layout: &Layout, report: Msg) -> Vec<Msg> {
+        let (segment, decision, by) = match report {
+            Msg::Sealed(segment, decision) => (segment, decision, RollBy::Planned),
+            Msg::Recovered { epoch, decision } => (OLD, decision, RollBy::Recovery(epoch)),
+            Msg::Released { segment } => {
+                return self.apply(&Command::Released {
+                    segment,
+                    node: layout.spec(OLD).primary(),
+                    incarnation: INCARNATION,
+                });
             }
+            other => unreachable!("metad received {other:?}"),
+        };
+        let Metad::Register(facts) = self else {
+            return self.apply(&commit_roll(segment, decision, by));
+        };
+        let permitted = may_choose(layout, decision.next, by, facts.epoch);
+        if segment != OLD || facts.decided.is_some() || !permitted {
+            return Vec::new();
         }
+        facts.decided = Some(decision);
+        vec![Msg::Recorded(segment, decision)]
     }
 
-    /// Prepares a planned candidate, ready at once. False: refused, for there is one too many.
+    /// Prepares a candidate and marks it ready. Returns `false` if metad's limit on candidates
+    /// forbids it, and always for the register.
     pub fn prepare(&mut self, layout: &Layout, segment: SegmentId) -> bool {
         let Metad::Real(meta) = self else {
             return false;
@@ -192,158 +160,91 @@ impl Metad {
         is_prepared
     }
 
-    /// Appoints the agent of `epoch`, its candidate ready at once.
+    /// Appoints the recovery agent of `epoch` and marks its candidate ready.
     pub fn appoint(&mut self, layout: &Layout, epoch: Epoch) {
         match self {
             Metad::Real(meta) => {
                 let candidate = layout.candidate(epoch);
-                let replicas = layout.spec(candidate).replicas;
-                let expected_epoch = Epoch(epoch.0 - 1);
-                let (agent, agent_incarnation, trace) = (layout.agent_node(epoch), LIFE, None);
                 let recover = Command::Recover {
-                    segment: N,
-                    agent,
-                    agent_incarnation,
-                    expected_epoch,
-                    replicas,
-                    trace,
+                    segment: OLD,
+                    agent: layout.node_of(epoch),
+                    agent_incarnation: INCARNATION,
+                    expected_epoch: Epoch(epoch.0 - 1),
+                    replicas: layout.spec(candidate).replicas,
+                    trace: None,
                     loss_accepted: false,
                 };
                 let outcome = meta.apply(&recover).outcome;
-                assert_eq!(
-                    outcome,
-                    Outcome::Appointed { epoch, candidate },
-                    "an undecided segment gets its agent"
-                );
+                assert_eq!(outcome, Outcome::Appointed { epoch, candidate });
                 must(meta, ready(layout, candidate));
                 meta.forget_version();
             }
-            Metad::Register { epoch: current, .. } => *current = epoch,
+            Metad::Register(facts) => facts.epoch = epoch,
         }
     }
 
-    pub fn ask_release(&mut self, segment: SegmentId) -> Vec<Msg> {
-        match self {
-            Metad::Real(meta) => Self::apply(meta, &Command::AskRelease { segment }),
-            Metad::Register { .. } => Vec::new(),
-        }
-    }
-
-    pub fn released(&mut self, segment: SegmentId, node: NodeId) -> Vec<Msg> {
-        match self {
-            Metad::Real(meta) => Self::apply(
-                meta,
-                &Command::Released {
-                    segment,
-                    node,
-                    incarnation: LIFE,
-                },
-            ),
-            Metad::Register { .. } => Vec::new(),
-        }
-    }
-
-    /// What the model asks of this state, all at once.
-    pub fn facts(&self) -> Facts {
-        match self {
-            Metad::Real(meta) => {
-                let view = meta
-                    .segment(N)
-                    .expect("R10: what is not trimmed is not forgotten");
-                let gone = |segment| {
-                    let state = meta.segment(segment).map(|view| view.state);
-                    matches!(
-                        state,
-                        None | Some(SegmentState::Reclaiming | SegmentState::Reclaimed)
-                    )
-                };
-                Facts {
-                    decided: sealed(&view.state),
-                    decided_m: meta.segment(M).and_then(|view| sealed(&view.state)),
-                    epoch: view
-                        .recovery
-                        .map_or(Epoch::PRIMARY, |recovery| recovery.epoch),
-                    release_asked: meta.segment(M).is_some_and(|view| view.release_asked),
-                    m_is_gone: gone(M),
-                }
-            }
-            Metad::Register { epoch, decided } => Facts {
-                decided: *decided,
-                epoch: *epoch,
-                ..Facts::default()
-            },
+    /// Extracts the parts of the state that the model reads.
+    pub fn facts(&self) -> MetadFacts {
+        let meta = match self {
+            Metad::Real(meta) => meta,
+            Metad::Register(facts) => return *facts,
+        };
+        let old = meta.segment(OLD).expect("R10: an untrimmed segment exists");
+        let new = meta.segment(NEW);
+        MetadFacts {
+            decided: old.state.decision(),
+            new_decided: new.as_ref().and_then(|view| view.state.decision()),
+            epoch: old.recovery.map_or(Epoch::PRIMARY, |latest| latest.epoch),
+            release_asked: new.as_ref().is_some_and(|view| view.release_asked),
+            new_reclaimed: new.is_none_or(|view| view.state.is_abandoned()),
         }
     }
 }
 
-/// What metad's state says.
+/// The parts of metad's state that actions and properties depend on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Facts {
-    /// N's end and next.
+pub struct MetadFacts {
+    /// The recorded decision of the old segment.
     pub decided: Option<Decision>,
-    /// M's end and next.
-    pub decided_m: Option<Decision>,
-    /// The latest recovery of N.
+    /// The recorded decision of the new segment.
+    pub new_decided: Option<Decision>,
+    /// The epoch of the old segment's latest recovery, or 0 if there was none.
     pub epoch: Epoch,
-    /// M's binder is asked to give it back.
+    /// Whether metad has asked the old primary to release the new segment.
     pub release_asked: bool,
-    /// M is taken back, or being taken back.
-    pub m_is_gone: bool,
+    /// Whether the new segment is reclaimed or being reclaimed.
+    pub new_reclaimed: bool,
 }
 
-impl Facts {
+impl MetadFacts {
     pub fn decision(&self, segment: SegmentId) -> Option<Decision> {
         match segment {
-            N => self.decided,
-            M => self.decided_m,
+            OLD => self.decided,
+            NEW => self.new_decided,
             _ => None,
         }
     }
 }
 
-fn sealed(state: &SegmentState) -> Option<Decision> {
-    match *state {
-        SegmentState::Sealed { end, next, .. } | SegmentState::Trimmed { end, next, .. } => {
-            Some(Decision { end, next })
-        }
-        SegmentState::Planned
-        | SegmentState::Ready { .. }
-        | SegmentState::Open { .. }
-        | SegmentState::Reclaiming
-        | SegmentState::Reclaimed => None,
-    }
-}
-
-/// What a changed view tells those that watch.
+/// Converts a changed view to a message, if the change matters to the model.
 fn view_of(item: &MetaItem) -> Option<Msg> {
     let MetaItem::Segment(view) = item else {
         return None;
     };
     let segment = view.spec.id;
-    match view.state {
-        SegmentState::Sealed { end, next, .. } | SegmentState::Trimmed { end, next, .. } => {
-            Some(Msg::Recorded {
-                segment,
-                decision: Decision { end, next },
-            })
-        }
-        // A recovery's candidate opens only by metad's own word, which it will not get any more.
-        SegmentState::Reclaiming | SegmentState::Reclaimed
-            if view.spec.binder == Binder::Primary =>
-        {
-            Some(Msg::Reclaimed { segment })
-        }
-        SegmentState::Ready { .. } if view.release_asked => Some(Msg::ReleaseAsked { segment }),
-        SegmentState::Reclaiming
-        | SegmentState::Reclaimed
-        | SegmentState::Planned
-        | SegmentState::Ready { .. }
-        | SegmentState::Open { .. } => None,
+    if let Some(decision) = view.state.decision() {
+        Some(Msg::Recorded(segment, decision))
+    } else if view.state.is_abandoned() {
+        // A recovery's candidate needs no message, because only metad can open its gate.
+        (view.spec.binder == Binder::Primary).then_some(Msg::Reclaimed { segment })
+    } else {
+        let is_ready = matches!(view.state, SegmentState::Ready { .. });
+        (is_ready && view.release_asked).then_some(Msg::ReleaseAsked { segment })
     }
 }
 
-/// R13 as the register checks it: anyone may name what the primary chose, an agent its own
-/// candidate beside.
+/// Any report may name a planned candidate as successor, but only an agent may name its own
+/// candidate (invariant R13).
 fn may_choose(layout: &Layout, next: SegmentId, by: RollBy, current: Epoch) -> bool {
     match (by, layout.spec(next).binder) {
         (RollBy::Planned, Binder::Primary) => true,

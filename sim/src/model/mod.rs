@@ -1,14 +1,12 @@
-//! The roll protocol under a model checker: the real machines of `segd-core` and the real state of
-//! metad, every order of steps and messages, within small bounds.
+//! Model checking of the roll protocol: every order of steps and messages, within small bounds.
 //!
-//! One segment N with its primary P and its replicas; its planned successor M; recoveries of N,
-//! each with an agent and a candidate of its own; metad. The model holds no rule of the protocol:
-//! `step` carries words between the machines as a node's shell does, `ghost` remembers what an
-//! observer saw, `properties` say what must hold. The network is the set of all messages ever sent,
-//! so any of them may be late, repeated or lost; journals are queues whose completion is a step.
+//! The actors are an old segment's primary and replicas, its planned successor (the new segment),
+//! recovery agents with one candidate each, and metad. They are the real machines of `segd-core`
+//! and `metad-core`. `step` only passes messages between them, `ghost` records the history, and
+//! `properties` says what must hold. Any message may be late, repeated or lost, and the completion
+//! of each journal write is a step of its own.
 //!
-//! Left out: time and load (`marks`), what readers fetch, producers beyond two. M's own replicas
-//! never fail.
+//! The model leaves out time, load and reads. The replicas of successors never fail.
 
 mod actions;
 mod check;
@@ -20,40 +18,38 @@ mod liveness;
 mod message;
 mod metad;
 mod properties;
-mod reach;
 mod roll;
 mod shared;
 mod site;
+mod state;
 mod step;
 mod trap;
-mod world;
 
-pub use check::{Failure, Report, Until, check};
-pub use config::{ALL, Config, named};
-pub use liveness::{Liveness, check_liveness};
+pub use check::{Failure, SafetyReport, Until, check};
+pub use config::{ALL, ModelConfig, named};
+pub use liveness::{LivenessReport, check_liveness};
 pub use properties::LIVE;
-pub use trap::{CASES, Case, TRAP_BOUND};
+pub use trap::{TRAP_BOUND, TrapCase};
 
 use anyhow::{Context, bail};
 use segd_core::traps::Trap;
 
-/// `sim model`: explore the roll protocol's states.
+/// The options of `sim model`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct ModelArgs {
-    /// Configurations to check, by name. Without any: all of them.
+    /// A configuration to check; may be repeated [default: all].
     #[arg(long, value_name = "NAME")]
     config: Vec<String>,
-    /// Explore every state, however many. Without it each configuration has its own bound.
+    /// Explore every state instead of stopping at each configuration's bound.
     #[arg(long, conflicts_with = "max_states")]
     all: bool,
-    /// Stop after so many generated states in each configuration.
-    #[arg(long, value_name = "N")]
+    /// Stop each configuration after generating this number of states.
+    #[arg(long, value_name = "COUNT")]
     max_states: Option<usize>,
-    /// Put one trap back, in the configuration that shows it unless another is named: those of
-    /// `--list`.
+    /// Switch on a known bug from `--list`. Also selects a configuration, unless one is given.
     #[arg(long, value_name = "TRAP")]
     trap: Option<String>,
-    /// Threads of the checker.
+    /// The number of threads.
     #[arg(long, default_value_t = 2)]
     threads: usize,
     /// List the configurations and the traps.
@@ -61,60 +57,42 @@ pub struct ModelArgs {
     list: bool,
 }
 
-/// Checks what was asked for and prints what came of each. An error when a property fails or
-/// something was never reached.
+/// Checks the selected configurations and prints the results. Fails if a property is violated or a
+/// witness is not reached.
 pub fn run(args: ModelArgs) -> anyhow::Result<()> {
     if args.list {
         list();
         return Ok(());
     }
-    let case = match &args.trap {
-        Some(name) => {
-            Some(Case::named(name).with_context(|| format!("no trap {name:?}: see --list"))?)
-        }
-        None => None,
-    };
+    let trap = args.trap.as_deref().map(crate::traps::named).transpose()?;
+    let case = trap.map(|trap| TrapCase::of(trap).context("the model lacks this trap: see --list"));
+    let (trap, case) = (trap.unwrap_or(Trap::None), case.transpose()?);
+    let find = |name: &String| named(name).context(format!("unknown {name:?}: see --list"));
     let configs = match (&args.config[..], case) {
-        ([], Some(case)) => vec![case.config()],
+        ([], Some(case)) => vec![case.config],
         ([], None) => ALL.to_vec(),
-        (names, _) => names
-            .iter()
-            .map(|name| {
-                named(name).with_context(|| format!("no configuration {name:?}: see --list"))
-            })
-            .collect::<anyhow::Result<Vec<Config>>>()?,
+        (names, _) => names.iter().map(find).collect::<Result<_, _>>()?,
     };
-    let trap = case.map_or(Trap::None, |case| case.trap);
     let mut faults = 0;
     for config in configs {
-        let until = match (case, args.max_states) {
-            (Some(case), bound) => Until::Failed(case.breaks.to_vec(), bound.unwrap_or(TRAP_BOUND)),
-            (None, Some(bound)) => Until::Generated(bound),
-            (None, None) if args.all => Until::Exhausted,
-            (None, None) => Until::Generated(config.bound),
+        let default_bound = if args.all { usize::MAX } else { config.bound };
+        let bound = args.max_states.unwrap_or(default_bound);
+        let until = match case {
+            Some(case) => Until::AllFailed(case.breaks, args.max_states.unwrap_or(TRAP_BOUND)),
+            None if args.all => Until::Exhausted,
+            None => Until::AnyFailed(bound),
         };
-        // A trap is looked for where it shows; else both are asked at once, the graph on a thread
-        // of its own.
-        let only_stuck = case.map(Case::is_stuck);
-        let most = args
-            .max_states
-            .unwrap_or(if args.all { usize::MAX } else { config.bound });
-        let (report, liveness) = std::thread::scope(|scope| {
-            let graph = scope
-                .spawn(|| (only_stuck != Some(false)).then(|| check_liveness(config, trap, most)));
-            let threads = if only_stuck.is_none() {
-                args.threads.saturating_sub(1).max(1)
-            } else {
-                args.threads
-            };
-            let report = (only_stuck != Some(true)).then(|| check(config, trap, until, threads));
-            (
-                report,
-                graph
-                    .join()
-                    .expect("what the machines assert is caught where it fails"),
-            )
-        });
+        // A trap needs only the check that catches it. Otherwise both checks run in parallel.
+        let (report, liveness) = match case.map(|case| case.breaks_liveness()) {
+            Some(true) => (None, Some(check_liveness(config, trap, bound))),
+            Some(false) => (Some(check(config, trap, until, args.threads)), None),
+            None => {
+                let liveness = std::thread::spawn(move || check_liveness(config, trap, bound));
+                let report = check(config, trap, until, args.threads.max(2) - 1);
+                let liveness = liveness.join().expect("panics in steps are caught");
+                (Some(report), Some(liveness))
+            }
+        };
         if let Some(report) = report {
             print!("{report}");
             faults += report.failures.len() + report.unseen.len();
@@ -134,12 +112,10 @@ fn list() {
     for config in ALL {
         println!("{:<20} {}", config.name, config.about);
     }
-    for case in CASES {
-        println!(
-            "{:<20} breaks in {}: {}",
-            case.name,
-            case.config,
-            case.breaks.join("; ")
-        );
+    for trap in Trap::ALL {
+        if let Some(TrapCase { config, breaks }) = TrapCase::of(*trap) {
+            let breaks = breaks.join("; ");
+            println!("{:<26} breaks in {}: {breaks}", trap.name(), config.name);
+        }
     }
 }

@@ -1,273 +1,194 @@
-//! What must hold in every state, by the numbers of the roll protocol, and what must be seen in
-//! some.
+//! The properties that must hold in every state, and the witnesses that some state must satisfy.
+//!
+//! The constants are the names of the properties in reports. The numbers in them are those of the
+//! invariants in ARCHITECTURE.md.
 
 use super::config::Witness;
-use super::ghost::Rule;
-use super::layout::{EPOCHS, M, N, SPARE, START};
-use super::roll::Roll;
-use super::step::FRESH;
-use super::world::World;
+use super::ghost::Breach;
+use super::layout::{NEW, OLD, SPARE, START, epochs};
+use super::roll::RollModel;
+use super::state::ModelState;
+use super::step::ANONYMOUS;
 use seam_wire::msg::Decision;
-use seam_wire::{Epoch, Offset, SegmentId};
+use seam_wire::{Offset, SegmentId};
 use segd_core::primary::Phase;
 use stateright::Property;
 use std::collections::BTreeMap;
 
-pub const R1_KEPT: &str = "R1 an acked record is never lost";
-pub const R1_HELD: &str = "R1 what is acked is held by A";
-pub const R2: &str = "R2 one record at an offset";
-pub const R2_DENSE: &str = "R2 no hole below a recorded end";
-pub const R3: &str = "R3 one start, at the prior's end";
-pub const R4: &str = "R4 nothing commits before the prior is decided";
-pub const R5: &str = "R5 one decided end and next";
-pub const R5_EPOCH: &str = "R5 an epoch fixes one end";
-pub const R7: &str = "R7 a shown end is never taken back";
-pub const R8: &str = "R8 a fenced replica acks its old primary nothing";
-pub const R9: &str = "R9 what is sent again has one offset, once";
-pub const R10: &str = "R10 nothing chosen is reclaimed";
-pub const R13: &str = "R13 begun by its binder only";
-pub const R14: &str = "R14 no duplicate is answered before its original is committed";
-pub const R15: &str = "R15 no switch behind a closed gate";
-pub const ASSERTIONS: &str = "no assertion of the machines fails";
-pub const LIVE: &str = "the head moves on in the end";
+pub const NO_LOSS: &str = "R1: an acked record is never lost";
+const ACK_QUORUM: &str = "R1: an ack quorum holds each record when it is acked";
+pub const ONE_RECORD: &str = "R2: an offset has one record";
+const NO_HOLE: &str = "R2: a sealed segment has no hole";
+pub const ONE_START: &str = "R3: a segment has one start, the end of the previous segment";
+pub const GATE: &str = "R4: a segment commits nothing before the previous segment is decided";
+pub const ONE_DECISION: &str = "R5: a segment has one decided end and successor";
+pub const EPOCH_END: &str = "R5: a recovery epoch chooses one end";
+pub const SHOWN_END: &str = "R7: an end shown to readers never changes";
+pub const FENCE: &str = "R8: a fenced replica sends its old primary no ack";
+pub const ONE_OFFSET: &str = "R9: a retried record is written once, at one offset";
+pub const CHOSEN_KEPT: &str = "R10: a chosen candidate is never reclaimed";
+pub const BEGIN_RIGHT: &str = "R13: only the holder of the right begins a candidate";
+pub const RETRY_WAITS: &str = "R14: a retry is not answered before the original is committed";
+pub const GATED_SWITCH: &str = "R15: a primary does not switch while its gate is closed";
+const ASSERTIONS: &str = "no assertion of the machines fails";
+pub const LIVE: &str = "a successor can always become the head";
 
-pub const WITNESSES: [(Witness, &str); 6] = [
-    (
-        Witness::RollsWithoutMetad,
-        "seen: M acks with metad knowing nothing (R12)",
-    ),
-    (Witness::CandidateAcks, "seen: a recovery's candidate acks"),
-    (
-        Witness::AgentFollowsSeal,
-        "seen: an agent follows the seal entry",
-    ),
-    (Witness::TwoAgentsFix, "seen: two agents fix an end each"),
-    (
-        Witness::SpareFollows,
-        "seen: the spare follows, M was given back",
-    ),
-    (Witness::ChainAcks, "seen: K acks"),
-];
-
-pub fn witness_name(witness: Witness) -> &'static str {
-    WITNESSES
-        .iter()
-        .find(|(known, _)| *known == witness)
-        .map_or("", |(_, name)| name)
-}
-
-pub fn properties(witnesses: &[Witness]) -> Vec<Property<Roll>> {
-    let mut all: Vec<Property<Roll>> = vec![
-        Property::always(R1_KEPT, |roll, w: &World| {
-            acked_are_kept(roll, w) && !w.ghost.asserted(1)
+/// Returns all safety properties, followed by one reachability property for each witness.
+pub fn properties(witnesses: &[Witness]) -> Vec<Property<RollModel>> {
+    let always = Property::<RollModel>::always;
+    let mut all = vec![
+        always(NO_LOSS, |roll, s| {
+            acked_are_kept(roll, s) && !s.ghost.asserted(1)
         }),
-        Property::always(R1_HELD, |_, w: &World| {
-            !w.ghost.is_broken(Rule::AckedUnheld)
+        always(ACK_QUORUM, |_, s| !s.ghost.saw(Breach::ShortAck)),
+        always(ONE_RECORD, |_, s| one_record_at_an_offset(s)),
+        always(NO_HOLE, no_hole),
+        always(ONE_START, |_, s| one_start(s) && !s.ghost.asserted(3)),
+        always(GATE, |_, s| !s.ghost.saw(Breach::EarlyCommit)),
+        always(ONE_DECISION, |_, s| {
+            at_most_one(s.ghost.decided.iter().copied()) && !s.ghost.asserted(5)
         }),
-        Property::always(R2, |_, w: &World| {
-            one_record_at_an_offset(w) && !w.ghost.asserted(2)
-        }),
-        Property::always(R2_DENSE, |roll, w: &World| no_hole(roll, w)),
-        Property::always(R3, |_, w: &World| one_start(w) && !w.ghost.asserted(3)),
-        Property::always(R4, |_, w: &World| !w.ghost.is_broken(Rule::R4)),
-        Property::always(R5, |_, w: &World| {
-            at_most_one(w.ghost.decided.iter().copied()) && !w.ghost.asserted(5)
-        }),
-        Property::always(R5_EPOCH, |_, w: &World| {
-            at_most_one(w.ghost.fixed.iter().copied())
-        }),
-        Property::always(R7, |_, w: &World| {
-            at_most_one(w.ghost.shown.iter().copied())
-        }),
-        Property::always(R8, |_, w: &World| !w.ghost.is_broken(Rule::R8)),
-        Property::always(R9, |_, w: &World| one_offset_for_a_record(w)),
-        Property::always(R10, |_, w: &World| nothing_chosen_is_reclaimed(w)),
-        Property::always(R13, |_, w: &World| !w.ghost.is_broken(Rule::R13)),
-        Property::always(R14, |_, w: &World| !w.ghost.is_broken(Rule::R14)),
-        Property::always(R15, |_, w: &World| !w.ghost.is_broken(Rule::R15)),
-        Property::always(ASSERTIONS, |_, w: &World| {
-            !w.ghost.is_broken(Rule::Assertion)
-        }),
+        always(EPOCH_END, |_, s| at_most_one(s.ghost.fixed.iter().copied())),
+        always(SHOWN_END, |_, s| at_most_one(s.ghost.shown.iter().copied())),
+        always(FENCE, |_, s| !s.ghost.saw(Breach::FencedAck)),
+        always(ONE_OFFSET, |_, s| one_offset_for_a_record(s)),
+        always(CHOSEN_KEPT, |_, s| nothing_chosen_is_reclaimed(s)),
+        always(BEGIN_RIGHT, |_, s| !s.ghost.saw(Breach::WrongBegin)),
+        always(RETRY_WAITS, |_, s| !s.ghost.saw(Breach::EarlyRetry)),
+        always(GATED_SWITCH, |_, s| !s.ghost.saw(Breach::GatedSwitch)),
+        always(ASSERTIONS, |_, s| !s.ghost.saw(Breach::Assertion)),
     ];
-    for witness in witnesses {
-        let seen: fn(&Roll, &World) -> bool = match witness {
-            Witness::RollsWithoutMetad => |_, w| acks(w, M) && w.facts.decided.is_none(),
-            Witness::CandidateAcks => |roll, w| {
-                (1..=EPOCHS as u64).any(|epoch| acks(w, roll.config.layout.candidate(Epoch(epoch))))
-            },
-            Witness::AgentFollowsSeal => |_, w| {
-                let next = w.facts.decided.map(|decision| decision.next);
-                next == Some(M)
-                    && w.agents
-                        .iter()
-                        .flatten()
-                        .any(|agent| agent.safe() == w.facts.decided)
-            },
-            Witness::TwoAgentsFix => |_, w| {
-                w.agents
-                    .iter()
-                    .flatten()
-                    .filter(|a| a.decision().is_some())
-                    .count()
-                    > 1
-            },
-            Witness::SpareFollows => |_, w| {
-                w.facts.m_is_gone
-                    && w.facts
-                        .decided
-                        .is_some_and(|decision| decision.next == SPARE)
-            },
-            Witness::ChainAcks => |_, w| acks(w, SPARE),
-        };
-        all.push(Property::sometimes(witness_name(*witness), seen));
-    }
+    let sometimes = Property::<RollModel>::sometimes;
+    all.extend(witnesses.iter().map(|witness| match witness {
+        Witness::RollsWithoutMetad => sometimes("R12: a roll completes without metad", |_, s| {
+            acks(s, NEW) && s.facts.decided.is_none()
+        }),
+        Witness::CandidateAcks => sometimes("a recovery's candidate acks", |roll, s| {
+            epochs().any(|epoch| acks(s, roll.config.layout.candidate(epoch)))
+        }),
+        Witness::AgentFollowsSeal => sometimes("an agent follows the seal entry", |_, s| {
+            let mut agents = s.agents.iter().flatten();
+            is_recorded_successor(s, NEW) && agents.any(|agent| agent.safe() == s.facts.decided)
+        }),
+        Witness::TwoAgentsDecide => sometimes("two agents each choose an end", |_, s| {
+            let agents = s.agents.iter().flatten();
+            agents.filter_map(|agent| agent.decision()).count() > 1
+        }),
+        Witness::SpareFollows => sometimes("the spare replaces a reclaimed candidate", |_, s| {
+            s.facts.new_reclaimed && is_recorded_successor(s, SPARE)
+        }),
+        Witness::ChainAcks => sometimes("the third segment acks", |_, s| acks(s, SPARE)),
+    }));
     all
 }
 
-fn acks(w: &World, segment: SegmentId) -> bool {
-    w.ghost.acked.iter().any(|(of, _, _)| *of == segment)
+fn is_recorded_successor(state: &ModelState, segment: SegmentId) -> bool {
+    state.facts.decided.map(|decision| decision.next) == Some(segment)
 }
 
-/// Below every decided end, on enough disks to be found again, and in no segment that the chain
-/// leaves out.
-fn acked_are_kept(roll: &Roll, w: &World) -> bool {
+fn acks(state: &ModelState, segment: SegmentId) -> bool {
+    state.ghost.acked.iter().any(|(of, _, _)| *of == segment)
+}
+
+/// Each acked record lies below every decided end, in a segment of the chain, on enough disks.
+fn acked_are_kept(roll: &RollModel, state: &ModelState) -> bool {
     let enough = roll.config.layout.copies.recovery_quorum();
-    let ends = |segment| w.ghost.decided.iter().filter(move |(of, _)| *of == segment);
-    let in_chain = |segment| {
-        roll.config
-            .layout
-            .spec(segment)
-            .prior
-            .is_none_or(|prior| ends(prior).all(|(_, decision)| decision.next == segment))
-    };
-    w.ghost.acked.iter().all(|(segment, offset, record)| {
-        let below = ends(*segment).all(|(_, decision)| *offset < decision.end);
-        if *segment != N {
-            // K hangs on M: a chain that leaves M out leaves K out.
-            return below
-                && in_chain(*segment)
-                && (*segment != SPARE || !roll.config.layout.chain || in_chain(M));
-        }
-        let (holders, lost) = w.holders(*offset, *record);
-        let no_other = w
-            .sites
+    let ends = |segment| {
+        state
+            .ghost
+            .decided
             .iter()
-            .all(|site| site.record(*offset).is_none_or(|held| held == *record));
+            .filter(move |(of, _)| *of == segment)
+    };
+    let layout = roll.config.layout;
+    let in_chain = |id| ends(layout.prior(id)).all(|(_, decision)| decision.next == id);
+    state.ghost.acked.iter().all(|(segment, offset, record)| {
+        let below = ends(*segment).all(|(_, decision)| *offset < decision.end);
+        if *segment != OLD {
+            // The third segment is in the chain only if the new segment is.
+            let is_third = *segment == SPARE && layout.chain;
+            return below && in_chain(*segment) && (!is_third || in_chain(NEW));
+        }
+        let (holders, lost) = state.holders(*offset, *record);
+        let no_other = state.copies_at(*offset).all(|held| held == *record);
         below && no_other && holders + lost >= enough && holders > 0
     })
 }
 
-fn one_record_at_an_offset(w: &World) -> bool {
-    at_most_one(
-        w.ghost
-            .acked
-            .iter()
-            .map(|(segment, offset, record)| ((*segment, *offset), *record)),
-    )
+fn one_record_at_an_offset(state: &ModelState) -> bool {
+    let acked = state.ghost.acked.iter();
+    at_most_one(acked.map(|(segment, offset, record)| ((segment, offset), record)))
+        && !state.ghost.asserted(2)
 }
 
-/// No producer hears of two offsets for one record, and no successor commits what stands in the log
-/// below it already.
-fn one_offset_for_a_record(w: &World) -> bool {
+/// No record is acked at two offsets, and no successor commits a record that is already in the log
+/// below its start.
+fn one_offset_for_a_record(state: &ModelState) -> bool {
     let acked = || {
-        w.ghost
+        state
+            .ghost
             .acked
             .iter()
-            .filter(|(_, _, record)| *record != FRESH)
+            .filter(|(.., name)| *name != ANONYMOUS)
     };
-    let stands_before = |segment: SegmentId, record: u8| {
-        let start = w
-            .ghost
-            .starts
-            .iter()
-            .find(|(of, _)| *of == segment)
-            .map_or(START, |(_, start)| *start);
-        (START.0..start.0).any(|offset| {
-            w.sites
-                .iter()
-                .any(|site| site.record(Offset(offset)) == Some(record))
-        })
+    let is_inherited = |segment: SegmentId, record: u8| {
+        let start = state.ghost.starts.iter().find(|(of, _)| *of == segment);
+        let mut below = START.0..start.map_or(START.0, |(_, start)| start.0);
+        below.any(|offset| state.copies_at(Offset(offset)).any(|held| held == record))
     };
     at_most_one(acked().map(|(_, offset, record)| (*record, *offset)))
-        && acked().all(|(segment, _, record)| *segment == N || !stands_before(*segment, *record))
+        && acked().all(|(segment, _, record)| *segment == OLD || !is_inherited(*segment, *record))
 }
 
-/// Every offset of the recorded segment is on a disk, unless as many disks were lost as a recovery
-/// asks copies for. (Where A = R that is one: what was never acked may be decided into the log, and
-/// lost with the disk that alone held it.)
-fn no_hole(roll: &Roll, w: &World) -> bool {
-    let Some(decision) = w.facts.decided else {
+/// Every offset of the sealed old segment is on a disk, unless a recovery quorum of disks is lost.
+/// If all replicas must ack, that is one disk: a recovery may keep an unacked record that only this
+/// disk held.
+fn no_hole(roll: &RollModel, state: &ModelState) -> bool {
+    let Some(decision) = state.facts.decided else {
         return true;
     };
     let copies = roll.config.layout.copies.recovery_quorum();
-    let lost = w.sites.iter().filter(|site| site.lost).count();
-    let on_disk = |offset| {
-        w.sites
-            .iter()
-            .any(|site| site.record(Offset(offset)).is_some())
-    };
+    let lost = state.sites.iter().filter(|site| site.lost).count();
+    let on_disk = |offset| state.copies_at(Offset(offset)).next().is_some();
     lost >= copies || (START.0..decision.end.0).all(on_disk)
 }
 
-/// Started once, and where the prior was decided to end.
-fn one_start(w: &World) -> bool {
-    let linked = |segment: SegmentId, start| {
-        w.ghost
-            .decided
-            .iter()
-            .filter(|(_, decision)| decision.next == segment)
-            .all(|(_, decision)| decision.end == start)
+/// Each successor has one start, which equals the decided end of the previous segment.
+fn one_start(state: &ModelState) -> bool {
+    let (starts, decided) = (&state.ghost.starts, &state.ghost.decided);
+    let linked = |&(segment, start): &(SegmentId, Offset)| {
+        let mut decisions = decided.iter();
+        decisions.all(|(_, decision)| decision.next != segment || decision.end == start)
     };
-    at_most_one(w.ghost.starts.iter().copied())
-        && w.ghost
-            .starts
-            .iter()
-            .all(|(segment, start)| linked(*segment, *start))
+    at_most_one(starts.iter().copied()) && starts.iter().all(linked)
 }
 
-fn nothing_chosen_is_reclaimed(w: &World) -> bool {
-    let chosen = w
-        .ghost
-        .decided
-        .iter()
-        .any(|(of, decision)| *of == N && decision.next == M);
-    !(w.facts.m_is_gone && (chosen || acks(w, M)))
+fn nothing_chosen_is_reclaimed(state: &ModelState) -> bool {
+    let mut decisions = state.ghost.decided.iter();
+    let chosen = decisions.any(|(of, decision)| *of == OLD && decision.next == NEW);
+    !(state.facts.new_reclaimed && (chosen || acks(state, NEW)))
 }
 
-/// No key with two values.
-fn at_most_one<K: Ord, V: PartialEq>(pairs: impl Iterator<Item = (K, V)>) -> bool {
+/// Returns whether no key occurs with two different values.
+fn at_most_one<K: Ord, V: Copy + PartialEq>(mut pairs: impl Iterator<Item = (K, V)>) -> bool {
     let mut seen = BTreeMap::new();
-    for (key, value) in pairs {
-        if seen.get(&key).is_some_and(|known| *known != value) {
-            return false;
-        }
-        seen.insert(key, value);
-    }
-    true
+    pairs.all(|(key, value)| *seen.entry(key).or_insert(value) == value)
 }
 
-/// N is recorded, and the primary of the last segment of the chain may commit. (Where an assertion
-/// failed nothing goes on: that is told as what it is.)
-pub fn head_can_go_on(roll: &Roll, w: &World) -> bool {
-    w.ghost.is_broken(Rule::Assertion)
-        || w.facts
-            .decided
-            .is_some_and(|decision| follows(roll, w, decision))
+/// The goal of the liveness check: the old segment is sealed and the chain's last segment can
+/// commit. Also `true` after a failed assertion, which the safety check reports.
+pub fn head_can_commit(state: &ModelState) -> bool {
+    state.ghost.saw(Breach::Assertion) || successor_can_commit(state, OLD)
 }
 
-fn follows(roll: &Roll, w: &World, decision: Decision) -> bool {
-    let Some(next) = &w.successors[roll.config.layout.slot(decision.next)] else {
+fn successor_can_commit(state: &ModelState, segment: SegmentId) -> bool {
+    let Some(Decision { end, next }) = state.facts.decision(segment) else {
         return false;
     };
-    let is_committing = next.gate().is_open() && next.start() == Some(decision.end);
-    match next.phase() {
-        Phase::Open => is_committing,
-        Phase::Switched(_) | Phase::Decided(_) => {
-            is_committing
-                && w.facts
-                    .decision(decision.next)
-                    .is_some_and(|after| follows(roll, w, after))
-        }
-        Phase::Opening | Phase::Ready | Phase::Over => false,
+    let begun = state.successor(next).filter(|it| it.start() == Some(end));
+    match begun.filter(|it| it.gate().is_open()).map(|it| it.phase()) {
+        Some(Phase::Open) => true,
+        Some(Phase::Switched(_) | Phase::Decided(_)) => successor_can_commit(state, next),
+        _ => false,
     }
 }

@@ -1,55 +1,61 @@
-//! A replica of N on its node: the real `Replica`, its records by name, the journal queue before
-//! the disk, and the disk.
+//! A site is one node's replica of the old segment, together with its journal queue and its disk.
 //!
-//! Writes reach the disk in the order they were handed over; a crash keeps any first part of what
-//! was not known to be there. With `unordered`, a promise may overtake data: the protocol must not
-//! need more order than it says.
+//! Writes reach the disk in queue order, and a crash keeps any prefix of the queue. In the
+//! `unordered` configuration a promise may overtake records.
 
-use super::layout::{N, START};
+use super::layout::{OLD, START};
 use super::message::Records;
 use seam_wire::msg::{Decision, ReplicaTail, SealEntry};
 use seam_wire::{Epoch, NodeId, Offset};
 use segd_core::fence::Raise;
 use segd_core::replica::{Accept, Replica, RestoredState, Stored, WriteRequest};
 
+/// A journal write that is not durable yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Entry {
+pub enum QueuedWrite {
+    /// Records below `to`, written in `epoch`. With `binds_start`, also the segment's start.
     Records {
         epoch: Epoch,
         binds_start: bool,
         to: Offset,
         seal: Option<SealEntry>,
     },
-    Promise {
-        epoch: Epoch,
-    },
-    Decided {
-        decision: Decision,
-    },
+    /// The promise to refuse lower epochs.
+    Promise(Epoch),
+    /// The segment's decided end and successor.
+    Decided(Decision),
 }
 
-/// What a journal entry's completion leads to.
-pub enum Done {
+/// The replica's reaction when a journal write becomes durable.
+pub enum Completion {
+    /// Records written in `epoch` are durable.
     Stored {
         epoch: Epoch,
+        /// The ack to send, or `None` if the replica was fenced meanwhile.
         stored: Option<Stored>,
-        /// A seal entry of the primary became durable before any fence.
-        lawful_vote: Option<SealEntry>,
-        /// The replica says it holds the seal entry.
+        /// The seal entry, if the primary wrote it and no fence came first.
+        valid_vote: Option<SealEntry>,
+        /// The vote that the replica actually sends. A trap can make it an invalid one.
         vote: Option<SealEntry>,
     },
+    /// A promise is durable. Holds the answer for the agent of that epoch, if one is due.
     Promised(Option<(Epoch, ReplicaTail)>),
+    /// The write needs no answer.
     Nothing,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Site {
     pub machine: Replica,
-    /// Everything handed to the journal, `START` on.
+    /// All records from `START` on, durable or still queued.
     log: Records,
-    pub journal: Vec<Entry>,
+    /// The queued writes, oldest first.
+    pub journal: Vec<QueuedWrite>,
+    /// The durable state, which a restart recovers.
     disk: RestoredState,
+    /// Whether this site has ever lost its disk.
     pub lost: bool,
+    /// The candidates that subscribe to the seal entry, as (primary's node, candidate).
     watchers: Vec<(NodeId, seam_wire::SegmentId)>,
 }
 
@@ -66,7 +72,7 @@ fn empty_disk() -> RestoredState {
 
 impl Site {
     pub fn new(watchers: Vec<(NodeId, seam_wire::SegmentId)>) -> Self {
-        let mut machine = Replica::new(N);
+        let mut machine = Replica::new(OLD);
         for (node, segment) in &watchers {
             machine.subscribe(*node, *segment);
         }
@@ -80,7 +86,7 @@ impl Site {
         }
     }
 
-    /// A write arrives. `Some`: answer at once.
+    /// Queues a write. Returns an ack only if the replica had the records already.
     pub fn write(&mut self, request: WriteRequest, records: Records) -> Option<Stored> {
         match self.machine.accept(request) {
             Accept::Write {
@@ -90,17 +96,12 @@ impl Site {
                 seal,
             } => {
                 let first = request.base.until(from);
-                records
-                    .slice(first, records.len())
-                    .names()
-                    .iter()
-                    .for_each(|name| self.log.push(*name));
-                assert_eq!(
-                    START.plus(self.log.len()),
-                    to,
-                    "R2: the records of a write make up its offsets"
-                );
-                self.journal.push(Entry::Records {
+                for name in records.slice(first, records.len()).names() {
+                    self.log.push(*name);
+                }
+                let end = START.plus(self.log.len());
+                assert_eq!(end, to, "R2: a write has one record per offset");
+                self.journal.push(QueuedWrite::Records {
                     epoch: request.epoch,
                     binds_start,
                     to,
@@ -109,17 +110,17 @@ impl Site {
                 None
             }
             Accept::Known => Some(self.machine.stored()),
-            // What is missing is in the network already; the writer of a lower epoch is told
-            // nothing it needs here.
+            // No answer is needed: missing records stay in the network, and a fenced sender may
+            // never learn of the fence.
             Accept::Resend { .. } | Accept::Fenced { .. } | Accept::Ignore => None,
         }
     }
 
-    /// An agent asks for a promise. `Some`: answer at once.
+    /// Handles an agent's fence. Returns the answer if the promise is already durable.
     pub fn fence(&mut self, epoch: Epoch, agent: NodeId) -> Option<ReplicaTail> {
         match self.machine.fence(epoch, agent)? {
             Raise::Persist => {
-                self.journal.push(Entry::Promise { epoch });
+                self.journal.push(QueuedWrite::Promise(epoch));
                 None
             }
             Raise::Answer => Some(self.machine.tail()),
@@ -127,40 +128,41 @@ impl Site {
         }
     }
 
+    /// Gives the replica the decision, and queues a journal write if it is new.
     pub fn decide(&mut self, decision: Decision) {
         if self.machine.decide(decision) {
-            self.journal.push(Entry::Decided { decision });
+            self.journal.push(QueuedWrite::Decided(decision));
         }
     }
 
-    /// The `nth` entry of the queue is on disk, and this process hears of it.
-    pub fn synced(&mut self, nth: usize) -> Done {
+    /// Makes the queued write at index `nth` durable and tells the replica.
+    pub fn synced(&mut self, nth: usize) -> Completion {
         let entry = self.journal.remove(nth);
         self.write_out(entry);
         match entry {
-            Entry::Records {
+            QueuedWrite::Records {
                 epoch, to, seal, ..
             } => {
                 let stored = self.machine.persisted(epoch, to, seal.is_some());
                 let own = epoch == Epoch::PRIMARY && self.machine.epoch() == Epoch::PRIMARY;
                 let vote = seal.and_then(|_| self.machine.vote());
-                Done::Stored {
+                Completion::Stored {
                     epoch,
                     stored,
-                    lawful_vote: seal.filter(|_| own),
+                    valid_vote: seal.filter(|_| own),
                     vote,
                 }
             }
-            Entry::Promise { epoch } => {
-                Done::Promised(self.machine.promised(epoch).map(|(_, tail)| (epoch, tail)))
+            QueuedWrite::Promise(epoch) => {
+                Completion::Promised(self.machine.promised(epoch).map(|(_, tail)| (epoch, tail)))
             }
-            Entry::Decided { .. } => Done::Nothing,
+            QueuedWrite::Decided { .. } => Completion::Nothing,
         }
     }
 
-    fn write_out(&mut self, entry: Entry) {
+    fn write_out(&mut self, entry: QueuedWrite) {
         match entry {
-            Entry::Records {
+            QueuedWrite::Records {
                 binds_start,
                 to,
                 seal,
@@ -172,37 +174,33 @@ impl Site {
                 self.disk.durable_end = self.disk.durable_end.max(to);
                 self.disk.seal = self.disk.seal.or(seal);
             }
-            Entry::Promise { epoch } => self.disk.promised = self.disk.promised.max(epoch),
-            Entry::Decided { decision } => self.disk.decision = Some(decision),
+            QueuedWrite::Promise(epoch) => self.disk.promised = self.disk.promised.max(epoch),
+            QueuedWrite::Decided(decision) => self.disk.decision = Some(decision),
         }
     }
 
-    /// The process ends and another begins; the first `kept` entries of the queue had reached the
-    /// disk. What this replica says at once to those who ask it again for the seal entry.
+    /// Restarts the replica with only the first `kept` queued writes on disk. Returns the vote that
+    /// it then sends to its subscribers, if any.
     pub fn restart(&mut self, kept: usize) -> Option<SealEntry> {
-        let queue = std::mem::take(&mut self.journal);
-        queue
-            .into_iter()
-            .take(kept)
-            .for_each(|entry| self.write_out(entry));
+        for entry in std::mem::take(&mut self.journal).into_iter().take(kept) {
+            self.write_out(entry);
+        }
         self.log = self.log.slice(0, START.until(self.disk.durable_end));
         self.restore()
     }
 
-    /// The disk is lost: the replica starts with an unknown tail.
+    /// Restarts the replica on an empty disk. Returns a vote as [`Site::restart`] does.
     pub fn lose_disk(&mut self) -> Option<SealEntry> {
         self.journal.clear();
         self.log = Records::default();
-        self.disk = RestoredState {
-            tail_known: false,
-            ..empty_disk()
-        };
+        self.disk = empty_disk();
+        self.disk.tail_known = false;
         self.lost = true;
         self.restore()
     }
 
     fn restore(&mut self) -> Option<SealEntry> {
-        self.machine = Replica::restored(N, self.disk);
+        self.machine = Replica::restored(OLD, self.disk);
         let mut vote = None;
         for (node, segment) in &self.watchers {
             vote = self.machine.subscribe(*node, *segment).or(vote);
@@ -210,14 +208,14 @@ impl Site {
         vote
     }
 
-    /// P's own seal entry, on disk before any promise.
-    pub fn lawful_vote_on_disk(&self) -> Option<SealEntry> {
+    /// Returns the seal entry on disk, unless the disk also holds a promise to an agent.
+    pub fn valid_vote_on_disk(&self) -> Option<SealEntry> {
         self.disk
             .seal
             .filter(|_| self.disk.promised == Epoch::PRIMARY)
     }
 
-    /// The record at `offset` on disk.
+    /// Returns the name of the durable record at `offset`.
     pub fn record(&self, offset: Offset) -> Option<u8> {
         if offset < START || offset >= self.disk.durable_end {
             return None;
@@ -225,19 +223,16 @@ impl Site {
         self.log.names().get(START.until(offset) as usize).copied()
     }
 
-    /// Records on disk in `[from, to)`.
+    /// Returns the durable records in `from..to`.
     pub fn durable(&self, from: Offset, to: Offset) -> Records {
-        self.log.slice(
-            START.until(from),
-            START.until(to.min(self.disk.durable_end)),
-        )
+        let to = to.min(self.disk.durable_end);
+        self.log.slice(START.until(from), START.until(to))
     }
 
     pub fn durable_end(&self) -> Offset {
         self.disk.durable_end.max(START)
     }
 
-    /// The seal entry on disk.
     pub fn seal_on_disk(&self) -> Option<SealEntry> {
         self.disk.seal
     }

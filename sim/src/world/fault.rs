@@ -1,9 +1,12 @@
-//! The faults that a plan may hold. What each does is in `faults`.
+//! The faults that a plan can contain.
+//!
+//! `node` is the index of a segd process, from 0. `down_us` is the time until a stopped process
+//! restarts, and `for_us` is the duration of a fault.
 
 use super::event::Proc;
 use serde::{Deserialize, Serialize};
 
-/// A moment of a roll or a recovery.
+/// A step of a roll or a recovery that can trigger a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Moment {
     Switched,
@@ -12,120 +15,108 @@ pub enum Moment {
     RecoveryDone,
 }
 
+/// A failure or an operator's action that the simulator injects.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Fault {
-    /// At the next such moment, and so long after it: the node where it happens (or all of them, of
-    /// a power loss) is struck.
+    /// Waits until any node reaches `moment`, and applies `then` to that node `after_us` later.
     At {
         moment: Moment,
         after_us: u64,
         then: Then,
     },
-    /// The process ends; at once, or within its next effects (so many are still carried out).
+    /// The process crashes. With `after_effects`, a segd process first carries out that number of
+    /// further effects, so it can crash in the middle of a step.
     Crash {
         who: Proc,
         down_us: u64,
         after_effects: Option<usize>,
     },
-    /// It stops and goes on later as if nothing had been: a zombie.
-    Pause {
-        who: Proc,
-        for_us: u64,
-    },
-    /// No way from any of `from` to any of `to`; back as well unless `one_way`.
+    /// The process freezes and later continues with its stale state.
+    Pause { who: Proc, for_us: u64 },
+    /// Blocks traffic from each of `from` to each of `to`, and the reverse unless `one_way`.
     Cut {
         from: Vec<Proc>,
         to: Vec<Proc>,
         one_way: bool,
         for_us: u64,
     },
-    /// An operator empties a node, and changes his mind later.
-    Drain {
-        node: u8,
-        for_us: u64,
-    },
-    /// All segd nodes lose power at once; each comes back on its own.
-    PowerLoss {
-        down_us: u64,
-    },
-    /// The process ends and its disk is gone; it comes back with an empty one.
-    LoseDisk {
-        node: u8,
-        down_us: u64,
-    },
-    /// So many disks of a range's head are lost that no answer can decide its end. Nothing else is
-    /// lost with them.
-    Ruin {
-        range: u32,
-        down_us: u64,
-    },
-    /// A sync fails: the disk is out of service until, at the healing, it is replaced by an empty
-    /// one.
-    FailDisk {
-        node: u8,
-    },
-    /// An operation on the disk fails; the journal with it, until the process is started anew.
-    /// Needs sectors.
+    /// An operator drains a node and later puts it back into service.
+    Drain { node: u8, for_us: u64 },
+    /// All segd nodes lose power at once. Each restarts up to 300 ms after `down_us`.
+    PowerLoss { down_us: u64 },
+    /// The node crashes and restarts with an empty disk.
+    LoseDisk { node: u8, down_us: u64 },
+    /// An ack quorum of the head's disks is lost in the range with this index, so no recovery can
+    /// find the end. Does nothing if another segment would be lost too.
+    Ruin { range: u32, down_us: u64 },
+    /// The disk stops completing writes. An empty disk replaces it when the faults end.
+    FailDisk { node: u8 },
+    /// After `after_operations` disk operations, one fails: with ENOSPC if `full`, else with EIO.
+    /// The journal stops until the process restarts. Needs simulated sectors.
     DiskError {
         node: u8,
         after_operations: u64,
         full: bool,
     },
-    /// Bits turn over where nothing moves, then the process ends. Counts as a lost disk. Needs
-    /// sectors.
-    Rot {
-        node: u8,
-        bits: u8,
-        down_us: u64,
-    },
-    /// A write lands beside its place; later the process ends. Counts as a lost disk. Needs
-    /// sectors.
+    /// Flips `bits` random bits in the journal and crashes the node. Needs simulated sectors.
+    Rot { node: u8, bits: u8, down_us: u64 },
+    /// After `after_operations` disk operations, a write goes to the wrong position. The node
+    /// crashes a little later. Needs simulated sectors.
     Misdirect {
         node: u8,
         after_operations: u64,
         down_us: u64,
     },
-    SlowDisk {
-        node: u8,
-        factor: u64,
-        for_us: u64,
-    },
-    /// The leader of metad's log is lost; nobody leads for a while. In doubt, proposals are
-    /// committed in so many percent.
+    /// Syncs take `factor` times as long.
+    SlowDisk { node: u8, factor: u64, for_us: u64 },
+    /// metad has no leader. Each proposal in flight still commits with a chance of `kept_percent`,
+    /// up to the first that is lost. The old leader believes for `zombie_us` that it still leads.
     Leaderless {
         for_us: u64,
         kept_percent: u32,
         zombie_us: u64,
     },
-    SlowMetad {
-        by_us: u64,
-        for_us: u64,
-    },
-    BreakLink {
-        a: u8,
-        b: u8,
-    },
-    BreakPipes {
-        who: Proc,
-        percent: u32,
-    },
+    /// Each commit in metad's log takes `by_us` longer.
+    SlowMetad { by_us: u64, for_us: u64 },
+    /// The link from node `a` to node `b` breaks and reconnects.
+    BreakLink { a: u8, b: u8 },
+    /// Each pipe of the process breaks with a chance of `percent`.
+    BreakPipes { who: Proc, percent: u32 },
 }
 
-/// What strikes a node at a moment.
+impl Fault {
+    /// Returns the node whose disk this fault may destroy, if it names one.
+    pub fn destroyed_disk(&self) -> Option<u8> {
+        match *self {
+            Fault::LoseDisk { node, .. } | Fault::FailDisk { node } => Some(node),
+            Fault::Rot { node, .. } | Fault::Misdirect { node, .. } => Some(node),
+            _ => None,
+        }
+    }
+
+    /// Returns whether this fault names `process` as its victim. Always `false` for cuts.
+    pub fn targets(&self, process: Proc) -> bool {
+        let is_it = |node| Proc::Segd(node) == process;
+        match *self {
+            Fault::Crash { who, .. } | Fault::Pause { who, .. } => who == process,
+            Fault::BreakPipes { who, .. } => who == process,
+            Fault::DiskError { node, .. } | Fault::SlowDisk { node, .. } => is_it(node),
+            Fault::Drain { node, .. } => is_it(node),
+            Fault::BreakLink { a, b } => is_it(a) || is_it(b),
+            _ => self.destroyed_disk().is_some_and(is_it),
+        }
+    }
+}
+
+/// The fault that a [`Fault::At`] applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Then {
-    Crash {
-        down_us: u64,
-    },
-    Pause {
-        for_us: u64,
-    },
-    /// It and all the others.
-    PowerLoss {
-        down_us: u64,
-    },
-    /// Not the node: metad's leader.
-    Leaderless {
-        for_us: u64,
-    },
+    /// The node that reached the moment crashes.
+    Crash { down_us: u64 },
+    /// The node that reached the moment freezes.
+    Pause { for_us: u64 },
+    /// All segd nodes lose power.
+    PowerLoss { down_us: u64 },
+    /// metad loses its leader.
+    Leaderless { for_us: u64 },
 }

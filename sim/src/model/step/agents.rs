@@ -1,10 +1,9 @@
-//! Recovery: metad appoints, agents ask, copy, begin their candidates, and report.
+//! Recovery steps: metad appoints an agent, which fences, copies, begins its candidate and reports.
 
 use super::Step;
-use crate::model::layout::{M, N, SPARE, START};
-use crate::model::message::Msg;
+use crate::model::layout::{NEW, OLD, SPARE, START};
+use crate::model::message::{Msg, Records};
 use crate::model::shared::Shared;
-use crate::model::world;
 use seam_wire::meta::Binder;
 use seam_wire::msg::{Decision, SealEntry};
 use seam_wire::{Epoch, NodeId, Offset};
@@ -12,53 +11,47 @@ use segd_core::recovery::Agent;
 use segd_core::traps::Trap;
 
 impl Step<'_> {
+    /// metad starts the next recovery epoch, with a new agent and a ready candidate.
     pub(super) fn appoint(&mut self) {
-        let layout = self.config.layout;
-        let epoch = Epoch(self.w.facts.epoch.0 + 1);
-        self.w.metad.edit(|metad| metad.appoint(&layout, epoch));
-        self.w.facts = self.w.metad.facts();
-        let candidate = layout.candidate(epoch);
-        self.w.successors[layout.slot(candidate)] =
-            Some(Shared::new(world::ready(&layout, candidate)));
+        let (layout, epoch) = (self.layout, Epoch(self.state.facts.epoch.0 + 1));
+        self.state.metad.edit(|metad| metad.appoint(layout, epoch));
+        self.state.facts = self.state.metad.facts();
+        self.state.add_candidate(layout, layout.candidate(epoch));
         self.start_agent(epoch);
     }
 
-    /// Another planned candidate, if metad's own limits allow it.
+    /// metad prepares the spare candidate, if its limit on candidates allows that.
     pub(super) fn prepare(&mut self) {
-        let layout = self.config.layout;
-        if self.w.metad.edit(|metad| metad.prepare(&layout, SPARE)) {
-            self.w.successors[layout.slot(SPARE)] = Some(Shared::new(world::ready(&layout, SPARE)));
+        let layout = self.layout;
+        if self.state.metad.edit(|metad| metad.prepare(layout, SPARE)) {
+            self.state.add_candidate(layout, SPARE);
             self.send(Msg::SpareReady);
         }
     }
 
     fn start_agent(&mut self, epoch: Epoch) {
-        let layout = self.config.layout;
-        // Trap V1: the agent takes what "has never begun".
-        let candidate = if self.trap == Trap::V1AnyBinder {
-            M
-        } else {
-            layout.candidate(epoch)
+        let layout = self.layout;
+        let candidate = match self.trap {
+            Trap::V1AnyBinder => NEW,
+            _ => layout.candidate(epoch),
         };
-        let agent = Agent::new(&layout.spec(N), epoch, candidate, START);
-        self.w.agents[epoch.0 as usize - 1] = Some(Shared::new(agent));
+        let agent = Agent::new(&layout.spec(OLD), epoch, candidate, START);
+        self.state.agents[epoch.0 as usize - 1] = Some(Shared::new(agent));
         self.send(Msg::Fence { epoch });
-        self.tell_site(self.config.layout.agent_node(epoch), Msg::Fence { epoch });
+        self.tell_site(self.layout.node_of(epoch), Msg::Fence { epoch });
     }
 
-    /// Trap V5: the new process takes the old one's appointment for its own.
+    /// Starts a crashed agent again under its old epoch. Only a trap allows this.
     pub(super) fn agent_resumes(&mut self, epoch: Epoch) {
-        self.w.fallen &= !(1 << epoch.0);
+        self.state.crashed_agents &= !(1 << epoch.0);
         self.start_agent(epoch);
     }
 
     fn agent_mut(&mut self, epoch: Epoch) -> Option<&mut Shared<Agent>> {
-        self.w
-            .agents
-            .get_mut((epoch.0 as usize).wrapping_sub(1))?
-            .as_mut()
+        self.state.agents[epoch.0 as usize - 1].as_mut()
     }
 
+    /// Delivers `msg` to the agent of `epoch`, if it runs, and lets the agent act.
     pub(super) fn tell_agent(&mut self, epoch: Epoch, msg: Msg) {
         let Some(agent) = self.agent_mut(epoch) else {
             return;
@@ -68,11 +61,12 @@ impl Step<'_> {
                 agent.edit(|agent| agent.promised(node, tail));
             }
             Msg::Stored { node, end, .. } => agent.edit(|agent| agent.holds(node, end)),
-            other => unreachable!("an agent is not told {other:?}"),
+            other => unreachable!("an agent received {other:?}"),
         }
         self.drive_agent(epoch);
     }
 
+    /// The agent stops waiting for replicas that have not answered, and continues without them.
     pub(super) fn agent_gives_up(&mut self, epoch: Epoch) {
         if let Some(agent) = self.agent_mut(epoch) {
             agent.edit(Agent::give_up_on_silent);
@@ -81,17 +75,13 @@ impl Step<'_> {
     }
 
     fn drive_agent(&mut self, epoch: Epoch) {
-        let Some(agent) = self.agent_mut(epoch) else {
-            return;
-        };
+        let agent = self.state.agent(epoch).expect("the caller found the agent");
         let Some(decision) = agent.decision() else {
             return;
         };
         let (behind, candidate, safe) = (agent.behind(), agent.candidate(), agent.safe());
-        if !self.w.ghost.fixed.contains(&(epoch, decision)) {
-            self.ghost(|ghost| {
-                ghost.fixed.insert((epoch, decision));
-            });
+        if !self.state.ghost.fixed.contains(&(epoch, decision)) {
+            self.ghost(|ghost| ghost.fixed.insert((epoch, decision)));
         }
         for (node, held) in behind {
             self.copy(epoch, node, held, decision);
@@ -101,57 +91,38 @@ impl Step<'_> {
         }
         if decision.next == candidate {
             let by = Binder::Recovery(epoch);
-            let below = self.log_below(N, decision.end);
-            self.send(Msg::Begin {
-                segment: candidate,
-                by,
-                end: decision.end,
-                below,
-            });
+            let below = self.log_below(OLD, decision.end);
+            self.send(Msg::Begin(candidate, by, decision.end, below));
         }
         if let Some(decision) = safe {
             self.send(Msg::Recovered { epoch, decision });
         }
     }
 
-    /// Records below the end, from a replica that holds more. Read at once: what is durable below
-    /// the end never changes.
+    /// Sends `node` the records that it lacks from `held` on. The read needs no step of its own,
+    /// because durable records below the end never change.
     fn copy(&mut self, epoch: Epoch, node: NodeId, held: Offset, decision: Decision) {
-        let Some(source) = self.w.agent(epoch).and_then(|agent| agent.source(held)) else {
+        let Some(source) = self.state.agent(epoch).and_then(|agent| agent.source(held)) else {
             return;
         };
-        let records = self.w.site(source).durable(held, decision.end);
+        let records = self.state.site(source).durable(held, decision.end);
         if records.is_empty() {
             return;
         }
-        let msg = Msg::Replicate {
-            epoch,
-            base: held,
-            records,
-            seal: None,
-        };
-        if self.w.net.insert(msg) && node == self.config.layout.agent_node(epoch) {
+        let msg = Msg::Replicate(epoch, held, records, None);
+        if self.state.net.insert(msg) && node == self.layout.node_of(epoch) {
             self.tell_site(node, msg);
         }
     }
 
-    /// Trap V2: an agent that found the seal entry copies it too.
+    /// Replicates the seal entry under the agent's epoch. Only a trap does this.
     fn copy_seal(&mut self, epoch: Epoch, decision: Decision) {
-        let fits = |seal: &SealEntry| seal.end == decision.end && seal.next == decision.next;
-        let seal = self
-            .w
-            .sites
-            .iter()
-            .find_map(|site| site.seal_on_disk().filter(fits));
-        let Some(seal) = seal.filter(|_| decision.next == M) else {
-            return;
-        };
-        let records = Default::default();
-        self.send(Msg::Replicate {
-            epoch,
-            base: decision.end,
-            records,
-            seal: Some(seal),
-        });
+        let fits = |seal: &SealEntry| seal.decision() == decision && seal.next == NEW;
+        let sites = self.state.sites.iter();
+        let seal = sites.filter_map(|site| site.seal_on_disk()).find(fits);
+        if seal.is_some() {
+            let none = Records::default();
+            self.send(Msg::Replicate(epoch, decision.end, none, seal));
+        }
     }
 }

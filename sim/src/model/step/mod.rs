@@ -1,268 +1,212 @@
-//! Steps from one state to the next. Glue alone: what a node's shell does between its machines,
-//! with every decision theirs.
-//!
-//! A step that breaks an assertion of a machine leaves the state as it was, marked as broken.
+//! Computes the state that follows an action. This code passes messages between the real machines,
+//! as a node does, and leaves every decision to them.
 
 mod agents;
 mod faults;
+mod old_primary;
 mod producers;
 mod sites;
 mod successors;
-mod writer;
 
-pub use producers::{FRESH, sent_by};
+pub use producers::{ANONYMOUS, sent_by};
 
-use super::config::Config;
-use super::ghost::{Ghost, Rule};
-use super::layout::{EPOCHS, M, N};
+use super::config::ModelConfig;
+use super::ghost::{Breach, Ghost};
+use super::layout::{Layout, NEW, OLD, epochs};
 use super::message::Msg;
-use super::world::World;
-use metad_core::RollBy;
+use super::state::ModelState;
+use metad_core::Command;
 use seam_wire::msg::Decision;
 use seam_wire::{Epoch, NodeId, Offset, SegmentId};
 use segd_core::traps::Trap;
 
-/// Whom a message reaches.
+/// The recipient of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum To {
-    Writer,
+    /// The primary of the old segment.
+    OldPrimary,
+    /// The old segment's replica on this node.
     Site(NodeId),
+    /// The primary of this successor.
     Successor(SegmentId),
+    /// The recovery agent of this epoch.
     Agent(Epoch),
     Metad,
 }
 
+impl To {
+    /// Returns the old primary for epoch 0, and the epoch's agent otherwise.
+    pub fn owner_of(epoch: Epoch) -> To {
+        match epoch {
+            Epoch::PRIMARY => To::OldPrimary,
+            _ => To::Agent(epoch),
+        }
+    }
+}
+
+/// One atomic step of the model.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// P assigns a producer's next record and sends it.
-    Write {
-        producer: u8,
-    },
-    /// P chooses its end and a successor.
+    /// The old primary appends and replicates the next record of `producer` (counted from 1).
+    Write { producer: u8 },
+    /// The old primary chooses its end and its successor.
     Switch,
-    /// P tells the successor.
+    /// The old primary sends `Begin` to the chosen successor.
     Begin,
-    /// An entry of a journal queue is durable.
-    Synced {
-        node: NodeId,
-        nth: usize,
-    },
-    Deliver {
-        msg: Msg,
-        to: To,
-    },
-    /// A begun successor assigns a record, at once on A replicas.
+    /// The write at index `nth` of the node's journal queue becomes durable.
+    Synced { node: NodeId, nth: usize },
+    /// A message from the network arrives.
+    Deliver { msg: Msg, to: To },
+    /// This successor appends its first record.
     SuccessorWrites(SegmentId),
-    /// M chooses its end and K.
+    /// The new segment switches to the third segment of the chain.
     SuccessorSwitches,
-    /// A replica of M stores what M wrote.
-    SuccessorStored {
-        nth: usize,
-    },
-    /// A producer sends what it sent to P to the primary of a successor of N.
-    Retry {
-        record: u8,
-        segment: SegmentId,
-    },
-    /// metad appoints the next agent.
+    /// The new segment's replica at index `nth` stores all that its primary has written.
+    SuccessorStored { nth: usize },
+    /// A producer resends the record with this name to the successor `segment`.
+    Retry { record: u8, segment: SegmentId },
+    /// metad appoints the agent of the next recovery epoch.
     Appoint,
-    /// An agent waits no more for replicas that say nothing.
+    /// The agent of this epoch stops waiting for silent replicas.
     GiveUp(Epoch),
-    /// metad wants M back.
+    /// metad asks the old primary to release the new segment.
     AskRelease,
-    /// metad wants another candidate of N.
+    /// metad prepares the spare candidate.
     Prepare,
-    /// A node restarts; the first `kept` entries of its queue had reached the disk. With `unheard`,
-    /// what it said is gone too.
+    /// A node restarts, and the first `kept` writes of its journal queue survive. With `mute`, the
+    /// messages that it has sent vanish from the network.
     Crash {
         node: NodeId,
         kept: usize,
-        unheard: bool,
+        mute: bool,
     },
-    LoseDisk {
-        node: NodeId,
-    },
-    /// Trap V5 alone: a restarted agent goes on.
+    /// A node restarts with an empty disk.
+    LoseDisk { node: NodeId },
+    /// A crashed agent continues under its old epoch. Only a trap allows this.
     AgentResumes(Epoch),
 }
 
+/// A transition in progress.
 pub struct Step<'a> {
-    pub config: &'a Config,
+    pub config: &'a ModelConfig,
+    /// The same as `config.layout`.
+    pub layout: &'a Layout,
     pub trap: Trap,
-    pub w: World,
+    /// A copy of the previous state, which the step changes.
+    pub state: ModelState,
 }
 
 impl Step<'_> {
-    pub fn take(mut self, action: Action) -> World {
+    /// Performs `action` and returns the resulting state.
+    pub fn take(mut self, action: Action) -> ModelState {
         match action {
             Action::Write { producer } => self.writer_writes(producer),
             Action::Switch => self.writer_switches(),
             Action::Begin => self.writer_begins(),
             Action::Synced { node, nth } => self.synced(node, nth),
             Action::Deliver { msg, to } => self.deliver(msg, to),
-            Action::SuccessorWrites(segment) => self.successor_takes(segment, producers::FRESH),
+            Action::SuccessorWrites(segment) => {
+                self.successor_appends(segment, producers::ANONYMOUS)
+            }
             Action::SuccessorSwitches => self.successor_switches(),
             Action::SuccessorStored { nth } => {
-                self.store_at_m(nth);
-                self.look_at_successor(M);
+                self.store_on_replica(nth);
+                self.observe_successor(NEW);
             }
             Action::Retry { record, segment } => self.retry(record, segment),
             Action::Appoint => self.appoint(),
             Action::GiveUp(epoch) => self.agent_gives_up(epoch),
             Action::AskRelease => {
-                let views = self.w.metad.edit(|metad| metad.ask_release(M));
-                self.told_by_metad(views);
+                let command = Command::AskRelease { segment: NEW };
+                let views = self.state.metad.edit(|metad| metad.apply(&command));
+                self.publish(views);
             }
             Action::Prepare => self.prepare(),
-            Action::Crash {
-                node,
-                kept,
-                unheard,
-            } => {
-                if unheard {
-                    let layout = self.config.layout;
-                    self.w.net.retain(|msg| msg.speaker(&layout) != Some(node));
+            Action::Crash { node, kept, mute } => {
+                if mute {
+                    let layout = self.layout;
+                    self.state
+                        .net
+                        .retain(|msg| msg.sender(layout) != Some(node));
                 }
                 self.crash(node, kept);
             }
             Action::LoseDisk { node } => self.lose_disk(node),
             Action::AgentResumes(epoch) => self.agent_resumes(epoch),
         }
-        self.w
+        self.state
     }
 
     fn deliver(&mut self, msg: Msg, to: To) {
         match to {
-            To::Writer => self.tell_writer(msg),
+            To::OldPrimary => self.tell_writer(msg),
             To::Site(node) => self.tell_site(node, msg),
             To::Successor(segment) => self.tell_successor(segment, msg),
             To::Agent(epoch) => self.tell_agent(epoch, msg),
-            To::Metad => self.tell_metad(msg),
+            To::Metad => {
+                let views = self.state.metad.edit(|it| it.on_report(self.layout, msg));
+                self.publish(views);
+            }
         }
     }
 
-    /// Into the network; or, where nothing is lost by it, straight to the one it is for.
+    /// Adds `msg` to the network. Answers to the sender's own node arrive at once, and so do all
+    /// acks and votes in an eager configuration.
     fn send(&mut self, msg: Msg) {
+        let is_local = |node, epoch| self.layout.node_of(epoch) == node;
         match msg {
-            Msg::Stored { node, epoch, .. } => {
-                let to = if epoch == Epoch::PRIMARY {
-                    To::Writer
-                } else {
-                    To::Agent(epoch)
-                };
-                // A node's word to itself is heard before anything else is.
-                if self.config.eager || self.home(to) == Some(node) {
-                    self.deliver(msg, to)
-                } else {
-                    self.put(msg)
-                }
+            Msg::Stored { node, epoch, .. } if self.config.eager || is_local(node, epoch) => {
+                self.deliver(msg, To::owner_of(epoch))
             }
-            Msg::Promised { node, epoch, .. } if self.home(To::Agent(epoch)) == Some(node) => {
-                self.tell_agent(epoch, msg);
+            Msg::Promised { node, epoch, .. } if is_local(node, epoch) => {
+                self.tell_agent(epoch, msg)
             }
-            Msg::SealHeld { seal, .. } if self.config.eager => self.tell_successor(seal.next, msg),
-            Msg::Replicate { .. }
-            | Msg::SealHeld { .. }
-            | Msg::Begin { .. }
-            | Msg::Decided { .. }
-            | Msg::Fence { .. }
-            | Msg::Promised { .. }
-            | Msg::Sealed { .. }
-            | Msg::Recovered { .. }
-            | Msg::Released { .. }
-            | Msg::Recorded { .. }
-            | Msg::SpareReady
-            | Msg::ReleaseAsked { .. }
-            | Msg::Reclaimed { .. } => self.put(msg),
+            Msg::SealHeld(_, _, seal) if self.config.eager => self.tell_successor(seal.next, msg),
+            _ => _ = self.state.net.insert(msg),
         }
     }
 
-    fn put(&mut self, msg: Msg) {
-        self.w.net.insert(msg);
-    }
-
-    fn home(&self, to: To) -> Option<NodeId> {
-        match to {
-            To::Writer => Some(super::layout::P_NODE),
-            To::Site(node) => Some(node),
-            To::Agent(epoch) => Some(self.config.layout.agent_node(epoch)),
-            To::Successor(_) | To::Metad => None,
-        }
-    }
-
-    fn tell_metad(&mut self, msg: Msg) {
-        let layout = &self.config.layout;
-        let views = match msg {
-            Msg::Sealed { segment, decision } => self
-                .w
-                .metad
-                .edit(|metad| metad.commit(layout, segment, decision, RollBy::Planned)),
-            Msg::Recovered { epoch, decision } => self
-                .w
-                .metad
-                .edit(|metad| metad.commit(layout, N, decision, RollBy::Recovery(epoch))),
-            Msg::Released { segment } => {
-                let binder = layout.spec(N).primary();
-                self.w.metad.edit(|metad| metad.released(segment, binder))
-            }
-            other => unreachable!("metad is not told {other:?}"),
-        };
-        self.told_by_metad(views);
-    }
-
-    /// metad's state moved: what watchers may hear from now on.
-    fn told_by_metad(&mut self, views: Vec<Msg>) {
-        self.w.facts = self.w.metad.facts();
+    /// Refreshes the cached facts and sends the messages that follow from a change in metad.
+    fn publish(&mut self, views: Vec<Msg>) {
+        self.state.facts = self.state.metad.facts();
         for view in views {
-            if let Msg::Recorded { segment, decision } = view {
-                self.claims_decided(segment, decision);
-                self.ghost(|ghost| {
-                    ghost.shown.insert((segment, decision));
-                });
+            if let Msg::Recorded(segment, decision) = view {
+                self.note_decided(segment, decision);
+                self.ghost(|ghost| ghost.shown.insert((segment, decision)));
             }
-            self.put(view);
-            if let Msg::Recorded { segment: N, .. } = view {
-                self.tell_recoveries(view);
+            self.send(view);
+            // The candidates of recoveries get the decision at once. Nothing else opens their
+            // gates, so a delay would add no behavior.
+            if let Msg::Recorded(OLD, _) = view {
+                epochs().for_each(|epoch| self.tell_successor(self.layout.candidate(epoch), view));
             }
         }
     }
 
-    /// Candidates of recoveries hear metad at once: no other word opens their gates, so nothing
-    /// they do before it counts.
-    fn tell_recoveries(&mut self, view: Msg) {
-        for epoch in (1..=EPOCHS as u64).map(Epoch) {
-            self.tell_successor(self.config.layout.candidate(epoch), view);
-        }
+    fn ghost<T>(&mut self, change: impl FnOnce(&mut Ghost) -> T) {
+        self.state.ghost.edit(change);
     }
 
-    fn ghost(&mut self, change: impl FnOnce(&mut Ghost)) {
-        self.w.ghost.edit(change);
-    }
-
-    fn breaks(&mut self, rule: Rule) {
+    fn breaks(&mut self, rule: Breach) {
         self.ghost(|ghost| ghost.breaks(rule));
     }
 
-    /// Somebody acts on `segment` being decided.
-    fn claims_decided(&mut self, segment: SegmentId, decision: Decision) {
-        if !self.w.ghost.decided.contains(&(segment, decision)) {
-            self.ghost(|ghost| {
-                ghost.decided.insert((segment, decision));
-            });
+    /// Records that an actor treats `segment` as decided.
+    fn note_decided(&mut self, segment: SegmentId, decision: Decision) {
+        if !self.state.ghost.decided.contains(&(segment, decision)) {
+            self.ghost(|ghost| ghost.decided.insert((segment, decision)));
         }
     }
 
-    /// N's record at `offset` is acked; at least `needed` disks must hold it.
+    /// Records an ack in the old segment, and a violation if fewer than `needed` disks held it.
     fn ack(&mut self, offset: Offset, record: u8, needed: usize) {
-        if self.w.ghost.acked.contains(&(N, offset, record)) {
+        if self.state.ghost.acked.contains(&(OLD, offset, record)) {
             return;
         }
-        let (holders, lost) = self.w.holders(offset, record);
-        self.ghost(|ghost| {
-            ghost.acked.insert((N, offset, record));
-            if holders + lost < needed {
-                ghost.breaks(Rule::AckedUnheld);
-            }
-        });
+        let (holders, lost) = self.state.holders(offset, record);
+        self.ghost(|ghost| ghost.acked.insert((OLD, offset, record)));
+        if holders + lost < needed {
+            self.breaks(Breach::ShortAck);
+        }
     }
 }

@@ -1,73 +1,55 @@
-//! N's replicas: what reaches them, and what their journals' completions let them say.
+//! Steps of the old segment's replicas: a message arrives, or a journal write completes.
 
 use super::Step;
-use crate::model::ghost::Rule;
-use crate::model::layout::{N, P_NODE, START};
-use crate::model::message::{Msg, Records};
-use crate::model::site::Done;
+use crate::model::ghost::Breach;
+use crate::model::layout::{OLD, PRIMARY_NODE, START};
+use crate::model::message::Msg;
+use crate::model::shared::Shared;
+use crate::model::site::{Completion, Site};
 use seam_wire::msg::SealEntry;
-use seam_wire::{Epoch, NodeId, Offset};
+use seam_wire::{Epoch, NodeId};
 use segd_core::replica::{Stored, WriteRequest};
 
 impl Step<'_> {
+    /// Delivers `msg` to the replica on `node` and sends its answer, if any.
     pub(super) fn tell_site(&mut self, node: NodeId, msg: Msg) {
         match msg {
-            Msg::Replicate {
-                epoch,
-                base,
-                records,
-                seal,
-            } => self.replicate(node, epoch, base, records, seal),
+            Msg::Replicate(epoch, base, records, seal) => {
+                let request = WriteRequest {
+                    epoch,
+                    start: START,
+                    base,
+                    next: base.plus(records.len()),
+                    seal,
+                };
+                let site = self.site_mut(node);
+                if let Some(stored) = site.edit(|site| site.write(request, records)) {
+                    self.send_stored(node, epoch, stored);
+                }
+            }
             Msg::Fence { epoch } => {
-                let agent = self.config.layout.agent_node(epoch);
+                let agent = self.layout.node_of(epoch);
                 let tail = self.site_mut(node).edit(|site| site.fence(epoch, agent));
                 if let Some(tail) = tail {
                     self.send(Msg::Promised { node, epoch, tail });
                 }
             }
-            Msg::Decided { decision } | Msg::Recorded { decision, .. } => {
+            Msg::Decided { decision } | Msg::Recorded(_, decision) => {
                 self.site_mut(node).edit(|site| site.decide(decision));
-                self.claims_decided(N, decision);
+                self.note_decided(OLD, decision);
             }
-            other => unreachable!("a replica is not told {other:?}"),
+            other => unreachable!("a replica received {other:?}"),
         }
     }
 
-    pub(super) fn site_mut(
-        &mut self,
-        node: NodeId,
-    ) -> &mut crate::model::shared::Shared<crate::model::site::Site> {
-        &mut self.w.sites[node.0 as usize - 1]
+    pub(super) fn site_mut(&mut self, node: NodeId) -> &mut Shared<Site> {
+        &mut self.state.sites[node.0 as usize - 1]
     }
 
-    pub(super) fn replicate(
-        &mut self,
-        node: NodeId,
-        epoch: Epoch,
-        base: Offset,
-        records: Records,
-        seal: Option<SealEntry>,
-    ) {
-        let next = base.plus(records.len());
-        let request = WriteRequest {
-            epoch,
-            start: START,
-            base,
-            next,
-            seal,
-        };
-        let stored = self
-            .site_mut(node)
-            .edit(|site| site.write(request, records));
-        if let Some(stored) = stored {
-            self.send_stored(node, epoch, stored);
-        }
-    }
-
-    /// R8: once a fence was raised, the primary is told nothing.
+    /// Sends an ack. A fenced replica must not send one to the primary (invariant R8).
     fn send_stored(&mut self, node: NodeId, epoch: Epoch, stored: Stored) {
-        if epoch == Epoch::PRIMARY && self.w.site(node).machine.epoch() > Epoch::PRIMARY {
-            self.breaks(Rule::R8);
+        if epoch == Epoch::PRIMARY && self.state.site(node).machine.epoch() > Epoch::PRIMARY {
+            self.breaks(Breach::FencedAck);
         }
         self.send(Msg::Stored {
             node,
@@ -77,44 +59,41 @@ impl Step<'_> {
         });
     }
 
+    /// Completes the write at index `nth` of the node's journal queue, and sends the answers.
     pub(super) fn synced(&mut self, node: NodeId, nth: usize) {
         let done = self.site_mut(node).edit(|site| site.synced(nth));
         match done {
-            Done::Stored {
+            Completion::Stored {
                 epoch,
                 stored,
-                lawful_vote,
+                valid_vote,
                 vote,
             } => {
-                self.note_vote(node, lawful_vote);
+                self.note_vote(node, valid_vote);
                 if let Some(stored) = stored {
                     self.send_stored(node, epoch, stored);
                 }
                 if let Some(seal) = vote {
-                    self.send(Msg::SealHeld {
-                        prior: N,
-                        node,
-                        seal,
-                    });
+                    self.send(Msg::SealHeld(OLD, node, seal));
                 }
             }
-            Done::Promised(answer) => {
-                if node == P_NODE {
-                    self.end_writer(); // R8: its own replica is fenced; its primary is over.
+            Completion::Promised(answer) => {
+                // A primary stops when its own replica is fenced.
+                if let (PRIMARY_NODE, Some(writer)) = (node, &mut self.state.writer) {
+                    writer.edit(|writer| writer.machine.end());
                 }
                 if let Some((epoch, tail)) = answer {
                     self.send(Msg::Promised { node, epoch, tail });
                 }
             }
-            Done::Nothing => {}
+            Completion::Nothing => {}
         }
     }
 
+    /// Records `seal`, if present, in the ghost state as a valid vote of `node`.
     pub(super) fn note_vote(&mut self, node: NodeId, seal: Option<SealEntry>) {
         if let Some(seal) = seal {
-            self.ghost(|ghost| {
-                ghost.votes.insert((N, node, seal));
-            });
+            self.ghost(|ghost| ghost.votes.insert((OLD, node, seal)));
         }
     }
 }

@@ -1,10 +1,10 @@
-//! The primaries of those that may follow: begun by their binder, by votes, or by metad; writing
-//! behind their gates.
+//! Steps of the successors' primaries. A successor gets its start from `Begin`, from a vote or from
+//! metad, and may write while its gate is still closed.
 
 use super::Step;
-use super::producers::FRESH;
-use crate::model::ghost::Rule;
-use crate::model::layout::{M, N, SPARE, START};
+use super::producers::ANONYMOUS;
+use crate::model::ghost::Breach;
+use crate::model::layout::{NEW, OLD, SPARE, START, boundary, slot};
 use crate::model::message::{Msg, Records};
 use seam_wire::meta::Binder;
 use seam_wire::msg::Decision;
@@ -14,134 +14,110 @@ use segd_core::replica::{Accept, WriteRequest};
 use segd_core::traps::Trap;
 
 impl Step<'_> {
-    fn successor_mut(
-        &mut self,
-        segment: SegmentId,
-    ) -> Option<&mut crate::model::shared::Shared<Primary>> {
-        self.w.successors[self.config.layout.slot(segment)].as_mut()
+    /// Returns the primary of a successor that has been prepared.
+    fn successor(&self, segment: SegmentId) -> &Primary {
+        self.state.successor(segment).expect("it is prepared")
     }
 
+    fn edit_successor<T>(&mut self, id: SegmentId, change: impl FnOnce(&mut Primary) -> T) -> T {
+        let successor = self.state.successors[slot(id)].as_mut();
+        successor.expect("it is prepared").edit(change)
+    }
+
+    /// Delivers `msg` to the primary of `segment`, if that segment has been prepared.
     pub(super) fn tell_successor(&mut self, segment: SegmentId, msg: Msg) {
+        if self.state.successor(segment).is_none() {
+            return;
+        }
         match msg {
-            Msg::Begin { by, end, below, .. } => self.begin(segment, by, end, below),
-            Msg::SealHeld { node, seal, .. } => {
-                let Some(successor) = self.successor_mut(segment) else {
-                    return;
-                };
-                successor.edit(|machine| machine.vote(node, seal));
+            Msg::Begin(_, by, end, below) => self.begin(segment, by, end, below),
+            Msg::SealHeld(_, node, seal) => {
+                self.edit_successor(segment, |machine| machine.vote(node, seal));
                 self.begin_as_known(segment, seal.end);
             }
-            Msg::Recorded { decision, .. } => {
-                let Some(successor) = self.successor_mut(segment) else {
-                    return;
-                };
-                successor.edit(|machine| machine.prior_decided(decision));
+            Msg::Recorded(_, decision) => {
+                self.edit_successor(segment, |machine| machine.prior_decided(decision));
                 if decision.next == segment {
                     self.begin_as_known(segment, decision.end);
                 }
             }
-            Msg::Reclaimed { .. } => {
-                let Some(successor) = self.successor_mut(segment) else {
-                    return;
-                };
-                successor.edit(Primary::end);
-            }
-            other => unreachable!("a successor is not told {other:?}"),
+            Msg::Reclaimed { .. } => self.edit_successor(segment, Primary::end),
+            other => unreachable!("a successor received {other:?}"),
         }
-        self.look_at_successor(segment);
+        self.observe_successor(segment);
     }
 
     fn begin(&mut self, segment: SegmentId, by: Binder, end: Offset, below: Records) {
-        let spec = self.config.layout.spec(segment);
-        let Some(successor) = self.successor_mut(segment) else {
-            return;
-        };
-        if successor.start().is_some() {
+        if self.state.start_of(segment).is_some() {
             return;
         }
-        let begun = successor.edit(|machine| machine.begin(spec.prior, by, end));
+        let spec = self.layout.spec(segment);
+        let begun = self.edit_successor(segment, |machine| machine.begin(spec.prior, by, end));
         if begun.is_ok() && by != spec.binder {
-            self.breaks(Rule::R13);
+            self.breaks(Breach::WrongBegin);
         }
         if begun == Ok(true) {
-            self.w
-                .logs
-                .edit(|logs| logs[self.config.layout.slot(segment)] = below);
-        }
-        // An append was held for it; M's may come later in a chain, where its end counts.
-        if begun == Ok(true) && self.config.eager && !(self.config.layout.chain && segment == M) {
-            self.successor_takes(segment, FRESH);
+            self.state.logs.edit(|logs| logs[slot(segment)] = below);
+            // An append was waiting. The middle segment of a chain writes in a separate step,
+            // because it may also end empty.
+            if self.config.eager && !(self.layout.chain && segment == NEW) {
+                self.successor_appends(segment, ANONYMOUS);
+            }
         }
     }
 
-    /// The log itself, or metad, says where it starts: as good as its binder's word.
+    /// Begins a successor at the start that a vote or metad names, in case `Begin` was lost.
     fn begin_as_known(&mut self, segment: SegmentId, start: Offset) {
-        if self.trap == Trap::L2BeginOnce {
-            return;
+        if self.trap != Trap::L2BeginOnce {
+            let below = self.log_below(self.layout.prior(segment), start);
+            self.begin(segment, self.layout.spec(segment).binder, start, below);
         }
-        let spec = self.config.layout.spec(segment);
-        let below = self.log_below(spec.prior.unwrap_or(N), start);
-        self.begin(segment, spec.binder, start, below);
     }
 
-    pub(super) fn successor_takes(&mut self, segment: SegmentId, record: u8) {
-        let spec = self.config.layout.spec(segment);
-        self.w
+    /// Appends `record` to a successor. An ack quorum stores it in the same step, unless the
+    /// configuration makes the successor slow.
+    pub(super) fn successor_appends(&mut self, segment: SegmentId, record: u8) {
+        let spec = self.layout.spec(segment);
+        self.state
             .logs
-            .edit(|logs| logs[self.config.layout.slot(segment)].push(record));
-        let Some(successor) = self.successor_mut(segment) else {
-            return;
-        };
-        let end = successor.edit(|machine| machine.assign(1)).plus(1);
-        if segment == M && self.config.layout.chain {
-            self.store_m();
+            .edit(|logs| logs[slot(segment)].push(record));
+        let end = self.edit_successor(segment, |it| it.assign(1).plus(1));
+        if segment == NEW && self.layout.chain {
+            self.store_on_quorum();
         } else {
-            let quorum = spec.replicas.iter().take(usize::from(spec.ack_quorum));
-            let Some(successor) = self.successor_mut(segment) else {
-                return;
-            };
-            successor.edit(|machine| quorum.for_each(|node| machine.stored(*node, end, false)));
+            for node in &spec.replicas[..usize::from(spec.ack_quorum)] {
+                self.edit_successor(segment, |machine| machine.stored(*node, end, false));
+            }
         }
-        self.look_at_successor(segment);
+        self.observe_successor(segment);
     }
 
+    /// The new segment switches to the third segment of the chain and sends it `Begin`.
     pub(super) fn successor_switches(&mut self) {
-        let Some(successor) = self.successor_mut(M) else {
-            return;
-        };
-        let open = successor.gate().is_open();
-        let seal = successor.edit(|machine| machine.switch(SPARE, 0));
-        if !open {
-            self.breaks(Rule::R15);
+        if !self.successor(NEW).gate().is_open() {
+            self.breaks(Breach::GatedSwitch);
         }
-        self.store_m();
-        let below = self.log_below(M, seal.end);
-        self.send(Msg::Begin {
-            segment: SPARE,
-            by: Binder::Primary,
-            end: seal.end,
-            below,
-        });
-        self.look_at_successor(M);
+        let seal = self.edit_successor(NEW, |machine| machine.switch(SPARE, 0));
+        self.store_on_quorum();
+        let below = self.log_below(NEW, seal.end);
+        self.send(Msg::Begin(SPARE, Binder::Primary, seal.end, below));
+        self.observe_successor(NEW);
     }
 
-    /// M's replicas get what it wrote: A of them in one step, unless they are to be slow.
-    fn store_m(&mut self) {
+    /// An ack quorum of the new segment's replicas stores its writes, unless they are slow.
+    fn store_on_quorum(&mut self) {
         if !self.config.slow_successor {
-            let quorum = usize::from(self.config.layout.spec(M).ack_quorum);
-            (0..quorum).for_each(|nth| self.store_at_m(nth));
+            let quorum = usize::from(self.layout.spec(NEW).ack_quorum);
+            (0..quorum).for_each(|nth| self.store_on_replica(nth));
         }
     }
 
-    /// One of them stores all that M's primary assigned so far, and its seal entry.
-    pub(super) fn store_at_m(&mut self, nth: usize) {
-        let node = self.config.layout.spec(M).replicas[nth];
-        let Some(successor) = &self.w.successors[self.config.layout.slot(M)] else {
-            return;
-        };
-        let Some(start) = successor.start() else {
-            return;
-        };
+    /// The new segment's replica at index `nth` stores all records so far and any seal entry. It
+    /// then acks and votes.
+    pub(super) fn store_on_replica(&mut self, nth: usize) {
+        let node = self.layout.spec(NEW).replicas[nth];
+        let successor = self.successor(NEW);
+        let start = successor.start().expect("only a begun segment writes");
         let seal = match successor.phase() {
             Phase::Switched(seal) | Phase::Decided(seal) => Some(seal),
             Phase::Opening | Phase::Ready | Phase::Open | Phase::Over => None,
@@ -153,10 +129,8 @@ impl Step<'_> {
             next: successor.assigned(),
             seal,
         };
-        let Some(replicas) = &mut self.w.m_replicas else {
-            return;
-        };
-        let said = replicas.edit(|replicas| {
+        let replicas = self.state.new_replicas.as_mut().expect("this is a chain");
+        let answers = replicas.edit(|replicas| {
             let replica = &mut replicas[nth];
             let Accept::Write { to, seal, .. } = replica.accept(request) else {
                 return None;
@@ -164,94 +138,58 @@ impl Step<'_> {
             let stored = replica.persisted(Epoch::PRIMARY, to, seal.is_some());
             Some((stored, seal.and_then(|_| replica.vote())))
         });
-        let Some((stored, vote)) = said else { return };
-        if let (Some(stored), Some(successor)) = (stored, self.successor_mut(M)) {
-            successor.edit(|machine| machine.stored(node, stored.durable_end, stored.sealed));
+        let Some((stored, vote)) = answers else {
+            return;
+        };
+        if let Some(stored) = stored {
+            self.edit_successor(NEW, |it| it.stored(node, stored.durable_end, stored.sealed));
         }
         if let Some(seal) = vote {
-            self.ghost(|ghost| {
-                ghost.votes.insert((M, node, seal));
-            });
-            self.send(Msg::SealHeld {
-                prior: M,
-                node,
-                seal,
-            });
+            self.ghost(|ghost| ghost.votes.insert((NEW, node, seal)));
+            self.send(Msg::SealHeld(NEW, node, seal));
         }
     }
 
-    /// What it binds, believes and acks.
-    pub(super) fn look_at_successor(&mut self, segment: SegmentId) {
-        let prior = self.config.layout.spec(segment).prior.unwrap_or(N);
-        let Some(successor) = self.successor_mut(segment) else {
-            return;
-        };
+    /// Records a successor's start, open gate and acks in the ghost state. If the successor is
+    /// itself decided, also reports that to metad.
+    pub(super) fn observe_successor(&mut self, segment: SegmentId) {
+        let (prior, successor) = (self.layout.prior(segment), self.successor(segment));
         let Some(start) = successor.start() else {
             return;
         };
-        let over = successor.phase() == Phase::Over;
-        let open = successor.gate().is_open() && !over;
-        let committed = successor.committed().filter(|_| !over).unwrap_or(start);
+        let stopped = successor.phase() == Phase::Over;
+        let open = successor.gate().is_open() && !stopped;
+        let committed = successor.committed().filter(|_| !stopped).unwrap_or(start);
         let decision = successor.decision();
-        if !self.w.ghost.starts.contains(&(segment, start)) {
-            self.ghost(|ghost| {
-                ghost.starts.insert((segment, start));
-            });
+        if !self.state.ghost.starts.contains(&(segment, start)) {
+            self.ghost(|ghost| ghost.starts.insert((segment, start)));
         }
         if open {
-            self.claims_decided(
-                prior,
-                Decision {
-                    end: start,
-                    next: segment,
-                },
-            );
+            self.note_decided(prior, boundary(start, segment));
         }
         for offset in (start.0..committed.0).map(Offset) {
-            let log = &self.w.logs[self.config.layout.slot(segment)];
+            let log = &self.state.logs[slot(segment)];
             let ack = (segment, offset, log.names()[START.until(offset) as usize]);
-            if self.w.ghost.acked.contains(&ack) {
-                continue;
-            }
-            let lawful = self.is_lawful(
-                prior,
-                Decision {
-                    end: start,
-                    next: segment,
-                },
-            );
-            self.ghost(|ghost| {
-                ghost.acked.insert(ack);
-                if !lawful {
-                    ghost.breaks(Rule::R4);
+            if !self.state.ghost.acked.contains(&ack) {
+                self.ghost(|ghost| ghost.acked.insert(ack));
+                if !self.is_decided(prior, boundary(start, segment)) {
+                    self.breaks(Breach::EarlyCommit);
                 }
-            });
+            }
         }
         if let Some(decision) = decision {
-            self.claims_decided(segment, decision);
-            self.send(Msg::Sealed { segment, decision });
+            self.note_decided(segment, decision);
+            self.send(Msg::Sealed(segment, decision));
         }
     }
 
-    /// By metad's record, or by A lawful votes; and so for every link before it.
-    pub(super) fn is_lawful(&self, segment: SegmentId, decision: Decision) -> bool {
-        let needed = usize::from(self.config.layout.spec(segment).ack_quorum);
-        let voted = self.w.ghost.voters(segment, decision) >= needed;
-        let here = self.w.facts.decision(segment) == Some(decision) || voted;
-        let before = segment != M || {
-            let start = self.w.successors[self.config.layout.slot(M)]
-                .as_ref()
-                .and_then(|m| m.start());
-            start.is_some_and(|start| {
-                self.is_lawful(
-                    N,
-                    Decision {
-                        end: start,
-                        next: M,
-                    },
-                )
-            })
-        };
-        here && before
+    /// Returns whether metad or an ack quorum of valid votes backs `decision`, and the same holds
+    /// for the boundary before `segment`.
+    pub(super) fn is_decided(&self, segment: SegmentId, decision: Decision) -> bool {
+        let needed = usize::from(self.layout.spec(segment).ack_quorum);
+        let voted = self.state.ghost.voters(segment, decision) >= needed;
+        let here = self.state.facts.decision(segment) == Some(decision) || voted;
+        let follows_old = |start| self.is_decided(OLD, boundary(start, NEW));
+        here && (segment != NEW || self.state.start_of(NEW).is_some_and(follows_old))
     }
 }
