@@ -1,4 +1,4 @@
-//! Frames: round trip, golden bytes, and what is refused.
+//! Frames round-trip, match their golden bytes, and report each kind of damage precisely.
 #![allow(clippy::unwrap_used)]
 
 mod common;
@@ -6,10 +6,8 @@ mod common;
 use bytes::Bytes;
 use common::hex;
 use proptest::prelude::*;
-use seam_wire::frame::{
-    Family, Frame, FrameError, FrameHeader, HEADER_LEN, MAX_META_BYTES, MAX_PAYLOAD_BYTES, Message,
-    decode,
-};
+use seam_wire::frame::FrameError::{Message as BadMessage, *};
+use seam_wire::frame::{Message, *};
 use seam_wire::msg::{FromRouter, FromSegd, Peer, TailFrom, ToRouter, ToSegd};
 use seam_wire::table::{ProducerEntry, RememberedBatch, TableSnapshot};
 use seam_wire::{
@@ -42,110 +40,59 @@ fn golden_bytes() {
     assert_eq!(Frame::from_bytes(hex(GOLDEN)), Ok(golden()));
 }
 
-/// The header with its checksum made true again, before `body`.
-fn resealed(mut header: [u8; HEADER_LEN], body: &[u8]) -> Bytes {
+/// Joins `header` and `body` into a frame with a valid checksum.
+fn with_valid_crc(mut header: [u8; HEADER_LEN], body: &[u8]) -> Bytes {
     let crc = crc32c::crc32c_append(crc32c::crc32c(&header[..68]), body);
     header[68..].copy_from_slice(&crc.to_le_bytes());
     Bytes::from([&header, body].concat())
 }
 
-fn golden_with(at: usize, field: &[u8]) -> Result<Frame<ToRouter>, FrameError> {
+/// Overwrites the golden frame's header at `at`, repairs the checksum and returns the error.
+fn damage(at: usize, field: &[u8]) -> FrameError {
     let bytes = hex(GOLDEN);
     let mut header: [u8; HEADER_LEN] = bytes[..HEADER_LEN].try_into().unwrap();
     header[at..at + field.len()].copy_from_slice(field);
-    Frame::from_bytes(resealed(header, &bytes[HEADER_LEN..]))
+    Frame::<ToRouter>::from_bytes(with_valid_crc(header, &bytes[HEADER_LEN..])).unwrap_err()
 }
 
 #[test]
-fn each_field_is_refused_by_name() {
-    assert_eq!(golden_with(0, &[0, 0]), Err(FrameError::Magic(0)));
-    assert_eq!(golden_with(2, &[2]), Err(FrameError::Version(2)));
-    assert_eq!(golden_with(3, &[0]), Err(FrameError::UnknownFamily(0)));
-    assert_eq!(golden_with(3, &[6]), Err(FrameError::UnknownFamily(6)));
-    assert_eq!(
-        golden_with(3, &[5]),
-        Err(FrameError::WrongFamily {
-            expected: Family::ToRouter,
-            found: Family::Peer
-        })
-    );
-    assert_eq!(golden_with(36, &[3]), Err(FrameError::Reserved(3)));
-    assert_eq!(
-        golden_with(36, &[0]),
-        Err(FrameError::Reserved(0)),
-        "a trace without its flag"
-    );
-    assert_eq!(golden_with(67, &[1]), Err(FrameError::Reserved(1)));
-    let meta = (MAX_META_BYTES as u32 + 1).to_le_bytes();
-    assert!(matches!(
-        golden_with(4, &meta),
-        Err(FrameError::TooLarge {
-            what: "message",
-            ..
-        })
-    ));
-    let payload = (MAX_PAYLOAD_BYTES as u32 + 1).to_le_bytes();
-    assert!(matches!(
-        golden_with(8, &payload),
-        Err(FrameError::TooLarge {
-            what: "payload",
-            ..
-        })
-    ));
-    assert_eq!(
-        golden_with(8, &[4]),
-        Err(FrameError::Length { need: 79, have: 78 })
-    );
-    // A byte moved from the payload to the message.
-    assert_eq!(
-        golden_with(4, &[4, 0, 0, 0, 2]),
-        Err(FrameError::TrailingMeta { extra: 1 })
-    );
-    assert!(matches!(
-        golden_with(4, &[2, 0, 0, 0, 4]),
-        Err(FrameError::Message {
-            family: Family::ToRouter,
-            ..
-        })
-    ));
+fn each_bad_header_field_has_its_error() {
+    assert_eq!(damage(0, &[0, 0]), Magic(0));
+    assert_eq!(damage(2, &[2]), Version(2));
+    assert_eq!(damage(3, &[0]), UnknownFamily(0));
+    assert_eq!(damage(3, &[6]), UnknownFamily(6));
+    let (expected, found) = (Family::ToRouter, Family::Peer);
+    assert_eq!(damage(3, &[5]), WrongFamily { expected, found });
+    assert_eq!(damage(36, &[3]), Reserved(3));
+    assert_eq!(damage(36, &[0]), Reserved(0), "a trace without its flag");
+    assert_eq!(damage(67, &[1]), Reserved(1));
+    let above = |at, limit| damage(at, &(limit as u32 + 1).to_le_bytes());
+    assert!(is_too_large(above(4, MAX_META_BYTES), "message"));
+    assert!(is_too_large(above(8, MAX_PAYLOAD_BYTES), "payload"));
+    assert_eq!(damage(8, &[4]), Length { need: 79, have: 78 });
+    // Move one byte from the payload to the message, and then the other way.
+    assert_eq!(damage(4, &[4, 0, 0, 0, 2]), TrailingMeta { extra: 1 });
+    let too_short = damage(4, &[2, 0, 0, 0, 4]);
+    assert!(matches!(too_short, BadMessage { family, .. } if family == expected));
 
     let error = WireError::from(FrameError::Version(2));
     assert_eq!((error.code, error.retryable), (ErrorCode::BadFrame, false));
 }
 
+fn is_too_large(error: FrameError, part: &str) -> bool {
+    matches!(error, TooLarge { what, .. } if what == part)
+}
+
 #[test]
 fn limits_hold_when_writing() {
-    let at_limit = Frame::new(Peer::Open)
-        .payload(Bytes::from(vec![0; MAX_PAYLOAD_BYTES]))
-        .encode()
-        .unwrap();
-    assert_eq!(
-        Frame::<Peer>::from_bytes(at_limit.to_bytes())
-            .unwrap()
-            .payload
-            .len(),
-        MAX_PAYLOAD_BYTES
-    );
-    let above = Frame::new(Peer::Open).payload(Bytes::from(vec![0; MAX_PAYLOAD_BYTES + 1]));
-    assert!(matches!(
-        above.encode(),
-        Err(FrameError::TooLarge {
-            what: "payload",
-            ..
-        })
-    ));
-    let topic = "t".repeat(MAX_META_BYTES);
-    let above = Frame::new(ToRouter::ProduceOpen {
-        topic,
-        range_index: 0,
-    });
-    assert!(matches!(
-        above.encode(),
-        Err(FrameError::TooLarge {
-            what: "message",
-            ..
-        })
-    ));
+    let with_payload = |len| Frame::new(Peer::Open).payload(vec![0; len].into()).encode();
+    let at_limit = Frame::<Peer>::from_bytes(with_payload(MAX_PAYLOAD_BYTES).unwrap().to_bytes());
+    assert_eq!(at_limit.unwrap().payload.len(), MAX_PAYLOAD_BYTES);
+    let above = with_payload(MAX_PAYLOAD_BYTES + 1);
+    assert!(is_too_large(above.unwrap_err(), "payload"));
+    let (topic, range_index) = ("t".repeat(MAX_META_BYTES), 0);
+    let above = Frame::new(ToRouter::ProduceOpen { topic, range_index }).encode();
+    assert!(is_too_large(above.unwrap_err(), "message"));
 }
 
 #[test]
@@ -159,211 +106,80 @@ fn the_payload_is_never_copied() {
     assert!(range.contains(&read.payload.as_ptr()));
 }
 
-fn check_round_trip<M: Message + Clone + PartialEq + std::fmt::Debug>(
-    frame: Frame<M>,
-    at: prop::sample::Index,
-    flip: u8,
-) -> Result<(), TestCaseError> {
-    let encoded = frame.encode().unwrap();
-    let wire = encoded.to_bytes();
-    prop_assert_eq!(encoded.len(), wire.len());
-    let header_bytes: [u8; HEADER_LEN] = wire[..HEADER_LEN].try_into().unwrap();
-    let header = FrameHeader::parse(&header_bytes).unwrap();
-    prop_assert_eq!(header.family, M::FAMILY);
-    prop_assert_eq!(HEADER_LEN + header.body_len(), wire.len());
-    prop_assert_eq!(
-        &decode::<M>(&header, &header_bytes, wire.slice(HEADER_LEN..)),
-        &Ok(frame)
-    );
+/// The random parts of a test frame: its range, segment and epoch; its trace; its payload; and the
+/// position of the bit to flip.
+type FrameParts = ([u64; 3], Option<(u128, u64, u8)>, Vec<u8>, usize);
 
-    for cut in 0..wire.len() {
-        let error = FrameError::Length {
-            need: if cut < HEADER_LEN {
-                HEADER_LEN
-            } else {
-                wire.len()
-            },
-            have: cut,
-        };
-        prop_assert_eq!(Frame::<M>::from_bytes(wire.slice(..cut)), Err(error));
+/// Checks that `msg` round-trips, and that a shorter, longer or changed frame is rejected.
+fn check<M: Message + PartialEq + std::fmt::Debug>(parts: &FrameParts, msg: M) {
+    let ([range, segment, epoch], trace, payload, bit) = parts.clone();
+    let frame = Frame::new(msg)
+        .range(RangeId(range))
+        .segment(SegmentId(segment))
+        .epoch(Epoch(epoch))
+        .trace(trace.map(|(trace_id, span_id, flags)| TraceContext {
+            trace_id,
+            span_id,
+            flags,
+        }))
+        .payload(payload.into());
+    let encoded = frame.encode().unwrap();
+    let (mut wire, len) = (encoded.to_bytes().to_vec(), encoded.len());
+    let header = FrameHeader::parse(wire.first_chunk().unwrap()).unwrap();
+    assert_eq!(header.family, M::FAMILY);
+    assert_eq!((HEADER_LEN + header.body_len(), wire.len()), (len, len));
+    let read = |bytes: &[u8]| Frame::<M>::from_bytes(Bytes::copy_from_slice(bytes));
+    assert_eq!(read(&wire), Ok(frame));
+
+    wire.push(0);
+    for have in (0..len).chain([len + 1]) {
+        let need = if have < HEADER_LEN { HEADER_LEN } else { len };
+        assert_eq!(read(&wire[..have]), Err(Length { need, have }));
     }
-    let mut flipped = wire.to_vec();
-    flipped[at.index(wire.len())] ^= flip;
-    prop_assert!(Frame::<M>::from_bytes(Bytes::from(flipped)).is_err());
-    let longer = [&wire[..], &[0]].concat();
-    let error = FrameError::Length {
-        need: wire.len(),
-        have: longer.len(),
-    };
-    prop_assert_eq!(Frame::<M>::from_bytes(Bytes::from(longer)), Err(error));
-    Ok(())
+    wire[bit / 8 % len] ^= 1 << (bit % 8);
+    assert!(read(&wire[..len]).is_err());
 }
 
 fn table() -> impl Strategy<Value = TableSnapshot> {
-    let batch = (any::<i32>(), any::<i32>(), any::<u64>()).prop_map(
-        |(base_sequence, last_sequence, base)| RememberedBatch {
-            base_sequence,
-            last_sequence,
-            base_offset: Offset(base),
-        },
-    );
-    let entry = (
-        any::<u64>(),
-        any::<i16>(),
-        prop::collection::vec(batch, 0..5),
-    )
-        .prop_map(|(id, epoch, batches)| ProducerEntry {
-            id: ProducerId(id),
-            epoch,
-            batches,
-        });
+    let batch = any::<(i32, i32, u64)>().prop_map(|(base, last, offset)| RememberedBatch {
+        base_sequence: base,
+        last_sequence: last,
+        base_offset: Offset(offset),
+    });
+    let id = any::<u64>().prop_map(ProducerId);
+    let entry = (id, any::<i16>(), prop::collection::vec(batch, 0..5));
+    let entry = entry.prop_map(|(id, epoch, batches)| ProducerEntry { id, epoch, batches });
     prop::collection::vec(entry, 0..5).prop_map(|entries| TableSnapshot { entries })
-}
-
-/// An address, a trace or none, and a payload for `msg`.
-fn addressed<M>(msg: M) -> impl Strategy<Value = Frame<M>>
-where
-    M: Clone + std::fmt::Debug,
-{
-    let trace = prop::option::of((any::<u128>(), any::<u64>(), any::<u8>()));
-    (
-        any::<u64>(),
-        any::<u64>(),
-        any::<u64>(),
-        trace,
-        prop::collection::vec(any::<u8>(), 0..100),
-    )
-        .prop_map(move |(range, segment, epoch, trace, payload)| {
-            Frame::new(msg.clone())
-                .range(RangeId(range))
-                .segment(SegmentId(segment))
-                .epoch(Epoch(epoch))
-                .trace(trace.map(|(trace_id, span_id, flags)| TraceContext {
-                    trace_id,
-                    span_id,
-                    flags,
-                }))
-                .payload(Bytes::from(payload))
-        })
-}
-
-fn to_router() -> impl Strategy<Value = ToRouter> {
-    (".{0,20}", any::<u32>(), any::<u64>(), any::<bool>()).prop_flat_map(
-        |(topic, range_index, n, follow)| {
-            prop::sample::select(vec![
-                ToRouter::ProduceOpen {
-                    topic: topic.clone(),
-                    range_index,
-                },
-                ToRouter::Append { seq: n },
-                ToRouter::TailOpen {
-                    topic: topic.clone(),
-                    range_index,
-                    from: TailFrom::Offset(Offset(n)),
-                    follow,
-                },
-                ToRouter::Offsets { topic, range_index },
-            ])
-        },
-    )
-}
-
-fn from_router() -> impl Strategy<Value = FromRouter> {
-    (".{0,20}", any::<u64>()).prop_flat_map(|(detail, n)| {
-        prop::sample::select(vec![
-            FromRouter::AppendAck {
-                seq: n,
-                base_offset: Offset(!n),
-            },
-            FromRouter::AppendError {
-                seq: n,
-                error: WireError::retry(ErrorCode::Overloaded, detail),
-            },
-            FromRouter::Records { next: Offset(n) },
-        ])
-    })
-}
-
-fn to_segd() -> impl Strategy<Value = ToSegd> {
-    prop::option::of(any::<u64>()).prop_flat_map(|n| {
-        prop::sample::select(vec![
-            ToSegd::AppendOpen,
-            ToSegd::Append {
-                seq: n.unwrap_or(0),
-            },
-            ToSegd::TailOpen {
-                from: n.map(Offset),
-                until: None,
-            },
-            ToSegd::Committed,
-        ])
-    })
-}
-
-fn from_segd() -> impl Strategy<Value = FromSegd> {
-    (any::<u64>(), prop::option::of(any::<u64>())).prop_flat_map(|(n, maybe)| {
-        prop::sample::select(vec![
-            FromSegd::Moved {
-                next: SegmentId(n),
-                start: Offset(!n),
-                accepted_through: maybe,
-            },
-            FromSegd::End {
-                end: Offset(n),
-                next: SegmentId(n / 2),
-            },
-            FromSegd::Committed {
-                start: maybe.map(Offset),
-                committed: Offset(n),
-                end: None,
-            },
-        ])
-    })
-}
-
-fn peer() -> impl Strategy<Value = Peer> {
-    (any::<u64>(), table()).prop_flat_map(|(n, snapshot)| {
-        prop::sample::select(vec![
-            Peer::Open,
-            Peer::Ping { nonce: n },
-            Peer::Stored {
-                epoch: Epoch(n),
-                durable_end: Offset(n),
-                sealed: true,
-            },
-            Peer::Table {
-                prior: SegmentId(3),
-                end: Offset(9),
-                snapshot,
-            },
-        ])
-    })
 }
 
 proptest! {
     #[test]
-    fn to_router_frames(f in to_router().prop_flat_map(addressed), at: prop::sample::Index, flip in 1u8..) {
-        check_round_trip(f, at, flip)?;
+    fn client_frames(parts: FrameParts, topic: String, range_index: u32, seq: u64, follow: bool) {
+        let from = TailFrom::Offset(Offset(seq));
+        let error = WireError::retry(ErrorCode::Overloaded, &topic);
+        check(&parts, ToRouter::ProduceOpen { topic: topic.clone(), range_index });
+        check(&parts, ToRouter::Append { seq });
+        check(&parts, ToRouter::TailOpen { topic: topic.clone(), range_index, from, follow });
+        check(&parts, ToRouter::Offsets { topic, range_index });
+        check(&parts, FromRouter::AppendAck { seq, base_offset: Offset(!seq) });
+        check(&parts, FromRouter::AppendError { seq, error });
+        check(&parts, FromRouter::Records { next: Offset(seq) });
     }
 
     #[test]
-    fn from_router_frames(f in from_router().prop_flat_map(addressed), at: prop::sample::Index, flip in 1u8..) {
-        check_round_trip(f, at, flip)?;
-    }
-
-    #[test]
-    fn to_segd_frames(f in to_segd().prop_flat_map(addressed), at: prop::sample::Index, flip in 1u8..) {
-        check_round_trip(f, at, flip)?;
-    }
-
-    #[test]
-    fn from_segd_frames(f in from_segd().prop_flat_map(addressed), at: prop::sample::Index, flip in 1u8..) {
-        check_round_trip(f, at, flip)?;
-    }
-
-    #[test]
-    fn peer_frames(f in peer().prop_flat_map(addressed), at: prop::sample::Index, flip in 1u8..) {
-        check_round_trip(f, at, flip)?;
+    fn segd_frames(parts: FrameParts, seq: u64, maybe: Option<u64>, snapshot in table()) {
+        let (next, end, start) = (SegmentId(seq), Offset(!seq), maybe.map(Offset));
+        check(&parts, ToSegd::AppendOpen);
+        check(&parts, ToSegd::Append { seq });
+        check(&parts, ToSegd::TailOpen { from: start, until: None });
+        check(&parts, ToSegd::Committed);
+        check(&parts, FromSegd::Moved { next, start: end, accepted_through: maybe });
+        check(&parts, FromSegd::End { end, next });
+        check(&parts, FromSegd::Committed { start, committed: end, end: None });
+        check(&parts, Peer::Open);
+        check(&parts, Peer::Ping { nonce: seq });
+        check(&parts, Peer::Stored { epoch: Epoch(seq), durable_end: end, sealed: true });
+        check(&parts, Peer::Table { prior: SegmentId(3), end, snapshot });
     }
 
     #[test]
@@ -371,16 +187,14 @@ proptest! {
         prop_assert!(Frame::<Peer>::from_bytes(Bytes::from(bytes)).is_err());
     }
 
-    /// Past a true header and checksum: whatever the message bytes are, they decode or are refused.
+    /// With a valid header and checksum, random message bytes either decode or are rejected.
     #[test]
     fn arbitrary_messages_do_not_panic(meta in prop::collection::vec(any::<u8>(), 0..100)) {
-        let mut header: [u8; HEADER_LEN] = Frame::new(Peer::Open).encode().unwrap().head[..HEADER_LEN].try_into().unwrap();
+        let mut header = *Frame::new(Peer::Open).encode().unwrap().head.first_chunk().unwrap();
         header[4..8].copy_from_slice(&(meta.len() as u32).to_le_bytes());
-        match Frame::<Peer>::from_bytes(resealed(header, &meta)) {
-            Ok(frame) => prop_assert_eq!(Frame::from_bytes(frame.encode().unwrap().to_bytes()), Ok(frame)),
-            Err(error) => {
-                prop_assert!(matches!(error, FrameError::Message { .. } | FrameError::TrailingMeta { .. }), "{:?}", error);
-            }
+        match Frame::<Peer>::from_bytes(with_valid_crc(header, &meta)) {
+            Ok(read) => assert_eq!(Frame::from_bytes(read.encode().unwrap().to_bytes()), Ok(read)),
+            Err(error) => assert!(matches!(error, BadMessage { .. } | TrailingMeta { .. })),
         }
     }
 }

@@ -1,13 +1,13 @@
-//! What hostile bytes can make a decoder allocate. One test alone in its process: the counter is
-//! the whole process's.
+//! Hostile input cannot make a decoder allocate beyond its limits. The allocation counter is
+//! global, so this file must hold only one test.
 #![allow(clippy::unwrap_used)]
-// A counting allocator cannot be written without; the crate itself has none.
+// A counting allocator needs `unsafe`. The crate itself has none.
 #![allow(unsafe_code)]
 
 mod common;
 
 use bytes::Bytes;
-use common::reseal;
+use common::repair_crc;
 use seam_wire::ErrorCode;
 use seam_wire::batch::{BATCH_HEADER_LEN, BatchBuilder, BatchLimits, Compression, records, verify};
 use seam_wire::frame::{Frame, FrameError, FrameHeader, HEADER_LEN};
@@ -15,6 +15,7 @@ use seam_wire::msg::Peer;
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+/// An allocator that tracks the allocated bytes in `LIVE` and their maximum in `PEAK`.
 struct Counting;
 
 static LIVE: AtomicUsize = AtomicUsize::new(0);
@@ -39,7 +40,7 @@ unsafe impl GlobalAlloc for Counting {
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
 
-/// The most that was allocated at once while `work` ran, above what was before.
+/// Runs `work`. Returns its result and the peak of the bytes that it allocated.
 fn peak_of<T>(work: impl FnOnce() -> T) -> (T, usize) {
     let before = LIVE.load(Ordering::Relaxed);
     PEAK.store(before, Ordering::Relaxed);
@@ -47,7 +48,7 @@ fn peak_of<T>(work: impl FnOnce() -> T) -> (T, usize) {
     (result, PEAK.load(Ordering::Relaxed) - before)
 }
 
-/// A sound batch of one record of zeroes, which LZ4 shrinks about 250 times.
+/// Returns a valid batch with one record of zeroes, which LZ4 shrinks about 250 times.
 fn bomb(value_bytes: usize) -> Bytes {
     let limits = BatchLimits {
         max_record_bytes: usize::MAX,
@@ -61,6 +62,7 @@ fn bomb(value_bytes: usize) -> Bytes {
     builder.build().unwrap()
 }
 
+/// Bytes allowed for the LZ4 decoder's own buffers.
 const DECODER_BLOCKS: usize = 9 << 20;
 
 #[test]
@@ -81,21 +83,20 @@ fn hostile_bytes_cost_no_more_than_the_bounds() {
     assert_eq!(result.unwrap_err().code(), ErrorCode::BatchTooLarge);
     assert!(peak <= (64 << 20) + DECODER_BLOCKS, "spent {peak}");
 
-    // A record that declares far more than is there costs nothing; nor does a lying count of
-    // records.
+    // An inflated record count or record length causes no allocation.
     let mut builder = BatchBuilder::default();
     builder.push(0, None, Some(b"v"), &[]).unwrap();
-    let sound = builder.build().unwrap();
+    let valid = builder.build().unwrap();
     for (at, field) in [
         (57, (1i32 << 20).to_be_bytes()),
         (BATCH_HEADER_LEN, [0xfe, 0xff, 0xff, 0x0f]),
     ] {
-        let mut batch = sound.to_vec();
+        let mut batch = valid.to_vec();
         batch[at..at + 4].copy_from_slice(&field);
         if at == 57 {
             batch[23..27].copy_from_slice(&((1i32 << 20) - 1).to_be_bytes());
         }
-        reseal(&mut batch);
+        repair_crc(&mut batch);
         let batch = Bytes::from(batch);
         let (result, peak) = peak_of(|| records(&batch));
         assert!(result.is_err());

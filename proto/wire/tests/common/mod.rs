@@ -1,23 +1,28 @@
-//! Batches to test with: drawn at random, together with the records they must be read as.
+//! Helpers for the codec tests, above all random batches with the records that they must decode to.
 #![allow(clippy::unwrap_used, dead_code)]
 
 use bytes::Bytes;
+use proptest::collection::vec;
 use proptest::prelude::*;
-use seam_wire::batch::{BatchBuilder, Compression, Record};
+use seam_wire::batch::*;
 use seam_wire::{Offset, ProducerId};
 
+/// The names and values of a record's headers.
 pub type Headers = Vec<(String, Bytes)>;
+/// A record's timestamp in milliseconds, key, value and headers.
 pub type RecordSpec = (i64, Option<Vec<u8>>, Option<Vec<u8>>, Headers);
 
+/// The contents of a batch to build.
 #[derive(Clone, Debug)]
 pub struct BatchSpec {
     pub compression: Compression,
-    pub producer: Option<(ProducerId, i16, i32)>,
+    pub producer: Option<ProducerStamp>,
     pub base_offset: Offset,
     pub records: Vec<RecordSpec>,
 }
 
 impl BatchSpec {
+    /// Encodes the batch with base offset 0.
     pub fn build(&self) -> Bytes {
         let mut builder = BatchBuilder::new(self.compression, self.producer);
         for (timestamp_ms, key, value, headers) in &self.records {
@@ -28,6 +33,7 @@ impl BatchSpec {
         builder.build().unwrap()
     }
 
+    /// Returns the records that the batch holds once it is stamped with `base_offset`.
     pub fn expected(&self) -> Vec<Record> {
         let record = |(i, (timestamp_ms, key, value, headers)): (usize, &RecordSpec)| Record {
             offset: self.base_offset.plus(i as u64),
@@ -40,28 +46,25 @@ impl BatchSpec {
     }
 }
 
-/// Some bytes or none; now and then long and repetitive, so that lengths need more than one byte
-/// and LZ4 has work.
+/// Draws a key or value. Some are long and repetitive, to exercise long varints and LZ4.
 fn content() -> impl Strategy<Value = Option<Vec<u8>>> {
     prop_oneof![
         Just(None),
-        prop::collection::vec(any::<u8>(), 0..40).prop_map(Some),
+        vec(any::<u8>(), 0..40).prop_map(Some),
         (any::<u8>(), 0usize..5000).prop_map(|(byte, len)| Some(vec![byte; len])),
     ]
 }
 
 fn record_headers() -> impl Strategy<Value = Headers> {
-    prop::collection::vec(
-        (
-            "[a-zé]{0,5}",
-            prop::collection::vec(any::<u8>(), 0..9).prop_map(Bytes::from),
-        ),
+    vec(
+        ("[a-zé]{0,5}", vec(any::<u8>(), 0..9).prop_map_into()),
         0..3,
     )
 }
 
+/// Draws a valid batch of 1 to 19 records.
 pub fn batch_spec() -> impl Strategy<Value = BatchSpec> {
-    // Half the range each way: a delta must fit i64.
+    // Use half of the range in each direction, so that every delta fits an i64.
     let timestamp = prop_oneof![
         1_700_000_000_000i64..1_700_000_100_000,
         i64::MIN / 2..i64::MAX / 2
@@ -70,7 +73,7 @@ pub fn batch_spec() -> impl Strategy<Value = BatchSpec> {
         prop_oneof![Just(Compression::None), Just(Compression::Lz4)],
         prop::option::of((0..=i64::MAX as u64, 0..=i16::MAX, 0..=i32::MAX)),
         prop_oneof![0u64..1000, Just(i64::MAX as u64 - 100)],
-        prop::collection::vec((timestamp, content(), content(), record_headers()), 1..20),
+        vec((timestamp, content(), content(), record_headers()), 1..20),
     )
         .prop_map(|(compression, producer, base_offset, records)| BatchSpec {
             compression,
@@ -80,21 +83,20 @@ pub fn batch_spec() -> impl Strategy<Value = BatchSpec> {
         })
 }
 
-/// Bytes from hex digits; anything else is skipped.
-pub fn hex(digits: &str) -> Bytes {
-    let nibbles: Vec<u8> = digits
-        .chars()
-        .filter_map(|c| c.to_digit(16))
-        .map(|d| d as u8)
-        .collect();
-    nibbles
-        .chunks_exact(2)
-        .map(|pair| pair[0] << 4 | pair[1])
-        .collect()
+/// Decodes hex digits, ignoring whitespace.
+pub fn hex(text: &str) -> Bytes {
+    let digits: String = text.split_whitespace().collect();
+    let byte = |at| u8::from_str_radix(&digits[at..at + 2], 16).unwrap();
+    (0..digits.len()).step_by(2).map(byte).collect()
 }
 
-/// Makes the checksum of a tampered batch true again, so that what lies behind it is reached.
-pub fn reseal(batch: &mut [u8]) {
+/// Verifies a batch with the default limits.
+pub fn check(batch: &[u8]) -> Result<BatchHeader, BatchError> {
+    verify_with(batch, &BatchLimits::default())
+}
+
+/// Recomputes the checksum of a modified batch, so that a test reaches the later checks.
+pub fn repair_crc(batch: &mut [u8]) {
     let crc = crc32c::crc32c(&batch[21..]);
     batch[17..21].copy_from_slice(&crc.to_be_bytes());
 }
