@@ -40,7 +40,7 @@ impl AdminService {
     async fn current_view(&self) -> Result<View<'_>, Status> {
         let barrier = self.engine.log().barrier().await;
         barrier.map_err(|why| unread(&self.engine, &why))?;
-        let view = Some(self.engine.view()).filter(|view| view.driver().leads());
+        let view = Some(self.engine.view()).filter(|view| view.planner().leads());
         view.ok_or_else(|| not_leader(&self.engine))
     }
 
@@ -92,7 +92,7 @@ impl Admin for AdminService {
             }
             AdminRequest::ListNodes => {
                 let view = self.current_view().await?;
-                let nodes = view.driver().nodes(view.now, view.meta());
+                let nodes = view.planner().nodes(view.now, view.meta());
                 AdminMessage::pack(&Vec::from_iter(nodes.into_iter().map(node_info)))
             }
             AdminRequest::RollHistory { name, last } => {

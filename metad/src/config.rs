@@ -123,7 +123,7 @@ impl Default for LimitsConfig {
 }
 
 impl MetadConfig {
-    /// The patience of the driver.
+    /// The patience of the planner.
     pub fn node_timing(&self) -> Timing {
         let timing = &self.timing;
         Timing {

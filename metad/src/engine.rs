@@ -1,5 +1,5 @@
-//! State and driver under one lock. A command is applied, pushed to watchers and shown to the
-//! driver in one step; what the driver wants is carried out at once. No queue, no poll, no pause in
+//! State and planner under one lock. A command is applied, pushed to watchers and shown to the
+//! planner in one step; what the planner wants is carried out at once. No queue, no poll, no pause in
 //! between.
 
 use crate::envelope::{Envelope, Origin};
@@ -7,19 +7,20 @@ use crate::hub::Hub;
 use crate::news;
 use crate::traces::{self, Traces};
 use metad_core::{
-    Answer, Driver, Effect, Input, Limits, Meta, RestoreError, SessionId, Timing, Token,
+    Answer, Effect, Input, Meta, MetaLimits, Planner, RestoreError, SessionId, Timing, Token,
 };
 use metad_core::{Command, Outcome, ReplyId};
 use metad_log::{MetaLog, ProposeError};
 use parking_lot::{Mutex, MutexGuard};
 use seam_transport::clock::Clock;
+use seam_transport::runner::Runner;
 use seam_wire::Tick;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{SystemTime, UNIX_EPOCH};
 use tokio::runtime::Handle;
-use tokio::sync::{Notify, oneshot, watch};
+use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
 /// What was counted since the start.
@@ -45,23 +46,20 @@ pub struct Engine {
     clock: Clock,
     runtime: Handle,
     log: OnceLock<Arc<dyn MetaLog>>,
-    /// The driver's next deadline came nearer.
-    rearm: Notify,
-    /// Whether the driver leads.
+    /// Whether the planner leads.
     leads: watch::Sender<bool>,
     next_session: AtomicU64,
 }
 
 struct Inner {
     meta: Meta,
-    driver: Driver,
+    runner: Runner<Planner>,
     replies: BTreeMap<ReplyId, oneshot::Sender<Answer>>,
     traces: Traces,
     next_reply: u64,
-    armed: Option<Tick>,
 }
 
-/// A look at state and driver while both hold still.
+/// A look at state and planner while both hold still.
 pub struct View<'a> {
     inner: MutexGuard<'a, Inner>,
     pub now: Tick,
@@ -72,8 +70,8 @@ impl View<'_> {
         &self.inner.meta
     }
 
-    pub fn driver(&self) -> &Driver {
-        &self.inner.driver
+    pub fn planner(&self) -> &Planner {
+        &self.inner.runner.machine
     }
 }
 
@@ -88,23 +86,22 @@ fn unix_ms() -> u64 {
 impl Engine {
     /// An engine without a log; [`Engine::attach`] follows before anything is handled.
     pub fn new(timing: Timing, hub: Hub, origin: u64) -> Arc<Engine> {
+        let clock = Clock::new();
         let inner = Inner {
-            meta: Meta::new(Limits::default()),
-            driver: Driver::new(timing),
+            meta: Meta::new(MetaLimits::default()),
+            runner: Runner::new(Planner::new(timing), clock),
             replies: BTreeMap::new(),
             traces: Traces::default(),
             next_reply: 0,
-            armed: None,
         };
         Arc::new(Engine {
             inner: Mutex::new(inner),
             hub,
             counts: Counts::default(),
             origin: Origin(origin),
-            clock: Clock::new(),
+            clock,
             runtime: Handle::current(),
             log: OnceLock::new(),
-            rearm: Notify::new(),
             leads: watch::Sender::new(false),
             next_session: AtomicU64::new(1),
         })
@@ -120,7 +117,7 @@ impl Engine {
             .expect("the log is attached before anything is served")
     }
 
-    /// The driver's clock.
+    /// The planner's clock.
     pub fn now(&self) -> Tick {
         self.clock.now()
     }
@@ -138,7 +135,7 @@ impl Engine {
         }
     }
 
-    /// Whether the driver leads, and when that changes.
+    /// Whether the planner leads, and when that changes.
     pub fn leads(&self) -> watch::Receiver<bool> {
         self.leads.subscribe()
     }
@@ -148,13 +145,13 @@ impl Engine {
         SessionId(self.next_session.fetch_add(1, Ordering::Relaxed))
     }
 
-    /// Gives the driver an input and carries out what it wants.
+    /// Gives the planner an input and carries out what it wants.
     pub fn handle(self: &Arc<Self>, input: Input) {
         let mut inner = self.inner.lock();
         self.step(&mut inner, input);
     }
 
-    /// Gives the driver an input that is answered; waits for the answer.
+    /// Gives the planner an input that is answered; waits for the answer.
     pub async fn ask(self: &Arc<Self>, input: impl FnOnce(ReplyId) -> Input) -> Answer {
         let receiver = {
             let mut inner = self.inner.lock();
@@ -165,7 +162,7 @@ impl Engine {
             self.step(&mut inner, input(id));
             receiver
         };
-        // The driver answers everyone exactly once; a sender is only dropped with the engine.
+        // The planner answers everyone exactly once; a sender is only dropped with the engine.
         receiver.await.unwrap_or(Answer::NotLeader)
     }
 
@@ -183,7 +180,7 @@ impl Engine {
         // Watchers first: whoever gets an answer may rely on the watchers' having been sent what it
         // is about.
         self.hub.publish(inner.meta.version(), applied.items);
-        if inner.driver.leads() {
+        if inner.runner.machine.leads() {
             news::tell(&envelope.command, &applied.outcome);
         }
         if let (Command::CommitRoll { segment, .. }, Outcome::Done) =
@@ -214,27 +211,22 @@ impl Engine {
         Ok(())
     }
 
-    /// When the driver wants to be called at the latest.
-    pub fn next_deadline(&self) -> Option<Tick> {
-        let mut inner = self.inner.lock();
-        inner.armed = inner.driver.next_deadline();
-        inner.armed
-    }
-
-    /// Resolves when the next deadline came nearer than [`Engine::next_deadline`] last said.
-    pub async fn rearmed(&self) {
-        self.rearm.notified().await;
+    /// Gives the planner a tick whenever its timer expires. Never returns.
+    pub async fn run_timer(self: Arc<Self>) {
+        let alarm = self.inner.lock().runner.alarm.clone();
+        loop {
+            alarm.rings().await;
+            self.handle(Input::Tick);
+        }
     }
 
     fn step(self: &Arc<Self>, inner: &mut Inner, input: Input) {
-        let mut effects = Vec::new();
         if matches!(input, Input::LostLeadership) {
             inner.traces.clear();
         }
-        let now = self.now();
-        inner.driver.set_wall_clock(now, unix_ms());
-        inner.driver.handle(now, &inner.meta, input, &mut effects);
-        for effect in effects {
+        inner.runner.machine.set_wall_clock(self.now(), unix_ms());
+        inner.runner.step(input, &inner.meta);
+        while let Some(effect) = inner.runner.next_effect() {
             match effect {
                 Effect::Propose { token, mut command } => {
                     inner.traces.begin(&mut command);
@@ -251,17 +243,9 @@ impl Engine {
                 }
             }
         }
-        let leads = inner.driver.leads();
+        let leads = inner.runner.machine.leads();
         self.leads
             .send_if_modified(|known| std::mem::replace(known, leads) != leads);
-        let is_nearer = match (inner.driver.next_deadline(), inner.armed) {
-            (Some(next), Some(armed)) => next < armed,
-            (Some(_), None) => true,
-            (None, _) => false,
-        };
-        if is_nearer {
-            self.rearm.notify_one();
-        }
     }
 
     fn propose(self: &Arc<Self>, token: Token, command: Command) {
@@ -270,7 +254,7 @@ impl Engine {
         let bytes = Envelope::new(self.origin, token, command).encode();
         self.runtime.spawn(async move {
             match engine.log().propose(bytes).await {
-                // The driver heard of it when it was applied.
+                // The planner heard of it when it was applied.
                 Ok(_) => {}
                 Err(why) => {
                     match &why {

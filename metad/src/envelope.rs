@@ -52,7 +52,7 @@ impl Envelope {
         }
     }
 
-    /// The driver's token, if it was this life of this member that proposed.
+    /// The planner's token, if it was this life of this member that proposed.
     pub fn token_of(&self, origin: Origin) -> Option<Token> {
         (self.origin == origin).then_some(Token(self.token))
     }

@@ -1,4 +1,4 @@
-//! Leadership and time, told to the driver.
+//! Leadership and time, told to the planner.
 
 use crate::engine::Engine;
 use metad_core::Input;
@@ -8,7 +8,7 @@ use std::time::Duration;
 /// Pause before a barrier that failed is tried again.
 const RETRY: Duration = Duration::from_millis(10);
 
-/// Tells the driver when it leads: not before its state holds all that earlier leaders committed.
+/// Tells the planner when it leads: not before its state holds all that earlier leaders committed.
 /// Ends with the log.
 pub async fn follow_leadership(engine: Arc<Engine>) {
     let mut leadership = engine.log().leadership();
@@ -44,22 +44,6 @@ pub async fn follow_leadership(engine: Arc<Engine>) {
         if leadership.changed().await.is_err() {
             engine.handle(Input::LostLeadership);
             return;
-        }
-    }
-}
-
-/// Calls the driver when it wants to be called.
-pub async fn keep_time(engine: Arc<Engine>) {
-    loop {
-        match engine.next_deadline() {
-            Some(deadline) => {
-                let at = engine.instant_of(deadline);
-                tokio::select! {
-                    () = tokio::time::sleep_until(at) => engine.handle(Input::Tick),
-                    () = engine.rearmed() => {}
-                }
-            }
-            None => engine.rearmed().await,
         }
     }
 }

@@ -5,11 +5,11 @@
 //! | module | what it is |
 //! | --- | --- |
 //! | `config` | `metad.toml` |
-//! | `engine` | state and driver under one lock: commands applied, inputs handled, effects carried out |
+//! | `engine` | state and planner under one lock: commands applied, inputs handled, effects carried out |
 //! | `envelope` | commands as they stand in the log |
 //! | `machine` | the engine as the log's state machine |
 //! | `log` | which log that is: the embedded one, or etcd |
-//! | `lead` | leadership and time, told to the driver |
+//! | `lead` | leadership and time, told to the planner |
 //! | `hub`, `watching` | recent updates, and the streams that send them |
 //! | `nodes`, `admin`, `views` | the gRPC services, and what they show |
 //! | `session` | a node's stream of heartbeats, and its end |

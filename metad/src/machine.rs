@@ -10,7 +10,7 @@ pub struct Machine(pub Arc<Engine>);
 impl StateMachine for Machine {
     fn apply(&mut self, _index: u64, command: &[u8]) -> Bytes {
         self.0.apply(command);
-        // Whoever proposed it hears from the driver.
+        // Whoever proposed it hears from the planner.
         Bytes::new()
     }
 

@@ -118,7 +118,7 @@ pub fn register(registry: &Registry, engine: &Arc<Engine>, log: &Log) {
         sessions.set(gauge_value(engine.counts.sessions.load(Ordering::Relaxed)));
         let view = engine.view();
         let meta = view.meta();
-        is_leader.set(i64::from(view.driver().leads()));
+        is_leader.set(i64::from(view.planner().leads()));
         version.set(gauge_value(meta.version()));
         let counts = meta.counters();
         rolls.set(gauge_value(counts.used));
@@ -154,7 +154,7 @@ pub fn status_json(engine: &Engine, name: &str) -> String {
     serde_json::json!({
         "name": name,
         "leader": leadership.leader,
-        "leads": view.driver().leads(),
+        "leads": view.planner().leads(),
         "term": log.term,
         "last_index": log.last_index,
         "applied_index": log.applied_index,

@@ -64,7 +64,7 @@ pub(crate) fn check_speaker(
             drop(view);
             Err(denied(engine, why))
         }
-        // One that is not registered is told to register, by the driver.
+        // One that is not registered is told to register, by the planner.
         Some(_) | None => Ok(()),
     }
 }

@@ -140,7 +140,7 @@ impl Metad {
         let serving = tokio::spawn(server.serve(routes, async move { drop(stopped.await) }));
         let mut tasks = JoinSet::new();
         tasks.spawn(lead::follow_leadership(engine.clone()));
-        tasks.spawn(lead::keep_time(engine.clone()));
+        tasks.spawn(engine.clone().run_timer());
 
         let registry = Registry::new("seam_metad");
         metrics::register(&registry, &engine, &log);
@@ -183,7 +183,7 @@ impl Metad {
 
     /// Whether it leads and decides.
     pub fn leads(&self) -> bool {
-        self.engine.view().driver().leads()
+        self.engine.view().planner().leads()
     }
 
     /// Version and hash of its state: equal on all members that applied the same log (R11).

@@ -1,5 +1,5 @@
 //! One node's session with this leader: heartbeats in, answers out, in order. That it stands says
-//! that the process lives; how it ended is told to the driver, which decides what that means.
+//! that the process lives; how it ended is told to the planner, which decides what that means.
 
 use crate::engine::Engine;
 use crate::nodes::check_speaker;
@@ -34,7 +34,7 @@ impl Drop for Standing<'_> {
 }
 
 /// Serves a session to its end. A leader that steps down ends it itself; anything else is told to
-/// the driver.
+/// the planner.
 pub async fn serve(
     engine: Arc<Engine>,
     identity: Identity,

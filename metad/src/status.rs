@@ -65,7 +65,7 @@ pub fn unexpected(answer: &Answer) -> Status {
     Status::internal(format!("unexpected answer {answer:?}: this is a bug"))
 }
 
-/// An error of the driver.
+/// An error of the planner.
 pub fn failed(error: WireError) -> Status {
     let code = match (error.code, error.certainty) {
         // Another attempt is safe and likely to be answered by the leader that knows.

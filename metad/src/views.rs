@@ -18,8 +18,8 @@ pub fn topic_info(view: &View<'_>, topic: TopicView) -> TopicInfo {
             segments: ids.filter_map(|id| segment_info(meta, id)).collect(),
             start: range.start.0,
             sealed_bytes: range.sealed_bytes,
-            stuck: view.driver().stuck(view.now, meta, range.id),
-            unserved: view.driver().unserved(view.now, meta, range.id),
+            stuck: view.planner().stuck(view.now, meta, range.id),
+            unserved: view.planner().unserved(view.now, meta, range.id),
         }
     });
     TopicInfo {

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 /// Bounds of the replicated state. Part of the state and of its snapshot: every member must start
 /// with the same ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Limits {
+pub struct MetaLimits {
     /// Candidates of one prior, for its primary, that may be planned or ready at once. Default 4.
     pub candidates: u32,
     /// Candidates of one prior whose files may still lie on disks (planned, ready or being
@@ -15,9 +15,9 @@ pub struct Limits {
     pub history: u32,
 }
 
-impl Default for Limits {
+impl Default for MetaLimits {
     fn default() -> Self {
-        Limits {
+        MetaLimits {
             candidates: 4,
             unreclaimed: 16,
             history: 256,

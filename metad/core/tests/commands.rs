@@ -3,7 +3,7 @@
 mod common;
 
 use common::*;
-use metad_core::{Command, Counters, Limits, Meta, Outcome, Refusal};
+use metad_core::{Command, Counters, Meta, MetaLimits, Outcome, Refusal};
 use seam_wire::meta::{Binder, MetaItem, NodeState, RollReason, SegmentState};
 use seam_wire::report::GateStats;
 use seam_wire::topic::{Anticipation, TopicConfig};
@@ -318,7 +318,7 @@ fn the_limit_of_candidates_holds_until_one_is_released() {
 
 #[test]
 fn candidates_that_nobody_deletes_are_bounded_too() {
-    let mut meta = Meta::new(Limits {
+    let mut meta = Meta::new(MetaLimits {
         candidates: 1,
         unreclaimed: 2,
         history: 2,
@@ -895,9 +895,9 @@ fn the_first_trace_of_a_roll_holds_and_a_recovery_has_its_own() {
 
 #[test]
 fn history_keeps_the_phases_and_the_newest_rolls() {
-    let mut meta = Meta::new(Limits {
+    let mut meta = Meta::new(MetaLimits {
         history: 2,
-        ..Limits::default()
+        ..MetaLimits::default()
     });
     for id in 1..=5 {
         ok(&mut meta, &register(id, 1));

@@ -132,7 +132,7 @@ fn nodes_that_all_fell_silent_are_shown_so_and_their_ranges_as_not_served() {
     let mut w = World::with_topic(3, TopicConfig::default());
     w.advance(1000);
     let silent = |w: &World| {
-        w.driver
+        w.planner
             .nodes(w.now, &w.meta)
             .iter()
             .filter(|node| node.silent)
@@ -140,7 +140,7 @@ fn nodes_that_all_fell_silent_are_shown_so_and_their_ranges_as_not_served() {
     };
     let range = w.meta.topic_named("t").expect("made").ranges[0];
     assert_eq!(
-        (silent(&w), w.driver.unserved(w.now, &w.meta, range)),
+        (silent(&w), w.planner.unserved(w.now, &w.meta, range)),
         (0, None)
     );
     let lives = std::mem::take(&mut w.lives);
@@ -151,14 +151,14 @@ fn nodes_that_all_fell_silent_are_shown_so_and_their_ranges_as_not_served() {
     );
     assert_eq!(silent(&w), 3);
     assert!(
-        w.driver
+        w.planner
             .unserved(w.now, &w.meta, range)
             .is_some_and(|why| why.contains("segd-2"))
     );
     w.lives = lives;
     w.advance(1000);
     assert_eq!(
-        (silent(&w), w.driver.unserved(w.now, &w.meta, range)),
+        (silent(&w), w.planner.unserved(w.now, &w.meta, range)),
         (0, None)
     );
 }

@@ -1,4 +1,4 @@
-//! Retention as the leader's driver sees to it: by bytes and by age, at once when the settings
+//! Retention as the leader's planner sees to it: by bytes and by age, at once when the settings
 //! change, over leaders, and only what the settings say.
 
 mod common;
@@ -105,7 +105,7 @@ fn by_age_each_segment_goes_when_its_time_has_come() {
             ..TopicConfig::default()
         },
     );
-    w.driver.set_wall_clock(w.now, 1_700_000_000_000);
+    w.planner.set_wall_clock(w.now, 1_700_000_000_000);
     roll(&mut w, 2);
     w.advance(30_000);
     roll(&mut w, 2);

@@ -4,7 +4,7 @@
 
 use super::layout::{Layout, NEW, OLD, ROOT, SPARE, START, boundary};
 use super::message::Msg;
-use metad_core::{Command, Limits, Meta, OpeningStats, Outcome, RollBy};
+use metad_core::{Command, MetaLimits, Meta, OpeningStats, Outcome, RollBy};
 use seam_wire::meta::{Binder, MetaItem, SegmentSpec, SegmentState};
 use seam_wire::msg::Decision;
 use seam_wire::{Epoch, Incarnation, NodeId, SegmentId, TopicId};
@@ -65,7 +65,7 @@ fn ready(layout: &Layout, segment: SegmentId) -> Command {
 impl Metad {
     /// Returns a real metad in which the old segment is open and the planned candidates are ready.
     pub fn real(layout: &Layout) -> Self {
-        let mut limits = Limits::default();
+        let mut limits = MetaLimits::default();
         if layout.one_candidate {
             limits.candidates = 1;
         }

@@ -1,5 +1,5 @@
 //! metad's members: one linearizable command log that stands for `MetaLog`, and at each member a
-//! real `Driver` and a real `Meta` over as much of the log as it has applied. The log can lose its
+//! real `Planner` and a real `Meta` over as much of the log as it has applied. The log can lose its
 //! leader, be slow, be out of reach, and leave proposals in doubt.
 //!
 //! The state over the whole log is kept beside them, for the checks; every state over the same log
@@ -12,14 +12,16 @@ use super::event::{Act, Ask, Proc, What};
 use super::net::{Frame, PipeId};
 use super::sometimes::Sometimes;
 use super::trace::trace;
-use metad_core::{Command, Driver, Effect, Input, Limits, Meta, ReplyId, SessionId, Timing, Token};
+use metad_core::{
+    Command, Effect, Input, Meta, MetaLimits, Planner, ReplyId, SessionId, Timing, Token,
+};
 use seam_wire::meta::{MetaItem, MetaUpdate};
 use seam_wire::report::Report;
-use seam_wire::{RangeId, SegmentId};
+use seam_wire::{Machine, RangeId, SegmentId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 pub struct Member {
-    driver: Driver,
+    planner: Planner,
     meta: Meta,
     /// It was deposed and does not know it yet: it decides over the state it had, and applies
     /// nothing.
@@ -53,12 +55,12 @@ pub struct Metad {
 
 impl Metad {
     pub fn new(members: u8, timing: Timing, candidates: u32) -> Self {
-        let meta = Meta::new(Limits {
+        let meta = Meta::new(MetaLimits {
             candidates,
-            ..Limits::default()
+            ..MetaLimits::default()
         });
         let member = || Member {
-            driver: Driver::new(timing),
+            planner: Planner::new(timing),
             meta: meta.clone(),
             is_deposed: false,
             applied: 0,
@@ -93,7 +95,7 @@ impl Metad {
 
     pub fn waits(&self) -> metad_core::Waits {
         self.leader
-            .map(|leader| self.members[usize::from(leader)].driver.waits())
+            .map(|leader| self.members[usize::from(leader)].planner.waits())
             .unwrap_or_default()
     }
 }
@@ -107,14 +109,14 @@ impl World {
     pub(super) fn is_stuck(&self, leader: u8, range: RangeId) -> bool {
         let clock = self.clock(Proc::Metad(leader));
         self.metad.members[usize::from(leader)]
-            .driver
+            .planner
             .stuck(clock, &self.metad.meta, range)
             .is_some()
     }
 
     pub(super) fn start_metad(&mut self, n: u8) {
         let timing = self.plan.timing;
-        self.member(n).driver = Driver::new(timing);
+        self.member(n).planner = Planner::new(timing);
         self.catch_up(n);
     }
 
@@ -145,7 +147,7 @@ impl World {
             What::Wake => {
                 self.state_mut(me).wake_at = None;
                 let clock = self.clock(me);
-                match self.member(n).driver.next_deadline() {
+                match self.member(n).planner.next_deadline() {
                     Some(at) if at <= clock => self.metad_input(n, Input::Tick),
                     due @ (Some(_) | None) => self.wake_at(me, due),
                 }
@@ -212,9 +214,9 @@ impl World {
         let mut effects = Vec::new();
         let member = self.member(n);
         member
-            .driver
-            .handle(clock, &member.meta, input, &mut effects);
-        let deadline = member.driver.next_deadline();
+            .planner
+            .step(clock, input, &member.meta, &mut effects);
+        let deadline = member.planner.next_deadline();
         for effect in effects {
             match effect {
                 Effect::Propose { token, command } => self.propose(n, token, command),

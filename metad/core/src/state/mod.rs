@@ -21,7 +21,7 @@ pub use read::{Kept, RangeView};
 pub use snapshot::RestoreError;
 
 use crate::command::{Command, Outcome, Refusal};
-use crate::limits::Limits;
+use crate::limits::MetaLimits;
 use records::{Node, Range, Segment, Topic};
 use seam_wire::meta::{MetaItem, SegmentView};
 use seam_wire::{NodeId, RangeId, SegmentId, TopicId};
@@ -45,7 +45,7 @@ pub struct Counters {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Meta {
     version: u64,
-    limits: Limits,
+    limits: MetaLimits,
     pub(crate) next_topic: u64,
     next_range: u64,
     next_segment: u64,
@@ -91,13 +91,13 @@ impl Changes {
 
 impl Default for Meta {
     fn default() -> Self {
-        Meta::new(Limits::default())
+        Meta::new(MetaLimits::default())
     }
 }
 
 impl Meta {
     /// The empty state. Every member must start with the same limits.
-    pub fn new(limits: Limits) -> Self {
+    pub fn new(limits: MetaLimits) -> Self {
         Meta {
             version: 0,
             limits,

@@ -3,7 +3,7 @@
 use super::records::Segment;
 use super::{Counters, Meta};
 use crate::history::RollRecord;
-use crate::limits::Limits;
+use crate::limits::MetaLimits;
 use seam_wire::meta::{MetaItem, NodeView, SegmentSpec, SegmentState, SegmentView, TopicView};
 use seam_wire::{NodeId, Offset, RangeId, SegmentId, TopicId};
 
@@ -48,7 +48,7 @@ impl Meta {
         SegmentId(self.next_segment)
     }
 
-    pub fn limits(&self) -> Limits {
+    pub fn limits(&self) -> MetaLimits {
         self.limits
     }
 

@@ -1,16 +1,16 @@
-//! A cluster in one hand: a state, a driver, a clock, and nodes that say what real ones would. It
+//! A cluster in one hand: a state, a planner, a clock, and nodes that say what real ones would. It
 //! fakes the network (none), the log (a queue) and the data plane (a few lines of `Autopilot`); the
-//! decisions are all the driver's.
+//! decisions are all the planner's.
 #![allow(dead_code, reason = "each test uses its part")]
 
 use crate::common::{life, n, s};
 use metad_core::{
-    Admin, Answer, Command, Driver, Effect, Input, Meta, ReplyId, SessionId, Timing, Token,
+    Admin, Answer, Command, Effect, Input, Meta, Planner, ReplyId, SessionId, Timing, Token,
 };
 use seam_wire::meta::{Binder, NodeState, SegmentState, SegmentView};
 use seam_wire::report::{AgentStats, Report, RollStats};
 use seam_wire::topic::TopicConfig;
-use seam_wire::{Epoch, Offset, RangeId, SegmentId, Tick};
+use seam_wire::{Epoch, Machine, Offset, RangeId, SegmentId, Tick};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 const STEP_MS: u64 = 50;
@@ -33,7 +33,7 @@ fn stats() -> RollStats {
 
 pub struct World {
     pub meta: Meta,
-    pub driver: Driver,
+    pub planner: Planner,
     pub now: Tick,
     /// Node to life, of those that run.
     pub lives: BTreeMap<u32, u64>,
@@ -64,7 +64,7 @@ impl World {
     pub fn with_timing(nodes: u32, timing: Timing) -> World {
         let mut w = World {
             meta: Meta::default(),
-            driver: Driver::new(timing),
+            planner: Planner::new(timing),
             now: Tick(1_000_000),
             lives: BTreeMap::new(),
             last_lives: BTreeMap::new(),
@@ -266,7 +266,7 @@ impl World {
 
     fn input(&mut self, input: Input) {
         let mut out = Vec::new();
-        self.driver.handle(self.now, &self.meta, input, &mut out);
+        self.planner.step(self.now, input, &self.meta, &mut out);
         for effect in out {
             match effect {
                 Effect::Propose { token, command } => self.queue.push_back((token, command)),
@@ -316,7 +316,7 @@ impl World {
             self.commit(Some(token), command);
         }
         panic!(
-            "the driver never comes to rest: {:?}",
+            "the planner never comes to rest: {:?}",
             self.log.iter().rev().take(5).collect::<Vec<_>>()
         );
     }
@@ -342,10 +342,14 @@ impl World {
     }
 
     fn tick_if_due(&mut self) {
-        if self.driver.next_deadline().is_some_and(|at| at <= self.now) {
+        if self
+            .planner
+            .next_deadline()
+            .is_some_and(|at| at <= self.now)
+        {
             self.input(Input::Tick);
             assert!(
-                self.driver.next_deadline().is_none_or(|at| at > self.now),
+                self.planner.next_deadline().is_none_or(|at| at > self.now),
                 "a deadline that stays in the past"
             );
         }
@@ -376,7 +380,7 @@ impl World {
     /// Another member takes over and knows nothing but the state.
     pub fn new_leader(&mut self) {
         self.lose_leadership();
-        self.driver = Driver::new(self.timing);
+        self.planner = Planner::new(self.timing);
         self.input(Input::BecameLeader);
     }
 
@@ -386,7 +390,7 @@ impl World {
         if self.now >= self.next_beat {
             self.next_beat = self.now.after_ms(500);
             for node in self.lives.keys().copied().collect::<Vec<_>>() {
-                if !self.heartbeat(node) && self.driver.leads() {
+                if !self.heartbeat(node) && self.planner.leads() {
                     self.register(node);
                 }
             }

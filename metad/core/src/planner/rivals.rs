@@ -5,7 +5,7 @@
 //! A process that ended shows by its session. Where that cannot show (its machine lost power, this
 //! leader is new) a short silence does, so a restart waits for less than the suspicion time.
 
-use super::Driver;
+use super::Planner;
 use super::answers::wire_error;
 use crate::command::Refusal;
 use crate::state::Meta;
@@ -22,7 +22,7 @@ pub(super) struct Claim {
     since: Tick,
 }
 
-impl Driver {
+impl Planner {
     /// Why this process may not register now; `retryable` while the one before it may have ended
     /// without a sign.
     pub(super) fn refuse_registration(

@@ -1,13 +1,13 @@
 //! Outcomes, turned into the answer each caller waits for. Every caller gets exactly one.
 
-use super::Driver;
+use super::Planner;
 use super::io::{Answer, Effect};
 use super::pending::Waiter;
 use crate::command::{Command, Outcome, Refusal};
 use crate::state::Meta;
 use seam_wire::error::{ErrorCode, WireError};
 
-impl Driver {
+impl Planner {
     pub(super) fn answer_outcome(
         &mut self,
         meta: &Meta,

@@ -1,6 +1,6 @@
 //! Operators' requests that change something, turned into commands.
 
-use super::Driver;
+use super::Planner;
 use super::io::{Admin, Answer, Effect, ReplyId, TopicPatch};
 use super::loss::Acceptance;
 use super::pending::Waiter;
@@ -18,7 +18,7 @@ pub(super) struct RollJob {
     pub rolling: Vec<SegmentId>,
 }
 
-impl Driver {
+impl Planner {
     pub(super) fn take_admin(
         &mut self,
         now: Tick,

@@ -8,7 +8,7 @@ use metad_core::{Admin, Answer, Command, RecoveryCause, RollBy, Timing};
 use seam_wire::meta::{Binder, NodeState, RollReason, SegmentState};
 use seam_wire::report::{GateStats, Report};
 use seam_wire::topic::{Placement, TopicConfig};
-use seam_wire::{Epoch, NodeId, Offset, RangeId, SegmentId};
+use seam_wire::{Epoch, Machine, NodeId, Offset, RangeId, SegmentId};
 use world::*;
 
 fn config(placement: Placement) -> TopicConfig {
@@ -30,7 +30,7 @@ fn a_topic_is_placed_over_domains_and_opens() {
     });
     w.settle();
     assert!(matches!(w.answer(reply), Answer::Topic(_)));
-    for node in w.driver.nodes(w.now, &w.meta) {
+    for node in w.planner.nodes(w.now, &w.meta) {
         assert!(
             node.primaries == 1 && (2..=4).contains(&node.replicas),
             "{node:?}"
@@ -393,7 +393,7 @@ fn an_end_that_no_answer_can_decide_waits_for_an_operator() {
         w.settle();
         w.answer(reply)
     };
-    let stuck = |w: &World| w.driver.stuck(w.now, &w.meta, RangeId(1));
+    let stuck = |w: &World| w.planner.stuck(w.now, &w.meta, RangeId(1));
     let refused = |answer: Answer, why: &str| matches!(&answer, Answer::Failed(e) if !e.retryable && e.detail.contains(why));
     assert!(
         refused(accept(&mut w, 1), "nothing has to be given up"),
@@ -460,7 +460,7 @@ fn replicas_that_say_they_cannot_answer_make_a_range_stuck() {
         .copied()
         .filter(|node| *node != recovery.agent)
         .collect();
-    let stuck = |w: &World| w.driver.stuck(w.now, &w.meta, RangeId(1));
+    let stuck = |w: &World| w.planner.stuck(w.now, &w.meta, RangeId(1));
     let report = Report::Undecidable {
         segment: s(1),
         epoch: recovery.epoch,
@@ -723,7 +723,7 @@ fn callers_are_answered_when_leadership_is_lost_or_the_log_is_silent() {
     assert_eq!(w.answer(roll), Answer::NotLeader);
     let late = w.admin(Admin::DeleteTopic { name: "t".into() });
     assert_eq!(w.answer(late), Answer::NotLeader);
-    assert_eq!(w.driver.next_deadline(), None);
+    assert_eq!(w.planner.next_deadline(), None);
 }
 
 #[test]

@@ -1,12 +1,12 @@
 //! Steps of traced rolls and recoveries, told when a command that ends one is applied.
 
-use super::Driver;
+use super::Planner;
 use super::io::{Effect, Step};
 use crate::command::{Command, Outcome};
 use crate::state::Meta;
 use seam_wire::{SegmentId, Tick};
 
-impl Driver {
+impl Planner {
     /// `proposed`: when this leader proposed the command. Before the soft state forgets what it
     /// knows of it.
     pub(super) fn tell_steps(

@@ -5,7 +5,7 @@
 //! command. The settings are the topic's newest, so a change holds at once; else it is looked at
 //! with each sweep, not at the roll, where a commit more and the deletion of files would be felt.
 
-use super::Driver;
+use super::Planner;
 use super::io::Effect;
 use crate::command::Command;
 use crate::state::Meta;
@@ -18,7 +18,7 @@ use seam_wire::{RangeId, Tick};
 /// the next ones.
 const AT_ONCE: usize = 64;
 
-impl Driver {
+impl Planner {
     /// The wall clock of this process, read at `now`: milliseconds since 1970. It may jump; a seal
     /// that a wrong clock dated is trimmed too early or too late by so much, and nothing else
     /// depends on it.

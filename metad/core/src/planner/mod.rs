@@ -50,7 +50,7 @@ use pending::{Pending, Proposal, Subject, Waiter};
 use range::{Want, Watched};
 use recovery::{Appointed, Suspect};
 use rivals::Claim;
-use seam_wire::{NodeId, RangeId, SegmentId, Tick};
+use seam_wire::{Machine, NodeId, RangeId, SegmentId, Tick};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What the leader waits for, as numbers to watch. Each is bounded by a setting or by the number of
@@ -70,7 +70,7 @@ pub struct Waits {
 /// The leader's decisions over a [`Meta`] that comes in with every call. Also kept by followers,
 /// where it only says `NotLeader`.
 #[derive(Debug, Default)]
-pub struct Driver {
+pub struct Planner {
     timing: Timing,
     leads: bool,
     /// The latest time seen; a jump from it means that this process was paused.
@@ -111,11 +111,11 @@ pub struct Driver {
     wall: (Tick, u64),
 }
 
-impl Driver {
+impl Planner {
     pub fn new(timing: Timing) -> Self {
-        Driver {
+        Planner {
             timing,
-            ..Driver::default()
+            ..Planner::default()
         }
     }
 
@@ -136,10 +136,14 @@ impl Driver {
             proposals: self.pending.commands().count(),
         }
     }
+}
 
-    /// Takes one input at `now` (monotonic, of this process) with the state as applied so far.
-    /// Effects go to `out`, in order.
-    pub fn handle(&mut self, now: Tick, meta: &Meta, input: Input, out: &mut Vec<Effect>) {
+impl Machine for Planner {
+    type Input = Input;
+    type Effect = Effect;
+    type Shared = Meta;
+
+    fn take(&mut self, now: Tick, input: Input, meta: &Meta, out: &mut Vec<Effect>) {
         if self.leads {
             self.note_time(now);
         }
@@ -234,6 +238,9 @@ impl Driver {
             } => self.applied(now, meta, token, &command, &outcome, out),
             Input::Lost { token } => self.lost(token, out),
         }
+    }
+
+    fn settle(&mut self, now: Tick, meta: &Meta, out: &mut Vec<Effect>) {
         if self.leads {
             self.expire_proposals(now, out);
             self.check_nodes(now, meta, out);
@@ -241,8 +248,7 @@ impl Driver {
         }
     }
 
-    /// When `handle` is to be called with `Tick` at the latest; `None` while not leading.
-    pub fn next_deadline(&self) -> Option<Tick> {
+    fn next_deadline(&self) -> Option<Tick> {
         if !self.leads {
             return None;
         }
@@ -261,7 +267,9 @@ impl Driver {
         .flatten()
         .min()
     }
+}
 
+impl Planner {
     fn start_leading(&mut self, now: Tick, meta: &Meta, out: &mut Vec<Effect>) {
         self.stop_leading(out);
         self.leads = true;
@@ -280,12 +288,12 @@ impl Driver {
         let pending = std::mem::take(&mut self.pending);
         // Tokens are never used twice: an answer of an earlier term must not be taken for one of
         // this.
-        *self = Driver {
+        *self = Planner {
             timing: self.timing,
             seen: self.seen,
             wall: self.wall,
             pending,
-            ..Driver::default()
+            ..Planner::default()
         };
     }
 

@@ -4,7 +4,7 @@
 //! Compares the committed state with that and proposes the one step that is missing. Looking twice
 //! does no harm.
 
-use super::Driver;
+use super::Planner;
 use super::io::Effect;
 use super::pending::Subject;
 use crate::command::Command;
@@ -55,7 +55,7 @@ pub(super) enum Ensured {
     Waiting(String),
 }
 
-impl Driver {
+impl Planner {
     pub(super) fn look_at(&mut self, now: Tick, meta: &Meta, id: RangeId, out: &mut Vec<Effect>) {
         let Some(range) = meta.ranges.get(&id) else {
             return;

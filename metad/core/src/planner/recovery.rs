@@ -4,7 +4,7 @@
 //! safe, only slow. Recoveries are paced: after a power loss of all nodes every range wants one at
 //! once.
 
-use super::Driver;
+use super::Planner;
 use super::io::Effect;
 use super::pending::Subject;
 use super::range::{Ensured, config_of};
@@ -42,7 +42,7 @@ pub(super) struct Appointed {
     pub heard: Option<Tick>,
 }
 
-impl Driver {
+impl Planner {
     pub(super) fn needs_recovery(
         &self,
         now: Tick,

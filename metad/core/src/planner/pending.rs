@@ -1,5 +1,5 @@
 //! Proposals on their way through the log, and who waits for each. One at a time per subject, so
-//! that a driver that looks at the same state twice does not propose twice. Commands are
+//! that a planner that looks at the same state twice does not propose twice. Commands are
 //! compare-and-sets: forgetting one here is never unsafe.
 
 use super::io::{ReplyId, Token};

@@ -2,7 +2,7 @@
 //! end. The range waits, and says so, until one of them comes back, or an operator gives up what
 //! none of those that answer holds.
 
-use super::Driver;
+use super::Planner;
 use super::io::Answer;
 use crate::command::Command;
 use crate::state::Meta;
@@ -17,7 +17,7 @@ pub(super) enum Acceptance {
     AtWork(Answer),
 }
 
-impl Driver {
+impl Planner {
     /// Why nothing can be written to the range, where its head needs a recovery that no answer can
     /// bring to an end. For people: it names the replicas and the way out.
     pub fn stuck(&self, now: Tick, meta: &Meta, range: RangeId) -> Option<String> {

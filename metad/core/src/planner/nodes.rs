@@ -1,7 +1,7 @@
 //! Who is heard, and who is fit for what: to hold a new segment, to recover one, to keep what it
 //! has. Who is taken for dead is decided in `liveness`.
 
-use super::Driver;
+use super::Planner;
 use super::io::SessionId;
 use crate::command::Command;
 use crate::placement::{self, Ask, Candidate, Fitness, NoPlace};
@@ -54,7 +54,7 @@ pub struct NodeReport {
     pub silent: bool,
 }
 
-impl Driver {
+impl Planner {
     /// Every registered node, by id.
     pub fn nodes(&self, now: Tick, meta: &Meta) -> Vec<NodeReport> {
         let report = |(id, node): (&NodeId, &Node)| {

@@ -2,7 +2,7 @@
 //! the rest are answered when their command is applied. Those that cannot be served yet are told to
 //! come again, and do.
 
-use super::Driver;
+use super::Planner;
 use super::io::{Answer, Effect, ReplyId};
 use super::pending::{Subject, Waiter};
 use super::range::{Ensured, Want};
@@ -26,7 +26,7 @@ enum Verdict {
     Join(Subject),
 }
 
-impl Driver {
+impl Planner {
     pub(super) fn take_report(
         &mut self,
         now: Tick,

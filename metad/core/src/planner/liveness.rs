@@ -10,7 +10,7 @@
 //! breaks. And a leader that hears nobody at all is itself cut off: it judges no one, and when it
 //! hears again starts to count anew.
 
-use super::Driver;
+use super::Planner;
 use super::io::{Effect, SessionId};
 use crate::command::Command;
 use crate::limits::Timing;
@@ -137,7 +137,7 @@ impl Liveness {
     }
 }
 
-impl Driver {
+impl Planner {
     /// After a pause of our own, silence of others proves nothing.
     pub(super) fn note_time(&mut self, now: Tick) {
         if now.since(self.seen) > self.timing.pause_us() {

@@ -1,4 +1,4 @@
-//! What goes into the driver and what comes out. The shell carries these; it decides nothing.
+//! What goes into the planner and what comes out. The shell carries these; it decides nothing.
 
 use crate::command::{Command, Outcome};
 pub use seam_wire::admin::AdminChange as Admin;
@@ -11,7 +11,7 @@ use seam_wire::{Epoch, Incarnation, NodeId, SegmentId, Tick, TopicId, TraceConte
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ReplyId(pub u64);
 
-/// A proposal of this driver; comes back with `Applied`, or with `Lost`.
+/// A proposal of this planner; comes back with `Applied`, or with `Lost`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Token(pub u64);
 
@@ -64,7 +64,7 @@ pub enum Input {
         reply: ReplyId,
     },
     /// The next command of the log was applied to the `Meta` that comes with this call; `token` if
-    /// this driver proposed it in this term. On the leader every applied command comes in, in
+    /// this planner proposed it in this term. On the leader every applied command comes in, in
     /// order.
     Applied {
         token: Option<Token>,
