@@ -14,10 +14,9 @@ use loadgen::report::contract::{Environment, Report};
 use loadgen::report::{table, verify_table};
 use loadgen::rtt::RttFile;
 use loadgen::seam::Seam;
-use loadgen::verify::faults::{Dev, Kind};
+use loadgen::verify::faults::{FaultKind, open_lab};
 use loadgen::{environment, html};
 use seamlog::telemetry;
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -144,10 +143,7 @@ fn reach(args: &ClusterArgs) -> Result<Reached> {
         )
     };
     let config = seamlog::ClientConfig::load(&args.config).with_context(remedy)?;
-    let elsewhere = config.dev.as_ref().filter(|dev| dev.is_elsewhere());
-    if let Some(dir) = elsewhere.and_then(|dev| dev.dir.as_deref()) {
-        return Err(start_again_inside(dir));
-    }
+    lab::enter_network(&config)?;
     let (dev_dir, rtt_file) = config
         .dev
         .clone()
@@ -171,22 +167,6 @@ fn reach(args: &ClusterArgs) -> Result<Reached> {
         rtt_file,
         dev_dir,
     })
-}
-
-/// A cluster in a network of its own is reached from there alone: `seam` brings this very command
-/// in. Returns only if it cannot.
-fn start_again_inside(dir: &Path) -> anyhow::Error {
-    let own = std::env::current_exe().unwrap_or_default();
-    let mut command = std::process::Command::new(own.with_file_name("seam"));
-    command
-        .args(["dev", "exec", "--dir"])
-        .arg(dir)
-        .arg("--")
-        .arg(own)
-        .args(std::env::args_os().skip(1));
-    anyhow::Error::from(command.exec()).context(
-        "the cluster has a network of its own, and `seam`, which leads there, cannot be run",
-    )
 }
 
 async fn run_roll(args: RollArgs) -> Result<bool> {
@@ -260,11 +240,8 @@ async fn run_verify(args: VerifyArgs) -> Result<bool> {
     let dev = if settings.faults.is_empty() {
         None
     } else {
-        Some(Dev::new(reached.dev_dir.as_deref(), clock)?)
+        Some(open_lab(reached.dev_dir.as_deref(), &settings.faults)?)
     };
-    if let Some(dev) = &dev {
-        dev.can_play(&settings.faults).await?;
-    }
     let target = Arc::new(reached.seam);
     let work = verify::run(&target, &settings, clock, dev, reached.environment);
     let report = carry_out(&target, args.cluster.keep_topics, work).await?;
@@ -281,10 +258,9 @@ async fn run_soak(args: SoakArgs) -> Result<bool> {
     let reached = reach(cluster)?;
     let mut settings = args.settings();
     if settings.verify.faults.is_empty() {
-        settings.verify.faults = Kind::ALL.to_vec();
+        settings.verify.faults = FaultKind::all().to_vec();
     }
-    let dev = Dev::new(reached.dev_dir.as_deref(), Clock::start())?;
-    dev.can_play(&settings.verify.faults).await?;
+    let dev = open_lab(reached.dev_dir.as_deref(), &settings.verify.faults)?;
     let target = Arc::new(reached.seam);
     let clean = async || {
         if let Err(error) = target.delete_made().await {

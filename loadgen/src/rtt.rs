@@ -1,65 +1,64 @@
-//! The metadata round trip of a local cluster, changed in mid-run through the relay's file, and
-//! checked to be in force.
+//! Changes the metadata round-trip time of a local cluster during a run, through the relay's file,
+//! and checks that the change has taken effect.
 
 use crate::measure::stats;
 use crate::target::{Target, TargetError};
+use anyhow::Context;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use thiserror::Error;
 
-/// How long a relay may take to notice (it reads the file every 50 ms) and the cluster to settle.
-const SETTLE: Duration = Duration::from_secs(5);
-/// A committing call must take at least this part of the round trip that was set.
-const HOLDS_SHARE: f64 = 0.9;
+/// How long a new round-trip time may take to show in metadata calls.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
+/// A committing call must take at least this share of the round-trip time that was set.
+const MIN_SHARE: f64 = 0.9;
+/// The number of calls in one measurement.
 const CALLS: usize = 7;
 
+/// Why the metadata round-trip time could not be set.
 #[derive(Debug, Error)]
 pub enum RttError {
-    #[error("{path}: {source}")]
-    File {
-        path: PathBuf,
-        source: std::io::Error,
-    },
+    /// The relay's file cannot be read or written.
+    #[error("{0:#}")]
+    File(anyhow::Error),
     #[error(
-        "the client file has no [dev] metad_rtt_file, so the metadata round trip cannot be set. Start the cluster with `seam dev up --metad-rtt 0ms`, or measure it as it is with --rtt-ms as-is"
+        "cannot set the metadata round trip: the client settings have no [dev] metad_rtt_file. Use \
+         a cluster from `seam dev up` without --netns, or pass --rtt-ms as-is"
     )]
     NoRelay,
+    /// The median duration of a committing call, `found_us`, does not fit the time that was set.
     #[error(
-        "a round trip of {asked_ms} ms was set, but a committing metadata call takes {found_us} us: is the cluster's relay running?"
+        "a round trip of {asked_ms} ms was set, but a committing metadata call takes \
+         {found_us} us: is the cluster's relay running?"
     )]
     NotInForce { asked_ms: u64, found_us: u64 },
     #[error("a metadata call failed while the round trip was checked: {0}")]
     Call(#[from] TargetError),
 }
 
-/// The relay's file. Puts back what it found when dropped.
+/// The file from which the relay reads its round-trip time. Dropping this restores the file.
 #[derive(Debug)]
 pub struct RttFile {
     path: PathBuf,
+    /// The file's contents when it was opened.
     before: String,
 }
 
 impl RttFile {
+    /// Reads the file that the client settings name. `None` gives [`RttError::NoRelay`].
     pub fn open(path: Option<&Path>) -> Result<Self, RttError> {
         let path = path.ok_or(RttError::NoRelay)?.to_owned();
-        match std::fs::read_to_string(&path) {
-            Ok(before) => Ok(RttFile { path, before }),
-            Err(source) => Err(RttError::File { path, source }),
-        }
+        let before = std::fs::read_to_string(&path).context(format!("cannot read {path:?}"));
+        let before = before.map_err(RttError::File)?;
+        Ok(RttFile { path, before })
     }
 
     fn write(&self, text: &str) -> Result<(), RttError> {
-        // A whole new file, so that the relay never reads half a number.
-        let fresh = self.path.with_extension("new");
-        let done = std::fs::write(&fresh, text).and_then(|()| std::fs::rename(&fresh, &self.path));
-        done.map_err(|source| RttError::File {
-            path: self.path.clone(),
-            source,
-        })
+        lab::write_atomically(&self.path, text).map_err(RttError::File)
     }
 
-    /// Sets the round trip and waits until a committing call shows it. Returns the median duration
-    /// of such a call, in us.
+    /// Sets the round-trip time and waits until committing calls about `topic` show it. Returns
+    /// their median duration in microseconds.
     pub async fn set<T: Target>(
         &self,
         target: &T,
@@ -67,11 +66,10 @@ impl RttFile {
         rtt_ms: u64,
     ) -> Result<u64, RttError> {
         self.write(&format!("{rtt_ms}\n"))?;
-        let least_us = (rtt_ms as f64 * 1_000.0 * HOLDS_SHARE) as u64;
-        // With a relay that adds nothing there is nothing to wait for but the end of an earlier
-        // delay.
+        let least_us = (rtt_ms as f64 * 1_000.0 * MIN_SHARE) as u64;
+        // For a round trip of 0, wait until the previous delay has gone.
         let most_us = if rtt_ms == 0 { 20_000 } else { u64::MAX };
-        let deadline = Instant::now() + SETTLE;
+        let deadline = Instant::now() + SETTLE_TIMEOUT;
         loop {
             let found_us = call_p50_us(target, topic).await?;
             if (least_us..=most_us).contains(&found_us) {
@@ -91,12 +89,12 @@ impl RttFile {
 impl Drop for RttFile {
     fn drop(&mut self) {
         if let Err(error) = self.write(&self.before) {
-            tracing::warn!(%error, "the metadata round trip could not be put back");
+            tracing::warn!(%error, "cannot restore the metadata round trip");
         }
     }
 }
 
-/// Median duration of a committing metadata call, in us.
+/// Measures the median duration of a committing metadata call about `topic`, in microseconds.
 pub async fn call_p50_us<T: Target>(target: &T, topic: &str) -> Result<u64, TargetError> {
     let mut durations_us = Vec::with_capacity(CALLS);
     for _ in 0..CALLS {
@@ -112,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn puts_back_what_it_found() {
+    fn dropping_restores_the_file() {
         let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("metad-rtt-ms");
         std::fs::write(&path, "20\n").expect("written");

@@ -63,8 +63,7 @@ pub enum Command {
     /// Show the health of metad, the routers, the nodes and the ranges.
     Status(status::Status),
     /// Run a cluster of real processes on this machine.
-    #[command(subcommand)]
-    Dev(dev::DevCommand),
+    Dev(dev::DevArgs),
     /// Print completions for a shell.
     Completion(completion::Completion),
     /// Delay metad's links; started by `seam dev up`.

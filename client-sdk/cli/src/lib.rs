@@ -65,8 +65,8 @@ async fn run(cli: Cli) -> Result<()> {
         Command::Range(range) => session::with_hint(global, range.run(global, &mut out)).await,
         Command::Nodes(nodes) => nodes.run(global, &mut out).await,
         Command::Dev(dev) => dev::run(dev, &mut out).await,
-        Command::DevRelay(relay) => dev::run_relay(&relay).await,
-        Command::DevExec(exec) => dev::run_exec(&exec),
+        Command::DevRelay(relay) => lab::relay::run(&relay.config).await,
+        Command::DevExec(exec) => lab::daemonize(&exec.pid_file, &exec.command),
     }?;
     out.flush()
 }

@@ -1,7 +1,6 @@
 //! Creates the SDK client from the config file, and tells the user when metad is slow to answer.
 
 use crate::args::{DEFAULT_CONFIG, Global};
-use crate::dev::netns;
 use anyhow::{Result, bail};
 use seamlog::{Client, ClientConfig, Peer};
 use std::io::IsTerminal;
@@ -25,14 +24,7 @@ pub fn open(global: &Global) -> Result<Client> {
         bail!("there is no {}: {start}", global.config.display());
     }
     let config = ClientConfig::load(&global.config)?;
-    if let Some(netns) = config
-        .dev
-        .as_ref()
-        .filter(|dev| dev.is_elsewhere())
-        .and_then(|dev| dev.netns.as_deref())
-    {
-        netns::enter(netns)?;
-    }
+    lab::enter_network(&config)?;
     Ok(Client::connect(config)?)
 }
 

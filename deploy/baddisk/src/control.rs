@@ -1,5 +1,5 @@
-//! Commands over a Unix socket: one line each, answered by one line of JSON, `{"error": …}` if it
-//! was not done.
+//! The control socket. A client sends one command line and gets one line of JSON back: `{"error":
+//! …}`, the result of a power loss, or else the active faults.
 
 use crate::disk::Disk;
 use anyhow::{Context, Result, bail};
@@ -12,88 +12,71 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// How long a process that was killed may take to let go of its files.
-const RELEASE_PATIENCE: Duration = Duration::from_secs(10);
+/// How long the kernel may take to close the files of a killed process.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What can be asked.
+/// The help text that lists the commands.
 pub const COMMANDS: &str = "\
-lie           a sync does nothing and says that it is done
-fail          writes and syncs fail (EIO)
-slow MS       each write and each sync takes so much longer
-full [BYTES]  files may grow by so much more [default: 0]
-heal          all of that is over
-power-loss [SEED]  what was not synced is gone; with a seed, any part of it
-status        how it stands";
+lie                syncs report success and do nothing
+fail               writes and syncs fail with EIO
+slow MS            each write and each sync takes MS milliseconds longer
+full [BYTES]       the files can grow by only BYTES in total [default: 0]
+heal               end all of the faults above
+power-loss [SEED]  discard unsynced data; with a seed, only a random part of it
+status             show the active faults";
 
-/// Answers commands on `socket`, on a thread of its own, for as long as the process lives.
-///
-/// # Errors
-/// The socket cannot be made.
+/// Creates `socket` and serves commands on a new thread. Changes the working directory of the
+/// process to that of the socket.
 pub fn listen(disk: Arc<Disk>, socket: &Path) -> Result<()> {
     if socket.exists() {
         fs::remove_file(socket).with_context(|| format!("cannot replace {}", socket.display()))?;
     }
-    // The path of a socket has room for some hundred bytes only: it is made beside us, by its name.
-    let (dir, name) = (
-        socket.parent().context("a socket lies in a directory")?,
-        socket.file_name(),
-    );
-    std::env::set_current_dir(dir).with_context(|| format!("cannot enter {}", dir.display()))?;
-    let listener = UnixListener::bind(name.context("a socket has a name")?)
-        .with_context(|| format!("cannot listen on {}", socket.display()))?;
-    thread::Builder::new()
-        .name("control".to_owned())
-        .spawn(move || {
-            for stream in listener.incoming() {
-                // One that leaves before it has its answer is its own loss.
-                let _ended = stream.and_then(|stream| serve(&disk, stream));
-            }
-        })?;
+    // A socket path is limited to about 100 bytes, so bind a relative one.
+    let parts = socket.parent().zip(socket.file_name());
+    let (dir, name) = parts.context("the socket's path needs a directory and a name")?;
+    let listener = std::env::set_current_dir(dir).and_then(|()| UnixListener::bind(name));
+    let listener = listener.with_context(|| format!("cannot listen on {}", socket.display()))?;
+    thread::spawn(move || {
+        for stream in listener.incoming() {
+            // An error affects only this client.
+            let _ = stream.and_then(|stream| serve(&disk, stream));
+        }
+    });
     Ok(())
 }
 
 fn serve(disk: &Disk, mut stream: UnixStream) -> std::io::Result<()> {
     let mut line = String::new();
     BufReader::new(stream.try_clone()?).read_line(&mut line)?;
-    let answer = obey(disk, &line).unwrap_or_else(|error| json!({ "error": format!("{error:#}") }));
+    let answer =
+        execute(disk, &line).unwrap_or_else(|error| json!({ "error": format!("{error:#}") }));
     stream.write_all(format!("{answer}\n").as_bytes())
 }
 
-/// Carries out one command.
-///
-/// # Errors
-/// It is none, or the disk below fails.
-pub fn obey(disk: &Disk, line: &str) -> Result<Value> {
-    let words: Vec<&str> = line.split_whitespace().collect();
-    match words[..] {
-        ["lie"] => disk.faults.change(|now| now.lies = true),
-        ["fail"] => disk.faults.change(|now| now.fails = true),
-        ["slow", ms] => {
-            let slow_ms = number(ms)?;
-            disk.faults.change(|now| now.slow_ms = slow_ms);
-        }
-        ["full"] => disk.faults.change(|now| now.room_bytes = Some(0)),
-        ["full", bytes] => {
-            let room_bytes = Some(number(bytes)?);
-            disk.faults.change(|now| now.room_bytes = room_bytes);
-        }
-        ["heal"] => disk.faults.change(|now| *now = Default::default()),
+fn execute(disk: &Disk, line: &str) -> Result<Value> {
+    let faults = &disk.faults.0;
+    match line.split_whitespace().collect::<Vec<_>>()[..] {
+        ["lie"] => faults.lock().lies = true,
+        ["fail"] => faults.lock().fails = true,
+        ["slow", ms] => faults.lock().slow_ms = number(ms)?,
+        ["full"] => faults.lock().room_bytes = Some(0),
+        ["full", bytes] => faults.lock().room_bytes = Some(number(bytes)?),
+        ["heal"] => *faults.lock() = Default::default(),
         ["status"] => {}
         ["power-loss"] => return lose_power(disk, None),
         ["power-loss", seed] => return lose_power(disk, Some(number(seed)?)),
-        _ => bail!("{:?} is no command; there are\n{COMMANDS}", line.trim()),
+        _ => bail!("unknown command {:?}; use one of\n{COMMANDS}", line.trim()),
     }
-    Ok(serde_json::to_value(disk.faults.now())?)
+    Ok(json!(*faults.lock()))
 }
 
 fn number(word: &str) -> Result<u64> {
-    word.parse()
-        .with_context(|| format!("{word:?} is no whole number"))
+    word.parse().context(format!("{word:?} is not an integer"))
 }
 
 fn lose_power(disk: &Disk, seed: Option<u64>) -> Result<Value> {
-    let deadline = Instant::now() + RELEASE_PATIENCE;
-    while disk.opened() > 0 && Instant::now() < deadline {
+    let deadline = Instant::now() + CLOSE_TIMEOUT;
+    while disk.open_files() > 0 && Instant::now() < deadline {
         thread::sleep(Duration::from_millis(5));
     }
     Ok(serde_json::to_value(disk.lose_power(seed)?)?)

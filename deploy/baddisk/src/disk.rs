@@ -1,8 +1,9 @@
-//! One disk: its files, its names, and what a power cut leaves of them. Knows nothing of FUSE.
+//! The files and directories of one disk, and what a power loss leaves of them. `id` and `parent`
+//! are inode numbers. Every change first passes the injected faults. FUSE is in `mount`.
 
 use crate::faults::Faults;
-use crate::names::Names;
-use crate::unsynced::Unsynced;
+use crate::names::DirectoryTree;
+use crate::unsynced::UndoLog;
 use parking_lot::Mutex;
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use rustix::io::Errno;
@@ -14,89 +15,85 @@ use std::os::unix::fs::{FileExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// One file that is open, or holds what was not synced.
+/// A file that is open or has unsynced data.
 struct Inode {
+    /// The backing file, which always has the latest data.
     file: File,
-    unsynced: Mutex<Unsynced>,
+    unsynced: Mutex<UndoLog>,
 }
 
-/// A file, and how many have it open.
-struct Held {
+/// An inode with its number of open handles.
+struct TrackedFile {
     inode: Arc<Inode>,
-    opened: usize,
+    handles: usize,
 }
 
-/// What a power cut took.
+/// What a power loss destroyed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Lost {
+pub struct PowerLossReport {
+    /// The number of unsynced bytes that were discarded.
     pub bytes: u64,
+    /// The number of creations, removals and renames that were undone.
     pub names: usize,
 }
 
 /// An entry of a directory.
-pub struct Entry {
+pub struct DirectoryEntry {
+    /// The inode number.
     pub id: u64,
     pub name: std::ffi::OsString,
     pub is_dir: bool,
 }
 
+/// A disk that can fail, stored in a backing directory.
 pub struct Disk {
-    names: Mutex<Names>,
-    held: Mutex<BTreeMap<u64, Held>>,
+    names: Mutex<DirectoryTree>,
+    /// The files that are open or have unsynced data, by inode number.
+    tracked: Mutex<BTreeMap<u64, TrackedFile>>,
     pub faults: Faults,
-    files: PathBuf,
+    /// The backing directory of the visible files.
+    pub files: PathBuf,
 }
 
 impl Disk {
-    /// A disk whose files lie in `dir`. All that is there counts as synced.
-    ///
-    /// # Errors
-    /// The directory cannot be used.
+    /// Opens or creates a disk stored in `dir`. Everything already there counts as synced.
     pub fn open(dir: &Path) -> io::Result<Self> {
         let files = dir.join("files");
-        let names = Names::open(files.clone(), dir.join("aside"))?;
+        let names = DirectoryTree::open(files.clone(), dir.join("aside"))?;
         Ok(Disk {
             names: Mutex::new(names),
-            held: Mutex::default(),
+            tracked: Mutex::default(),
             faults: Faults::default(),
             files,
         })
     }
 
-    /// Where the files lie.
-    pub fn files(&self) -> &Path {
-        &self.files
-    }
-
-    /// # Errors
-    /// There is no such file.
+    /// Looks up `name` in a directory. Returns its inode number and metadata.
     pub fn find(&self, parent: u64, name: &Path) -> io::Result<(u64, Metadata)> {
         let mut names = self.names.lock();
         let path = names.path(parent)?.join(name);
-        let metadata = fs::symlink_metadata(names.below(&path))?;
+        let metadata = fs::symlink_metadata(names.backing(&path))?;
         Ok((names.id(path), metadata))
     }
 
-    /// # Errors
-    /// It was removed, and nobody has it open.
+    /// Returns the metadata of a directory or file, even of a removed file that is still open.
     pub fn metadata(&self, id: u64) -> io::Result<Metadata> {
-        if let Some(held) = self.held.lock().get(&id) {
-            return held.inode.file.metadata();
+        if let Some(tracked) = self.tracked.lock().get(&id) {
+            return tracked.inode.file.metadata();
         }
         let names = self.names.lock();
-        fs::symlink_metadata(names.below(names.path(id)?))
+        fs::symlink_metadata(names.backing(names.path(id)?))
     }
 
-    /// # Errors
-    /// It is no directory.
-    pub fn list(&self, id: u64) -> io::Result<Vec<Entry>> {
+    /// Lists a directory.
+    pub fn list(&self, id: u64) -> io::Result<Vec<DirectoryEntry>> {
         let mut names = self.names.lock();
         let path = names.path(id)?.to_owned();
         let mut entries = Vec::new();
-        for entry in fs::read_dir(names.below(&path))? {
+        for entry in fs::read_dir(names.backing(&path))? {
             let entry = entry?;
             let name = entry.file_name();
-            entries.push(Entry {
+            entries.push(DirectoryEntry {
                 id: names.id(path.join(&name)),
                 is_dir: entry.file_type()?.is_dir(),
                 name,
@@ -105,22 +102,19 @@ impl Disk {
         Ok(entries)
     }
 
-    /// # Errors
-    /// The name is taken, the disk fails, or it is full.
+    /// Creates a directory. Returns its inode number and metadata.
     pub fn make_dir(&self, parent: u64, name: &Path, mode: u32) -> io::Result<(u64, Metadata)> {
-        self.faults.meet()?;
+        self.faults.delay_or_fail()?;
         let mut names = self.names.lock();
         let path = names.path(parent)?.join(name);
-        let below = names.below(&path);
-        fs::create_dir(&below)?;
-        fs::set_permissions(&below, fs::Permissions::from_mode(mode & 0o7777))?;
-        Ok((names.made(path), fs::symlink_metadata(below)?))
+        let backing = names.backing(&path);
+        fs::create_dir(&backing)?;
+        fs::set_permissions(&backing, fs::Permissions::from_mode(mode & 0o7777))?;
+        Ok((names.record_creation(path), fs::symlink_metadata(backing)?))
     }
 
-    /// Makes a file, or takes the one that is there, and opens it.
-    ///
-    /// # Errors
-    /// As [`Disk::make_dir`].
+    /// Opens a file, creating it if needed. With `exclusive`, an existing file is an error. Returns
+    /// the inode number and metadata.
     pub fn create(
         &self,
         parent: u64,
@@ -128,135 +122,107 @@ impl Disk {
         mode: u32,
         exclusive: bool,
     ) -> io::Result<(u64, Metadata)> {
-        self.faults.meet()?;
+        self.faults.delay_or_fail()?;
         let mut names = self.names.lock();
         let path = names.path(parent)?.join(name);
-        let below = names.below(&path);
-        let is_new = !below.exists();
+        let backing = names.backing(&path);
+        let is_new = !backing.exists();
         if exclusive && !is_new {
             return Err(Errno::EXIST.into());
         }
-        let options = OpenOptions::new()
-            .read(true)
-            .write(true)
-            .create(true)
-            .truncate(false)
-            .mode(mode)
-            .clone();
-        let file = options.open(&below)?;
+        let file = read_write().create(true).mode(mode).open(&backing)?;
         let metadata = file.metadata()?;
         let id = if is_new {
-            names.made(path)
+            names.record_creation(path)
         } else {
             names.id(path)
         };
         drop(names);
-        self.hold(id, file)?;
+        self.track(id, file)?;
         Ok((id, metadata))
     }
 
-    /// # Errors
-    /// It was removed.
+    /// Adds an open handle to a file. [`Disk::release`] closes it.
     pub fn open_file(&self, id: u64) -> io::Result<()> {
-        if let Some(held) = self.held.lock().get_mut(&id) {
-            held.opened += 1;
+        if let Some(tracked) = self.tracked.lock().get_mut(&id) {
+            tracked.handles += 1;
             return Ok(());
         }
-        let file = {
-            let names = self.names.lock();
-            OpenOptions::new()
-                .read(true)
-                .write(true)
-                .open(names.below(names.path(id)?))?
-        };
-        self.hold(id, file)
+        let names = self.names.lock();
+        let file = read_write().open(names.backing(names.path(id)?))?;
+        drop(names);
+        self.track(id, file)
     }
 
-    fn hold(&self, id: u64, file: File) -> io::Result<()> {
+    fn track(&self, id: u64, file: File) -> io::Result<()> {
         let bytes = file.metadata()?.len();
-        let fresh = || Held {
+        let fresh = || TrackedFile {
             inode: Arc::new(Inode {
                 file,
-                unsynced: Mutex::new(Unsynced::new(bytes)),
+                unsynced: Mutex::new(UndoLog::new(bytes)),
             }),
-            opened: 0,
+            handles: 0,
         };
-        self.held.lock().entry(id).or_insert_with(fresh).opened += 1;
+        self.tracked.lock().entry(id).or_insert_with(fresh).handles += 1;
         Ok(())
     }
 
-    /// One of those who had it open is done with it.
+    /// Closes one handle of a file.
     pub fn release(&self, id: u64) {
-        let mut held = self.held.lock();
-        let Some(file) = held.get_mut(&id) else {
+        let mut tracked = self.tracked.lock();
+        let Some(file) = tracked.get_mut(&id) else {
             return;
         };
-        file.opened = file.opened.saturating_sub(1);
-        // What was not synced is remembered: a power cut takes it back whoever wrote it.
-        let bytes = file
-            .inode
-            .file
-            .metadata()
-            .map_or(0, |metadata| metadata.len());
-        if file.opened == 0 && file.inode.unsynced.lock().is_clean(bytes) {
-            held.remove(&id);
+        file.handles = file.handles.saturating_sub(1);
+        // A closed file stays tracked while it has unsynced data that a power loss must undo.
+        let bytes = file.inode.file.metadata().map_or(0, |data| data.len());
+        if file.handles == 0 && file.inode.unsynced.lock().is_clean(bytes) {
+            tracked.remove(&id);
         }
     }
 
     fn inode(&self, id: u64) -> io::Result<Arc<Inode>> {
-        self.held
+        Ok(self
+            .tracked
             .lock()
             .get(&id)
-            .map(|held| Arc::clone(&held.inode))
-            .ok_or_else(|| Errno::NOENT.into())
+            .ok_or(Errno::NOENT)?
+            .inode
+            .clone())
     }
 
-    /// # Errors
-    /// The disk below fails.
+    /// Reads `count` bytes from an open file, or fewer at its end.
     pub fn read(&self, id: u64, offset: u64, count: usize) -> io::Result<Vec<u8>> {
-        let inode = self.inode(id)?;
+        let file = &self.inode(id)?.file;
         let mut data = vec![0; count];
         let mut filled = 0;
-        while filled < count {
-            match inode
-                .file
-                .read_at(&mut data[filled..], offset + filled as u64)?
-            {
-                0 => break,
-                more => filled += more,
-            }
+        while let more @ 1.. = file.read_at(&mut data[filled..], offset + filled as u64)? {
+            filled += more;
         }
         data.truncate(filled);
         Ok(data)
     }
 
-    /// Returns how much was written: less than asked where the disk becomes full.
-    ///
-    /// # Errors
-    /// The disk fails or is full.
+    /// Writes to an open file. Returns the number of bytes written, which is short if the disk
+    /// becomes full.
     pub fn write(&self, id: u64, offset: u64, data: &[u8]) -> io::Result<usize> {
-        self.faults.meet()?;
+        self.faults.delay_or_fail()?;
         let inode = self.inode(id)?;
         let mut unsynced = inode.unsynced.lock();
         let (bytes, end) = (inode.file.metadata()?.len(), offset + data.len() as u64);
-        let wanted = end.saturating_sub(bytes);
-        let granted = self.faults.grow(wanted)?;
-        let count = data
-            .len()
-            .saturating_sub(usize::try_from(wanted - granted).unwrap_or(usize::MAX));
-        unsynced.keep(&inode.file, offset, count as u64)?;
+        let requested = end.saturating_sub(bytes);
+        let granted = self.faults.allocate(requested)?;
+        let count = data.len().saturating_sub((requested - granted) as usize);
+        unsynced.save(&inode.file, offset, count as u64)?;
         inode.file.write_all_at(&data[..count], offset)?;
         Ok(count)
     }
 
-    /// # Errors
-    /// The disk fails or is full.
+    /// Truncates or extends a file to `to` bytes.
     pub fn resize(&self, id: u64, to: u64) -> io::Result<()> {
-        self.faults.meet()?;
+        self.faults.delay_or_fail()?;
         self.open_file(id)?;
-        let resized = self
-            .inode(id)
-            .and_then(|inode| self.resize_open(&inode, to));
+        let resized = self.resize_open(&*self.inode(id)?, to);
         self.release(id);
         resized
     }
@@ -264,104 +230,91 @@ impl Disk {
     fn resize_open(&self, inode: &Inode, to: u64) -> io::Result<()> {
         let mut unsynced = inode.unsynced.lock();
         let bytes = inode.file.metadata()?.len();
-        if to > bytes && self.faults.grow(to - bytes)? < to - bytes {
+        if to > bytes && self.faults.allocate(to - bytes)? < to - bytes {
             return Err(Errno::NOSPC.into());
         }
-        unsynced.keep(&inode.file, to, bytes.saturating_sub(to))?;
+        unsynced.save(&inode.file, to, bytes.saturating_sub(to))?;
         inode.file.set_len(to)?;
-        self.faults.give_back(bytes.saturating_sub(to));
+        self.faults.free(bytes.saturating_sub(to));
         Ok(())
     }
 
-    /// # Errors
-    /// The disk fails. What was unsynced then never gets to it.
+    /// Makes an open file's data durable, unless the disk lies. After a failed sync, no later sync
+    /// of the file has an effect.
     pub fn sync(&self, id: u64) -> io::Result<()> {
         let inode = self.inode(id)?;
         let mut unsynced = inode.unsynced.lock();
-        let faults = match self.faults.meet() {
-            Ok(faults) => faults,
-            Err(error) => {
-                unsynced.sync_failed();
-                return Err(error);
-            }
-        };
-        if !faults.lies {
+        let faults = self.faults.delay_or_fail();
+        if !faults.inspect_err(|_| unsynced.sync_failed())?.lies {
             inode.file.sync_data()?;
             unsynced.synced(inode.file.metadata()?.len());
         }
         Ok(())
     }
 
-    /// # Errors
-    /// The disk fails.
+    /// Makes a directory's creations, removals and renames durable, unless the disk lies.
     pub fn sync_dir(&self, id: u64) -> io::Result<()> {
-        if self.faults.meet()?.lies {
+        if self.faults.delay_or_fail()?.lies {
             return Ok(());
         }
         let mut names = self.names.lock();
         let path = names.path(id)?.to_owned();
-        File::open(names.below(&path))?.sync_all()?;
+        File::open(names.backing(&path))?.sync_all()?;
         let gone = names.synced(&path)?;
-        self.held
+        self.tracked
             .lock()
-            .retain(|id, held| held.opened > 0 || !gone.contains(id));
+            .retain(|id, tracked| tracked.handles > 0 || !gone.contains(id));
         Ok(())
     }
 
-    /// # Errors
-    /// There is no such file, or the disk fails.
+    /// Removes a file.
     pub fn remove(&self, parent: u64, name: &Path) -> io::Result<()> {
-        self.faults.meet()?;
+        self.faults.delay_or_fail()?;
         let mut names = self.names.lock();
         let path = names.path(parent)?.join(name);
-        let bytes = fs::symlink_metadata(names.below(&path))?.len();
+        let bytes = fs::symlink_metadata(names.backing(&path))?.len();
         names.remove(&path)?;
-        self.faults.give_back(bytes);
+        self.faults.free(bytes);
         Ok(())
     }
 
-    /// # Errors
-    /// As [`Disk::remove`]; `EXDEV` from one directory to another.
-    pub fn rename(&self, from: (u64, &Path), to: (u64, &Path)) -> io::Result<()> {
-        self.faults.meet()?;
-        if from.0 != to.0 {
-            return Err(Errno::XDEV.into());
-        }
+    /// Renames a file within one directory, replacing any file called `to`.
+    pub fn rename(&self, parent: u64, from: &Path, to: &Path) -> io::Result<()> {
+        self.faults.delay_or_fail()?;
         let mut names = self.names.lock();
-        let parent = names.path(from.0)?.to_owned();
-        names.rename(&parent.join(from.1), &parent.join(to.1))
+        let parent = names.path(parent)?.to_owned();
+        names.rename(&parent.join(from), &parent.join(to))
     }
 
-    /// How many files somebody has open.
-    pub fn opened(&self) -> usize {
-        self.held
-            .lock()
-            .values()
-            .filter(|held| held.opened > 0)
-            .count()
+    /// Returns the number of files that have an open handle.
+    pub fn open_files(&self) -> usize {
+        let files = self.tracked.lock();
+        files.values().filter(|file| file.handles > 0).count()
     }
 
-    /// The power is cut. With a seed any part of what was not synced is there afterwards, without
-    /// one nothing of it. Nobody may have a file open: who had one is dead.
-    ///
-    /// # Errors
-    /// Somebody has, or the disk below fails.
-    pub fn lose_power(&self, seed: Option<u64>) -> io::Result<Lost> {
-        if self.opened() > 0 {
-            return Err(io::Error::other(format!(
-                "{} files are open: end the process first",
-                self.opened()
-            )));
+    /// Undoes all unsynced changes, or a random part of them if there is a `seed`. Fails if a file
+    /// is open: the process that uses the disk must be dead.
+    pub fn lose_power(&self, seed: Option<u64>) -> io::Result<PowerLossReport> {
+        if self.open_files() > 0 {
+            return Err(io::Error::other("files are open: kill the process first"));
         }
         let mut random = seed.map(SmallRng::seed_from_u64);
-        let mut lost = Lost::default();
-        for held in std::mem::take(&mut *self.held.lock()).into_values() {
+        let mut lost = PowerLossReport::default();
+        for tracked in std::mem::take(&mut *self.tracked.lock()).into_values() {
             let keeps = || random.as_mut().is_some_and(|random| random.random());
-            lost.bytes += held.inode.unsynced.lock().revert(&held.inode.file, keeps)?;
+            lost.bytes += tracked
+                .inode
+                .unsynced
+                .lock()
+                .revert(&tracked.inode.file, keeps)?;
         }
         let mut names = self.names.lock();
         let kept = random.map_or(0, |mut random| random.random_range(0..=names.unsynced()));
         lost.names = names.revert(kept)?;
         Ok(lost)
     }
+}
+
+fn read_write() -> OpenOptions {
+    File::options().read(true).write(true).clone()
 }

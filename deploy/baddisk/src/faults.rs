@@ -1,4 +1,4 @@
-//! How a disk misbehaves now. Anything may hold at once; without any, it does what it is asked.
+//! The faults that are injected into a disk. Any of them can be active together.
 
 use parking_lot::Mutex;
 use rustix::io::Errno;
@@ -6,52 +6,43 @@ use serde::Serialize;
 use std::io;
 use std::time::Duration;
 
-/// The switches of one disk.
+/// The active faults. The default is a healthy disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Settings {
-    /// A sync does nothing and says that it is done.
+pub struct ActiveFaults {
+    /// Syncs report success and do nothing.
     pub lies: bool,
     /// Writes and syncs fail with EIO.
     pub fails: bool,
-    /// So much longer takes each write and each sync.
+    /// The delay added to each write and each sync.
     pub slow_ms: u64,
-    /// Files may grow by so much more; `None`: as the disk below has it.
+    /// How much the files can still grow in total. `None` sets no limit.
     pub room_bytes: Option<u64>,
 }
 
+/// The active faults, shared by the control thread and the FUSE threads.
 #[derive(Debug, Default)]
-pub struct Faults(Mutex<Settings>);
+pub struct Faults(pub Mutex<ActiveFaults>);
 
 impl Faults {
-    pub fn now(&self) -> Settings {
-        *self.0.lock()
-    }
-
-    pub fn change(&self, change: impl FnOnce(&mut Settings)) {
-        change(&mut self.0.lock());
-    }
-
-    /// What every write and every sync meets first.
-    pub fn meet(&self) -> io::Result<Settings> {
-        let now = self.now();
-        if now.slow_ms > 0 {
-            std::thread::sleep(Duration::from_millis(now.slow_ms));
+    /// Runs before each write and sync: sleeps if the disk is slow, and returns `EIO` if it fails.
+    /// Otherwise returns the active faults.
+    pub fn delay_or_fail(&self) -> io::Result<ActiveFaults> {
+        let active = *self.0.lock();
+        std::thread::sleep(Duration::from_millis(active.slow_ms));
+        if active.fails {
+            return Err(Errno::IO.into());
         }
-        if now.fails {
-            Err(Errno::IO.into())
-        } else {
-            Ok(now)
-        }
+        Ok(active)
     }
 
-    /// Takes room for a file to grow by `wanted` bytes; returns how much there is. `ENOSPC` if
-    /// there is none.
-    pub fn grow(&self, wanted: u64) -> io::Result<u64> {
+    /// Takes up to `requested` bytes of free space and returns the number granted. Returns `ENOSPC`
+    /// if no space is left.
+    pub fn allocate(&self, requested: u64) -> io::Result<u64> {
         let mut now = self.0.lock();
-        let Some(room) = now.room_bytes.as_mut().filter(|_| wanted > 0) else {
-            return Ok(wanted);
+        let Some(room) = now.room_bytes.as_mut().filter(|_| requested > 0) else {
+            return Ok(requested);
         };
-        let granted = wanted.min(*room);
+        let granted = requested.min(*room);
         if granted == 0 {
             return Err(Errno::NOSPC.into());
         }
@@ -59,8 +50,8 @@ impl Faults {
         Ok(granted)
     }
 
-    /// A file became shorter, or is gone.
-    pub fn give_back(&self, bytes: u64) {
+    /// Returns the space of a truncated or removed file to the free space.
+    pub fn free(&self, bytes: u64) {
         if let Some(room) = &mut self.0.lock().room_bytes {
             *room += bytes;
         }

@@ -1,54 +1,49 @@
-//! `baddisk`: mounts a disk that can be made to fail, and takes commands.
+//! A disk that can be made to fail, for tests: a FUSE file system over a plain *backing directory*.
+//!
+//! baddisk tracks what has been synced. On command it loses power, ignores syncs, fails, slows down
+//! or fills up. It passes everything else on, syncs included, so a healthy baddisk is about as fast
+//! as the backing disk.
+//!
+//! It is as strict as POSIX allows: a synced file in an unsynced directory does not survive a power
+//! loss. It supports only what Seamlog needs: no links, and no renaming or removal of directories.
+
+mod control;
+mod disk;
+mod faults;
+mod mount;
+mod names;
+mod unsynced;
 
 use anyhow::{Context, Result};
-use baddisk::control::{self, COMMANDS};
-use baddisk::disk::Disk;
-use baddisk::mount;
 use clap::Parser;
+use disk::Disk;
 use std::path::PathBuf;
-use std::process::ExitCode;
 use std::sync::Arc;
 
-/// A disk that can be made to fail. Test tooling: `seam dev up --disks` starts one for each data
-/// directory.
+/// A disk that can be made to fail. `seam dev up --disks` starts one for each data directory.
 ///
-/// Wants root and a mount namespace of its own (`unshare --mount`): the mount then ends with the
-/// last process that uses it, however that ends.
+/// Run it as root in its own mount namespace (`unshare --mount`). The mount then disappears with
+/// the last process that uses it.
 #[derive(Debug, Parser)]
-#[command(version, after_help = format!("Commands, one a line, on the control socket:\n{COMMANDS}"))]
+#[command(version, after_help = format!("Commands on the control socket:\n{}", control::COMMANDS))]
 struct Arguments {
-    /// Where the files really lie.
+    /// The backing directory, which stores the files.
     #[arg(long, value_name = "DIR")]
     files: PathBuf,
-    /// The directory where they are shown.
+    /// The mount point.
     #[arg(long, value_name = "DIR")]
     at: PathBuf,
-    /// The socket for commands; there once the disk can be used.
+    /// The Unix socket for commands. It appears when the disk is mounted.
     #[arg(long, value_name = "SOCKET")]
     control: PathBuf,
 }
 
-fn main() -> ExitCode {
-    match run(&Arguments::parse()) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("baddisk: {error:#}");
-            ExitCode::FAILURE
-        }
-    }
-}
-
-fn run(arguments: &Arguments) -> Result<()> {
-    let files = &arguments.files;
-    let disk =
-        Arc::new(Disk::open(files).with_context(|| format!("cannot use {}", files.display()))?);
-    let served = mount::serve(Arc::clone(&disk), &arguments.at, || {
-        control::listen(disk, &arguments.control)
-    });
-    served.with_context(|| {
-        format!(
-            "cannot mount at {}: that takes root and /dev/fuse",
-            arguments.at.display()
-        )
-    })
+fn main() -> Result<()> {
+    let Arguments { files, at, control } = Arguments::parse();
+    let disk = Arc::new(Disk::open(&files).context(format!("cannot use {files:?}"))?);
+    let session = mount::mount(Arc::clone(&disk), &at).context(format!(
+        "cannot mount {at:?}: that needs root and /dev/fuse"
+    ))?;
+    control::listen(disk, &control)?;
+    Ok(session.join()?)
 }

@@ -1,7 +1,6 @@
-//! The disk as a file system that processes can use: FUSE's requests, one method of [`Disk`] each.
+//! Serves a [`Disk`] through FUSE.
 //!
-//! Nothing is cached by the kernel, neither bytes nor names: after a power cut everybody sees what
-//! is left.
+//! The kernel caches neither data nor names, so a power loss is visible at once.
 
 use crate::disk::Disk;
 use fuser::{
@@ -17,22 +16,15 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-/// Requests served at a time: a sync, or a slow write, holds up few others.
+/// Several threads serve requests, so that a sync or a slow write does not block the others.
 const THREADS: usize = 4;
+/// The time for which the kernel may cache a reply.
 const UNCACHED: Duration = Duration::ZERO;
-/// `O_EXCL` as Linux has it on x86-64 and ARM.
+/// The value of `O_EXCL` on Linux for x86-64 and ARM.
 const O_EXCL: i32 = 0o200;
 
-/// Serves `disk` at the directory `at` until it is unmounted. `ready` is called once it can be
-/// used.
-///
-/// # Errors
-/// It cannot be mounted: that takes root and `/dev/fuse`.
-pub fn serve(
-    disk: Arc<Disk>,
-    at: &Path,
-    ready: impl FnOnce() -> anyhow::Result<()>,
-) -> anyhow::Result<()> {
+/// Mounts `disk` at the directory `at` and serves it on background threads.
+pub fn mount(disk: Arc<Disk>, at: &Path) -> io::Result<fuser::BackgroundSession> {
     let mut config = Config::default();
     config.mount_options = vec![
         MountOption::FSName("baddisk".to_owned()),
@@ -40,11 +32,10 @@ pub fn serve(
     ];
     config.n_threads = Some(THREADS);
     config.clone_fd = true;
-    let session = Session::new(Mounted(disk), at, &config)?.spawn()?;
-    ready()?;
-    Ok(session.join()?)
+    Session::new(Mounted(disk), at, &config)?.spawn()
 }
 
+/// Translates FUSE requests into calls of the disk.
 struct Mounted(Arc<Disk>);
 
 fn attributes(id: u64, metadata: &Metadata) -> io::Result<FileAttr> {
@@ -56,16 +47,12 @@ fn attributes(id: u64, metadata: &Metadata) -> io::Result<FileAttr> {
 
 impl Filesystem for Mounted {
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        let found = self.0.find(parent.0, Path::new(name));
-        entry(found, reply);
+        entry(self.0.find(parent.0, name.as_ref()), reply);
     }
 
     fn getattr(&self, _: &Request, ino: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
-        match self
-            .0
-            .metadata(ino.0)
-            .and_then(|metadata| attributes(ino.0, &metadata))
-        {
+        let metadata = self.0.metadata(ino.0);
+        match metadata.and_then(|metadata| attributes(ino.0, &metadata)) {
             Ok(found) => reply.attr(&UNCACHED, &found),
             Err(error) => reply.error(Errno::from(error)),
         }
@@ -107,10 +94,8 @@ impl Filesystem for Mounted {
         _: Owner,
         reply: ReplyEntry,
     ) {
-        entry(
-            self.0.make_dir(parent.0, Path::new(name), mode & !umask),
-            reply,
-        );
+        let created = self.0.make_dir(parent.0, name.as_ref(), mode & !umask);
+        entry(created, reply);
     }
 
     fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
@@ -129,15 +114,13 @@ impl Filesystem for Mounted {
         reply: ReplyEmpty,
     ) {
         if !flags.is_empty() {
-            return reply.error(Errno::EINVAL);
+            reply.error(Errno::EINVAL);
+        } else if parent != newparent {
+            reply.error(Errno::EXDEV);
+        } else {
+            let renamed = self.0.rename(parent.0, name.as_ref(), newname.as_ref());
+            done(renamed, reply);
         }
-        done(
-            self.0.rename(
-                (parent.0, Path::new(name)),
-                (newparent.0, Path::new(newname)),
-            ),
-            reply,
-        );
     }
 
     fn open(&self, _: &Request, ino: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
@@ -159,22 +142,11 @@ impl Filesystem for Mounted {
         _: Owner,
         reply: ReplyCreate,
     ) {
-        let made = self.0.create(
-            parent.0,
-            Path::new(name),
-            mode & !umask,
-            flags & O_EXCL != 0,
-        );
-        match made.and_then(|(id, metadata)| attributes(id, &metadata)) {
-            Ok(found) => {
-                reply.created(
-                    &UNCACHED,
-                    &found,
-                    Generation(0),
-                    FileHandle(0),
-                    FopenFlags::FOPEN_DIRECT_IO,
-                );
-            }
+        let (mode, exclusive) = (mode & !umask, flags & O_EXCL != 0);
+        let created = self.0.create(parent.0, name.as_ref(), mode, exclusive);
+        let direct = FopenFlags::FOPEN_DIRECT_IO;
+        match created.and_then(|(id, metadata)| attributes(id, &metadata)) {
+            Ok(found) => reply.created(&UNCACHED, &found, Generation(0), FileHandle(0), direct),
             Err(error) => reply.error(Errno::from(error)),
         }
     }
@@ -209,14 +181,12 @@ impl Filesystem for Mounted {
         reply: ReplyWrite,
     ) {
         match self.0.write(ino.0, offset, data) {
-            Ok(count) => {
-                reply.written(u32::try_from(count).expect("the kernel asks for less than 4 GiB"))
-            }
+            Ok(count) => reply.written(count as u32),
             Err(error) => reply.error(Errno::from(error)),
         }
     }
 
-    /// At each close: nothing to do, since nothing waits here.
+    /// Runs at each close. There is no buffer to flush.
     fn flush(&self, _: &Request, _: INodeNo, _: FileHandle, _: LockOwner, reply: ReplyEmpty) {
         reply.ok();
     }
@@ -239,14 +209,7 @@ impl Filesystem for Mounted {
         done(self.0.sync(ino.0), reply);
     }
 
-    fn fsyncdir(
-        &self,
-        _: &Request,
-        ino: INodeNo,
-        _: FileHandle,
-        _datasync: bool,
-        reply: ReplyEmpty,
-    ) {
+    fn fsyncdir(&self, _: &Request, ino: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
         done(self.0.sync_dir(ino.0), reply);
     }
 
@@ -262,11 +225,7 @@ impl Filesystem for Mounted {
             Ok(entries) => entries,
             Err(error) => return reply.error(Errno::from(error)),
         };
-        for (index, found) in entries
-            .into_iter()
-            .enumerate()
-            .skip(usize::try_from(offset).unwrap_or(usize::MAX))
-        {
+        for (index, found) in entries.into_iter().enumerate().skip(offset as usize) {
             let kind = if found.is_dir {
                 FileType::Directory
             } else {
@@ -280,35 +239,22 @@ impl Filesystem for Mounted {
     }
 
     fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {
-        match rustix::fs::statvfs(self.0.files()) {
-            Ok(below) => {
-                let blocks = |bytes: u64| bytes / below.f_frsize;
-                let free = self
-                    .0
-                    .faults
-                    .now()
-                    .room_bytes
-                    .map_or(below.f_bavail, blocks)
-                    .min(below.f_bavail);
-                let (size, names) = (
-                    |of: u64| u32::try_from(of).unwrap_or(u32::MAX),
-                    below.f_namemax,
-                );
-                let (files, unused) = (below.f_files, below.f_ffree);
-                let (block, fragment) = (size(below.f_bsize), size(below.f_frsize));
-                reply.statfs(
-                    below.f_blocks,
-                    free,
-                    free,
-                    files,
-                    unused,
-                    block,
-                    size(names),
-                    fragment,
-                );
-            }
-            Err(error) => reply.error(Errno::from(io::Error::from(error))),
-        }
+        let real = match rustix::fs::statvfs(&self.0.files) {
+            Ok(real) => real,
+            Err(error) => return reply.error(io::Error::from(error).into()),
+        };
+        let room_bytes = self.0.faults.0.lock().room_bytes.unwrap_or(u64::MAX);
+        let free = real.f_bavail.min(room_bytes / real.f_frsize);
+        reply.statfs(
+            real.f_blocks,
+            free,
+            free,
+            real.f_files,
+            real.f_ffree,
+            real.f_bsize as u32,
+            real.f_namemax as u32,
+            real.f_frsize as u32,
+        );
     }
 }
 

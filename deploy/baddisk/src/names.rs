@@ -1,5 +1,5 @@
-//! Names of files: which number each has, and what happened to them since their directory was last
-//! synced. A power cut undoes that, latest first.
+//! Maps paths to inode numbers, and records the changes to each directory since its last sync. A
+//! power loss undoes these changes, newest first.
 
 use rustix::io::Errno;
 use std::collections::BTreeMap;
@@ -7,67 +7,77 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// The number of the topmost directory, as FUSE wants it.
+/// The inode number that FUSE expects for the root directory.
 pub const ROOT: u64 = 1;
 
-/// A file that a name no longer stands for, kept aside until the disk has forgotten it.
+/// A removed or replaced file. It is kept until its removal is durable.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Aside {
+struct RemovedFile {
+    /// The file's inode number.
     id: u64,
+    /// Where the file is kept meanwhile.
     file: PathBuf,
 }
 
-/// A change of a directory that is not on the disk yet.
+/// An unsynced change to a directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Change {
-    Made(PathBuf),
-    Removed(PathBuf, Aside),
+enum DirectoryChange {
+    /// A file or directory was created.
+    Created(PathBuf),
+    Removed(PathBuf, RemovedFile),
     Renamed {
         from: PathBuf,
         to: PathBuf,
-        replaced: Option<Aside>,
+        /// The file that was at `to` before, if any.
+        replaced: Option<RemovedFile>,
     },
 }
 
-impl Change {
+impl DirectoryChange {
     /// The path whose directory must be synced.
     fn path(&self) -> &Path {
         match self {
-            Change::Made(path) | Change::Removed(path, _) | Change::Renamed { to: path, .. } => {
-                path
-            }
+            DirectoryChange::Created(path)
+            | DirectoryChange::Removed(path, _)
+            | DirectoryChange::Renamed { to: path, .. } => path,
         }
     }
 
-    fn aside(&self) -> Option<&Aside> {
+    fn aside(&self) -> Option<&RemovedFile> {
         match self {
-            Change::Made(_) => None,
-            Change::Removed(_, aside) => Some(aside),
-            Change::Renamed { replaced, .. } => replaced.as_ref(),
+            DirectoryChange::Created(_) => None,
+            DirectoryChange::Removed(_, aside) => Some(aside),
+            DirectoryChange::Renamed { replaced, .. } => replaced.as_ref(),
         }
     }
 }
 
-/// The names of one disk. Paths are relative to its files.
-pub struct Names {
+/// The directory tree of one disk. Paths are relative to the disk's root.
+pub struct DirectoryTree {
+    /// The backing directory of the visible files.
     files: PathBuf,
+    /// The backing directory of the files whose removal is not durable yet.
     aside: PathBuf,
+    /// The inode number of each path that has been looked up.
     ids: BTreeMap<PathBuf, u64>,
+    /// The inverse of `ids`.
     paths: BTreeMap<u64, PathBuf>,
+    /// The next unused inode number.
     next_id: u64,
-    changes: Vec<Change>,
+    /// The unsynced changes in all directories, oldest first.
+    changes: Vec<DirectoryChange>,
 }
 
-impl Names {
-    /// `files` holds what the disk shows, `aside` what it has removed and not forgotten. All that
-    /// is there counts as synced.
+impl DirectoryTree {
+    /// Creates both backing directories and empties `aside`. Everything in `files` counts as
+    /// synced.
     pub fn open(files: PathBuf, aside: PathBuf) -> io::Result<Self> {
         if aside.exists() {
             fs::remove_dir_all(&aside)?;
         }
         fs::create_dir_all(&aside)?;
         fs::create_dir_all(&files)?;
-        let mut names = Names {
+        let mut names = DirectoryTree {
             files,
             aside,
             ids: BTreeMap::new(),
@@ -79,7 +89,7 @@ impl Names {
         Ok(names)
     }
 
-    /// The number of a path; a new one if it has none.
+    /// Returns the inode number of a path, assigning a new one if it has none.
     pub fn id(&mut self, path: PathBuf) -> u64 {
         if let Some(id) = self.ids.get(&path) {
             return *id;
@@ -101,42 +111,39 @@ impl Names {
         Some(id)
     }
 
-    /// The path a number stands for now. `NotFound` once it is removed.
+    /// Returns the current path of an inode, or `ENOENT` if it was removed.
     pub fn path(&self, id: u64) -> io::Result<&Path> {
-        self.paths
-            .get(&id)
-            .map(PathBuf::as_path)
-            .ok_or_else(|| Errno::NOENT.into())
+        Ok(self.paths.get(&id).ok_or(Errno::NOENT)?)
     }
 
-    /// Where the file of a path lies below us.
-    pub fn below(&self, path: &Path) -> PathBuf {
+    /// Returns the location of `path` in the backing directory.
+    pub fn backing(&self, path: &Path) -> PathBuf {
         self.files.join(path)
     }
 
-    /// A file or directory was made at `path`.
-    pub fn made(&mut self, path: PathBuf) -> u64 {
-        self.changes.push(Change::Made(path.clone()));
+    /// Records that the caller has created a file or directory. Returns its inode number.
+    pub fn record_creation(&mut self, path: PathBuf) -> u64 {
+        self.changes.push(DirectoryChange::Created(path.clone()));
         self.id(path)
     }
 
+    /// Removes a file in a way that a power loss can undo.
     pub fn remove(&mut self, path: &Path) -> io::Result<()> {
         let aside = self.put_aside(path)?;
-        self.changes.push(Change::Removed(path.to_owned(), aside));
+        self.changes
+            .push(DirectoryChange::Removed(path.to_owned(), aside));
         Ok(())
     }
 
+    /// Renames a file in a way that a power loss can undo.
     pub fn rename(&mut self, from: &Path, to: &Path) -> io::Result<()> {
-        let replaced = if self.below(to).exists() {
-            Some(self.put_aside(to)?)
-        } else {
-            None
-        };
-        fs::rename(self.below(from), self.below(to))?;
+        let replaced = self.backing(to).exists().then(|| self.put_aside(to));
+        let replaced = replaced.transpose()?;
+        fs::rename(self.backing(from), self.backing(to))?;
         let id = self.id(from.to_owned());
         self.unbind(from);
         self.bind(to.to_owned(), id);
-        self.changes.push(Change::Renamed {
+        self.changes.push(DirectoryChange::Renamed {
             from: from.to_owned(),
             to: to.to_owned(),
             replaced,
@@ -144,65 +151,55 @@ impl Names {
         Ok(())
     }
 
-    fn put_aside(&mut self, path: &Path) -> io::Result<Aside> {
+    fn put_aside(&mut self, path: &Path) -> io::Result<RemovedFile> {
         let id = self.id(path.to_owned());
-        let aside = Aside {
+        let aside = RemovedFile {
             id,
             file: self.aside.join(id.to_string()),
         };
-        fs::rename(self.below(path), &aside.file)?;
+        fs::rename(self.backing(path), &aside.file)?;
         self.unbind(path);
         Ok(aside)
     }
 
-    fn put_back(&mut self, path: &Path, aside: &Aside) -> io::Result<()> {
-        fs::rename(&aside.file, self.below(path))?;
+    fn put_back(&mut self, path: &Path, aside: &RemovedFile) -> io::Result<()> {
+        fs::rename(&aside.file, self.backing(path))?;
         self.bind(path.to_owned(), aside.id);
         Ok(())
     }
 
-    /// The directory is on the disk as it is now. Returns the numbers of files that are gone for
-    /// good.
+    /// Makes the changes in `directory` durable. Returns the inode numbers of the files that are
+    /// now deleted for good.
     pub fn synced(&mut self, directory: &Path) -> io::Result<Vec<u64>> {
-        let (settled, open) = std::mem::take(&mut self.changes)
-            .into_iter()
-            .partition(|change| change.path().parent() == Some(directory));
-        self.changes = open;
-        let settled: Vec<Change> = settled;
+        let is_inside = |change: &mut DirectoryChange| change.path().parent() == Some(directory);
+        let settled: Vec<_> = self.changes.extract_if(.., is_inside).collect();
         let mut gone = Vec::new();
-        for aside in settled.iter().filter_map(Change::aside) {
+        for aside in settled.iter().filter_map(DirectoryChange::aside) {
             fs::remove_file(&aside.file)?;
             gone.push(aside.id);
         }
         Ok(gone)
     }
 
-    /// The power is cut: the first `kept` changes had reached the disk, in the order in which they
-    /// were made; the others are undone. Returns how many.
+    /// Simulates a power loss: keeps the oldest `kept` unsynced changes and undoes the rest.
+    /// Returns the number undone.
     pub fn revert(&mut self, kept: usize) -> io::Result<usize> {
         let undone = self.changes.split_off(kept.min(self.changes.len()));
         for change in undone.iter().rev() {
             match change {
-                Change::Made(path) => {
-                    let below = self.below(path);
-                    if below.is_dir() {
-                        fs::remove_dir_all(below)?
+                DirectoryChange::Created(path) => {
+                    let backing = self.backing(path);
+                    if backing.is_dir() {
+                        fs::remove_dir_all(backing)?
                     } else {
-                        fs::remove_file(below)?
+                        fs::remove_file(backing)?
                     }
-                    self.ids
-                        .keys()
-                        .filter(|known| known.starts_with(path))
-                        .cloned()
-                        .collect::<Vec<_>>()
-                        .iter()
-                        .for_each(|known| {
-                            self.unbind(known);
-                        });
+                    self.ids.retain(|known, _| !known.starts_with(path));
+                    self.paths.retain(|_, known| !known.starts_with(path));
                 }
-                Change::Removed(path, aside) => self.put_back(path, aside)?,
-                Change::Renamed { from, to, replaced } => {
-                    fs::rename(self.below(to), self.below(from))?;
+                DirectoryChange::Removed(path, aside) => self.put_back(path, aside)?,
+                DirectoryChange::Renamed { from, to, replaced } => {
+                    fs::rename(self.backing(to), self.backing(from))?;
                     if let Some(id) = self.unbind(to) {
                         self.bind(from.clone(), id);
                     }
@@ -212,16 +209,14 @@ impl Names {
                 }
             }
         }
-        for aside in std::mem::take(&mut self.changes)
-            .iter()
-            .filter_map(Change::aside)
-        {
+        for aside in self.changes.iter().filter_map(DirectoryChange::aside) {
             fs::remove_file(&aside.file)?;
         }
+        self.changes.clear();
         Ok(undone.len())
     }
 
-    /// How many changes a power cut might undo.
+    /// Returns the number of unsynced changes.
     pub fn unsynced(&self) -> usize {
         self.changes.len()
     }
@@ -231,36 +226,31 @@ impl Names {
 mod tests {
     use super::*;
 
-    fn shown(names: &Names) -> BTreeMap<String, String> {
-        let entries = fs::read_dir(&names.files)
-            .expect("readable")
-            .map(|entry| entry.expect("an entry"));
-        let files = entries.filter(|entry| entry.path().is_file());
-        let name = |entry: &fs::DirEntry| entry.file_name().into_string().expect("text");
+    /// Returns `name=contents` for each file, sorted.
+    fn shown(names: &DirectoryTree) -> Vec<String> {
+        let mut files = Vec::new();
+        for entry in fs::read_dir(&names.files).expect("readable").flatten() {
+            let text = fs::read_to_string(entry.path()).expect("text");
+            files.push(format!("{}={text}", entry.file_name().display()));
+        }
+        files.sort();
         files
-            .map(|entry| {
-                (
-                    name(&entry),
-                    fs::read_to_string(entry.path()).expect("text"),
-                )
-            })
-            .collect()
     }
 
-    fn write(names: &mut Names, name: &str, text: &str) {
-        fs::write(names.below(Path::new(name)), text).expect("written");
-        names.made(name.into());
+    fn write(names: &mut DirectoryTree, name: &str, text: &str) {
+        fs::write(names.backing(Path::new(name)), text).expect("written");
+        names.record_creation(name.into());
     }
 
-    fn scratch() -> (tempfile::TempDir, Names) {
+    fn scratch() -> (tempfile::TempDir, DirectoryTree) {
         let dir = tempfile::tempdir().expect("a directory");
-        let names =
-            Names::open(dir.path().join("files"), dir.path().join("aside")).expect("opened");
+        let names = DirectoryTree::open(dir.path().join("files"), dir.path().join("aside"))
+            .expect("opened");
         (dir, names)
     }
 
     #[test]
-    fn a_power_cut_undoes_what_its_directory_was_not_synced_for() {
+    fn a_power_loss_undoes_the_changes_since_the_directory_was_synced() {
         let (_dir, mut names) = scratch();
         write(&mut names, "mark", "old");
         write(&mut names, "log", "1");
@@ -271,19 +261,9 @@ mod tests {
             .expect("renamed");
         names.remove(Path::new("log")).expect("removed");
         write(&mut names, "log", "2");
-        assert_eq!(
-            shown(&names),
-            [("log", "2"), ("mark", "new")]
-                .map(|(k, v)| (k.into(), v.into()))
-                .into()
-        );
+        assert_eq!(shown(&names), ["log=2", "mark=new"]);
         assert_eq!(names.revert(0).expect("reverted"), 4);
-        assert_eq!(
-            shown(&names),
-            [("log", "1"), ("mark", "old")]
-                .map(|(k, v)| (k.into(), v.into()))
-                .into()
-        );
+        assert_eq!(shown(&names), ["log=1", "mark=old"]);
         assert_eq!(names.unsynced(), 0);
     }
 
@@ -294,22 +274,18 @@ mod tests {
             write(&mut names, name, name);
         }
         assert_eq!(names.revert(2).expect("reverted"), 1);
-        assert_eq!(shown(&names).into_keys().collect::<Vec<_>>(), ["a", "b"]);
+        assert_eq!(shown(&names), ["a=a", "b=b"]);
     }
 
     #[test]
-    fn a_directory_goes_with_all_that_is_in_it_and_its_own_sync_does_not_help() {
+    fn a_synced_directory_in_an_unsynced_parent_is_lost_with_its_files() {
         let (_dir, mut names) = scratch();
-        fs::create_dir(names.below(Path::new("segments"))).expect("made");
-        names.made("segments".into());
+        fs::create_dir(names.backing(Path::new("segments"))).expect("made");
+        names.record_creation("segments".into());
         write(&mut names, "segments/1.log", "records");
         names.synced(Path::new("segments")).expect("synced");
         names.revert(0).expect("reverted");
-        assert!(!names.below(Path::new("segments")).exists());
-        assert!(
-            names.ids.keys().all(|path| path.as_os_str().is_empty()),
-            "{:?}",
-            names.ids
-        );
+        assert!(!names.backing(Path::new("segments")).exists());
+        assert_eq!(Vec::from_iter(names.ids.into_values()), [ROOT]);
     }
 }

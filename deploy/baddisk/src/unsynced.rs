@@ -1,44 +1,45 @@
-//! What a power cut takes back of one file: the bytes as they were at the last sync, kept for those
-//! pages alone that were written since, and the length.
+//! The undo log of one file: its length at the last sync, and the synced contents of each page that
+//! has changed since. A power loss restores them.
 
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 
-/// Old bytes are kept in pieces of this size.
+/// The undo log saves old contents in pages of this many bytes.
 const PAGE: u64 = 4096;
-/// A power cut keeps or loses a sector whole.
+/// A power loss keeps or discards each sector of this many bytes as a whole.
 const SECTOR: u64 = 512;
 
-/// The state of one file since its last sync.
+/// What is needed to undo a file's changes since its last sync.
 #[derive(Debug)]
-pub struct Unsynced {
+pub struct UndoLog {
+    /// The file's length at the last sync.
     synced_bytes: u64,
-    /// By page: what the disk still holds of it, up to `synced_bytes`.
+    /// The synced contents of the changed pages below `synced_bytes`, by page number.
     before: BTreeMap<u64, Vec<u8>>,
-    /// A sync of it failed. The kernel forgets then that anything was to be written: no later sync
-    /// brings it to the disk.
+    /// Whether a sync has failed. Linux then marks the dirty pages clean, so later syncs of this
+    /// file are ignored here.
     failed: bool,
 }
 
-impl Unsynced {
-    /// A file of which so many bytes are on the disk.
+impl UndoLog {
+    /// Returns the empty undo log of a fully synced file of this length.
     pub fn new(synced_bytes: u64) -> Self {
-        Unsynced {
+        UndoLog {
             synced_bytes,
             before: BTreeMap::new(),
             failed: false,
         }
     }
 
-    /// Nothing would be lost.
+    /// Whether the file, which is `bytes` long now, has no unsynced change.
     pub fn is_clean(&self, bytes: u64) -> bool {
         self.before.is_empty() && bytes == self.synced_bytes
     }
 
-    /// Before `count` bytes at `offset` change: keeps what the disk has there.
-    pub fn keep(&mut self, file: &File, offset: u64, count: u64) -> io::Result<()> {
+    /// Saves the synced contents of `count` bytes at `offset`. Call it before changing them.
+    pub fn save(&mut self, file: &File, offset: u64, count: u64) -> io::Result<()> {
         let end = (offset + count).min(self.synced_bytes);
         if offset >= end {
             return Ok(());
@@ -54,19 +55,20 @@ impl Unsynced {
         Ok(())
     }
 
-    /// Everything up to `bytes` is on the disk now.
+    /// Records a sync of the file, which is `bytes` long now. Does nothing after a failed sync.
     pub fn synced(&mut self, bytes: u64) {
         if !self.failed {
-            *self = Unsynced::new(bytes);
+            *self = UndoLog::new(bytes);
         }
     }
 
+    /// Records a failed sync.
     pub fn sync_failed(&mut self) {
         self.failed = true;
     }
 
-    /// The power is cut: each unsynced sector is kept if `keeps` says so, else it is as it was.
-    /// Returns how many bytes were lost.
+    /// Simulates a power loss: restores each unsynced sector for which `keeps` returns `false`.
+    /// Returns the number of bytes lost.
     pub fn revert(&mut self, file: &File, mut keeps: impl FnMut() -> bool) -> io::Result<u64> {
         let bytes = file.metadata()?.len();
         let mut lost = 0;
@@ -83,10 +85,8 @@ impl Unsynced {
         lost += bytes.saturating_sub(length);
         file.set_len(length)?;
         for (sector, _) in added.clone().zip(&kept).filter(|(_, kept)| !**kept) {
-            let (from, until) = (
-                (sector * SECTOR).max(self.synced_bytes),
-                ((sector + 1) * SECTOR).min(length),
-            );
+            let from = (sector * SECTOR).max(self.synced_bytes);
+            let until = ((sector + 1) * SECTOR).min(length);
             if from < until {
                 file.write_all_at(&[0; SECTOR as usize][..(until - from) as usize], from)?;
                 lost += until - from;
@@ -95,11 +95,9 @@ impl Unsynced {
         for (page, old) in std::mem::take(&mut self.before) {
             for (index, piece) in old.chunks(SECTOR as usize).enumerate() {
                 let at = page * PAGE + index as u64 * SECTOR;
-                // A sector across the old end has one fate; one that was cut off comes back.
-                let keep = match (at / SECTOR)
-                    .checked_sub(added.start)
-                    .and_then(|index| kept.get(index as usize))
-                {
+                // A sector that spans the synced end is decided once. A truncated sector returns.
+                let added_index = (at / SECTOR).checked_sub(added.start);
+                let keep = match added_index.and_then(|index| kept.get(index as usize)) {
                     Some(keep) => *keep,
                     None => at + SECTOR <= bytes && keeps(),
                 };
@@ -109,7 +107,7 @@ impl Unsynced {
                 }
             }
         }
-        *self = Unsynced::new(length);
+        *self = UndoLog::new(length);
         Ok(lost)
     }
 }
@@ -118,6 +116,7 @@ impl Unsynced {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+    use rand::{Rng, SeedableRng, rngs::SmallRng};
 
     fn contents(file: &File) -> Vec<u8> {
         let mut all = vec![0; file.metadata().expect("there").len() as usize];
@@ -128,33 +127,34 @@ mod tests {
     #[derive(Clone, Debug)]
     enum Step {
         Write { at: u64, count: usize, with: u8 },
-        Cut { to: u64 },
+        Resize { to: u64 },
         Sync,
     }
 
     fn steps() -> impl Strategy<Value = Vec<Step>> {
+        let write = (0..20_000_u64, 1..9_000_usize, 1..=255_u8);
         let step = prop_oneof![
-            6 => (0..20_000_u64, 1..9_000_usize, 1..=255_u8).prop_map(|(at, count, with)| Step::Write { at, count, with }),
-            1 => (0..20_000_u64).prop_map(|to| Step::Cut { to }),
+            6 => write.prop_map(|(at, count, with)| Step::Write { at, count, with }),
+            1 => (0..20_000_u64).prop_map(|to| Step::Resize { to }),
             2 => Just(Step::Sync),
         ];
         prop::collection::vec(step, 1..20)
     }
 
-    /// Plays the steps; returns the file and what it held at its last sync.
-    fn play(steps: &[Step]) -> (File, Unsynced, Vec<u8>) {
+    /// Runs the steps. Returns the file, its undo log, and its contents at the last sync.
+    fn play(steps: &[Step]) -> (File, UndoLog, Vec<u8>) {
         let file = tempfile::tempfile().expect("a file");
-        let (mut unsynced, mut synced) = (Unsynced::new(0), Vec::new());
+        let (mut unsynced, mut synced) = (UndoLog::new(0), Vec::new());
         for step in steps {
             let bytes = file.metadata().expect("there").len();
             match *step {
                 Step::Write { at, count, with } => {
-                    unsynced.keep(&file, at, count as u64).expect("kept");
+                    unsynced.save(&file, at, count as u64).expect("kept");
                     file.write_all_at(&vec![with; count], at).expect("written");
                 }
-                Step::Cut { to } => {
+                Step::Resize { to } => {
                     unsynced
-                        .keep(&file, to, bytes.saturating_sub(to))
+                        .save(&file, to, bytes.saturating_sub(to))
                         .expect("kept");
                     file.set_len(to).expect("cut");
                 }
@@ -169,7 +169,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_power_cut_that_keeps_nothing_leaves_what_was_synced(steps in steps()) {
+        fn a_power_loss_that_keeps_nothing_leaves_what_was_synced(steps in steps()) {
             let (file, mut unsynced, synced) = play(&steps);
             unsynced.revert(&file, || false).expect("reverted");
             prop_assert!(contents(&file) == synced);
@@ -177,27 +177,27 @@ mod tests {
         }
 
         #[test]
-        fn a_power_cut_keeps_each_sector_as_it_was_or_as_it_is(steps in steps(), coins in any::<u64>()) {
+        fn a_power_loss_leaves_each_sector_old_or_new(steps in steps(), seed in any::<u64>()) {
             let (file, mut unsynced, synced) = play(&steps);
             let now = contents(&file);
-            let mut coins = coins;
-            unsynced.revert(&file, || { coins = coins.rotate_left(7).wrapping_mul(0x9e37_79b9_7f4a_7c15); coins & 1 == 0 }).expect("reverted");
+            let mut random = SmallRng::seed_from_u64(seed);
+            unsynced.revert(&file, || random.next_u32() % 2 == 0).expect("reverted");
             let found = contents(&file);
             prop_assert!(found.len() >= synced.len() && found.len() <= now.len().max(synced.len()));
             let sector = |of: &[u8], at: usize| -> Vec<u8> {
-                (at..at + SECTOR as usize).map(|index| of.get(index).copied().unwrap_or(0)).collect()
+                (at..at + SECTOR as usize).map(|index| *of.get(index).unwrap_or(&0)).collect()
             };
             for at in (0..found.len()).step_by(SECTOR as usize) {
-                let held = sector(&found, at);
-                prop_assert!(held == sector(&now, at) || held == sector(&synced, at), "sector at {at}");
+                let allowed = [sector(&now, at), sector(&synced, at)];
+                prop_assert!(allowed.contains(&sector(&found, at)), "sector at {at}");
             }
         }
     }
 
     #[test]
-    fn what_a_failed_sync_left_out_no_later_sync_brings_in() {
+    fn a_later_sync_does_not_save_the_data_of_a_failed_sync() {
         let file = tempfile::tempfile().expect("a file");
-        let mut unsynced = Unsynced::new(0);
+        let mut unsynced = UndoLog::new(0);
         file.write_all_at(b"acked", 0).expect("written");
         unsynced.sync_failed();
         unsynced.synced(5);

@@ -3,7 +3,7 @@
 use super::common::{ClusterArgs, TopicArgs, run_name};
 use super::units::size;
 use crate::commands::verify::VerifySettings;
-use crate::verify::faults::{Kind, parse_kinds};
+use crate::verify::faults::{FaultKind, parse_kinds};
 use clap::Args;
 use seam_history::Limits;
 use std::path::PathBuf;
@@ -39,7 +39,7 @@ pub struct VerifyArgs {
     pub cluster: ClusterArgs,
     /// Faults to play, in this order.
     #[arg(long = "fault", value_name = "KIND[,KIND…]", value_parser = parse_kinds)]
-    pub faults: Vec<Vec<Kind>>,
+    pub faults: Vec<Vec<FaultKind>>,
     /// How often the faults are gone through.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub rounds: u32,

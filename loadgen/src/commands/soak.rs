@@ -7,7 +7,7 @@ use crate::commands::{CommandError, all_hold};
 use crate::report::contract::{Claim, Environment, Report};
 use crate::report::words;
 use crate::target::Observed;
-use crate::verify::faults::{Dev, Kind};
+use crate::verify::faults::FaultKind;
 use crate::verify::growth::Growth;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
@@ -30,12 +30,12 @@ pub struct SoakSettings {
 
 /// Faults in an order of their own; each comes once before any comes again.
 struct Deck {
-    all: Vec<Kind>,
-    left: Vec<Kind>,
+    all: Vec<FaultKind>,
+    left: Vec<FaultKind>,
 }
 
 impl Deck {
-    fn draw(&mut self, random: &mut SmallRng) -> Kind {
+    fn draw(&mut self, random: &mut SmallRng) -> FaultKind {
         if self.left.is_empty() {
             self.left.clone_from(&self.all);
             self.left.shuffle(random);
@@ -49,7 +49,7 @@ impl Deck {
 pub async fn run<T: Observed>(
     target: &Arc<T>,
     settings: &SoakSettings,
-    dev: &Dev,
+    dev: &lab::Lab,
     environment: Environment,
     after_round: impl AsyncFn(),
 ) -> Result<Report, CommandError> {
@@ -74,16 +74,15 @@ pub async fn run<T: Observed>(
             target,
             &verify,
             clock,
-            Some(dev.on(clock)),
+            Some(dev.clone()),
             false,
             environment.clone(),
         );
         let mut report = work.await?;
         let there = dev
-            .status()
-            .await
+            .processes()
             .map_err(|error| CommandError::Settings(error.to_string()))?;
-        growth.look(&there.processes);
+        growth.look(&there);
         totals.add(&report);
         println!(
             "{}",
@@ -124,8 +123,8 @@ fn draw(
     }
 }
 
-fn line(elapsed: Duration, round: u32, faults: &[Kind], report: &Report) -> String {
-    let names: Vec<&str> = faults.iter().map(|kind| kind.name()).collect();
+fn line(elapsed: Duration, round: u32, faults: &[FaultKind], report: &Report) -> String {
+    let names: Vec<String> = faults.iter().map(|kind| kind.to_string()).collect();
     let figures = report.verify.as_ref().map_or(String::new(), |found| {
         let silence = words::duration(found.figures.silences.fault_ack_us);
         format!(
@@ -198,18 +197,18 @@ mod tests {
         let draw = |seed| {
             let mut random = SmallRng::seed_from_u64(seed);
             let mut deck = Deck {
-                all: Kind::ALL.to_vec(),
+                all: FaultKind::all().to_vec(),
                 left: Vec::new(),
             };
-            (0..2 * Kind::ALL.len())
+            (0..2 * FaultKind::all().len())
                 .map(|_| deck.draw(&mut random))
                 .collect::<Vec<_>>()
         };
         let drawn = draw(7);
-        for half in drawn.chunks(Kind::ALL.len()) {
+        for half in drawn.chunks(FaultKind::all().len()) {
             let mut half = half.to_vec();
             half.sort_unstable();
-            assert_eq!(half, Kind::ALL);
+            assert_eq!(half, FaultKind::all());
         }
         assert_eq!(drawn, draw(7));
         assert_ne!(drawn, draw(8));

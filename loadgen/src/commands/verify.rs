@@ -9,7 +9,7 @@ use crate::commands::verify_report::{self, Ran};
 use crate::record::RecordMaker;
 use crate::report::contract::{Environment, Report};
 use crate::target::{Observed, TopicSpec};
-use crate::verify::faults::{Dev, Director, Kind, Played};
+use crate::verify::faults::{FaultInjector, FaultKind, FaultOutcome};
 use crate::verify::follow::Goal;
 use crate::verify::live::{Live, until};
 use crate::verify::{Errors, ask, follow, produce, read_back};
@@ -50,7 +50,7 @@ pub struct VerifySettings {
     /// Load, at least.
     pub duration: Duration,
     pub rounds: u32,
-    pub faults: Vec<Kind>,
+    pub faults: Vec<FaultKind>,
     pub pause: Duration,
     /// Draws what the faults leave to chance.
     pub seed: u64,
@@ -77,18 +77,18 @@ pub async fn run<T: Observed>(
     target: &Arc<T>,
     settings: &VerifySettings,
     clock: Clock,
-    dev: Option<Dev>,
+    dev: Option<lab::Lab>,
     environment: Environment,
 ) -> Result<Report, CommandError> {
     run_with(target, settings, clock, dev, true, environment).await
 }
 
-/// `until_survived`: as of [`Director`].
+/// `until_survived`: as of [`FaultInjector`].
 pub async fn run_with<T: Observed>(
     target: &Arc<T>,
     settings: &VerifySettings,
     clock: Clock,
-    dev: Option<Dev>,
+    dev: Option<lab::Lab>,
     until_survived: bool,
     environment: Environment,
 ) -> Result<Report, CommandError> {
@@ -103,14 +103,14 @@ pub async fn run_with<T: Observed>(
     let steps = settings.faults.len() as u64 * u64::from(settings.rounds);
     let progress = Progress::new(steps.max(1));
     let mut rolls = Rolls::default();
-    let director = dev.map(|dev| Director {
+    let director = dev.map(|dev| FaultInjector {
         target: Arc::clone(target),
-        dev,
+        lab: dev,
         topic: topic.clone(),
         clock,
         live: Arc::clone(&live),
-        patience: settings.patience,
-        pause: settings.pause,
+        timeout: settings.patience,
+        hold: settings.pause,
         until_survived,
         random: parking_lot::Mutex::new(SmallRng::seed_from_u64(settings.seed)),
     });
@@ -231,10 +231,10 @@ async fn start<T: Observed>(
 
 async fn play<T: Observed>(
     settings: &VerifySettings,
-    director: Option<&Director<T>>,
+    director: Option<&FaultInjector<T>>,
     live: &Live,
     progress: &Progress,
-) -> Vec<Played> {
+) -> Vec<FaultOutcome> {
     let mut all = Vec::new();
     let Some(director) = director else { return all };
     until(settings.patience, || live.acked.load(Ordering::Relaxed) > 0).await;
@@ -243,8 +243,8 @@ async fn play<T: Observed>(
             // Not always at the same place between two rolls.
             tokio::time::sleep(BETWEEN_FAULTS + Duration::from_millis(director.draw() % 700)).await;
             progress.say(format!("{kind}, round {round} of {}", settings.rounds));
-            let played = director.play(*kind).await;
-            let broken = !played.failures.is_empty() && played.whole_us.is_none();
+            let played = director.inject(*kind).await;
+            let broken = !played.failures.is_empty() && played.healthy_us.is_none();
             all.push(played);
             progress.step(1);
             if broken {
@@ -359,11 +359,11 @@ async fn finish<T: Observed>(
     (history, errors, unanswered)
 }
 
-fn span(played: &Played) -> Fault {
+fn span(played: &FaultOutcome) -> Fault {
     Fault {
-        kind: played.kind.name().to_owned(),
+        kind: played.kind.to_string(),
         from_us: played.began_us,
-        until_us: played.whole_us.unwrap_or(u64::MAX),
+        until_us: played.healthy_us.unwrap_or(u64::MAX),
     }
 }
 

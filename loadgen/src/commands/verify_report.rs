@@ -9,7 +9,7 @@ use crate::report::contract::{Claim, Config, Environment, Report, SCHEMA, Throug
 use crate::report::verify::{CheckRow, FaultRow, FaultSummary, MetadCrash, RecoveryPhases, Verify};
 use crate::target::{Recovering, Roll};
 use crate::verify::Errors;
-use crate::verify::faults::{Kind, Played};
+use crate::verify::faults::{FaultKind, FaultOutcome};
 use crate::verify::outage::{Kill, next_acks};
 use seam_history::{Check, History, Limits, Verdict, Violation};
 use std::collections::BTreeMap;
@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 pub struct Ran<'a> {
     pub settings: &'a VerifySettings,
     pub history: &'a History,
-    pub played: &'a [Played],
+    pub played: &'a [FaultOutcome],
     pub rolls: &'a Rolls,
     pub errors: &'a Errors,
     pub unanswered: u64,
@@ -138,23 +138,23 @@ fn cost(rolls: &[Roll], from: u64, until: u64) -> (u64, u64) {
 }
 
 fn rows(ran: &Ran<'_>, rolls: &[Roll]) -> Vec<FaultRow> {
-    let kill = |played: &Played| Kill {
-        signal_us: played.signal.sent_us,
-        gone_us: played.signal.heeded_us,
-        until_us: played.whole_us.unwrap_or(u64::MAX),
+    let kill = |played: &FaultOutcome| Kill {
+        signal_us: played.time.started_us,
+        gone_us: played.time.effective_us,
+        until_us: played.healthy_us.unwrap_or(u64::MAX),
     };
     let kills: Vec<Kill> = ran.played.iter().map(kill).collect();
     let next = next_acks(&ran.history.sessions, &kills);
-    let mut rounds: BTreeMap<Kind, u32> = BTreeMap::new();
+    let mut rounds: BTreeMap<FaultKind, u32> = BTreeMap::new();
     let mut rows = Vec::new();
     for (played, next_ack_us) in ran.played.iter().zip(next) {
         let round = rounds.entry(played.kind).or_default();
         *round += 1;
-        let at_us = played.signal.sent_us;
+        let at_us = played.time.started_us;
         let since = |us: Option<u64>| us.map(|us| us.saturating_sub(at_us));
         let (from, until) = (
             end_at(ran.history, at_us),
-            end_at(ran.history, played.whole_us.unwrap_or(u64::MAX)),
+            end_at(ran.history, played.healthy_us.unwrap_or(u64::MAX)),
         );
         let (appends_waited_for_roll, overrun_bytes) = cost(rolls, from, until.saturating_add(1));
         rows.push(FaultRow {
@@ -166,7 +166,7 @@ fn rows(ran: &Ran<'_>, rolls: &[Roll]) -> Vec<FaultRow> {
             next_ack_us,
             appointed_us: since(played.appointed_us),
             decided_us: since(played.decided_us),
-            whole_us: since(played.whole_us),
+            whole_us: since(played.healthy_us),
             appends_waited_for_roll,
             overrun_bytes,
             recovery: rolls
@@ -197,7 +197,7 @@ fn end_at(history: &History, us: u64) -> u64 {
 fn by_fault(faults: &[FaultRow]) -> BTreeMap<String, FaultSummary> {
     let mut by: BTreeMap<String, Vec<&FaultRow>> = BTreeMap::new();
     for row in faults {
-        by.entry(row.fault.name().to_owned()).or_default().push(row);
+        by.entry(row.fault.to_string()).or_default().push(row);
     }
     let summary = |rows: Vec<&FaultRow>| FaultSummary {
         count: rows.len() as u64,
@@ -215,7 +215,11 @@ fn exact(values_us: impl Iterator<Item = Option<u64>>) -> Summary {
 }
 
 fn recovery(faults: &[FaultRow]) -> RecoveryPhases {
-    let kills = || faults.iter().filter(|row| row.fault == Kind::KillPrimary);
+    let kills = || {
+        faults
+            .iter()
+            .filter(|row| row.fault == FaultKind::KillPrimary)
+    };
     let decided = |row: &FaultRow| Some(row.decided_us?.saturating_sub(row.appointed_us?));
     RecoveryPhases {
         next_ack: exact(kills().map(|row| row.next_ack_us)),
@@ -248,7 +252,7 @@ fn phases<'a>(kills: impl Iterator<Item = &'a FaultRow>) -> BTreeMap<String, Sum
 fn metad_crash(faults: &[FaultRow]) -> MetadCrash {
     let kills = faults
         .iter()
-        .filter(|row| row.fault == Kind::KillMetadLeader);
+        .filter(|row| row.fault == FaultKind::KillMetadLeader);
     kills.fold(MetadCrash::default(), |sum, row| MetadCrash {
         count: sum.count + 1,
         appends_waited_for_roll: sum.appends_waited_for_roll + row.appends_waited_for_roll,

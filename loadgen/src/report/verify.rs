@@ -3,7 +3,7 @@
 
 use crate::measure::latency::Summary;
 use crate::target::Recovering;
-use crate::verify::faults::Kind;
+use crate::verify::faults::FaultKind;
 use seam_history::{Figures, Vacuity, Violation};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -58,7 +58,7 @@ pub struct CheckRow {
 /// One fault as it was played.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FaultRow {
-    pub fault: Kind,
+    pub fault: FaultKind,
     /// Of this kind, from 1.
     pub round: u32,
     pub at_us: u64,

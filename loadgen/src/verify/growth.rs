@@ -1,7 +1,7 @@
 //! What the processes of a local cluster take of the machine, looked at again and again: memory and
 //! descriptors that only grow are a defect that no history shows.
 
-use super::faults::Process;
+use lab::Process;
 use std::collections::BTreeMap;
 use std::fs;
 
@@ -38,7 +38,12 @@ impl Growth {
     /// Looks at all that run.
     pub fn look(&mut self, processes: &[Process]) {
         for process in processes {
-            if let Some((pid, held)) = process.pid.and_then(|pid| Some((pid, read(pid)?))) {
+            if let Some((pid, held)) = process
+                .pid()
+                .ok()
+                .flatten()
+                .and_then(|pid| Some((pid, read(pid)?)))
+            {
                 self.add(pid, &process.name, held);
             }
         }

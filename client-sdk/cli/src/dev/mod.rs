@@ -1,267 +1,224 @@
-//! `seam dev`: a local cluster of real processes, for trying things out, for tests and for breaking
-//! it on purpose.
-//!
-//! | module | what it is |
-//! | --- | --- |
-//! | `layout`, `cluster`, `config` | the directory, what the cluster is made of, everybody's settings files |
-//! | `identity`, `launch`, `daemon` | one process: who it is, how it becomes a daemon, how it stands |
-//! | `relay` | the process that makes metad look far away |
-//! | `netns`, `links`, `disks` | networks and disks of their own for the processes, and breaking them; takes root |
-//! | `probe`, `ready` | what metad and the routers say of themselves; waiting until all is well |
-//! | `next_steps` | what to try once a cluster is up |
-//! | `up`, `down`, `scale`, `drain`, `rotate`, `signals`, `status`, `logs` | the commands |
-//!
-//! Not for production: every process is on one machine, under one user, with certificates made on
-//! the spot.
+//! `seam dev`: calls the [`lab`] crate and prints the results as text or JSON.
 
-mod cluster;
-mod config;
-mod daemon;
-mod disks;
-mod down;
-pub(crate) mod drain;
-mod identity;
-mod launch;
-mod layout;
-mod links;
-mod logs;
-pub(crate) mod netns;
-mod next_steps;
-mod ports;
-mod probe;
-pub(crate) mod ready;
-mod relay;
-mod rotate;
-mod scale;
-mod signals;
-mod status;
+mod args;
 mod up;
-mod wait;
+
+pub use args::{DevArgs, ExecArgs, RelayArgs};
 
 use crate::output::Out;
-use crate::units;
-use anyhow::Result;
-use clap::{Args, Subcommand};
-use cluster::Cluster;
-use daemon::Daemon;
-use layout::Layout;
-use std::ffi::OsString;
-use std::path::PathBuf;
-use std::time::Duration;
+use anyhow::{Result, ensure};
+use args::{DevCommand, LogsArgs};
+use lab::{DiskReply, Lab, ProcessEvent, Progress, ScaleReport, Shutdown, Signal};
+use serde_json::{Value, json};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// Where the cluster lives.
-#[derive(Clone, Debug, Args)]
-pub struct Dir {
-    /// The cluster's directory: settings, certificates, data, logs.
-    #[arg(
-        long,
-        default_value = ".seam",
-        env = "SEAM_DEV_DIR",
-        hide_env_values = true,
-        value_name = "DIR"
-    )]
-    dir: PathBuf,
-}
-
-impl Dir {
-    fn layout(&self) -> Result<Layout> {
-        Layout::new(&self.dir)
-    }
-}
-
-#[derive(Debug, Subcommand)]
-pub enum DevCommand {
-    /// Start a cluster and return once it is ready.
-    Up(up::Up),
-    /// Show every process: role, pid, state, address.
-    #[command(after_help = "Example:\n  seam dev status --json")]
-    Status {
-        #[command(flatten)]
-        dir: Dir,
-    },
-    /// Print the log of a process.
-    #[command(after_help = "Examples:\n  seam dev logs segd-3 -n 100\n  seam dev logs metad -f")]
-    Logs {
-        /// A process, a role, or all.
-        name: String,
-        /// Go on with what is added.
-        #[arg(short, long)]
-        follow: bool,
-        /// How many of the last lines.
-        #[arg(short = 'n', long, default_value_t = 50, value_name = "N")]
-        lines: usize,
-        #[command(flatten)]
-        dir: Dir,
-    },
-    /// End a process at once, with SIGKILL, as a crash would.
-    #[command(after_help = "Example:\n  seam dev kill segd-3")]
-    Kill(Named),
-    /// Freeze a process with SIGSTOP: it holds its connections and answers nothing.
-    #[command(after_help = "Example, the whole metadata tier away:\n  seam dev pause metad")]
-    Pause(Named),
-    /// Let a frozen process run on.
-    #[command(after_help = "Example:\n  seam dev resume metad")]
-    Resume(Named),
-    /// End a process with SIGTERM and start it again; starts one that crashed.
-    #[command(after_help = "Example:\n  seam dev restart router-1")]
-    Restart(Named),
-    /// Add or remove segd nodes and routers while the cluster is under load.
-    Scale(scale::Scale),
-    /// Set the round trip that is added to every link of metad.
-    #[command(after_help = "Examples:\n  seam dev rtt 20ms\n  seam dev rtt 0")]
-    Rtt {
-        /// The round trip, e.g. 20ms; 0 adds none.
-        #[arg(value_parser = units::parse_duration, allow_hyphen_values = true)]
-        rtt: Duration,
-        #[command(flatten)]
-        dir: Dir,
-    },
-    /// Cut a process off from others.
-    Cut(links::Cut),
-    /// Let some packets get lost.
-    Loss(links::Loss),
-    /// Make the disk of a process misbehave.
-    Disk(disks::Disk),
-    /// Kill processes, and lose what their disks had not synced.
-    PowerLoss(disks::PowerLoss),
-    /// End what cut, loss and disk began.
-    #[command(after_help = "Example:\n  seam dev heal")]
-    Heal {
-        #[command(flatten)]
-        dir: Dir,
-    },
-    /// Run a program where the cluster can be reached: in the network of `seam dev up --netns`.
-    #[command(after_help = "Example:\n  seam dev exec -- ping -c 3 10.83.3.1")]
-    Exec {
-        #[command(flatten)]
-        dir: Dir,
-        /// The program and its arguments.
-        #[arg(last = true, required = true)]
-        command: Vec<OsString>,
-    },
-    /// Replace the CA and all certificates while the cluster runs.
-    RotateCerts(rotate::Rotate),
-    /// Stop every process.
-    Down(down::Down),
-}
-
-/// A process to act on.
-#[derive(Clone, Debug, Args)]
-pub struct Named {
-    /// A process (metad-1, segd-3, router-1, relay), a role (metad, segd, router), or all. Kill,
-    /// pause and resume all take the relay with them.
-    name: String,
-    #[command(flatten)]
-    dir: Dir,
-}
-
-/// Arguments of the hidden `seam dev-relay`.
-#[derive(Clone, Debug, Args)]
-pub struct RelayArgs {
-    #[arg(long)]
-    config: PathBuf,
-}
-
-/// Arguments of the hidden `seam dev-exec`.
-#[derive(Clone, Debug, Args)]
-pub struct ExecArgs {
-    #[arg(long)]
-    pid_file: PathBuf,
-    #[arg(last = true, required = true)]
-    command: Vec<OsString>,
-}
-
-/// Carries out one of the commands.
-///
-/// # Errors
-/// As each command says.
-pub async fn run(command: DevCommand, out: &mut Out) -> Result<()> {
-    match command {
-        DevCommand::Up(up) => up.run(out).await,
-        DevCommand::Status { dir } => status::show(&dir.layout()?, out),
-        DevCommand::Logs {
-            name,
-            follow,
-            lines,
-            dir,
-        } => logs::show(&dir.layout()?, &name, lines, follow, out),
-        DevCommand::Kill(named) => signals::kill(&named.dir.layout()?, &named.name, out),
-        DevCommand::Pause(named) => signals::pause(&named.dir.layout()?, &named.name, out),
-        DevCommand::Resume(named) => signals::resume(&named.dir.layout()?, &named.name, out),
-        DevCommand::Restart(named) => {
-            signals::restart(&inside(&named.dir)?, &named.name, out).await
+/// Runs one subcommand. Those that talk to the services first restart this process inside the
+/// cluster's network, if it has one.
+pub async fn run(args: DevArgs, out: &mut Out) -> Result<()> {
+    let lab = &Lab::at(&args.dir)?;
+    match args.command {
+        DevCommand::Up(up) => up.run(lab, out).await,
+        DevCommand::Down { wipe } => down(lab, wipe, out),
+        DevCommand::Status => status(lab, out),
+        DevCommand::Logs(args) => logs(lab, &args, out),
+        DevCommand::Kill(target) => signal(lab, &target.name, Signal::Kill, out),
+        DevCommand::Pause(target) => signal(lab, &target.name, Signal::Pause, out),
+        DevCommand::Resume(target) => signal(lab, &target.name, Signal::Resume, out),
+        DevCommand::Restart(target) => restart(lab, &target.name, out).await,
+        DevCommand::Exec { command } => lab.exec_in_network(&command),
+        DevCommand::Scale { targets } => {
+            lab.enter_network()?;
+            print_scaled(&lab.scale(&targets, &Progress::on_stderr()).await?, out)
         }
-        DevCommand::Scale(scale) => scale.run(out).await,
-        DevCommand::Cut(cut) => cut.run(out),
-        DevCommand::Loss(loss) => loss.run(out),
-        DevCommand::Disk(disk) => disk.run(out),
-        DevCommand::PowerLoss(loss) => loss.run(out),
-        DevCommand::Heal { dir } => disks::heal(&dir.layout()?, out),
-        DevCommand::Exec { dir, command } => exec(&dir.layout()?, command),
-        DevCommand::Rtt { rtt, dir } => up::set_rtt(&dir.layout()?, rtt, out),
-        DevCommand::RotateCerts(rotate) => rotate.run(out),
-        DevCommand::Down(down) => down.run(out),
+        DevCommand::Rtt { rtt } => {
+            lab.set_rtt(rtt)?;
+            let text = format!("metad is now {} ms away", rtt.as_millis());
+            out.json_or_line(&json!({ "metad_rtt_ms": rtt.as_millis() }), text)
+        }
+        DevCommand::Cut { name, from, way } => {
+            lab.cut(&name, &from, way)?;
+            let text = format!("{name} is cut off until `seam dev heal`");
+            out.json_or_line(&json!({ "done": "cut", "name": name }), text)
+        }
+        DevCommand::Loss { percent, name } => {
+            lab.lose_packets(&name, percent)?;
+            let text = format!("{name}: {percent} % of the packets are lost until `seam dev heal`");
+            out.json_or_line(&json!({ "done": "lossy", "name": name }), text)
+        }
+        DevCommand::Disk { name, fault } => {
+            print_disks(lab.disk_command(&name, &fault.join(" "))?, out)
+        }
+        DevCommand::PowerLoss { name, seed } => print_disks(lab.power_loss(&name, seed)?, out),
+        DevCommand::Heal => {
+            ensure!(lab.heal()?, "nothing to heal without --netns or --disks");
+            out.json_or_line(&json!({ "done": "healed" }), "healed links and disks")
+        }
+        DevCommand::RotateCerts => {
+            lab.enter_network()?;
+            lab.rotate_certificates(&Progress::on_stderr()).await?;
+            let text = "every process has a certificate of the new CA and trusts no other CA";
+            out.json_or_line(&json!({ "rotated": process_names(lab)? }), text)
+        }
     }
 }
 
-/// For commands that talk to the services: the cluster's directory, once this process is where they
-/// are reached.
-fn inside(dir: &Dir) -> Result<Layout> {
-    let layout = dir.layout()?;
-    if let Some(name) = Cluster::load(&layout)?.netns {
-        netns::enter(&netns::path(&netns::hub(&name)))?;
-    }
-    Ok(layout)
+fn process_names(lab: &Lab) -> Result<Vec<String>> {
+    let processes = lab.processes()?.into_iter();
+    Ok(processes.map(|process| process.name).collect())
 }
 
-fn exec(layout: &Layout, command: Vec<OsString>) -> Result<()> {
-    match Cluster::load(layout)?.netns {
-        Some(name) => Err(netns::exec(&netns::path(&netns::hub(&name)), command)),
-        None => anyhow::bail!(
-            "this cluster is reached from everywhere on this machine: run the program as it is"
-        ),
+/// Returns the command line `seam dev VERB` for this cluster, with `--dir` unless it is `.seam`.
+fn command_line(lab: &Lab, verb: &str) -> String {
+    match std::path::absolute(".seam") {
+        Ok(default) if default == lab.root() => format!("seam dev {verb}"),
+        _ => format!("seam dev {verb} --dir {}", lab.root().display()),
     }
 }
 
-/// The process behind `seam dev-relay`.
-///
-/// # Errors
-/// As [`relay::run`].
-pub async fn run_relay(args: &RelayArgs) -> Result<()> {
-    relay::run(&args.config).await
+fn down(lab: &Lab, wipe: bool, out: &mut Out) -> Result<()> {
+    let stopped = if wipe { lab.wipe()? } else { lab.stop()? };
+    let (mut names, mut killed, mut text) = (Vec::new(), Vec::new(), String::new());
+    for (name, shutdown) in &stopped {
+        names.push(name);
+        if *shutdown == Shutdown::Forced {
+            killed.push(name);
+            text += &format!("{name} did not exit after SIGTERM and got SIGKILL\n");
+        }
+    }
+    let count = seam_wire::units::count(names.len() as u64, "process");
+    let up = command_line(lab, "up");
+    text += &if wipe {
+        format!("stopped {count} and deleted the cluster")
+    } else {
+        format!("stopped {count} and kept the data: `{up}` starts the cluster again")
+    };
+    let json = json!({ "stopped": names, "killed": killed, "wiped": wipe });
+    out.json_or_line(&json, text)
 }
 
-/// Turns into the program of `seam dev-exec`.
-///
-/// # Errors
-/// As [`launch::exec`].
-pub fn run_exec(args: &ExecArgs) -> Result<()> {
-    launch::exec(&args.pid_file, &args.command)
+fn status(lab: &Lab, out: &mut Out) -> Result<()> {
+    let mut processes = Vec::new();
+    for process in lab.processes()? {
+        let service = process.service.as_ref();
+        processes.push(json!({
+            "name": process.name,
+            "role": process.role,
+            "pid": process.pid()?,
+            "state": process.state()?,
+            "addr": service.map(|service| service.listen),
+            "metrics": service.map(|service| service.metrics),
+            "domain": service.map(|service| &service.domain),
+        }));
+    }
+    let (topology, rtt_ms) = (lab.topology()?, lab.rtt().as_secs_f64() * 1e3);
+    if out.is_json() {
+        return out.json(&json!({
+            "dir": lab.root(),
+            "config": lab.client_file(),
+            "metad_rtt_ms": rtt_ms,
+            "netns": topology.netns.is_some(),
+            "disks": topology.disks,
+            "processes": processes,
+        }));
+    }
+    let keys = ["name", "role", "pid", "state", "addr", "metrics", "domain"];
+    let headings = [
+        "NAME", "ROLE", "PID", "STATE", "ADDRESS", "METRICS", "DOMAIN",
+    ];
+    let cell = |value: &Value| match value {
+        Value::Null => "-".to_owned(),
+        Value::String(text) => text.clone(),
+        other => other.to_string(),
+    };
+    let row = |process: &Value| keys.map(|key| cell(&process[key]));
+    out.table(&headings, processes.iter().map(row))?;
+    out.line(format!("round trip added to metad's links: {rtt_ms} ms"))
 }
 
-/// The processes that `pattern` means, in the order in which they start.
-fn daemons(layout: &Layout, cluster: &Cluster, pattern: &str) -> Result<Vec<Daemon>> {
-    let names = cluster.select(pattern)?;
-    Ok(every_daemon(layout, cluster)
-        .into_iter()
-        .filter(|daemon| names.contains(&daemon.name))
-        .collect())
+fn logs(lab: &Lab, args: &LogsArgs, out: &mut Out) -> Result<()> {
+    let (processes, mut logs) = (lab.select(&args.name)?, Vec::new());
+    for process in &processes {
+        let label = (processes.len() > 1).then(|| format!("{} | ", process.name));
+        let (label, mut log) = (label.unwrap_or_default(), process.log());
+        for line in log.last_lines(args.lines)? {
+            out.line(format!("{label}{line}"))?;
+        }
+        logs.push((label, log));
+    }
+    if !args.follow {
+        return Ok(());
+    }
+    loop {
+        out.flush()?;
+        std::thread::sleep(Duration::from_millis(100));
+        for (label, log) in &mut logs {
+            for line in log.new_lines()? {
+                out.line(format!("{label}{line}"))?;
+            }
+        }
+    }
 }
 
-/// Every process, the relay and disks too, in the order in which they start.
-fn every_daemon(layout: &Layout, cluster: &Cluster) -> Vec<Daemon> {
-    let mut all: Vec<Daemon> = cluster
-        .nodes
-        .iter()
-        .map(|node| Daemon::of(layout, node))
-        .collect();
-    all.extend(
-        cluster
-            .nodes
-            .iter()
-            .filter_map(|node| Daemon::disk_of(layout, node)),
-    );
-    all.extend(cluster.has_relay().then(|| Daemon::relay(layout)));
-    all.sort_by_key(|daemon| daemon.role);
-    all
+fn signal(lab: &Lab, pattern: &str, signal: Signal, out: &mut Out) -> Result<()> {
+    let done = match signal {
+        Signal::Kill => "killed",
+        Signal::Pause => "paused",
+        Signal::Resume => "running",
+    };
+    let mut events = lab.signal(pattern, signal)?.into_iter();
+    events.try_for_each(|event| print_event(&event, done, out))
+}
+
+async fn restart(lab: &Lab, pattern: &str, out: &mut Out) -> Result<()> {
+    lab.enter_network()?;
+    for (event, shutdown) in lab.restart(pattern).await? {
+        let done = match shutdown {
+            Shutdown::NotRunning(state) => &format!("started (it was {state})"),
+            Shutdown::Clean => "restarted",
+            Shutdown::Forced => "restarted, by SIGKILL: it did not exit after SIGTERM",
+        };
+        print_event(&event, done, out)?;
+    }
+    Ok(())
+}
+
+fn print_event(event: &ProcessEvent, done: &str, out: &mut Out) -> Result<()> {
+    if !out.is_json() {
+        return out.line(format!("{} {done} (pid {})", event.name, event.pid));
+    }
+    let unix = |time: SystemTime| time.duration_since(UNIX_EPOCH).unwrap_or_default();
+    out.json_line(&json!({
+        "name": event.name,
+        "done": done,
+        "pid": event.pid,
+        "began_unix_us": unix(event.began).as_micros(),
+        "ended_unix_us": unix(event.ended).as_micros(),
+    }))
+}
+
+fn print_disks(replies: Vec<DiskReply>, out: &mut Out) -> Result<()> {
+    replies.iter().try_for_each(|reply| {
+        if out.is_json() {
+            return out.json_line(reply);
+        }
+        let field = |(key, value)| format!("{key} {value}");
+        let fields: Vec<_> = reply.disk.iter().map(field).collect();
+        out.line(format!("{}: {}", reply.name, fields.join(", ")))
+    })
+}
+
+fn print_scaled(report: &ScaleReport, out: &mut Out) -> Result<()> {
+    let mut lines = Vec::new();
+    for (verb, names) in [("added", &report.added), ("removed", &report.removed)] {
+        lines.extend((!names.is_empty()).then(|| format!("{verb} {}", names.join(" "))));
+    }
+    if lines.is_empty() {
+        lines.push("nothing to do: the cluster already has this size".to_owned());
+    }
+    if let count @ 1.. = report.under_replicated_segments {
+        lines.push(format!(
+            "{count} segments are now under-replicated; the removed nodes' files stay in data/"
+        ));
+    }
+    out.json_or_line(&json!(report), lines.join("\n"))
 }

@@ -1,233 +1,107 @@
-//! `seam roll explain`, without any collector: every phase of planned rolls and of a recovery on
-//! one timeline, whose critical path adds up.
+//! `seam roll explain` shows every phase of rolls and recoveries on one timeline, without a trace
+//! collector, and the critical path adds up.
 
-use crate::harness::{Cluster, eventually, rolls};
-use crate::load::{Load, RECORD_BYTES};
-use crate::recoveries::kill_primary;
-use seamlog::{Client, TopicConfig};
+use crate::rig::{Cluster, RECORD_BYTES, array, assert_contains, find, number, text};
 use serde_json::Value;
 
-const TOPIC: &str = "explained";
 const RATE_PER_S: u64 = 400;
-/// Some seconds of the load.
-const SEGMENT_BYTES: u64 = 3 * RATE_PER_S * RECORD_BYTES;
-/// So often is looked for a roll by hand before another is asked for.
-const LOOKS_A_ROLL: usize = 50;
-const PLANNED: [&str; 12] = [
-    "announce",
-    "placement",
-    "commit",
-    "open",
-    "ready",
-    "deliver",
-    "slack",
-    "switch",
-    "seal",
-    "begin",
-    "gate",
-    "record",
-];
-const RECOVERED: [&str; 9] = [
-    "detect", "wait", "appoint", "deliver", "fence", "copy", "report", "decide", "gate",
-];
+const ROLL_PHASES: &str =
+    "announce placement commit open ready deliver slack switch seal begin gate record";
+const RECOVERY_PHASES: &str = "detect wait appoint deliver fence copy report decide gate";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rolls_and_recoveries_are_explained() {
-    let cluster = Cluster::up(&[]);
-    let client = cluster.client();
-    let config = TopicConfig {
-        segment_bytes: SEGMENT_BYTES,
-        ..TopicConfig::default()
-    };
-    client
-        .admin()
-        .create_topic(TOPIC, config)
-        .await
-        .expect("created");
-    assert!(
-        cluster
-            .seam(["roll", "explain", TOPIC])
-            .contains("no roll is recorded yet")
+    let cluster = Cluster::up("");
+    cluster.seam("topic create empty");
+    assert_contains(
+        &cluster.seam("roll explain empty"),
+        &["no roll is recorded yet"],
     );
-    assert!(
-        cluster
-            .refused(&["roll", "explain", TOPIC, "--range", "1"])
-            .contains("no range 1")
-    );
-    assert!(
-        cluster
-            .refused(&["roll", "explain", "absent"])
-            .contains("absent")
-    );
+    cluster.refuses("roll explain empty --range 1", &["no range 1"]);
+    cluster.refuses("roll explain absent", &["absent"]);
+    cluster.seam("topic delete empty --yes");
 
-    let load = Load::start(&client, TOPIC, RATE_PER_S).await;
-    // Two rolls by size: the first has no measured latency to go by, the second has.
-    told(&cluster, &client, "two rolls by size", |all| {
-        by_size(all).count() >= 2
-    })
-    .await;
-    let explained = explain(&cluster, "0");
-    let basis = |roll: &Value| text(&roll["announced"]["basis"]).to_owned();
-    assert_eq!(basis(&explained[0]), "unmeasured", "{explained:#?}");
-    let second = by_size(&explained).nth(1).expect("it was waited for");
-    assert!(
-        ["floor", "lead"].contains(&basis(second).as_str()),
-        "{explained:#?}"
-    );
-    for roll in by_size(&explained).take(2) {
-        assert_eq!(
-            (
-                text(&roll["announced"]["cause"]),
-                text(&roll["switched_by"])
-            ),
-            ("bytes", "bytes"),
-            "{roll:#}"
-        );
-        check(roll, &PLANNED);
-        assert!(
-            phase(roll, "first_commit").is_some() && phase(roll, "first_delivery").is_some(),
-            "{roll:#}"
-        );
-        // The mark, not where it was announced: after a stall one batch may reach from below the
-        // mark past the cap.
-        let (mark, hard) = (&roll["announced"]["mark"], &roll["announced"]["hard"]);
-        assert!(
-            mark.as_u64() < hard.as_u64() && hard.as_u64() == Some(SEGMENT_BYTES),
-            "{roll:#}"
-        );
+    // Two rolls by size: only the second can use a measured roll latency.
+    let (topic, load) = cluster.load(RATE_PER_S, 3.0).await;
+    let two = async || Some(complete_rolls(&cluster, "bytes")).filter(|rolls| rolls.len() >= 2);
+    let by_size = find("two rolls by size", two).await;
+    let (first, second) = (&cluster.explained()[0], &by_size[1]);
+    assert_eq!(first["announced"]["basis"], "unmeasured", "{first:#}");
+    let basis = text(&second["announced"]["basis"]);
+    assert!(["floor", "lead"].contains(&basis), "{second:#}");
+    for roll in &by_size[..2] {
+        check_timeline(roll, ROLL_PHASES);
+        let (announced, hard_cap) = (&roll["announced"], 3 * RATE_PER_S * RECORD_BYTES);
+        assert_eq!(announced["cause"], "bytes", "{roll:#}");
+        assert_eq!(announced["hard"], hard_cap, "{roll:#}");
+        // Check the mark, not the fill at the announcement: one batch may cross mark and cap.
+        assert!(number(&announced["mark"]) < hard_cap, "{roll:#}");
     }
 
-    // By hand: the command that rolls works beside the one that explains, and the primary says who
-    // asked. If it was about to roll by itself, another is asked for.
-    let by_hand = |roll: &Value| text(&roll["switched_by"]) == "operator" && is_whole(roll);
-    let mut looked = 0;
-    let asked = |all: &[Value]| {
-        if looked % LOOKS_A_ROLL == 0 {
-            cluster.seam(["roll", TOPIC, "--no-wait"]);
-        }
-        looked += 1;
-        all.iter().any(by_hand)
-    };
-    told(&cluster, &client, "a roll by hand", asked).await;
+    // A manual roll is attributed to the operator.
+    let manual = || complete_rolls(&cluster, "operator").pop();
+    cluster.roll_until(manual).await;
+    let shown = cluster.seam("roll explain events --range 0 --last 0");
+    assert_contains(&shown, &Vec::from_iter(ROLL_PHASES.split(' ')));
+    assert_contains(&shown, &["first_commit", "critical path"]);
+    assert_contains(&shown, &["no roll was measured yet", " waited"]);
 
-    let human = cluster.seam(["roll", "explain", TOPIC, "--range", "0", "--last", "0"]);
-    for part in PLANNED.iter().chain(&[
-        "first_commit",
-        "critical path",
-        "no roll was measured yet",
-        " waited",
-    ]) {
-        assert!(human.contains(part), "{part} is missing in\n{human}");
-    }
-    println!("{human}");
-
-    // The primary dies.
-    let killed = kill_primary(&cluster, &client, TOPIC).await;
-    let recovered = |roll: &Value| {
+    // A recovery has phases of its own.
+    let killed = cluster.kill_primary(&topic).await;
+    let is_recovery = |roll: &Value| {
         roll["segment"] == killed.id
             && roll["by_recovery"] == true
             && phase(roll, "first_commit").is_some()
     };
-    told(&cluster, &client, "a recovery", |all| {
-        all.iter().any(recovered)
-    })
-    .await;
-    let all = explain(&cluster, "0");
-    let roll = all
-        .iter()
-        .find(|roll| recovered(roll))
-        .expect("it was just there");
-    check(roll, &RECOVERED);
-    // Silence, where metad itself was paused shortly before: it then believes in no broken session.
-    assert!(
-        ["session-broken", "silent"].contains(&text(&roll["recovery"]["cause"])),
-        "{roll:#}"
-    );
-    assert!(
-        took(roll, "detect") > 0 && took(roll, "appoint") > 0 && took(roll, "fence") > 0,
-        "{roll:#}"
-    );
-    let human = cluster.seam(["roll", "explain", TOPIC, "--last", "0"]);
-    assert!(human.contains("recovered: its primary's node "), "{human}");
-    println!("{human}");
+    let recovery = async || cluster.explained().into_iter().find(is_recovery);
+    let roll = &find("a recovery", recovery).await;
+    check_timeline(roll, RECOVERY_PHASES);
+    // After a stall of its own, metad ignores broken sessions and waits for silence.
+    let cause = text(&roll["recovery"]["cause"]);
+    assert!(["session-broken", "silent"].contains(&cause), "{roll:#}");
+    for name in ["detect", "appoint", "fence"] {
+        assert!(took_us(roll, name) > 0, "{name}: {roll:#}");
+    }
+    let shown = cluster.seam("roll explain events --last 0");
+    assert_contains(&shown, &["recovered: its primary's node "]);
     load.finish().await;
 }
 
-/// Waits until the rolls, as they are explained, are as wished.
-async fn told(
-    cluster: &Cluster,
-    client: &Client,
-    what: &str,
-    mut wished: impl FnMut(&[Value]) -> bool,
-) {
-    eventually(what, async || {
-        // Asked through the SDK first: a command is a process.
-        !rolls(client, TOPIC).await.is_empty() && wished(&explain(cluster, "0"))
-    })
-    .await;
-}
-
-fn explain(cluster: &Cluster, last: &str) -> Vec<Value> {
-    let told = cluster.json(&["roll", "explain", TOPIC, "--last", last]);
-    told.as_array().expect("an array").clone()
-}
-
-/// The whole ones: what a metad leader measured and did not record before it was deposed never
-/// comes.
-fn by_size(rolls: &[Value]) -> impl Iterator<Item = &Value> {
+/// Returns the rolls with this cause for which all measures have arrived. Some never arrive if
+/// metad's leader changes.
+fn complete_rolls(cluster: &Cluster, switched_by: &str) -> Vec<Value> {
+    let mut rolls = cluster.explained();
+    rolls.retain(|roll| {
+        roll["switched_by"] == switched_by
+            && phase(roll, "first_commit").is_some()
+            && phase(roll, "first_delivery").is_some()
+            && took_us(roll, "record") > 0
+    });
     rolls
-        .iter()
-        .filter(|roll| text(&roll["switched_by"]) == "bytes" && is_whole(roll))
 }
 
-/// All that is reported after the switch has come.
-fn is_whole(roll: &Value) -> bool {
-    let named = |name| phase(roll, name).is_some();
-    named("first_commit") && named("first_delivery") && took(roll, "record") > 0
-}
-
-/// Every phase is there, inside the timeline, and the critical ones follow each other without a gap
-/// up to the total.
-fn check(roll: &Value, phases: &[&str]) {
-    for name in phases {
+/// Asserts that the space-separated `phases` exist, and that the critical phases follow each other
+/// without a gap and add up to the total.
+fn check_timeline(roll: &Value, phases: &str) {
+    for name in phases.split(' ') {
         let phase = phase(roll, name).unwrap_or_else(|| panic!("no phase {name} in {roll:#}"));
-        assert_eq!(
-            number(&phase["end_us"]),
-            number(&phase["start_us"]) + number(&phase["took_us"]),
-            "{roll:#}"
-        );
-        assert!(!text(&phase["where"]).is_empty(), "{roll:#}");
+        let end_us = number(&phase["start_us"]) + number(&phase["took_us"]);
+        assert_eq!(phase["end_us"], end_us, "{roll:#}");
+        assert_ne!(text(&phase["where"]), "", "{roll:#}");
     }
-    let all = roll["phases"].as_array().expect("an array");
-    let total = number(&roll["critical_path_us"]);
-    let mut at = 0;
+    let (all, mut at_us) = (array(&roll["phases"]), 0);
     for phase in all.iter().filter(|phase| phase["critical"] == true) {
-        assert_eq!(
-            number(&phase["start_us"]),
-            at,
-            "a gap on the critical path: {roll:#}"
-        );
-        at = number(&phase["end_us"]);
+        assert_eq!(phase["start_us"], at_us, "the path has a gap: {roll:#}");
+        at_us = number(&phase["end_us"]);
     }
-    assert!(total > 0 && at == total, "{at} of {total}: {roll:#}");
+    assert!(at_us > 0 && roll["critical_path_us"] == at_us, "{roll:#}");
 }
 
 fn phase<'a>(roll: &'a Value, name: &str) -> Option<&'a Value> {
-    roll["phases"]
-        .as_array()
-        .expect("an array")
-        .iter()
-        .find(|phase| phase["phase"] == name)
+    let all = array(&roll["phases"]);
+    all.iter().find(|phase| phase["phase"] == name)
 }
 
-fn took(roll: &Value, name: &str) -> u64 {
+fn took_us(roll: &Value, name: &str) -> u64 {
     phase(roll, name).map_or(0, |phase| number(&phase["took_us"]))
-}
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
-}
-
-fn number(value: &Value) -> u64 {
-    value.as_u64().expect("a number")
 }

@@ -1,146 +1,76 @@
-//! `loadgen verify` with every fault that needs nothing but processes, short; in full length with
-//! SEAM_FULL set. What is asserted is the report: ten checks without a violation, every fault
-//! survived, enough of everything for that to mean something.
+//! Runs `loadgen verify` with each fault that needs only processes. Its report must show ten checks
+//! without a violation, and that the cluster survived every fault.
 
-use crate::harness::Cluster;
+use crate::rig::{Cluster, array, number, short_or_full};
 use serde_json::Value;
-use std::fs;
 
-/// Runs `loadgen verify` with these faults; all it claims must hold. Returns what it reports of the
-/// verification.
-pub fn verify(cluster: &Cluster, faults: &str, more: &[&str]) -> Value {
-    let report = cluster.scratch().join("verify.json");
-    let path = report.to_str().expect("text");
-    let mut arguments = vec![
-        "verify",
-        "--json",
-        path,
-        "--fault",
-        faults,
-        "--duration-s",
-        "4",
-    ];
-    if !more.contains(&"--rate") {
-        arguments.extend(["--rate", "300"]);
+/// Runs `loadgen verify` with the comma-separated `faults` and further `flags`, and asserts that it
+/// passes. Returns the `verify` part of its report.
+pub fn verify(cluster: &Cluster, faults: &str, flags: &str) -> Value {
+    let line = format!("verify --fault {faults} --duration-s 4 {flags}");
+    let report = cluster.loadgen(&line)["verify"].take();
+    let topics = cluster.json("topic list").to_string();
+    assert!(!topics.contains("loadgen-"), "topics are left: {topics}");
+    for key in ["lost", "duplicated", "gaps"] {
+        assert_eq!(report[key], 0, "{key}");
     }
-    arguments.extend(more);
-    cluster.loadgen(arguments);
-    let topics = cluster.json(&["topic", "list"]).to_string();
-    assert!(
-        !topics.contains("loadgen-"),
-        "a run takes its topics away: {topics}"
-    );
-    let report: Value =
-        serde_json::from_str(&fs::read_to_string(&report).expect("written")).expect("JSON");
-    let verify = report["verify"].clone();
-    assert_eq!(
-        (&verify["lost"], &verify["duplicated"], &verify["gaps"]),
-        (&0.into(), &0.into(), &0.into())
-    );
-    assert!(
-        verify["checks"]
-            .as_array()
-            .is_some_and(|checks| checks.len() == 10),
-        "{verify}"
-    );
-    let played: Vec<&str> = rows(&verify)
-        .iter()
-        .map(|row| row["fault"].as_str().expect("a word"))
-        .collect();
-    assert!(
-        faults.split(',').all(|fault| played.contains(&fault)),
-        "{played:?}"
-    );
-    verify
-}
-
-pub fn rows(verify: &Value) -> &Vec<Value> {
-    verify["faults"].as_array().expect("an array")
-}
-
-/// Somebody took over from a primary that was not heard of, while it was gone.
-pub fn assert_taken_over(verify: &Value) {
-    assert!(
-        verify["rolls_by_recovery"].as_u64() >= Some(1),
-        "nobody took over: {verify}"
-    );
-}
-
-/// `short` here, `long` where time is plenty.
-pub fn length<'a>(short: &'a str, long: &'a str) -> &'a str {
-    if std::env::var_os("SEAM_FULL").is_some() {
-        long
-    } else {
-        short
+    assert_eq!(array(&report["checks"]).len(), 10, "{report}");
+    for fault in faults.split(',') {
+        assert!(!victim_counts(&report, fault).is_empty(), "no {fault}");
     }
+    report
+}
+
+/// Returns the number of victims in each injection of `fault`.
+fn victim_counts(report: &Value, fault: &str) -> Vec<usize> {
+    let rows = array(&report["faults"]).iter();
+    let rows = rows.filter(|row| row["fault"] == fault);
+    rows.map(|row| array(&row["victims"]).len()).collect()
+}
+
+/// Asserts that a report from [`verify`] shows at least one recovery.
+pub fn assert_recovered(report: &Value) {
+    assert!(number(&report["rolls_by_recovery"]) >= 1, "{report}");
+}
+
+/// Injects `faults` into a new cluster once, or `full_rounds` times with `SEAM_FULL`.
+fn verify_rounds(faults: &str, full_rounds: u32) -> Value {
+    let flags = format!("--rate 300 --rounds {}", short_or_full(1, full_rounds));
+    verify(&Cluster::up(""), faults, &flags)
 }
 
 #[test]
 fn killed_replicas_of_the_head_lose_nothing() {
-    let cluster = Cluster::up(&[]);
-    let verify = verify(
-        &cluster,
-        "kill-primary,kill-follower",
-        &["--rounds", length("1", "30")],
-    );
-    let kills = &verify["recovery"]["next_ack"];
-    assert!(
-        kills["count"].as_u64() >= Some(1) && kills["p50_us"].as_u64() > Some(0),
-        "{kills}"
-    );
-    assert_taken_over(&verify);
+    let report = verify_rounds("kill-primary,kill-follower", 30);
+    let next_ack = &report["recovery"]["next_ack"];
+    assert!(number(&next_ack["count"]) >= 1 && number(&next_ack["p50_us"]) > 0);
+    assert_recovered(&report);
 }
 
 #[test]
 fn killed_successors_and_agents_lose_nothing() {
-    let cluster = Cluster::up(&[]);
-    let faults = "kill-ready-successor,kill-begun-successor,kill-agent";
-    let verify = verify(&cluster, faults, &["--rounds", length("1", "10")]);
-    // The primary, and whoever recovered its segment.
-    let victims = |row: &Value| row["victims"].as_array().map_or(0, Vec::len);
-    assert!(
-        rows(&verify)
-            .iter()
-            .filter(|row| row["fault"] == "kill-agent")
-            .all(|row| victims(row) == 2),
-        "{verify}"
-    );
+    let report = verify_rounds("kill-ready-successor,kill-begun-successor,kill-agent", 10);
+    // The victims are the primary and the recovery agent.
+    let victims = victim_counts(&report, "kill-agent");
+    assert!(victims.iter().all(|count| *count == 2), "{report}");
 }
 
 #[test]
 fn a_killed_metad_leader_and_killed_routers_cost_no_append() {
-    let cluster = Cluster::up(&[]);
-    let verify = verify(
-        &cluster,
-        "kill-metad-leader,kill-router",
-        &["--rounds", length("1", "10")],
-    );
-    assert_eq!(
-        verify["metad_crash"]["appends_waited_for_roll"], 0,
-        "{}",
-        verify["metad_crash"]
-    );
-    assert!(
-        rows(&verify)
-            .iter()
-            .any(|row| row["victims"].as_array().is_some_and(|all| all.len() == 2)),
-        "both routers"
-    );
+    let report = verify_rounds("kill-metad-leader,kill-router", 10);
+    let crash = &report["metad_crash"];
+    assert_eq!(crash["appends_waited_for_roll"], 0, "{crash}");
+    assert_eq!(victim_counts(&report, "kill-router")[0], 2);
 }
 
 #[test]
 fn everything_killed_at_once_comes_back_with_every_acked_record() {
-    let cluster = Cluster::up(&[]);
-    verify(&cluster, "kill-all", &["--rounds", length("1", "10")]);
+    verify_rounds("kill-all", 10);
 }
 
 #[test]
 fn a_zombie_that_comes_back_and_new_certificates_for_everybody_cost_nothing() {
-    let cluster = Cluster::up(&[]);
-    let verify = verify(
-        &cluster,
-        "pause-primary,rotate-certs",
-        &["--pause-s", length("6", "30")],
-    );
-    assert_taken_over(&verify);
+    let flags = format!("--rate 300 --pause-s {}", short_or_full(6, 30));
+    let report = verify(&Cluster::up(""), "pause-primary,rotate-certs", &flags);
+    assert_recovered(&report);
 }

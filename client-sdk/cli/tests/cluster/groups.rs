@@ -1,126 +1,81 @@
-//! Consumer groups of real processes: members killed and added while the topic's ranges roll; and
-//! the commands about groups.
+//! Consumer groups of real processes, with members killed and added while the ranges roll, and the
+//! `seam group` commands.
 
-use crate::harness::{Cluster, until};
+use crate::rig::{
+    Background, Cluster, SMALL, TOPIC, Topic, array, assert_contains, number, text, until,
+};
 use client_core::group::replay::Replay;
-use seamlog::{Client, ReadFrom, Record, TopicConfig};
-use serde_json::Value;
+use rustix::process::Signal;
+use seamlog::{ReadFrom, Record, TopicConfig};
+use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, File};
-use std::path::PathBuf;
-use std::process::{Child, Stdio};
+use std::{fs, path::PathBuf};
 
-const TOPIC: &str = "shared";
-const GROUP: &str = "billing";
 const RANGES: u32 = 6;
 const RECORD_BYTES: usize = 1024;
-/// Records are written and acked in parts of so many.
+/// The number of records that are sent and acknowledged together.
 const PART: usize = 120;
+/// The least number of parts to write.
 const PARTS: usize = 25;
-/// So often the ranges must have rolled under the group.
+/// The least number of rolls that the group must live through.
 const ROLLS: usize = 20;
 
-/// A `seam consume --group` whose output goes to a file.
+/// A record's range and offset, and its value.
+type PlacedRecord = ((u32, u64), String);
+
+/// A `seam consume --group` process.
 struct Member {
-    child: Child,
+    process: Background,
+    /// The file that gets the standard output.
     output: PathBuf,
 }
 
 impl Member {
-    fn start(cluster: &Cluster, name: &str) -> Member {
-        let output = cluster.scratch().join(name);
-        let arguments = [
-            "consume",
-            TOPIC,
-            "--group",
-            GROUP,
-            "--follow",
-            "--json",
-            "--session-timeout",
-            "2s",
-        ];
-        let file = File::create(&output).expect("a file");
-        let child = cluster
-            .command(arguments)
-            .stdout(file)
-            .stdin(Stdio::null())
-            .spawn()
-            .expect("seam starts");
-        Member { child, output }
+    fn start(cluster: &Cluster, index: usize) -> Member {
+        let output = cluster.scratch().join(format!("member-{index}"));
+        let file = fs::File::create(&output).expect("a file");
+        let line = "consume events --group billing --follow --json --session-timeout 2s";
+        let process = Background::start(cluster.command(line).stdout(file));
+        Member { process, output }
     }
 
-    /// What it printed, in order. A line that was cut short by its end is none.
-    fn printed(&self) -> Vec<(u32, u64, String)> {
-        let text = fs::read_to_string(&self.output).expect("its output");
-        let whole = text.rfind('\n').map_or("", |end| &text[..end]);
+    /// Returns the records printed so far, in order, without an unfinished last line.
+    fn printed(&self) -> Vec<PlacedRecord> {
+        let output = fs::read_to_string(&self.output).expect("readable");
+        let complete = output.rfind('\n').map_or("", |end| &output[..end]);
         let record = |line: &str| {
             let record: Value = serde_json::from_str(line).expect("JSON");
-            let range = u32::try_from(record["range"].as_u64().expect("a range")).expect("small");
-            (
-                range,
-                record["offset"].as_u64().expect("an offset"),
-                record["value"].as_str().expect("text").to_owned(),
-            )
+            let position = (number(&record["range"]) as u32, number(&record["offset"]));
+            (position, text(&record["value"]).to_owned())
         };
-        whole.lines().map(record).collect()
-    }
-
-    fn kill(&mut self) {
-        self.child.kill().expect("it runs");
-        self.child.wait().expect("it ends");
-    }
-
-    /// Asks it to end, and waits for it.
-    fn stop(&mut self) {
-        let pid = rustix::process::Pid::from_child(&self.child);
-        rustix::process::kill_process(pid, rustix::process::Signal::TERM).expect("it runs");
-        assert!(self.child.wait().expect("it ends").success());
+        complete.lines().map(record).collect()
     }
 }
 
-impl Drop for Member {
-    fn drop(&mut self) {
-        // Where the test has ended it already there is nothing to end.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
+fn member_count(cluster: &Cluster) -> usize {
+    array(&cluster.json("group describe billing")["members"]).len()
 }
 
-fn described(cluster: &Cluster) -> Value {
-    cluster.json(&["group", "describe", GROUP])
+fn ranges(cluster: &Cluster) -> Vec<Value> {
+    array(&cluster.json("group describe billing")["topics"][0]["ranges"]).to_vec()
 }
 
-fn ranges(described: &Value) -> &Vec<Value> {
-    described["topics"][0]["ranges"]
-        .as_array()
-        .expect("an array")
-}
-
-/// Whether so many members have an even share each, and none is handed over.
-fn shared_by(cluster: &Cluster, members: usize) -> bool {
-    let described = described(cluster);
-    if described["members"]
-        .as_array()
-        .is_none_or(|it| it.len() != members)
-    {
-        return false;
+/// Whether the group has three members, each owns a range, and no range is moving.
+fn is_balanced(cluster: &Cluster) -> bool {
+    member_count(cluster) == 3 && {
+        let mut settled = ranges(cluster);
+        settled.retain(|range| range["moving_to"].is_null());
+        let owners = BTreeSet::from_iter(settled.iter().map(|range| range["owner"].to_string()));
+        owners.len() == 3 && settled.len() == RANGES as usize
     }
-    let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-    for range in ranges(&described)
-        .iter()
-        .filter(|range| range["moving_to"].is_null())
-    {
-        *counts.entry(range["owner"].to_string()).or_default() += 1;
-    }
-    counts.len() == members && counts.values().sum::<usize>() == RANGES as usize
 }
 
 fn value(n: usize) -> String {
     format!("{n:08} {}", "x".repeat(RECORD_BYTES))
 }
 
-/// Writes a part; each record is acked when this returns. Returns where each is.
-async fn write(producer: &seamlog::Producer, part: usize) -> Vec<((u32, u64), String)> {
+/// Writes one part and waits for its acks.
+async fn write(producer: &seamlog::Producer, part: usize) -> Vec<PlacedRecord> {
     let mut sent = Vec::new();
     for n in part * PART..(part + 1) * PART {
         let record = Record::new(value(n)).key(format!("key {}", n % 50));
@@ -134,17 +89,15 @@ async fn write(producer: &seamlog::Producer, part: usize) -> Vec<((u32, u64), St
     acked
 }
 
-/// Where each member began to read each range: what was committed when it got it.
-async fn starts(client: &Client) -> BTreeMap<(String, u32), BTreeSet<u64>> {
-    let log = client_core::group::topic_of(GROUP);
-    let mut reader = client
-        .consumer(log)
-        .from(ReadFrom::Earliest)
-        .follow(false)
-        .build()
-        .await
-        .expect("its log");
-    let (mut replay, mut starts) = (Replay::new(), BTreeMap::<_, BTreeSet<u64>>::new());
+/// Replays the group's log. Returns each assignment: the member's label, the range, and the offset
+/// that was committed when the member got the range.
+async fn assignments(topic: &Topic) -> BTreeSet<(String, u32, u64)> {
+    let log = Topic {
+        name: "seam.group.billing",
+        ..topic.clone()
+    };
+    let mut reader = log.read_to_end(ReadFrom::Earliest).await;
+    let (mut replay, mut starts) = (Replay::new(), BTreeSet::new());
     let mut terms = BTreeMap::new();
     while let Some(record) = reader.next().await {
         let record = record.expect("its log is read");
@@ -153,226 +106,121 @@ async fn starts(client: &Client) -> BTreeMap<(String, u32), BTreeSet<u64>> {
             .expect("entries");
         let group = replay.group().expect("from its first entry on");
         let topic = group.topics().get(TOPIC);
-        for (range, share) in (0u32..).zip(
-            topic
-                .map(|topic| topic.shares.as_slice())
-                .unwrap_or_default(),
-        ) {
+        for (range, share) in (0u32..).zip(topic.iter().flat_map(|topic| &topic.shares)) {
             let Some(owner) = share.owner else { continue };
             if terms.insert(range, (owner, share.term)) != Some((owner, share.term)) {
                 let label = group.members()[&owner].label.clone();
-                starts
-                    .entry((label, range))
-                    .or_default()
-                    .insert(share.committed.unwrap_or_default().0);
+                starts.insert((label, range, share.committed.unwrap_or_default().0));
             }
         }
     }
     starts
 }
 
-/// Each run of records begins where the member got the range: nothing that was committed is printed
-/// again.
-fn check_runs(member: &Member, starts: &BTreeMap<(String, u32), BTreeSet<u64>>) {
-    let label = format!("seam consume, pid {}", member.child.id());
-    let mut last: BTreeMap<u32, u64> = BTreeMap::new();
-    for (range, offset, _) in member.printed() {
-        let goes_on = last
-            .insert(range, offset)
-            .is_some_and(|last| last + 1 == offset);
-        let begins = || {
-            starts
-                .get(&(label.clone(), range))
-                .is_some_and(|starts| starts.contains(&offset))
-        };
-        assert!(
-            goes_on || begins(),
-            "{label} printed offset {offset} of range {range} out of turn"
-        );
-    }
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_group_reads_everything_over_rolls_a_killed_member_and_an_added_one() {
-    let cluster = Cluster::up(&["--metad", "1", "--segd", "3", "--router", "2"]);
-    let client = cluster.client();
+    let cluster = Cluster::up("--metad 1 --segd 3 --router 2");
     let config = TopicConfig {
         ranges: RANGES,
         segment_bytes: 64 << 10,
         ..TopicConfig::default()
     };
-    client
-        .admin()
-        .create_topic(TOPIC, config)
-        .await
-        .expect("created");
-    let mut members: Vec<Member> = (0..3)
-        .map(|n| Member::start(&cluster, &format!("member-{n}")))
-        .collect();
-    until("the group", || {
-        cluster.seam(["group", "list"]).contains(GROUP)
-    });
-    until("an even share among three", || shared_by(&cluster, 3));
+    let topic = cluster.create(TOPIC, config).await;
+    let mut members: Vec<_> = (0..3).map(|n| Member::start(&cluster, n)).collect();
+    until("a group", || cluster.seam("group list").contains("billing"));
+    until("three balanced members", || is_balanced(&cluster));
 
-    let producer = client.producer(TOPIC).build().await.expect("a producer");
-    let mut written: BTreeMap<(u32, u64), String> = BTreeMap::new();
-    let rolls = async || {
-        client
-            .admin()
-            .roll_history(TOPIC, 0)
-            .await
-            .expect("metad answers")
-            .len()
-    };
-    let mut part = 0;
-    // On a slow machine segments grow past their cap before a successor is ready: then there is
-    // more to write.
-    while part < PARTS || (rolls().await < ROLLS && part < 4 * PARTS) {
+    // One member is killed and one joins while records are written. On a slow machine segments grow
+    // past their cap, so the rolls need more records.
+    let (producer, mut written, mut part) = (topic.producer().await, BTreeMap::new(), 0);
+    while part < PARTS || (topic.rolls().await.len() < ROLLS && part < 4 * PARTS) {
         written.extend(write(&producer, part).await);
-        match part {
-            8 => {
-                until("output of the member to be killed", || {
-                    !members[1].printed().is_empty()
-                });
-                members[1].kill();
-            }
-            16 => members.push(Member::start(&cluster, "member-3")),
-            _ => {}
+        if part == 8 {
+            until("the victim's output", || !members[1].printed().is_empty());
+            members[1].process.signal(Signal::KILL);
+        } else if part == 16 {
+            members.push(Member::start(&cluster, 3));
         }
         part += 1;
     }
     producer.close().await;
-    until("everything to be committed", || {
-        let described = described(&cluster);
-        ranges(&described).iter().all(|range| range["lag"] == 0)
-    });
-    until("an even share among two and the new one", || {
-        shared_by(&cluster, 3)
-    });
-    let rolls = rolls().await;
+    let has_no_lag = || ranges(&cluster).iter().all(|range| range["lag"] == 0);
+    until("everything to be committed", has_no_lag);
+    until("the rebalance", || is_balanced(&cluster));
+    let rolls = topic.rolls().await.len();
     assert!(rolls >= ROLLS, "only {rolls} rolls");
-    for n in [0, 2, 3] {
-        members[n].stop();
+    for survivor in [0, 2, 3] {
+        members[survivor].process.signal(Signal::TERM);
+        assert_eq!(members[survivor].process.exit_code(), Some(0));
     }
+    assert_eq!(member_count(&cluster), 0, "all members have left");
 
-    let mut printed: BTreeMap<(u32, u64), String> = BTreeMap::new();
-    for (range, offset, value) in members.iter().flat_map(Member::printed) {
-        printed.insert((range, offset), value);
+    // Together the members printed exactly what was written.
+    let printed: BTreeMap<_, _> = members.iter().flat_map(Member::printed).collect();
+    let missing = Vec::from_iter(written.keys().filter(|at| !printed.contains_key(at)));
+    assert!(printed == written, "records differ; missing: {missing:?}");
+
+    // No member printed a committed record again: each run of offsets starts at an assignment.
+    let assignments = assignments(&topic).await;
+    for member in &members {
+        let label = format!("seam consume, pid {}", member.process.0.id());
+        let mut next = BTreeMap::new();
+        for ((range, offset), _) in member.printed() {
+            let continues = next.insert(range, offset + 1) == Some(offset);
+            let start = (label.clone(), range, offset);
+            assert!(continues || assignments.contains(&start), "{start:?}");
+        }
     }
-    let missing: Vec<_> = written
-        .keys()
-        .filter(|at| !printed.contains_key(at))
-        .collect();
-    assert!(
-        missing.is_empty(),
-        "{} records were printed by nobody: {missing:?}",
-        missing.len()
-    );
-    assert!(printed == written, "what was printed is what was written");
-    let starts = starts(&client).await;
-    members
-        .iter()
-        .for_each(|member| check_runs(member, &starts));
-    assert!(
-        described(&cluster)["members"]
-            .as_array()
-            .is_some_and(Vec::is_empty),
-        "all have left"
-    );
 }
 
 #[test]
 fn an_operator_sees_and_moves_a_group() {
-    let cluster = Cluster::up(&["--metad", "1", "--segd", "3", "--router", "1"]);
-    cluster.seam([
-        "topic",
-        "create",
-        TOPIC,
-        "--ranges",
-        "2",
-        "--segment-bytes",
-        "64KiB",
-    ]);
+    let cluster = Cluster::up(SMALL);
+    cluster.seam("topic create events --ranges 2 --segment-bytes 64KiB");
     let lines: String = (0..500).map(|n| format!("record {n:04}\n")).collect();
-    cluster.feed(["produce", TOPIC], lines.into_bytes());
-    let read = |count: &str| {
-        let printed = cluster.seam(["consume", TOPIC, "--group", GROUP, "--count", count]);
+    cluster.feed("produce events", &lines);
+
+    // A second run continues where the first one stopped.
+    let read = |count: usize| {
+        let printed = cluster.seam(&format!("consume events --group billing --count {count}"));
         printed.lines().map(str::to_owned).collect::<BTreeSet<_>>()
     };
-    let (first, second) = (read("200"), read("1000"));
-    assert_eq!(
-        (first.len(), second.len()),
-        (200, 300),
-        "it goes on where it was, and ends at the end"
-    );
+    let (first, second) = (read(200), read(1000));
+    assert_eq!((first.len(), second.len()), (200, 300));
     assert!(first.is_disjoint(&second));
-
-    assert_eq!(cluster.json(&["group", "list"]), serde_json::json!([GROUP]));
-    assert!(
-        !cluster.seam(["topic", "list"]).contains("seam.group"),
-        "its log is no user's topic"
-    );
-    assert!(
-        cluster
-            .seam(["topic", "list", "--all"])
-            .contains("seam.group.billing")
-    );
-    assert!(
-        cluster
-            .refused(&["topic", "delete", "seam.group.billing"])
-            .contains("belong to Seamlog")
-    );
-    assert!(
-        cluster
-            .refused(&["group", "describe", "nobody"])
-            .contains("seam group list")
-    );
-    let lag = |described: &Value| {
-        ranges(described)
+    let lag = || -> u64 {
+        ranges(&cluster)
             .iter()
-            .map(|range| range["lag"].as_u64().expect("known"))
-            .sum::<u64>()
+            .map(|range| number(&range["lag"]))
+            .sum()
     };
-    assert_eq!(lag(&described(&cluster)), 0);
+    assert_eq!(lag(), 0);
 
-    // While somebody consumes, it is not moved.
-    let mut member = Member::start(&cluster, "member");
-    until("the member", || {
-        described(&cluster)["members"]
-            .as_array()
-            .is_some_and(|it| it.len() == 1)
-    });
-    let refused = cluster.refused(&[
-        "group", "reset", GROUP, "--topic", TOPIC, "--to", "earliest",
-    ]);
-    assert!(refused.contains("in use by seam consume"), "{refused}");
-    member.kill();
-    // Nor is it held up by the dead for longer than their session timeout.
-    let moved = cluster.json(&[
-        "group", "reset", GROUP, "--topic", TOPIC, "--to", "earliest",
-    ]);
-    assert_eq!(moved["committed"], serde_json::json!({ "0": 0, "1": 0 }));
-    assert_eq!(lag(&described(&cluster)), 500);
-    assert_eq!(read("1000").len(), 500);
-    cluster.seam(["group", "delete", GROUP]);
-    assert_eq!(cluster.json(&["group", "list"]), serde_json::json!([]));
+    // The group's log is an internal topic.
+    assert_eq!(cluster.json("group list"), json!(["billing"]));
+    assert!(!cluster.seam("topic list").contains("seam.group"));
+    assert_contains(&cluster.seam("topic list --all"), &["seam.group.billing"]);
+    cluster.refuses("topic delete seam.group.billing", &["belong to Seamlog"]);
+    cluster.refuses("group describe nobody", &["seam group list"]);
 
-    // From a moment on.
-    let all = cluster.seam(["consume", TOPIC, "--json"]);
-    let all: Vec<Value> = all
-        .lines()
-        .map(|line| serde_json::from_str(line).expect("JSON"))
-        .collect();
-    let times = || {
-        all.iter()
-            .map(|record| record["timestamp_ms"].as_i64().expect("a time"))
-    };
-    let moment = times().max().expect("records");
-    let from = cluster.seam(["consume", TOPIC, "--from", &format!("{moment}ms")]);
-    assert_eq!(
-        from.lines().count(),
-        times().filter(|at| *at >= moment).count()
-    );
-    let from = cluster.seam(["consume", TOPIC, "--from", "2001-01-01T00:00:00Z"]);
-    assert_eq!(from.lines().count(), 500);
+    // A live member blocks a reset. A killed one delays it only for its session timeout.
+    let member = Member::start(&cluster, 0);
+    until("the member to join", || member_count(&cluster) == 1);
+    let reset = "group reset billing --topic events --to earliest";
+    cluster.refuses(reset, &["in use by seam consume"]);
+    drop(member);
+    assert_eq!(cluster.json(reset)["committed"], json!({ "0": 0, "1": 0 }));
+    assert_eq!((lag(), read(1000).len()), (500, 500));
+    cluster.seam("group delete billing");
+    assert_eq!(cluster.json("group list"), json!([]));
+
+    // A consumer without a group can start at a timestamp.
+    let time = |line| number(&serde_json::from_str::<Value>(line).expect("JSON")["timestamp_ms"]);
+    let all = cluster.seam("consume events --json");
+    let newest = all.lines().map(time).max().expect("records");
+    let expected = all.lines().filter(|line| time(line) == newest).count();
+    let printed = cluster.seam(&format!("consume events --from {newest}ms"));
+    assert_eq!(printed.lines().count(), expected);
+    let printed = cluster.seam("consume events --from 2001-01-01T00:00:00Z");
+    assert_eq!(printed.lines().count(), 500);
 }

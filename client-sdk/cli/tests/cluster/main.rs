@@ -1,35 +1,29 @@
-//! Real processes: each test starts a cluster of the service programs that lie beside `seam`,
-//! drives it through the SDK and the commands, and takes it down whatever happens. What is checked
-//! is what an application sees and what `/metrics` and the roll history say; nothing waits for a
-//! time, everything for a condition with a bound.
+//! Tests with real processes. Each test starts a cluster, drives it through the SDK, the `lab`
+//! crate and the commands, and removes it whatever happens. Tests check what applications,
+//! `/metrics` and the roll history show. They wait for conditions, with a time limit.
 //!
-//! Wants all programs, and takes them as they lie there: `cargo build --release --locked
-//! --workspace --exclude sim --bins`. One cluster at a time: each takes the whole machine.
+//! Build the programs first: `cargo build --release --locked --workspace --exclude sim --bins`.
+//! Only one cluster runs at a time. `SEAM_FULL=1` selects the long variants.
 
 mod bad_input;
 mod certificates;
-mod crashes;
+mod docs;
 #[path = "../../../../metad/log/tests/conformance/etcd_server.rs"]
 mod etcd_server;
 mod explain;
 mod faults;
 mod groups;
-mod harness;
-mod hurt;
-mod leftovers;
-mod load;
+mod links_and_disks;
 mod loss;
 mod metad_paused;
 mod on_etcd;
-mod otlp;
-mod raw;
 mod recoveries;
 mod replay;
 mod restarts;
 mod retention;
+mod rig;
 mod scale;
 mod shell;
 mod soft_mark;
 mod strangers;
 mod traces;
-mod zombie;

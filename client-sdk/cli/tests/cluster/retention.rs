@@ -1,129 +1,57 @@
-//! Retention with real processes: the log's start moves, the files go from every node, from one
-//! that was down too; readers that were overtaken are told what they missed and go on; a change of
-//! the settings holds at once.
+//! Retention moves the log start and deletes files on every node, also on one that was down.
+//! Readers that it overtakes learn what they missed and continue. New settings apply at once.
 
-use crate::harness::{Cluster, chain, eventually, soon};
-use bytes::Bytes;
+use crate::rig::{Cluster, TOPIC, Topic, assert_contains, eventually, send, soon};
 use seamlog::{
-    AlterTopic, Client, ConsumeError, Consumer, Offset, Producer, ReadFrom, Record, TopicConfig,
+    AlterTopic, ConsumeError, Consumer, Offset, RangeInfo, ReadFrom, Record, TopicConfig,
 };
-use std::collections::BTreeSet;
-use std::fs;
+use std::{collections::BTreeSet, ops::Range};
 
-const TOPIC: &str = "short";
 const SEGMENT_BYTES: u64 = 64 << 10;
-const RECORD_BYTES: usize = 1024;
-/// More than a segment holds.
+const RETENTION_BYTES: u64 = 3 * SEGMENT_BYTES;
+/// A number of records that overfills one segment.
 const PART: u64 = 100;
 
-fn value(n: u64) -> Bytes {
-    let mut value = vec![b'.'; RECORD_BYTES];
-    let text = format!("{n:012}");
-    value[..text.len()].copy_from_slice(text.as_bytes());
-    Bytes::from(value)
+/// The 1 KiB value of the record at `offset`.
+fn value(offset: u64) -> bytes::Bytes {
+    format!("{offset:.<1024}").into()
 }
 
-/// Writes records `from` on until so many more segments are in the chain or trimmed. Returns the
-/// next record's number.
-async fn roll(client: &Client, producer: &Producer, mut next: u64, rolls: usize) -> u64 {
-    let before = client
-        .admin()
-        .roll_history(TOPIC, 0)
-        .await
-        .expect("metad answers")
-        .len();
-    for done in 1..=rolls {
-        for _ in 0..PART {
-            producer
-                .send(Record::new(value(next)))
-                .await
-                .expect("taken")
-                .await
-                .expect("acked");
-            next += 1;
-        }
-        eventually("a roll", async || {
-            client
-                .admin()
-                .roll_history(TOPIC, 0)
-                .await
-                .is_ok_and(|rolls| rolls.len() >= before + done)
-        })
-        .await;
-    }
-    next
+/// Returns the ids of the segments that have a file on `node`.
+fn files(cluster: &Cluster, node: u32) -> BTreeSet<u64> {
+    let dir = cluster.lab.data_dir(&format!("segd-{node}"));
+    let files = std::fs::read_dir(dir.join("segments")).expect("readable");
+    let names = files.map(|file| file.expect("readable").file_name());
+    let ids = names.filter_map(|name| name.to_str()?.strip_suffix(".log")?.parse().ok());
+    ids.collect()
 }
 
-async fn log_start(client: &Client) -> u64 {
-    client
-        .admin()
-        .describe_topic(TOPIC)
-        .await
-        .expect("metad answers")
-        .ranges[0]
-        .start
+/// Waits until nodes 1 to `last_node` have files only for segments that metad still lists.
+async fn await_deletions(cluster: &Cluster, topic: &Topic, last_node: u32) {
+    let deleted = topic.await_range("trimmed files to be deleted", |range| {
+        let listed = range.segments.iter().filter(|one| one.state != "reclaimed");
+        let ids = listed.map(|segment| segment.id).collect();
+        (1..=last_node).all(|node| files(cluster, node).is_subset(&ids))
+    });
+    deleted.await;
 }
 
-/// Segments whose files lie on a node.
-fn files(cluster: &Cluster, node: &str) -> BTreeSet<u64> {
-    let dir = cluster.root().join("data").join(node).join("segments");
-    let id = |name: std::ffi::OsString| name.to_str()?.strip_suffix(".log")?.parse().ok();
-    fs::read_dir(dir)
-        .expect("a node has one")
-        .filter_map(|file| id(file.expect("readable").file_name()))
-        .collect()
-}
-
-/// Waits until these nodes hold no file of a segment that is neither in the chain nor to follow it.
-async fn only_what_is_kept(cluster: &Cluster, client: &Client, nodes: &[&str]) {
-    eventually("files of deleted segments to go", async || {
-        let (chain, candidates) = chain(client, TOPIC).await;
-        let known: BTreeSet<u64> = chain
-            .iter()
-            .chain(&candidates)
-            .map(|segment| segment.id)
-            .collect();
-        nodes
-            .iter()
-            .all(|node| files(cluster, node).is_subset(&known))
-    })
-    .await;
-}
-
-/// Everything from `next` on, up to `end`, each record once or told as missed. Returns from where
-/// to where that was.
-async fn read_on(consumer: &mut Consumer, mut next: u64, end: u64) -> Option<(u64, u64)> {
-    let mut missed: Option<(u64, u64)> = None;
-    while next < end {
-        match soon("the next record", consumer.next())
-            .await
-            .expect("it follows")
-        {
-            Ok(record) => {
-                assert_eq!(
-                    (record.offset, record.value),
-                    (Offset(next), Some(value(next)))
-                );
+/// Asserts that each of `offsets` is either read or reported as trimmed, exactly once. Returns the
+/// trimmed offsets, which must be contiguous.
+async fn read(consumer: &mut Consumer, offsets: Range<u64>) -> Option<Range<u64>> {
+    let (mut next, mut missed) = (offsets.start, None);
+    while next < offsets.end {
+        match soon("the next record", consumer.next()).await {
+            Some(Ok(record)) => {
+                assert_eq!((record.offset.0, record.value), (next, Some(value(next))));
                 next += 1;
             }
-            Err(ConsumeError::Trimmed {
-                range: 0,
-                from,
-                start,
-            }) => {
-                assert_eq!(
-                    from,
-                    Offset(next),
-                    "what was read is not missed, and nothing is told twice"
-                );
-                assert!(
-                    start > from && missed.is_none_or(|(_, before)| before == next),
-                    "{missed:?} {from} {start}"
-                );
-                missed = Some((missed.map_or(from.0, |(first, _)| first), start.0));
-                next = start.0;
+            Some(Err(ConsumeError::Trimmed { range, from, start })) if start > from => {
+                let missed = missed.get_or_insert(next..next);
+                assert_eq!((range, from.0, missed.end), (0, next, next));
+                (missed.end, next) = (start.0, start.0);
             }
-            Err(other) => panic!("{other}"),
+            other => panic!("{other:?}"),
         }
     }
     missed
@@ -131,212 +59,112 @@ async fn read_on(consumer: &mut Consumer, mut next: u64, end: u64) -> Option<(u6
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn old_segments_go_from_every_disk_and_readers_go_on() {
-    let cluster = Cluster::up(&["--metad", "1", "--segd", "4", "--router", "2"]);
-    let client = cluster.client();
+    let cluster = Cluster::up("--metad 1 --segd 4 --router 2");
     let config = TopicConfig {
         segment_bytes: SEGMENT_BYTES,
-        retention_bytes: 3 * SEGMENT_BYTES,
+        retention_bytes: RETENTION_BYTES,
         ..TopicConfig::default()
     };
-    client
-        .admin()
-        .create_topic(TOPIC, config)
-        .await
-        .expect("created");
-    let producer = client.producer(TOPIC).build().await.expect("a producer");
+    let topic = cluster.create(TOPIC, config).await;
+    let (admin, producer) = (topic.client.admin(), topic.producer().await);
+    let write = async |offsets: Range<u64>| {
+        for offset in offsets {
+            send(&producer, Record::new(value(offset))).await;
+        }
+    };
+    let fill_segments = async |end: &mut u64, count| {
+        let before = topic.rolls().await.len();
+        for filled in 1..=count {
+            write(*end..*end + PART).await;
+            *end += PART;
+            topic.await_rolls(before + filled).await;
+        }
+    };
 
-    // Readers that fall behind: one stops in the midst of a segment, one asks for an offset that is
-    // about to go.
-    for n in 0..20 {
-        producer
-            .send(Record::new(value(n)))
-            .await
-            .expect("taken")
-            .await
-            .expect("acked");
-    }
-    let slow = client
-        .consumer(TOPIC)
-        .from(ReadFrom::Earliest)
-        .max_buffer_bytes(64 << 10);
-    let mut slow = slow.build().await.expect("a consumer");
-    assert_eq!(read_on(&mut slow, 0, 10).await, None);
-    let next = roll(&client, &producer, 20, 3).await;
-    let held = files(&cluster, "segd-4");
-    assert!(!held.is_empty(), "each segment is on three of four nodes");
+    // A slow reader stops in the middle of the first segment.
+    let mut end = 20;
+    write(0..end).await;
+    let slow = topic.client.consumer(TOPIC).from(ReadFrom::Earliest);
+    let slow = slow.max_buffer_bytes(64 << 10).build();
+    let mut slow = slow.await.expect("a consumer");
+    assert_eq!(read(&mut slow, 0..10).await, None);
+    fill_segments(&mut end, 3).await;
 
-    // A node goes down with what it holds; all of that is trimmed while it is away.
-    cluster.seam(["dev", "kill", "segd-4"]);
-    let mut next = roll(&client, &producer, next, 6).await;
-    eventually(
-        "the start to pass all that the dead node holds",
-        async || {
-            next = roll(&client, &producer, next, 1).await;
-            let (chain, _) = chain(&client, TOPIC).await;
-            held.iter()
-                .all(|id| chain.iter().all(|segment| segment.id > *id))
-        },
-    )
-    .await;
-    only_what_is_kept(&cluster, &client, &["segd-1", "segd-2", "segd-3"]).await;
-    assert!(
-        !files(&cluster, "segd-4").is_empty(),
-        "nobody is there to delete them"
-    );
-    // Trims come with metad's sweep, a moment after a roll.
-    let mut topic = client
-        .admin()
-        .describe_topic(TOPIC)
-        .await
-        .expect("metad answers");
-    eventually("no whole segment more than is asked for", async || {
-        topic = client
-            .admin()
-            .describe_topic(TOPIC)
-            .await
-            .expect("metad answers");
-        let oldest = topic.ranges[0]
-            .segments
-            .iter()
-            .find(|segment| segment.state == "sealed");
-        oldest.is_some_and(|oldest| topic.ranges[0].sealed_bytes - oldest.bytes < 3 * SEGMENT_BYTES)
-    })
-    .await;
-    let range = &topic.ranges[0];
-    let sealed: Vec<_> = range
-        .segments
-        .iter()
-        .filter(|segment| segment.state == "sealed")
-        .collect();
-    assert_eq!(
-        range.sealed_bytes,
-        sealed.iter().map(|segment| segment.bytes).sum::<u64>()
-    );
-    assert!(
-        sealed
-            .iter()
-            .all(|segment| segment.bytes > 0 && segment.sealed_at_ms > 1_600_000_000_000)
-    );
-    assert!(range.sealed_bytes >= 3 * SEGMENT_BYTES, "so much is kept");
-    assert!(
-        range.sealed_bytes - sealed[0].bytes < 3 * SEGMENT_BYTES,
-        "and no whole segment more"
-    );
+    // A node goes down, and all its segments are trimmed meanwhile.
+    let newest_on_node = files(&cluster, 4).pop_last().expect("a segment");
+    cluster.kill("segd-4");
+    fill_segments(&mut end, 6).await;
+    let all_trimmed = async || {
+        fill_segments(&mut end, 1).await;
+        let chain = topic.chain().await;
+        chain.iter().all(|segment| segment.id > newest_on_node)
+    };
+    eventually("the node's segments to be trimmed", all_trimmed).await;
+    await_deletions(&cluster, &topic, 3).await;
+    assert!(!files(&cluster, 4).is_empty(), "the node is still down");
+
+    // After metad's next sweep the range has the retention size, and no whole segment more.
+    let is_swept = |range: &RangeInfo| {
+        let oldest = range.chain().next();
+        oldest.is_some_and(|oldest| range.sealed_bytes - oldest.bytes < RETENTION_BYTES)
+    };
+    let range = topic.await_range("the sweep", is_swept).await;
+    let sealed = Vec::from_iter(range.chain().filter(|segment| segment.state == "sealed"));
+    let bytes: u64 = sealed.iter().map(|segment| segment.bytes).sum();
+    assert!(range.sealed_bytes == bytes && bytes >= RETENTION_BYTES);
     assert_eq!(sealed[0].start, Some(range.start));
+    for segment in sealed {
+        assert!(segment.bytes > 0 && segment.sealed_at_ms > 1_600_000_000_000);
+    }
 
-    // It returns and deletes what the cluster has forgotten meanwhile.
-    cluster.seam(["dev", "restart", "segd-4"]);
-    only_what_is_kept(&cluster, &client, &["segd-1", "segd-2", "segd-3", "segd-4"]).await;
-    eventually("every replica's word", async || {
-        let status = client.admin().status().await.expect("metad answers");
-        let (_, candidates) = chain(&client, TOPIC).await;
-        status.candidates_open == candidates.len() as u64
-    })
-    .await;
+    // The node returns, deletes its trimmed segments, and confirms that.
+    cluster.restart("segd-4").await;
+    await_deletions(&cluster, &topic, 4).await;
+    let confirmed = async || {
+        let status = admin.status().await.expect("metad answers");
+        status.candidates_open == topic.off_chain().await.len() as u64
+    };
+    eventually("all replicas to confirm", confirmed).await;
 
-    // The slow reader is told what it missed, once, and has all the rest.
-    let start = log_start(&client).await;
-    let missed = read_on(&mut slow, 10, next)
-        .await
-        .expect("it was overtaken");
-    assert!(
-        missed.0 >= 10 && missed.1 == start,
-        "{missed:?}, the log starts at {start}"
-    );
-    // So is one that asks for what is gone; one from the earliest offset misses nothing.
-    let late = client
-        .consumer(TOPIC)
-        .from(ReadFrom::Offset(Offset(1)))
-        .build()
-        .await;
-    assert_eq!(
-        read_on(&mut late.expect("a consumer"), 1, next).await,
-        Some((1, start))
-    );
-    let from_start = client
-        .consumer(TOPIC)
-        .from(ReadFrom::Earliest)
-        .build()
-        .await;
-    assert_eq!(
-        read_on(&mut from_start.expect("a consumer"), start, next).await,
-        None
-    );
-    let told: f64 = ["router-1", "router-2"]
-        .map(|name| cluster.metrics_of(name).sum("router_tails_trimmed", ""))
-        .iter()
-        .sum();
-    assert!(told >= 2.0, "{told}");
-    let trimmed = ["segd-1", "segd-2", "segd-3"]
-        .map(|name| cluster.metrics_of(name).sum("segd_segments_trimmed", ""));
-    assert!(trimmed.iter().all(|count| *count > 0.0), "{trimmed:?}");
+    // Readers below the log start learn what they missed. `Earliest` misses nothing.
+    let start = topic.range().await.start;
+    let missed = read(&mut slow, 10..end).await.expect("overtaken");
+    assert_eq!(missed.end, start);
+    let mut late = topic.follow(ReadFrom::Offset(Offset(1))).await;
+    assert_eq!(read(&mut late, 1..end).await, Some(1..start));
+    let mut earliest = topic.follow(ReadFrom::Earliest).await;
+    assert_eq!(read(&mut earliest, start..end).await, None);
+    assert!(cluster.metric("router", "tails_trimmed", "") >= 2.0);
+    for node in ["segd-1", "segd-2", "segd-3"] {
+        assert!(cluster.metric(node, "segments_trimmed", "") > 0.0, "{node}");
+    }
 
-    // From the shell: the records on one stream, what was missed on the other.
-    let output = cluster
-        .command(["consume", TOPIC, "--from", "5"])
-        .output()
-        .expect("seam runs");
-    let (records, told) = (
-        String::from_utf8_lossy(&output.stdout),
-        String::from_utf8_lossy(&output.stderr),
-    );
-    assert!(output.status.success(), "{told}");
-    assert_eq!(records.lines().count() as u64, next - start);
-    assert!(
-        told.contains(&format!("deleted offsets 5 to {start}")),
-        "{told}"
-    );
-    let described = cluster.seam(["topic", "describe", TOPIC]);
-    assert!(
-        described.contains(&format!("from offset {start}"))
-            && described.contains("retention bytes  192 KiB"),
-        "{described}"
-    );
+    // `seam consume` prints the records, and reports the missed offsets on standard error.
+    let output = cluster.run("consume events --from 5", "");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{stderr}");
+    assert_contains(&stderr, &[&format!("deleted offsets 5 to {start}")]);
+    let printed = String::from_utf8_lossy(&output.stdout).lines().count();
+    assert_eq!(printed as u64, end - start);
+    let expected = [&format!("from offset {start}"), "retention bytes  192 KiB"];
+    assert_contains(&cluster.seam("topic describe events"), &expected);
 
-    // A change holds at once: no new segment is needed. The newest that has records stays, and the
-    // open one.
-    cluster.seam(["topic", "alter", TOPIC, "--retention-bytes", "1"]);
-    eventually("all but the newest sealed segment to go", async || {
-        chain(&client, TOPIC).await.0.len() == 2
-    })
-    .await;
-    cluster.seam([
-        "topic",
-        "alter",
-        TOPIC,
-        "--retention-bytes",
-        "0",
-        "--retention-age",
-        "7d",
-    ]);
-    let kept = log_start(&client).await;
-    let next = roll(&client, &producer, next, 3).await;
-    assert_eq!(log_start(&client).await, kept, "nothing is a week old");
-    client
-        .admin()
-        .alter_topic(
-            TOPIC,
-            AlterTopic {
-                retention_ms: Some(1),
-                ..AlterTopic::default()
-            },
-        )
-        .await
-        .expect("altered");
-    eventually("everything old to go", async || {
-        chain(&client, TOPIC).await.0.len() == 2
-    })
-    .await;
-    let start = log_start(&client).await;
+    // A new limit applies without a roll. The head and the newest sealed segment always stay.
+    let is_minimal = |range: &RangeInfo| range.chain().count() == 2;
+    cluster.seam("topic alter events --retention-bytes 1");
+    topic.await_range("a trim by size", is_minimal).await;
+    cluster.seam("topic alter events --retention-bytes 0 --retention-age 7d");
+    let kept = topic.range().await.start;
+    fill_segments(&mut end, 3).await;
+    assert_eq!(topic.range().await.start, kept, "nothing is a week old");
+    let one_ms = AlterTopic {
+        retention_ms: Some(1),
+        ..AlterTopic::default()
+    };
+    admin.alter_topic(TOPIC, one_ms).await.expect("altered");
+    let start = topic.await_range("a trim by age", is_minimal).await.start;
     assert!(start > kept);
-    let rest = client
-        .consumer(TOPIC)
-        .from(ReadFrom::Earliest)
-        .build()
-        .await;
-    assert_eq!(
-        read_on(&mut rest.expect("a consumer"), start, next).await,
-        None
-    );
+    let mut rest = topic.follow(ReadFrom::Earliest).await;
+    assert_eq!(read(&mut rest, start..end).await, None);
     producer.close().await;
 }

@@ -1,67 +1,32 @@
-//! A cluster that grows under load: no client sees an error, and the new nodes take part.
+//! A cluster grows under load. No client sees an error, and the new services take part.
 
-use crate::harness::{Cluster, assert_continuous, chain, eventually};
-use crate::load::{Load, RECORD_BYTES, read_all};
-use seamlog::{Client, TopicConfig};
-
-const TOPIC: &str = "growing";
-const RATE_PER_S: u64 = 400;
-/// Two thirds of a second at this rate.
-const SEGMENT_BYTES: u64 = RATE_PER_S * RECORD_BYTES * 2 / 3;
+use crate::rig::{Cluster, read_all};
+use lab::{Progress, ScaleTarget};
+use seamlog::{Client, RangeInfo};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn scale_under_load() {
-    let cluster = Cluster::up(&["--segd", "5", "--router", "2"]);
-    let client = cluster.client();
-    let config = TopicConfig {
-        segment_bytes: SEGMENT_BYTES,
-        ..TopicConfig::default()
-    };
-    client
-        .admin()
-        .create_topic(TOPIC, config)
-        .await
-        .expect("created");
-    let load = Load::start(&client, TOPIC, RATE_PER_S).await;
-    eventually("rolls before", async || {
-        chain(&client, TOPIC).await.0.len() > 2
-    })
-    .await;
-    load.check();
+    let cluster = Cluster::up("--segd 5 --router 2");
+    let (mut topic, load) = cluster.load(400, 2.0 / 3.0).await;
+    topic.await_rolls(2).await;
 
-    cluster.seam(["dev", "scale", "segd=7", "router=3"]);
-    load.check();
-    let nodes = client.admin().list_nodes().await.expect("metad answers");
-    assert_eq!(
-        nodes.iter().filter(|node| node.state == "live").count(),
-        7,
-        "{nodes:?}"
-    );
+    let targets = [ScaleTarget::Segd(7), ScaleTarget::Router(3)];
+    let scaled = cluster.lab.scale(&targets, &Progress::silent()).await;
+    scaled.expect("scaled");
+    let nodes = topic.client.admin().list_nodes().await.expect("nodes");
+    assert_eq!(nodes.iter().filter(|node| node.state == "live").count(), 7);
     for node in [6, 7] {
-        eventually("a new node with a replica of the chain", async || {
-            load.check();
-            chain(&client, TOPIC)
-                .await
-                .0
-                .iter()
-                .any(|segment| segment.replicas.contains(&node))
-        })
-        .await;
+        let is_used = |range: &RangeInfo| range.chain().any(|one| one.replicas.contains(&node));
+        topic.await_range("a replica on a new node", is_used).await;
     }
-    load.progress(RATE_PER_S).await;
+    load.progress(400).await;
     let written = load.finish().await;
-    assert_continuous(&chain(&client, TOPIC).await.0);
+    topic.assert_continuous().await;
 
-    // The new router serves by itself.
+    // `client.toml` names the new router, which can serve a client alone.
     let mut settings = cluster.settings();
     settings.routers.retain(|router| router.name == "router-3");
-    assert_eq!(
-        settings.routers.len(),
-        1,
-        "client.toml names the new router"
-    );
-    assert_eq!(
-        read_all(&Client::connect(settings).expect("good settings"), TOPIC).await,
-        written
-    );
+    assert_eq!(settings.routers.len(), 1);
+    topic.client = Client::connect(settings).expect("valid settings");
+    assert_eq!(read_all(&topic).await, written);
 }

@@ -1,403 +1,219 @@
-//! The whole path as a user has it from a shell: records through a cluster and back over many
-//! segments, processes killed, frozen, restarted, added and removed.
+//! A user's view from the shell, through the `seam` command only: records over many segments, and
+//! processes that are killed, paused, restarted, added and removed.
 
-use crate::harness::{Cluster, until};
-use serde_json::Value;
-use std::fs;
-use std::io::{BufRead, BufReader, Write};
-use std::process::{Command, Stdio};
-use std::time::Duration;
+use crate::rig::{Background, Cluster, SMALL, array, assert_contains, number, until};
+use lab::ProcessState;
+use rustix::process::Signal;
+use serde_json::{Value, json};
+use std::io::{self, BufRead, BufReader, Write};
+use std::process::{ChildStdin, Stdio};
+use std::{ops::Range, time::Duration};
 
-fn lines(from: u32, to: u32) -> Vec<String> {
-    (from..to)
-        .map(|n| format!("record {n:07} {}", "x".repeat(180)))
-        .collect()
+/// Returns one line of about 200 bytes for each number.
+fn lines(numbers: Range<usize>) -> String {
+    numbers.map(|n| format!("record {n:x<188}\n")).collect()
 }
 
-fn as_input(lines: &[String]) -> Vec<u8> {
-    lines
+/// Returns the replica ids, primary first, of each segment of `topic` in one of `states`.
+fn replicas(cluster: &Cluster, topic: &str, states: &[&str]) -> Vec<Vec<u64>> {
+    let described = cluster.json(&format!("topic describe {topic}"));
+    array(&described["ranges"][0]["segments"])
         .iter()
-        .flat_map(|line| [line.as_bytes(), b"\n"].concat())
+        .filter(|segment| states.iter().any(|state| segment["state"] == *state))
+        .map(|segment| array(&segment["replicas"]).iter().map(number).collect())
         .collect()
 }
 
-fn read_all(cluster: &Cluster, topic: &str) -> Vec<String> {
-    cluster
-        .seam(["consume", topic, "--from", "earliest"])
-        .lines()
-        .map(str::to_owned)
-        .collect()
-}
-
-/// A node that no open or ready segment has for its primary, but that holds one of them.
-fn follower(cluster: &Cluster, topic: &str) -> String {
-    let described = cluster.json(&["topic", "describe", topic]);
-    let segments = described["ranges"][0]["segments"]
-        .as_array()
-        .expect("an array");
-    let writable = segments
-        .iter()
-        .filter(|segment| segment["state"] == "open" || segment["state"] == "ready");
-    let replicas: Vec<Vec<u64>> = writable
-        .map(|segment| serde_json::from_value(segment["replicas"].clone()).expect("node ids"))
-        .collect();
-    let is_primary = |id: &u64| replicas.iter().any(|replicas| replicas[0] == *id);
-    let followers = replicas.iter().flatten().find(|id| !is_primary(id));
-    format!(
-        "segd-{}",
-        followers.expect("three replicas on four nodes, at most two primaries")
-    )
+/// Returns the entry of one process in `seam dev status`, or `null` if there is none.
+fn status(cluster: &Cluster, name: &str) -> Value {
+    let all = cluster.json("dev status")["processes"].take();
+    json!(array(&all).iter().find(|process| process["name"] == name))
 }
 
 #[test]
 fn records_come_back_in_order_over_rolls_crashes_and_restarts() {
-    let cluster = Cluster::up(&["--segd", "4", "--router", "2", "--metad-rtt", "5ms"]);
-    assert!(
-        cluster.states().iter().all(|(_, state)| state == "running"),
-        "{:?}",
-        cluster.states()
-    );
-    assert!(
-        cluster.refused(&["dev", "up"]).contains("seam dev down"),
-        "a running cluster is not started twice"
-    );
-    let larger = cluster.refused(&["dev", "up", "--segd", "6"]);
-    assert!(
-        larger.contains("a cluster runs") && larger.contains("seam dev scale"),
-        "{larger}"
-    );
+    let cluster = Cluster::up("--segd 4 --router 2 --metad-rtt 5ms");
+    cluster.assert_all(ProcessState::Running);
+    cluster.refuses("dev up", &["seam dev down"]);
+    cluster.refuses("dev up --segd 6", &["a cluster runs", "seam dev scale"]);
 
-    cluster.seam(["topic", "create", "events", "--segment-bytes", "64KiB"]);
-    let mut expected = lines(0, 3_000);
-    // Each part is more than a segment: it rolls the segment that takes it.
-    for (rolls, part) in (1..).zip(expected.chunks(500)) {
-        let arguments = [
-            "produce", "events", "--key", "k", "--header", "a=b", "--json",
-        ];
-        let written: Value =
-            serde_json::from_str(&cluster.feed(arguments, as_input(part))).expect("JSON");
-        assert_eq!(
-            (&written["records"], &written["failed"]),
-            (&500.into(), &0.into())
-        );
-        until("a roll", || cluster.sealed("events") >= rolls);
+    // Each part overfills a segment.
+    cluster.seam("topic create events --segment-bytes 64KiB");
+    let sealed = || replicas(&cluster, "events", &["sealed"]).len();
+    for part in 0..6 {
+        let input = lines(part * 500..(part + 1) * 500);
+        let summary = cluster.feed("produce events --key k --header a=b --json", &input);
+        let summary: Value = serde_json::from_str(&summary).expect("JSON");
+        assert!(summary["records"] == 500 && summary["failed"] == 0);
+        until("a roll", || sealed() > part);
     }
-    assert_eq!(read_all(&cluster, "events"), expected);
+    assert!(cluster.seam("consume events --from earliest") == lines(0..3_000));
+    let record = cluster.json("consume events --from 1234 --count 1");
+    assert!(record["offset"] == 1234 && record["key"] == "k", "{record}");
+    assert_eq!(record["value"], lines(1234..1235).trim_end());
+    assert_eq!(record["headers"], json!([{ "name": "a", "value": "b" }]));
+    let roll = || {
+        let before = sealed();
+        cluster.seam("roll events --no-wait");
+        until("the manual roll", || sealed() > before);
+    };
+    roll();
 
-    let one = cluster.seam([
-        "consume", "events", "--from", "1234", "--count", "1", "--json",
-    ]);
-    let one: Value = serde_json::from_str(&one).expect("JSON");
-    assert_eq!(
-        (&one["offset"], &one["key"], &one["value"]),
-        (&1234.into(), &"k".into(), &expected[1234].as_str().into())
-    );
-    assert_eq!(
-        one["headers"],
-        serde_json::json!([{ "name": "a", "value": "b" }])
-    );
+    // Nothing is lost when a follower dies, a metad member is paused and the routers restart.
+    let writable = replicas(&cluster, "events", &["open", "ready"]);
+    let is_follower = |id: &&u64| writable.iter().all(|replicas| replicas[0] != **id);
+    let follower = writable.iter().flatten().find(is_follower);
+    let follower = format!("segd-{}", follower.expect("at most two primaries"));
+    let killed = cluster.json(&format!("dev kill {follower}"));
+    assert!(number(&killed["began_unix_us"]) <= number(&killed["ended_unix_us"]));
+    assert_eq!(status(&cluster, &follower)["state"], "crashed");
+    assert!(status(&cluster, &follower)["pid"].is_null());
+    cluster.seam("dev pause metad-2");
+    assert_eq!(status(&cluster, "metad-2")["state"], "paused");
+    cluster.feed("produce events", &lines(3_000..4_000));
+    cluster.seam("dev resume metad-2");
+    cluster.seam(&format!("dev restart {follower}"));
+    cluster.seam("dev restart router");
+    cluster.assert_all(ProcessState::Running);
+    assert!(cluster.seam("consume events --from earliest") == lines(0..4_000));
 
-    // A roll by hand.
-    let before = cluster.sealed("events");
-    cluster.seam(["roll", "events", "--no-wait"]);
-    until("the roll by hand", || cluster.sealed("events") > before);
+    // A stopped cluster keeps its size and its records.
+    roll();
+    cluster.seam("dev down");
+    cluster.assert_all(ProcessState::Stopped);
+    cluster.refuses("dev up --segd 9", &["--segd 4"]);
+    cluster.seam("dev up");
+    let printed = cluster.seam("consume events --from earliest --follow --count 4000");
+    assert!(printed == lines(0..4_000));
 
-    // A follower dies and comes back, a router restarts, a metad member freezes: nothing is lost.
-    let follower = follower(&cluster, "events");
-    cluster.seam(["dev", "kill", &follower]);
-    assert_eq!(cluster.process(&follower)["state"], "crashed");
-    assert!(cluster.process(&follower)["pid"].is_null());
-    cluster.seam(["dev", "pause", "metad-2"]);
-    assert_eq!(cluster.process("metad-2")["state"], "paused");
-    let more = lines(3_000, 4_000);
-    cluster.feed(["produce", "events"], as_input(&more));
-    expected.extend(more);
-    cluster.seam(["dev", "resume", "metad-2"]);
-    cluster.seam(["dev", "restart", &follower]);
-    cluster.seam(["dev", "restart", "router"]);
-    assert!(
-        cluster.states().iter().all(|(_, state)| state == "running"),
-        "{:?}",
-        cluster.states()
-    );
-    assert_eq!(read_all(&cluster, "events"), expected);
-
-    // Stopped and started again, what is sealed is still there.
-    let before = cluster.sealed("events");
-    cluster.seam(["roll", "events", "--no-wait"]);
-    until("the roll by hand", || cluster.sealed("events") > before);
-    cluster.seam(["dev", "down"]);
-    assert!(
-        cluster.states().iter().all(|(_, state)| state == "stopped"),
-        "{:?}",
-        cluster.states()
-    );
-    assert!(
-        cluster
-            .refused(&["dev", "up", "--segd", "9"])
-            .contains("--segd 4"),
-        "the size is part of the cluster"
-    );
-    cluster.seam(["dev", "up"]);
-    let count = expected.len().to_string();
-    let again = cluster.seam([
-        "consume", "events", "--from", "earliest", "--follow", "--count", &count,
-    ]);
-    assert_eq!(again.lines().collect::<Vec<_>>(), expected);
-
-    let pids: Vec<u64> = cluster.json(&["dev", "status"])["processes"]
-        .as_array()
-        .expect("an array")
-        .iter()
-        .map(|process| process["pid"].as_u64().expect("a pid"))
-        .collect();
-    cluster.seam(["dev", "down", "--wipe"]);
-    assert!(!cluster.root().exists(), "wiped");
-    for pid in pids {
-        let command_line = fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-        assert!(
-            !command_line.contains("--config"),
-            "{pid} is left: {command_line}"
-        );
-    }
+    assert!(number(&status(&cluster, "relay")["pid"]) > 0);
+    cluster.seam("dev down --wipe");
+    assert!(!cluster.lab.root().exists());
+    assert_eq!(cluster.footprint.all(), Vec::<String>::new());
 }
 
 #[test]
 fn a_cluster_grows_and_shrinks_under_load() {
-    let cluster = Cluster::up(&["--metad", "1", "--segd", "3", "--router", "1"]);
-    cluster.seam(["topic", "create", "events", "--segment-bytes", "64KiB"]);
-    let mut expected = lines(0, 2_000);
-    cluster.feed(["produce", "events"], as_input(&expected));
+    let cluster = Cluster::up(SMALL);
+    cluster.seam("topic create events --segment-bytes 64KiB");
+    cluster.feed("produce events", &lines(0..2_000));
 
-    cluster.seam(["dev", "scale", "segd=5", "router=2"]);
-    let nodes = cluster.json(&["nodes"]);
-    assert_eq!(
-        nodes
-            .as_array()
-            .expect("an array")
-            .iter()
-            .filter(|node| node["state"] == "live")
-            .count(),
-        5
-    );
-    let more = lines(2_000, 6_000);
-    cluster.feed(["produce", "events"], as_input(&more));
-    expected.extend(more);
-    let uses_new_nodes = || {
-        let described = cluster.json(&["topic", "describe", "events"]);
-        let segments = described["ranges"][0]["segments"]
-            .as_array()
-            .expect("an array");
-        segments
-            .iter()
-            .flat_map(|segment| segment["replicas"].as_array().expect("an array").clone())
-            .any(|id| id.as_u64() > Some(3))
-    };
-    until("new nodes to be used", uses_new_nodes);
-
-    assert!(
-        cluster
-            .refused(&["dev", "scale", "segd=2"])
-            .contains("3 replicas"),
-        "a topic keeps its replicas"
-    );
-    cluster.seam(["dev", "scale", "segd=4", "router=1"]);
-    let names: Vec<String> = cluster.states().into_iter().map(|(name, _)| name).collect();
-    assert!(
-        !names.contains(&"segd-5".to_owned()) && !names.contains(&"router-2".to_owned()),
-        "{names:?}"
-    );
-    assert_eq!(read_all(&cluster, "events"), expected);
-
-    // The node that left may hold copies until its topic goes; then only --all shows it.
-    let is_dead = |node: &Value| node["name"] == "segd-5" && node["state"] == "dead";
-    until("metad to miss segd-5", || {
-        cluster
-            .json(&["nodes"])
-            .as_array()
-            .expect("an array")
-            .iter()
-            .any(is_dead)
+    cluster.seam("dev scale segd=5 router=2");
+    let nodes = || array(&cluster.json("nodes")).to_vec().into_iter();
+    assert_eq!(nodes().filter(|node| node["state"] == "live").count(), 5);
+    cluster.feed("produce events", &lines(2_000..6_000));
+    until("a replica on a new node", || {
+        let used = replicas(&cluster, "events", &["ready", "open", "sealed"]);
+        used.concat().iter().any(|id| *id > 3)
     });
-    cluster.seam(["topic", "delete", "events"]);
-    until("segd-5 to be left out", || {
-        !cluster.seam(["nodes"]).contains("segd-5")
-    });
-    assert!(cluster.seam(["nodes", "--all"]).contains("segd-5"));
+
+    cluster.refuses("dev scale segd=2", &["3 replicas"]);
+    cluster.seam("dev scale segd=4 router=1");
+    assert!(status(&cluster, "segd-5").is_null() && status(&cluster, "router-2").is_null());
+    assert!(cluster.seam("consume events --from earliest") == lines(0..6_000));
+
+    // `seam nodes` lists the removed node while it has replicas, and then only with --all.
+    let is_dead = |node: Value| node["name"] == "segd-5" && node["state"] == "dead";
+    until("segd-5 to be declared dead", || nodes().any(is_dead));
+    cluster.seam("topic delete events");
+    until("segd-5 to go", || !cluster.seam("nodes").contains("segd-5"));
+    assert_contains(&cluster.seam("nodes --all"), &["segd-5"]);
 }
 
 #[test]
-fn a_reader_that_has_enough_ends_the_command_quietly() {
-    let cluster = Cluster::up(&["--metad", "1", "--segd", "3", "--router", "1"]);
-    cluster.seam(["topic", "create", "events"]);
-    cluster.feed(["produce", "events"], as_input(&lines(0, 5_000)));
-    let mut consume = cluster.command(["consume", "events", "--from", "earliest"]);
-    let mut child = consume
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("seam starts");
-    drop(child.stdout.take());
-    let output = child.wait_with_output().expect("seam ends");
-    assert!(
-        output.status.success() && output.stderr.is_empty(),
-        "{output:?}"
-    );
+fn commands_handle_closed_pipes_long_lines_and_interrupts() {
+    let cluster = Cluster::up(SMALL);
+    a_reader_that_has_enough_ends_the_command_quietly(&cluster);
     a_line_that_is_too_long_is_named(&cluster);
     an_interrupted_producer_finishes_and_says_so(&cluster);
     a_roll_is_awaited_and_explained(&cluster);
     a_producer_without_acks_ends_at_the_second_interrupt(&cluster);
 }
 
-/// `seam roll` returns when the roll is there to be explained.
-fn a_roll_is_awaited_and_explained(cluster: &Cluster) {
-    let rolled = cluster.json(&["roll", "typed"]);
-    let explained = cluster.json(&["roll", "explain", "typed"]);
-    assert_eq!(
-        (
-            &rolled["rolled"][0]["offset"],
-            &rolled["rolled"][0]["segment"]
-        ),
-        (&1.into(), &explained[0]["segment"])
-    );
-    assert_eq!(cluster.seam(["consume", "typed", "--from", "-1"]), "one\n");
-    until("a healthy cluster", || {
-        cluster.json(&["status"])["healthy"] == true
-    });
+/// Starts `seam` with three pipes and writes `input`. Returns its standard input, which stays open
+/// as a terminal would.
+fn start_piped(cluster: &Cluster, line: &str, input: &[u8]) -> (Background, ChildStdin) {
+    let mut command = cluster.command(line);
+    command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = Background::start(command.stdin(Stdio::piped()));
+    let mut stdin = child.0.stdin.take().expect("a pipe");
+    stdin.write_all(input).expect("written");
+    (child, stdin)
+}
+
+fn a_reader_that_has_enough_ends_the_command_quietly(cluster: &Cluster) {
+    cluster.seam("topic create events");
+    cluster.feed("produce events", &lines(0..5_000));
+    let (mut consumer, _stdin) = start_piped(cluster, "consume events --from earliest", b"");
+    drop(consumer.0.stdout.take());
+    let stderr = io::read_to_string(consumer.0.stderr.take().expect("a pipe")).expect("text");
+    assert_eq!((consumer.exit_code(), &*stderr), (Some(0), ""));
 }
 
 fn a_line_that_is_too_long_is_named(cluster: &Cluster) {
-    cluster.seam(["topic", "create", "long"]);
-    let input = cluster.scratch().join("long");
-    let produce = |line_bytes: usize, more: &[&str]| {
-        fs::write(
-            &input,
-            format!("first\n{}\nthird\n", "x".repeat(line_bytes)),
-        )
-        .expect("written");
-        let read = fs::File::open(&input).expect("there");
-        let mut command = cluster.command(["produce", "long"].iter().chain(more));
-        command.stdin(read).output().expect("seam runs")
-    };
-    // Longer than any record may be, and than the batch of this producer.
-    for (line_bytes, more, remedy) in [
-        (1 << 20, &[][..], "split it"),
-        (
-            3 << 10,
-            &["--max-batch-bytes", "2KiB"],
-            "raise max_batch_bytes",
-        ),
+    cluster.seam("topic create long");
+    let input = |bytes| format!("first\n{}\nthird\n", "x".repeat(bytes));
+    // The first line exceeds the record limit, the second this producer's batch limit.
+    for (bytes, flags, remedy) in [
+        (1 << 20, "", "split it"),
+        (3 << 10, "--max-batch-bytes 2KiB", "raise max_batch_bytes"),
     ] {
-        let output = produce(line_bytes, more);
-        let said = String::from_utf8(output.stderr).expect("text");
-        assert!(
-            !output.status.success() && said.contains("line 2") && said.contains(remedy),
-            "{said}"
-        );
-        assert!(
-            said.contains("stopped at line 2: nothing after it was sent"),
-            "{said}"
-        );
+        let output = cluster.run(&format!("produce long {flags}"), &input(bytes));
+        assert!(!output.status.success());
+        let expected = [remedy, "stopped at line 2: nothing after it was sent"];
+        assert_contains(&String::from_utf8_lossy(&output.stderr), &expected);
     }
-    // As long as help promises.
-    let output = produce(1_000_000, &[]);
-    assert!(output.status.success(), "{output:?}");
-    assert_eq!(read_all(cluster, "long").len(), 1 + 1 + 3);
+    // The help promises this length.
+    cluster.feed("produce long", &input(1_000_000));
+    let printed = cluster.seam("consume long --from earliest");
+    assert_eq!(printed.lines().count(), 1 + 1 + 3);
 }
 
-/// What it took is written, and its status is that of a command ended by Ctrl-C.
 fn an_interrupted_producer_finishes_and_says_so(cluster: &Cluster) {
-    cluster.seam(["topic", "create", "typed"]);
-    let mut produce = cluster.command(["produce", "typed"]);
-    let piped = produce
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped());
-    let mut child = piped.spawn().expect("seam starts");
-    child
-        .stdin
-        .as_mut()
-        .expect("a pipe")
-        .write_all(b"one\n")
-        .expect("taken");
-    // It watches for Ctrl-C before it reads.
-    until("the line to be written", || {
-        read_all(cluster, "typed") == ["one"]
-    });
-    let sent = Command::new("kill")
-        .args(["-INT", &child.id().to_string()])
-        .status()
-        .expect("kill(1) runs");
-    assert!(sent.success());
-    let output = {
-        // The pipe stays open meanwhile, as a terminal would.
-        let stdin = child.stdin.take();
-        let output = child.wait_with_output().expect("seam ends");
-        drop(stdin);
-        output
-    };
-    assert_eq!(output.status.code(), Some(130), "{output:?}");
-    assert!(
-        String::from_utf8_lossy(&output.stdout).contains("1 record to range 0"),
-        "{output:?}"
-    );
+    cluster.seam("topic create typed");
+    let (mut producer, _stdin) = start_piped(cluster, "produce typed", b"one\n");
+    // The producer installs its signal handlers before it reads.
+    until("the record", || cluster.seam("consume typed") == "one\n");
+    producer.signal(Signal::INT);
+    assert_eq!(producer.exit_code(), Some(130));
+    let stdout = io::read_to_string(producer.0.stdout.take().expect("a pipe"));
+    assert_contains(&stdout.expect("text"), &["1 record to range 0"]);
 }
 
-/// With two of three replicas frozen no ack comes: the first Ctrl-C says so, the second ends the
-/// command.
+/// `seam roll` returns only when `seam roll explain` can show the roll.
+fn a_roll_is_awaited_and_explained(cluster: &Cluster) {
+    let rolled = &cluster.json("roll typed")["rolled"][0];
+    let explained = &cluster.json("roll explain typed")[0];
+    assert_eq!(rolled["offset"], 1);
+    assert_eq!(rolled["segment"], explained["segment"]);
+    assert_eq!(cluster.seam("consume typed --from -1"), "one\n");
+    until("good health", || cluster.json("status")["healthy"] == true);
+}
+
+/// With both followers paused no ack comes. The first Ctrl-C reports that, and the second quits.
 fn a_producer_without_acks_ends_at_the_second_interrupt(cluster: &Cluster) {
-    cluster.seam(["topic", "create", "stuck"]);
-    let described = cluster.json(&["topic", "describe", "stuck"]);
-    let segments = described["ranges"][0]["segments"]
-        .as_array()
-        .expect("an array");
-    let head = segments
-        .iter()
-        .find(|segment| segment["state"] == "open")
-        .expect("a head");
-    let followers: Vec<String> = head["replicas"].as_array().expect("an array")[1..]
-        .iter()
-        .map(|id| format!("segd-{id}"))
-        .collect();
-    followers
-        .iter()
-        .for_each(|node| drop(cluster.seam(["dev", "pause", node])));
-    let mut produce = cluster.command(["produce", "stuck"]);
-    let piped = produce
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped());
-    let mut child = piped.spawn().expect("seam starts");
-    let mut stdin = child.stdin.take().expect("a pipe");
-    stdin.write_all(b"one\ntwo\n").expect("taken");
-    let mut said = BufReader::new(child.stderr.take().expect("a pipe")).lines();
-    until("it to watch for signals", || {
-        let status =
-            std::fs::read_to_string(format!("/proc/{}/status", child.id())).unwrap_or_default();
+    cluster.seam("topic create stuck");
+    for follower in &replicas(cluster, "stuck", &["open"])[0][1..] {
+        cluster.seam(&format!("dev pause segd-{follower}"));
+    }
+    let (mut producer, _stdin) = start_piped(cluster, "produce stuck", b"one\ntwo\n");
+    let mut stderr = BufReader::new(producer.0.stderr.take().expect("a pipe")).lines();
+    until("the handler for SIGTERM, which is installed last", || {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", producer.0.id()));
+        let status = status.unwrap_or_default();
         let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:"));
         let caught = caught.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
         caught.is_some_and(|mask| mask & (1 << 14) != 0)
     });
-    // Then it reads what it was given, which nothing outside shows.
+    // Nothing shows from outside when the producer has read its input.
     std::thread::sleep(Duration::from_secs(2));
-    let interrupt = || {
-        Command::new("kill")
-            .args(["-INT", &child.id().to_string()])
-            .status()
-            .expect("kill(1) runs")
-    };
-    assert!(interrupt().success());
-    let first = said.next().expect("a line").expect("text");
-    assert!(
-        first.contains("waiting for 2 acks; again to quit"),
-        "{first}"
-    );
-    assert!(interrupt().success());
-    let second = said.next().expect("a line").expect("text");
-    assert!(second.contains("2 records without an ack"), "{second}");
-    assert_eq!(child.wait().expect("seam ends").code(), Some(130));
-    drop(stdin);
-    followers
-        .iter()
-        .for_each(|node| drop(cluster.seam(["dev", "resume", node])));
+    for expected in [
+        "waiting for 2 acks; again to quit",
+        "2 records without an ack",
+    ] {
+        producer.signal(Signal::INT);
+        assert_contains(&stderr.next().expect("a line").expect("text"), &[expected]);
+    }
+    assert_eq!(producer.exit_code(), Some(130));
+    cluster.seam("dev resume segd");
 }

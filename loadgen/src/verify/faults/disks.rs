@@ -1,115 +1,68 @@
-//! Faults of disks: power that is lost, with what was not synced; a disk that lies, one that fails,
-//! one that is full or slow.
+//! Disk faults: power loss, and a disk that ignores syncs, fails, is full or is slow.
 
-use super::director::{Director, Played};
+use super::Attempt;
+use super::observe::{head, node_name};
 use crate::target::Observed;
+use anyhow::Result;
+use lab::{DiskFault, DiskReply, Lab};
 use std::time::Duration;
 
-/// How long a disk lies before the power is lost: the load goes on, and what is acked meanwhile is
-/// on the others alone.
-const LIE: Duration = Duration::from_millis(800);
-/// How much longer a slow disk takes for each write and each sync.
-const SLOW_MS: &str = "100";
-/// Room that is left on a disk that becomes full.
-const ROOM_BYTES: &str = "1000000";
+/// How long a disk ignores syncs before it loses power. The records acknowledged in this time
+/// survive only on the other replicas.
+const LYING_TIME: Duration = Duration::from_millis(800);
+pub const SLOW: DiskFault = DiskFault::Slow(Duration::from_millis(100));
+pub const NEARLY_FULL: DiskFault = DiskFault::Full {
+    free_bytes: 1_000_000,
+};
 
-impl<T: Observed> Director<T> {
-    async fn primary(&self, played: &mut Played) -> Result<(u64, String), String> {
-        let (segment, replicas) = self.head().await?;
-        played.segment = Some(segment);
-        Ok((
-            segment,
-            replicas
-                .into_iter()
-                .next()
-                .ok_or("a segment has a primary")?,
-        ))
-    }
-
-    pub(super) async fn lose_power(&self, played: &mut Played) -> Result<(), String> {
-        let (segment, name) = self.primary(played).await?;
-        self.power_loss(&name, played.kept, played).await?;
-        let signal = played.signal;
-        self.watch_recovery(segment, played).await;
-        self.survive(signal, played).await?;
-        self.restart(&name).await
-    }
-
-    /// Kills, and what the disks had not synced is gone. Where that was nothing, a plain kill would
-    /// have done the same.
-    pub(super) async fn power_loss(
-        &self,
-        name: &str,
-        seed: Option<u64>,
-        played: &mut Played,
-    ) -> Result<(), String> {
-        let (signal, lost) = self
-            .dev
-            .power_loss(name, seed)
-            .await
-            .map_err(|error| error.to_string())?;
-        played.hit(name, signal);
-        let kept = seed.map_or(String::new(), |seed| {
-            format!(", others kept by seed {seed}")
-        });
-        played
-            .notes
-            .push(format!("{name}: {lost} unsynced bytes lost{kept}"));
+impl<T: Observed> Attempt<'_, T> {
+    /// Kills `victim` and discards its unsynced data, or a random part of it if there is a `seed`.
+    /// Marks the attempt as missed if nothing was lost.
+    pub(super) fn power_loss(&mut self, victim: &str, seed: Option<u64>) -> Result<()> {
+        let replies = self.hit(victim, |lab| lab.power_loss(victim, seed))?;
+        let lost: u64 = replies.iter().map(DiskReply::lost_bytes).sum();
+        let kept = seed.map(|seed| format!(", others kept by seed {seed}"));
+        self.note(format!("{victim}: {lost} unsynced bytes lost") + &kept.unwrap_or_default());
         if lost == 0 {
-            played.missed = Some(format!("{name} had nothing to lose"));
+            self.outcome.missed = Some(format!("{victim} had no unsynced data"));
         }
         Ok(())
     }
 
-    /// The liar comes back only when the range has gone on without it: until then it might vote for
-    /// what it has forgotten, and nobody could tell.
-    pub(super) async fn lying_disk(&self, played: &mut Played) -> Result<(), String> {
-        let (_, name) = self.primary(played).await?;
-        let lying = self
-            .dev
-            .disk(&name, &["lie"])
-            .await
-            .map_err(|error| error.to_string())?;
-        played.hit(&name, lying);
-        self.await_ack(lying.heeded_us).await?;
-        tokio::time::sleep(LIE).await;
-        self.power_loss(&name, None, played).await?;
-        self.survive(played.signal, played).await?;
-        self.await_decided_without(&name).await?;
-        self.dev.heal().await.map_err(|error| error.to_string())?;
-        self.restart(&name).await
+    /// Applies [`Self::power_loss`] to the primary, and waits for the recovery.
+    pub(super) async fn primary_loses_power(&mut self, seed: Option<u64>) -> Result<()> {
+        let primary = &self.aim_at_head().await?[0];
+        self.power_loss(primary, seed)?;
+        self.await_recovery().await?;
+        self.survive().await
     }
 
-    /// A disk that refuses takes its node out of service until it is started again.
-    pub(super) async fn refusing_disk(
-        &self,
-        is_full: bool,
-        played: &mut Played,
-    ) -> Result<(), String> {
-        let (_, name) = self.primary(played).await?;
-        let fault = if is_full {
-            &["full", ROOM_BYTES][..]
-        } else {
-            &["fail"]
-        };
-        let signal = self
-            .dev
-            .disk(&name, fault)
-            .await
-            .map_err(|error| error.to_string())?;
-        played.hit(&name, signal);
-        self.hold(&name, played, self.dev.heal()).await?;
-        self.restart(&name).await
+    /// Makes the primary's disk ignore syncs and then lose power. The node stays down until no open
+    /// segment is on it, because it would answer a recovery without knowing what it has lost.
+    pub(super) async fn lying_disk(&mut self) -> Result<()> {
+        let primary = &self.aim_at_head().await?[0];
+        self.hit(primary, |lab| lab.break_disk(primary, DiskFault::Lie))?;
+        self.await_ack(self.outcome.time.effective_us).await?;
+        tokio::time::sleep(LYING_TIME).await;
+        self.power_loss(primary, None)?;
+        self.survive().await?;
+        let moved = self.await_segments("a head without the victim", |all| {
+            let open = all.iter().filter(|segment| segment.state == "open");
+            let mut replicas = open.flat_map(|segment| &segment.replicas);
+            (head(all).is_some() && replicas.all(|id| node_name(*id) != *primary)).then_some(())
+        });
+        moved.await
     }
 
-    pub(super) async fn slow_disk(&self, played: &mut Played) -> Result<(), String> {
-        let (_, name) = self.primary(played).await?;
-        let signal = self
-            .dev
-            .disk(&name, &["slow", SLOW_MS])
-            .await
-            .map_err(|error| error.to_string())?;
-        played.hit(&name, signal);
-        self.hold(&name, played, self.dev.heal()).await
+    /// Applies `fault` to the primary's disk for the hold time. Restarts the node after a full or
+    /// failing disk, which takes it out of service.
+    pub(super) async fn bad_disk(&mut self, fault: DiskFault) -> Result<()> {
+        let primary = &self.aim_at_head().await?[0];
+        self.hit(primary, |lab| lab.break_disk(primary, fault))?;
+        self.hold(Lab::heal).await?;
+        if !matches!(fault, DiskFault::Slow(_)) {
+            self.lab.restart(primary).await?;
+        }
+        Ok(())
     }
 }

@@ -1,198 +1,101 @@
-//! The faults, by name, and what each needs of a cluster.
+//! The kinds of faults, and their names on the command line.
 
+use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// One way to break a cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+/// One way to break a cluster. "The primary" is that of the loaded topic's head.
+///
+/// The order matters: process faults come first, then link faults, then disk faults.
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ValueEnum,
+)]
 #[serde(rename_all = "kebab-case")]
-pub enum Kind {
+pub enum FaultKind {
+    #[default]
     KillPrimary,
     KillFollower,
-    /// The primary of a candidate that was just reported ready.
+    /// Kills the primary of a candidate that has just become ready.
     KillReadySuccessor,
-    /// The primary of a segment that was just begun.
+    /// Kills the new primary right after a roll.
     KillBegunSuccessor,
-    /// The primary, and then the agent that recovers its segment, as soon as it is appointed.
+    /// Kills the primary, and then the recovery agent as soon as metad appoints it.
     KillAgent,
     KillMetadLeader,
-    /// Each router in turn.
+    /// Kills and restarts each router in turn.
     KillRouter,
-    /// Every process at once; then all are started.
+    /// Kills every process at once, and starts the cluster again.
     KillAll,
-    /// The primary is frozen, comes back, and finds that it is a zombie.
+    /// Freezes the primary and resumes it later, when it may have been replaced.
     PausePrimary,
-    /// A new authority and new certificates for everybody.
+    /// Replaces the CA and all certificates.
     RotateCerts,
-    /// Nothing reaches the primary, and nothing from it arrives.
+    /// Drops all packets to and from the primary.
     CutPrimary,
-    /// The primary is heard and hears nothing.
+    /// Drops all packets to the primary.
     DeafPrimary,
-    /// The primary hears and is heard by nobody.
+    /// Drops all packets from the primary.
     MutePrimary,
-    /// metad takes it for dead; its followers and routers do not.
+    /// metad declares the primary dead, while followers and routers still reach it.
     CutPrimaryFromMetad,
-    /// metad takes it for alive, and it can commit nothing.
+    /// The primary can commit nothing, while metad still sees it alive.
     CutPrimaryFromFollowers,
+    /// Drops all packets to and from metad's leader.
     CutMetadLeader,
-    /// Each packet may get lost, on every link.
+    /// Drops a tenth of the packets on every link.
     LosePackets,
-    /// The primary is frozen for half the time, while packets get lost.
+    /// `PausePrimary` during `LosePackets`.
     LossAndZombie,
-    /// The primary is killed, and what its disk had not synced is gone, or any part of it.
+    /// Kills the primary and discards all, or a random part, of its unsynced data.
     PowerLoss,
-    /// The same with every process at once.
+    /// `PowerLoss` for every process at once.
     PowerLossAll,
-    /// The primary's disk says that it syncs and does not; then the power is lost.
+    /// The primary's disk ignores syncs for a while and then loses power.
     LyingDisk,
-    /// The primary's disk has no room left, or much too little.
+    /// The primary's disk has only 1 MB left.
     FullDisk,
-    /// Writes and syncs of the primary's disk fail.
+    /// Writes and syncs on the primary's disk fail.
     FailingDisk,
-    /// Each write and each sync of the primary's disk takes much longer.
+    /// Each write and each sync on the primary's disk takes 100 ms longer.
     SlowDisk,
 }
 
-/// What a cluster must have been started with, for a fault to be possible.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Needs {
-    Processes,
-    /// `seam dev up --netns`.
-    Links,
-    /// `seam dev up --disks`.
-    Disks,
-}
-
-impl Kind {
-    /// In the order in which the words for many play them.
-    pub const ALL: [Kind; 24] = [
-        Kind::KillPrimary,
-        Kind::KillFollower,
-        Kind::KillReadySuccessor,
-        Kind::KillBegunSuccessor,
-        Kind::KillAgent,
-        Kind::KillMetadLeader,
-        Kind::KillRouter,
-        Kind::KillAll,
-        Kind::PausePrimary,
-        Kind::RotateCerts,
-        Kind::CutPrimary,
-        Kind::DeafPrimary,
-        Kind::MutePrimary,
-        Kind::CutPrimaryFromMetad,
-        Kind::CutPrimaryFromFollowers,
-        Kind::CutMetadLeader,
-        Kind::LosePackets,
-        Kind::LossAndZombie,
-        Kind::PowerLoss,
-        Kind::PowerLossAll,
-        Kind::LyingDisk,
-        Kind::FullDisk,
-        Kind::FailingDisk,
-        Kind::SlowDisk,
-    ];
-
-    /// As on the command line and in JSON.
-    pub fn name(self) -> &'static str {
-        match self {
-            Kind::KillPrimary => "kill-primary",
-            Kind::KillFollower => "kill-follower",
-            Kind::KillReadySuccessor => "kill-ready-successor",
-            Kind::KillBegunSuccessor => "kill-begun-successor",
-            Kind::KillAgent => "kill-agent",
-            Kind::KillMetadLeader => "kill-metad-leader",
-            Kind::KillRouter => "kill-router",
-            Kind::KillAll => "kill-all",
-            Kind::PausePrimary => "pause-primary",
-            Kind::RotateCerts => "rotate-certs",
-            Kind::CutPrimary => "cut-primary",
-            Kind::DeafPrimary => "deaf-primary",
-            Kind::MutePrimary => "mute-primary",
-            Kind::CutPrimaryFromMetad => "cut-primary-from-metad",
-            Kind::CutPrimaryFromFollowers => "cut-primary-from-followers",
-            Kind::CutMetadLeader => "cut-metad-leader",
-            Kind::LosePackets => "lose-packets",
-            Kind::LossAndZombie => "loss-and-zombie",
-            Kind::PowerLoss => "power-loss",
-            Kind::PowerLossAll => "power-loss-all",
-            Kind::LyingDisk => "lying-disk",
-            Kind::FullDisk => "full-disk",
-            Kind::FailingDisk => "failing-disk",
-            Kind::SlowDisk => "slow-disk",
-        }
+impl FaultKind {
+    /// Every kind, in the order of declaration.
+    pub fn all() -> &'static [Self] {
+        Self::value_variants()
     }
 
-    pub fn needs(self) -> Needs {
+    /// The group name that selects this kind on the command line: `links`, `disks`, or `all` for
+    /// the kinds that need nothing but processes.
+    pub(super) fn group(self) -> &'static str {
         match self {
-            Kind::KillPrimary
-            | Kind::KillFollower
-            | Kind::KillReadySuccessor
-            | Kind::KillBegunSuccessor
-            | Kind::KillAgent
-            | Kind::KillMetadLeader
-            | Kind::KillRouter
-            | Kind::KillAll
-            | Kind::PausePrimary
-            | Kind::RotateCerts => Needs::Processes,
-            Kind::CutPrimary
-            | Kind::DeafPrimary
-            | Kind::MutePrimary
-            | Kind::CutPrimaryFromMetad
-            | Kind::CutPrimaryFromFollowers
-            | Kind::CutMetadLeader
-            | Kind::LosePackets
-            | Kind::LossAndZombie => Needs::Links,
-            Kind::PowerLoss
-            | Kind::PowerLossAll
-            | Kind::LyingDisk
-            | Kind::FullDisk
-            | Kind::FailingDisk
-            | Kind::SlowDisk => Needs::Disks,
+            kind if kind >= Self::PowerLoss => "disks",
+            kind if kind >= Self::CutPrimary => "links",
+            _ => "all",
         }
-    }
-
-    /// All that need this.
-    pub fn needing(needs: Needs) -> impl Iterator<Item = Kind> {
-        Kind::ALL
-            .into_iter()
-            .filter(move |kind| kind.needs() == needs)
     }
 }
 
-impl fmt::Display for Kind {
+impl fmt::Display for FaultKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(self.name())
+        self.serialize(f)
     }
 }
 
-/// Words for many faults.
-const GROUPS: [(&str, Needs); 3] = [
-    ("all", Needs::Processes),
-    ("links", Needs::Links),
-    ("disks", Needs::Disks),
-];
-
-/// `kill-primary,kill-router`, or a word for many: `all` that need nothing but processes, `links`,
-/// `disks`. Errors name what would do.
-pub fn parse_kinds(text: &str) -> Result<Vec<Kind>, String> {
+/// Parses a comma-separated list of fault names and group names, such as `kill-router,links`.
+pub fn parse_kinds(text: &str) -> Result<Vec<FaultKind>, String> {
     let mut kinds = Vec::new();
     for word in text.split(',') {
-        let group = GROUPS.into_iter().find(|(name, _)| *name == word);
-        match Kind::ALL.into_iter().find(|kind| kind.name() == word) {
-            Some(kind) => kinds.push(kind),
-            None if group.is_some() => kinds.extend(
-                group
-                    .into_iter()
-                    .flat_map(|(_, needs)| Kind::needing(needs)),
-            ),
-            None => {
-                let names: Vec<&str> = Kind::ALL.into_iter().map(Kind::name).collect();
-                return Err(format!(
-                    "{word:?} is no fault; there are {}, and all, links and disks",
-                    names.join(", ")
-                ));
-            }
+        let all = FaultKind::all().iter();
+        let matches = |kind: &&FaultKind| kind.to_string() == word || kind.group() == word;
+        if !all.clone().any(|kind| matches(&kind)) {
+            let names = all.map(ToString::to_string).collect::<Vec<_>>().join(", ");
+            return Err(format!(
+                "unknown fault {word:?}: use all, links, disks, {names}"
+            ));
         }
+        kinds.extend(all.filter(matches));
     }
     Ok(kinds)
 }
@@ -202,24 +105,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_read_as_they_are_written() {
-        for kind in Kind::ALL {
-            assert_eq!(parse_kinds(kind.name()), Ok(vec![kind]));
-            assert_eq!(serde_json::to_value(kind).expect("a word"), kind.name());
+    fn names_and_groups_parse() {
+        let parse = |text: &str| parse_kinds(text).expect(text);
+        for kind in FaultKind::all() {
+            assert_eq!(parse(&kind.to_string()), [*kind]);
         }
-        assert_eq!(
-            parse_kinds("kill-router,kill-agent"),
-            Ok(vec![Kind::KillRouter, Kind::KillAgent])
-        );
-        assert_eq!(parse_kinds("all,links,disks"), Ok(Kind::ALL.to_vec()));
-        assert!(
-            parse_kinds("all")
-                .is_ok_and(|all| all.iter().all(|kind| kind.needs() == Needs::Processes))
-        );
-        assert!(
-            parse_kinds("kill-primry")
-                .expect_err("no such fault")
-                .contains("kill-primary, kill-follower")
-        );
+        let two = [FaultKind::KillRouter, FaultKind::KillAgent];
+        assert_eq!(parse("kill-router,kill-agent"), two);
+        assert_eq!(parse("all,links,disks"), FaultKind::all());
+        assert_eq!((parse("all").len(), parse("links").len()), (10, 8));
+        let error = parse_kinds("kill-primry").expect_err("a typo");
+        assert!(error.contains("kill-primary, kill-follower"), "{error}");
     }
 }

@@ -1,89 +1,54 @@
-//! Faults of the network: cables that are cut, both ways or one, and packets that get lost. All are
-//! healed after a while, and whoever was cut off comes back to a cluster that went on without it.
+//! Network faults: cut links and lost packets. Each is healed after a while, and the victim rejoins
+//! a cluster that has continued without it.
 
-use super::director::{Director, Played};
+use super::Attempt;
 use crate::target::Observed;
+use anyhow::Result;
+use lab::{Direction, Lab};
 
-/// Of a hundred packets, on every link. More would be a cut: TCP gives up.
-const LOST_PERCENT: u32 = 10;
+/// The share of packets lost on every link. With more, TCP gives up and the link is in effect cut.
+const LOSS_PERCENT: f64 = 10.0;
 
-/// Whom the primary is cut off from.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum From {
-    Everybody,
-    Metad,
-    Followers,
-}
-
-impl<T: Observed> Director<T> {
-    /// `way`: both, in or out.
-    pub(super) async fn cut_primary(
-        &self,
-        way: &str,
-        from: From,
-        played: &mut Played,
-    ) -> Result<(), String> {
-        let (segment, replicas) = self.head().await?;
-        let (name, followers) = replicas.split_first().ok_or("a segment has a primary")?;
-        played.segment = Some(segment);
-        let followers: Vec<&str> = followers.iter().map(String::as_str).collect();
-        let from = match from {
-            From::Everybody => &[][..],
-            From::Metad => &["metad"],
-            From::Followers => &followers,
-        };
-        let signal = self
-            .dev
-            .cut(name, from, way)
-            .await
-            .map_err(|error| error.to_string())?;
-        played.hit(name, signal);
-        self.hold(name, played, self.dev.heal()).await?;
-        // Cut off from some, it may go on for the others.
-        if from.is_empty() {
-            self.must_be_replaced(segment, played).await
-        } else {
-            Ok(())
-        }
+impl<T: Observed> Attempt<'_, T> {
+    /// Cuts the primary off from all peers, and expects another node to take over.
+    pub(super) async fn isolate_primary(&mut self, direction: Direction) -> Result<()> {
+        let primary = &self.aim_at_head().await?[0];
+        self.hit(primary, |lab| lab.cut(primary, &[], direction))?;
+        self.hold(Lab::heal).await?;
+        self.expect_takeover().await
     }
 
-    pub(super) async fn cut_metad_leader(&self, played: &mut Played) -> Result<(), String> {
-        let leader = self
-            .target
-            .status()
-            .await
-            .map_err(|error| error.to_string())?
-            .leader;
-        let (before, _) = self.head().await?;
-        played.segment = Some(before);
-        let signal = self
-            .dev
-            .cut(&leader, &[], "both")
-            .await
-            .map_err(|error| error.to_string())?;
-        played.hit(&leader, signal);
-        self.survive(signal, played).await?;
-        self.await_next_head(before).await?;
-        self.dev.heal().await.map_err(|error| error.to_string())
+    /// Cuts the primary off from some peers, both ways. `peers` gets the followers' names and
+    /// returns the patterns to cut.
+    pub(super) async fn cut_primary_from(
+        &mut self,
+        peers: fn(&[String]) -> Vec<String>,
+    ) -> Result<()> {
+        let replicas = self.aim_at_head().await?;
+        let (primary, peers) = (&replicas[0], peers(&replicas[1..]));
+        self.hit(primary, |lab| lab.cut(primary, &peers, Direction::Both))?;
+        self.hold(Lab::heal).await
     }
 
-    pub(super) async fn lose_packets(&self, played: &mut Played) -> Result<(), String> {
-        let signal = self
-            .dev
-            .lose_packets(LOST_PERCENT)
-            .await
-            .map_err(|error| error.to_string())?;
-        played.hit("all", signal);
-        self.hold("all", played, self.dev.heal()).await
+    /// Isolates metad's leader until a roll shows that there is a new one.
+    pub(super) async fn cut_metad_leader(&mut self) -> Result<()> {
+        let leader = self.injector.target.status().await?.leader;
+        self.aim_at_head().await?;
+        self.hit(&leader, |lab| lab.cut(&leader, &[], Direction::Both))?;
+        self.survive().await?;
+        self.await_roll().await.map(drop)
     }
 
-    pub(super) async fn loss_and_zombie(&self, played: &mut Played) -> Result<(), String> {
-        self.dev
-            .lose_packets(LOST_PERCENT)
-            .await
-            .map_err(|error| error.to_string())?;
-        // The zombie wakes up while packets still get lost: that ends with the repair.
-        self.pause_primary(played).await?;
-        self.await_ack(self.clock.now_us()).await
+    /// Drops a share of the packets on every link for the hold time.
+    pub(super) async fn lose_packets(&mut self) -> Result<()> {
+        self.hit("all", |lab| lab.lose_packets("all", LOSS_PERCENT))?;
+        self.hold(Lab::heal).await
+    }
+
+    /// Pauses and resumes the primary while packets are lost. The loss lasts until the repair.
+    pub(super) async fn pause_primary_during_loss(&mut self) -> Result<()> {
+        self.lab.lose_packets("all", LOSS_PERCENT)?;
+        self.pause_primary().await?;
+        self.await_ack(self.now_us()).await
     }
 }

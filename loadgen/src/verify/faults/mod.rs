@@ -1,16 +1,218 @@
-//! Things that go wrong, on purpose, in a local cluster: what they are, how they are done, and
-//! waiting until all is well again.
+//! Injects faults into a local cluster under load, one at a time: pick a victim, break it, watch
+//! the cluster cope, undo the damage, and wait until the cluster is healthy. Every wait has a time
+//! limit, and a timeout counts as a failure of that fault.
 
-mod dev;
-mod director;
 mod disks;
-mod held;
 mod kind;
 mod links;
-mod tries;
-mod victims;
-mod whole;
+mod observe;
+mod outcome;
+mod processes;
 
-pub use dev::{Dev, DevError, Process, Signal};
-pub use director::{Director, Played};
-pub use kind::{Kind, Needs, parse_kinds};
+pub use kind::{FaultKind, parse_kinds};
+pub use outcome::{FaultOutcome, FaultTime};
+
+use crate::clock::Clock;
+use crate::target::Observed;
+use crate::verify::live::Live;
+use anyhow::{Context, Result, bail, ensure};
+use lab::{Direction, DiskFault, Lab, ProcessState, Role, Signal};
+use parking_lot::Mutex;
+use rand::{RngExt, rngs::SmallRng};
+use std::{path::Path, sync::Arc, time::Duration};
+use tokio::time::{Instant, sleep_until, timeout};
+
+/// The cluster must replace a paused or unreachable primary within this time.
+const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Opens the local cluster in `dir`, the `[dev] dir` of the client settings. Fails if there is
+/// none, or if it lacks the `--netns` or `--disks` that one of `kinds` needs.
+pub fn open_lab(dir: Option<&Path>, kinds: &[FaultKind]) -> Result<Lab> {
+    let lab = Lab::at(dir.context("faults need a local cluster, started with `seam dev up`")?)?;
+    let topology = lab.topology()?;
+    for kind in kinds {
+        let flag = match kind.group() {
+            "links" if topology.netns.is_none() => "--netns",
+            "disks" if !topology.disks => "--disks",
+            _ => continue,
+        };
+        bail!("{kind} needs a cluster started with `seam dev up {flag}`, as root");
+    }
+    Ok(lab)
+}
+
+/// Breaks a local cluster while a topic is under load.
+pub struct FaultInjector<T> {
+    /// The client through which the injector observes the cluster.
+    pub target: Arc<T>,
+    /// Controls the cluster's processes, links and disks.
+    pub lab: Lab,
+    /// The topic under load. Victims are chosen from its first range.
+    pub topic: String,
+    pub clock: Clock,
+    /// The current progress of the load's producers and tails.
+    pub live: Arc<Live>,
+    /// The time limit for each wait.
+    pub timeout: Duration,
+    /// How long a lasting fault (a pause, cut, packet loss or bad disk) stays in place.
+    pub hold: Duration,
+    /// Whether a lasting fault stays beyond `hold` until appends are acknowledged again. If not,
+    /// the victim may return before another node has taken over.
+    pub until_survived: bool,
+    /// The source of all random choices, seeded so that a run can be repeated.
+    pub random: Mutex<SmallRng>,
+}
+
+impl<T: Observed> FaultInjector<T> {
+    /// Returns the next number from `random`.
+    pub fn draw(&self) -> u64 {
+        self.random.lock().random()
+    }
+
+    /// Injects one fault and repairs the cluster. Retries a fault that missed its moment.
+    pub async fn inject(&self, kind: FaultKind) -> FaultOutcome {
+        // One draw per fault, so that a seed means the same however many attempts a fault takes.
+        let drawn = self.draw();
+        let power_loss_seed = drawn.is_multiple_of(2).then_some(drawn >> 32);
+        let attempt = async || {
+            let outcome = FaultOutcome {
+                kind,
+                ..FaultOutcome::default()
+            };
+            let attempt = Attempt {
+                injector: self,
+                lab: &self.lab,
+                outcome,
+            };
+            attempt.run(power_loss_seed).await
+        };
+        outcome::retry_misses(attempt).await
+    }
+}
+
+/// One attempt to inject a fault.
+struct Attempt<'a, T> {
+    injector: &'a FaultInjector<T>,
+    lab: &'a Lab,
+    /// What has happened so far.
+    outcome: FaultOutcome,
+}
+
+impl<T: Observed> Attempt<'_, T> {
+    /// Breaks the cluster and, even after a failure, repairs it. With a `seed`, a power loss keeps
+    /// a random part of the unsynced data.
+    async fn run(mut self, seed: Option<u64>) -> FaultOutcome {
+        let injected = match self.outcome.kind {
+            FaultKind::KillPrimary => self.kill_primary().await,
+            FaultKind::KillFollower => self.kill_follower().await,
+            FaultKind::KillReadySuccessor => self.kill_ready_successor().await,
+            FaultKind::KillBegunSuccessor => self.kill_begun_successor().await,
+            FaultKind::KillAgent => self.kill_agent().await,
+            FaultKind::KillMetadLeader => self.kill_metad_leader().await,
+            FaultKind::KillRouter => self.kill_routers().await,
+            FaultKind::KillAll | FaultKind::PowerLossAll => self.kill_all(seed).await,
+            FaultKind::PausePrimary => self.pause_primary().await,
+            FaultKind::RotateCerts => self.rotate_certificates().await,
+            FaultKind::CutPrimary => self.isolate_primary(Direction::Both).await,
+            FaultKind::DeafPrimary => self.isolate_primary(Direction::In).await,
+            FaultKind::MutePrimary => self.isolate_primary(Direction::Out).await,
+            FaultKind::CutPrimaryFromMetad => self.cut_primary_from(|_| vec!["metad".into()]).await,
+            FaultKind::CutPrimaryFromFollowers => self.cut_primary_from(<[_]>::to_vec).await,
+            FaultKind::CutMetadLeader => self.cut_metad_leader().await,
+            FaultKind::LosePackets => self.lose_packets().await,
+            FaultKind::LossAndZombie => self.pause_primary_during_loss().await,
+            FaultKind::PowerLoss => self.primary_loses_power(seed).await,
+            FaultKind::LyingDisk => self.lying_disk().await,
+            FaultKind::FullDisk => self.bad_disk(disks::NEARLY_FULL).await,
+            FaultKind::FailingDisk => self.bad_disk(DiskFault::Fail).await,
+            FaultKind::SlowDisk => self.bad_disk(disks::SLOW).await,
+        };
+        let repaired = self.repair().await;
+        let healthy = self.await_healthy().await;
+        self.outcome.healthy_us = healthy.is_ok().then(|| self.now_us());
+        for result in [injected, repaired, healthy] {
+            let failure = result.err().map(|error| format!("{error:#}"));
+            self.outcome.failures.extend(failure);
+        }
+        self.outcome
+    }
+
+    fn now_us(&self) -> u64 {
+        self.injector.clock.now_us()
+    }
+
+    fn note(&mut self, note: String) {
+        self.outcome.notes.push(note);
+    }
+
+    /// Runs `action`, and records `victim` and the time that the action took.
+    fn hit<R>(&mut self, victim: &str, action: impl FnOnce(&Lab) -> Result<R>) -> Result<R> {
+        let started_us = self.now_us();
+        let result = action(self.lab)?;
+        self.record_hit(victim, started_us);
+        Ok(result)
+    }
+
+    /// Records that an action against `victim` has taken effect now.
+    fn record_hit(&mut self, victim: &str, started_us: u64) {
+        if self.outcome.victims.is_empty() {
+            self.outcome.time = FaultTime {
+                started_us,
+                effective_us: self.now_us(),
+            };
+        }
+        if !self.outcome.victims.iter().any(|known| known == victim) {
+            self.outcome.victims.push(victim.to_owned());
+        }
+    }
+
+    /// Waits for the ack of a record that was sent after the fault took effect.
+    async fn survive(&mut self) -> Result<()> {
+        self.survive_since(self.outcome.time.effective_us).await
+    }
+
+    async fn survive_since(&mut self, since_us: u64) -> Result<()> {
+        self.await_ack(since_us).await?;
+        self.outcome.survived_us = Some(self.now_us());
+        Ok(())
+    }
+
+    /// Keeps a lasting fault in place for the configured time, and then ends it with `undo`.
+    async fn hold<R>(&mut self, undo: impl FnOnce(&Lab) -> Result<R>) -> Result<()> {
+        let mut limit = self.injector.hold;
+        let earliest_end = Instant::now() + limit;
+        if self.injector.until_survived {
+            limit = limit.max(TAKEOVER_TIMEOUT);
+        }
+        let survived = timeout(limit, self.survive()).await;
+        sleep_until(earliest_end).await;
+        undo(self.lab)?;
+        survived.unwrap_or_else(|_| {
+            ensure!(limit < TAKEOVER_TIMEOUT, "no node took over in {limit:?}");
+            self.note("the victim was back before another node took over".into());
+            Ok(())
+        })
+    }
+
+    /// Heals links and disks, resumes paused processes and restarts those that are down.
+    async fn repair(&self) -> Result<()> {
+        let processes = self.lab.processes()?;
+        for disk in processes.iter().filter(|one| one.role == Role::Baddisk) {
+            if disk.state()? != ProcessState::Running {
+                self.lab.restart(&disk.name).await?;
+            }
+        }
+        self.lab.heal()?;
+        for process in &processes {
+            if process.state()? == ProcessState::Paused {
+                self.lab.signal(&process.name, Signal::Resume)?;
+            }
+        }
+        for process in &processes {
+            if !process.state()?.is_alive() {
+                self.lab.restart(&process.name).await?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -2,11 +2,10 @@
 //! client, and puts it back.
 
 use crate::args::Global;
-use crate::dev::drain;
-use crate::dev::ready::Progress;
 use crate::output::Out;
 use crate::session;
 use anyhow::{Context, Result};
+use lab::{Progress, drain};
 use seamlog::{Admin, NodeInfo};
 use serde_json::json;
 
@@ -16,9 +15,9 @@ pub async fn drain(name: &str, global: &Global, out: &mut Out) -> Result<()> {
     let admin = session::open(global)?.admin();
     let (node, others) = session::with_hint(global, find(&admin, name)).await?;
     let topics = admin.list_topics().await?;
-    drain::refuse_if_too_few(&topics, others)?;
-    drain::run(&admin, &[node.id], &Progress::new()).await?;
-    let stay = drain::thinned(&admin.list_topics().await?, &[node.id]);
+    drain::ensure_enough_nodes(&topics, others)?;
+    drain::run(&admin, &[node.id], &Progress::on_stderr()).await?;
+    let stay = drain::segments_on(&admin.list_topics().await?, &[node.id]);
     let mut text = format!("{name} is drained: it takes no writes and gets no new segments\n");
     if stay > 0 {
         let segments = crate::units::count(stay as u64, "sealed segment");

@@ -1,0 +1,76 @@
+//! Runs `loadgen verify` while links are cut or lossy, and while disks lose power, ignore syncs or
+//! fill up. `SEAM_FULL` adds the remaining faults. These tests need root, and fail without it,
+//! because a skipped test would prove nothing.
+
+use crate::faults::{assert_recovered, verify};
+use crate::rig::{Cluster, array, assert_contains, short_or_full, until};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+const BREAKABLE: &str = "--netns --disks";
+/// A load that fills the journal, or a nearly full disk, within seconds.
+const HEAVY: &str = "--rate 400 --record-bytes 16KiB";
+
+#[test]
+fn a_primary_that_is_cut_off_both_ways_or_one_costs_nothing() {
+    let more = ",deaf-primary,cut-primary-from-metad,cut-primary-from-followers,cut-metad-leader";
+    let faults = format!("cut-primary,mute-primary{}", short_or_full("", more));
+    let flags = format!("--rate 300 --pause-s {}", short_or_full(5, 30));
+    assert_recovered(&verify(&Cluster::up(BREAKABLE), &faults, &flags));
+}
+
+#[test]
+fn lost_packets_and_a_zombie_at_once_cost_nothing() {
+    let faults = short_or_full("loss-and-zombie", "lose-packets,loss-and-zombie");
+    let flags = format!("--rate 300 --pause-s {}", short_or_full(8, 30));
+    assert_recovered(&verify(&Cluster::up(BREAKABLE), faults, &flags));
+}
+
+/// Regression test: segment files vanished in a power loss because their directory was never
+/// synced, after the journal had dropped their records. That needs a heavy load, and a seed with
+/// which `power-loss-all` keeps no unsynced data.
+#[test]
+fn lost_power_and_a_disk_that_lied_take_nothing_that_was_acked() {
+    let faults = "slow-disk,lying-disk,power-loss,power-loss-all";
+    let rounds = short_or_full(1, 10);
+    let flags = format!("{HEAVY} --segment-bytes 8MiB --pause-s 10 --seed 1 --rounds {rounds}");
+    let report = verify(&Cluster::up(BREAKABLE), faults, &flags);
+    for row in &array(&report["faults"])[1..4] {
+        let notes = row["notes"].to_string();
+        assert_contains(&notes, &[" unsynced bytes lost"]);
+        assert!(!notes.contains(": 0 unsynced"), "{notes}");
+    }
+    let notes = report["faults"][3]["notes"].to_string();
+    assert!(notes.contains("all: ") && !notes.contains("kept by seed"));
+}
+
+#[test]
+fn a_full_disk_is_left_and_taken_back_into_use() {
+    let cluster = Cluster::up(BREAKABLE);
+    let faults = short_or_full("full-disk", "full-disk,failing-disk,slow-disk");
+    let pause_s = short_or_full(10, 30);
+    let flags = format!("{HEAVY} --segment-bytes 16MiB --min-rolls 2 --pause-s {pause_s}");
+    verify(&cluster, faults, &flags);
+    let logs = cluster.seam("dev logs segd -n 100000");
+    assert!(logs.contains("No space left on device"), "no disk was full");
+}
+
+#[test]
+fn what_a_killed_cluster_left_goes_with_the_next() {
+    // Three services and two disks run, in a namespace for each service and the hub.
+    let cluster = Cluster::up("--netns --disks --metad 1 --segd 1 --router 1");
+    let left = cluster.footprint.clone();
+    let counts = [left.processes(), left.networks(), left.mounts()].map(|all| all.len());
+    assert_eq!(counts, [5, 4, 2], "{:#?}", left.all());
+
+    // Without its topology the cluster cannot be removed, and that fails its test.
+    std::fs::remove_file(cluster.lab.topology_file()).expect("removed");
+    let panic = catch_unwind(AssertUnwindSafe(|| drop(cluster))).expect_err("leftovers fail");
+    let message = panic.downcast::<String>().expect("a message");
+    assert_eq!(left.networks().len(), 4);
+    for network in left.networks() {
+        assert_contains(&message, &[&network, "segd"]);
+    }
+
+    let _next = Cluster::up("--netns --metad 1 --segd 1 --router 1");
+    until("the leftovers to be removed", || left.all().is_empty());
+}

@@ -1,0 +1,56 @@
+//! Shows the progress of a long operation on standard error.
+
+use std::io::{IsTerminal, Write, stderr};
+use std::{cell::RefCell, time::Instant};
+
+/// A status line with the elapsed time. A terminal gets one line that is rewritten, and erased on
+/// drop; a file or pipe gets a new line whenever the text changes.
+pub struct Progress {
+    /// When the operation began. `None` turns all output off.
+    began: Option<Instant>,
+    /// The text shown last; empty if none is showing.
+    shown: RefCell<String>,
+}
+
+impl Progress {
+    /// Starts the clock. Prints nothing yet.
+    pub fn on_stderr() -> Self {
+        Progress {
+            began: Some(Instant::now()),
+            shown: RefCell::default(),
+        }
+    }
+
+    /// Returns a `Progress` that never prints.
+    pub fn silent() -> Self {
+        Progress {
+            began: None,
+            shown: RefCell::default(),
+        }
+    }
+
+    /// Sets the status line to `text`. Ignores write errors.
+    pub(crate) fn show(&self, text: &str) {
+        let Some(began) = self.began else { return };
+        let line = format!("{:5.1} s  {text}", began.elapsed().as_secs_f64());
+        let has_changed = self.shown.replace(text.to_owned()) != text;
+        if stderr().is_terminal() {
+            let _ = write!(stderr(), "\r\x1b[K{line}");
+        } else if has_changed {
+            let _ = writeln!(stderr(), "{line}");
+        }
+    }
+
+    /// Erases the status line from a terminal.
+    pub(crate) fn clear(&self) {
+        if !self.shown.take().is_empty() && stderr().is_terminal() {
+            let _ = write!(stderr(), "\r\x1b[K");
+        }
+    }
+}
+
+impl Drop for Progress {
+    fn drop(&mut self) {
+        self.clear();
+    }
+}

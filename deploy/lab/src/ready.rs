@@ -1,0 +1,149 @@
+//! Waits until services work: a metad member knows a leader, a segd node is live in metad's view, a
+//! router answers. Members and routers are asked directly, because the SDK would route around a
+//! process that is down.
+
+use crate::{Lab, Process, ProcessState, Progress, Role, Service};
+use anyhow::{Context, Result, anyhow, bail, ensure};
+use seam_grpc::{StatusRequest, admin_client::AdminClient};
+use seam_transport::stream::{FrameReader, FrameWriter, open_bi};
+use seam_transport::{TlsMaterial, grpc, quic};
+use seam_wire::frame::Frame;
+use seam_wire::msg::{FromRouter, ToRouter};
+use seamlog::{Client, ErrorCode, QuicConfig};
+use std::pin::Pin;
+use std::time::{Duration, Instant};
+
+/// How long restarted or added processes may take to be ready.
+pub const TIMEOUT: Duration = Duration::from_secs(60);
+/// The time limit for one request to a service, handshake included.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// A router that does not listen yet never answers a dial, so the probe redials after this time.
+const DIAL_TIMEOUT: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Asks the services of a cluster whether they are ready, with the client's certificate.
+pub struct Probe {
+    pub client: Client,
+    tls: TlsMaterial,
+    /// All metad members, to tell whether a majority is running.
+    members: Vec<Process>,
+    /// A segd node is ready only with a higher incarnation than this; 0 accepts any.
+    old_incarnation: u64,
+}
+
+impl Lab {
+    /// Returns a probe that has not connected yet.
+    pub(crate) fn probe(&self) -> Result<Probe> {
+        let mut config = self.client_config()?;
+        config.request_timeout_ms = REQUEST_TIMEOUT.as_millis() as u64;
+        Ok(Probe {
+            tls: TlsMaterial::load(&config.tls)?,
+            client: Client::connect(config)?,
+            members: self.select("metad")?,
+            old_incarnation: 0,
+        })
+    }
+}
+
+impl Probe {
+    /// Remembers the incarnation of a segd node that is about to restart, because metad may still
+    /// list the old one as live afterwards. Does nothing for other roles.
+    pub async fn expect_restart(&mut self, process: &Process) {
+        if process.role == Role::Segd {
+            let nodes = self.client.admin().list_nodes().await.unwrap_or_default();
+            let node = nodes.iter().find(|node| node.name == process.name);
+            self.old_incarnation = node.map_or(0, |node| node.incarnation);
+        }
+    }
+
+    /// Waits until each of `processes` has been ready once. Fails with the end of the relevant log
+    /// if a process exits or the time runs out.
+    pub async fn await_ready(
+        &self,
+        processes: &[Process],
+        timeout: Duration,
+        progress: &Progress,
+    ) -> Result<()> {
+        let deadline = Instant::now() + timeout;
+        for process in processes {
+            while let Err(error) = self.check(process).await {
+                for other in processes {
+                    if !other.state()?.is_alive() {
+                        bail!("{} ended\n{}", other.name, other.log_tail());
+                    }
+                }
+                let waiting = match process.role {
+                    Role::Metad => "waiting until metad elects a leader".to_owned(),
+                    _ => format!("waiting until {} is ready", process.name),
+                };
+                progress.show(&waiting);
+                if Instant::now() >= deadline {
+                    let (name, log) = (&process.name, process.log_tail());
+                    bail!("not ready after {timeout:?}: {waiting} ({name}: {error:#})\n{log}");
+                }
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+        }
+        progress.clear();
+        Ok(())
+    }
+
+    /// Asks once. The relay and the disks are ready as soon as they have started.
+    ///
+    /// The future is boxed so that its gRPC and QUIC code is compiled here, not in every caller.
+    fn check<'a>(&'a self, process: &'a Process) -> Pin<Box<dyn Future<Output = Result<()>> + 'a>> {
+        let answer = tokio::time::timeout(REQUEST_TIMEOUT, async {
+            match (&process.service, process.role) {
+                (None, _) => Ok(()),
+                (Some(member), Role::Metad) => self.check_metad(member).await,
+                (Some(node), Role::Segd) => self.check_segd(node).await,
+                (Some(router), _) => self.check_router(router).await,
+            }
+        });
+        Box::pin(async { answer.await.context("no answer")? })
+    }
+
+    async fn check_metad(&self, member: &Service) -> Result<()> {
+        let addr = member.dial_addr().to_string();
+        let channel = grpc::channel(&addr, &member.name(), &self.tls, &Default::default())?;
+        let status = AdminClient::new(channel).status(StatusRequest {}).await;
+        let status = status.map_err(|error| anyhow!(grpc::root_cause(&error)))?;
+        // Without a running majority no leader can be elected, so any answer must do.
+        let is_running = |member: &&Process| matches!(member.state(), Ok(ProcessState::Running));
+        let has_majority = self.members.iter().filter(is_running).count() * 2 > self.members.len();
+        let has_leader = !status.into_inner().leader.is_empty();
+        ensure!(has_leader || !has_majority, "the member knows no leader");
+        Ok(())
+    }
+
+    async fn check_segd(&self, service: &Service) -> Result<()> {
+        let nodes = self.client.admin().list_nodes().await?;
+        let node = nodes.iter().find(|node| node.id == service.id);
+        let node = node.filter(|node| node.incarnation > self.old_incarnation);
+        let state = &node.context("the node has not registered")?.state;
+        ensure!(state == "live", "metad lists the node as {state}");
+        Ok(())
+    }
+
+    /// Asks for a topic that does not exist. Only a router that has the metadata can say so.
+    async fn check_router(&self, router: &Service) -> Result<()> {
+        let endpoint = quic::client_endpoint(&self.tls, &QuicConfig::default())?;
+        let addr = router.listen.to_string();
+        let connection = quic::connect(&endpoint, &addr, &router.name(), DIAL_TIMEOUT).await?;
+        let (send, receive) = open_bi(&connection, REQUEST_TIMEOUT).await?;
+        let request = ToRouter::Offsets {
+            topic: "seam.dev.probe".to_owned(),
+            range_index: 0,
+        };
+        let mut writer = FrameWriter::new(send);
+        writer.write(&Frame::new(request)).await?;
+        writer.finish()?;
+        let answer = FrameReader::new(receive).read::<FromRouter>().await;
+        quic::close(&connection, quic::code::DONE, "done");
+        match answer?.context("the router closed the stream")?.msg {
+            FromRouter::Error { error } if error.code != ErrorCode::UnknownTopic => bail!(error),
+            FromRouter::Error { .. } | FromRouter::Offsets { .. } => Ok(()),
+            other => bail!("unexpected answer: {other:?}"),
+        }
+    }
+}

@@ -1,0 +1,182 @@
+//! Tests of a cluster's topology and files. No process is started.
+
+use crate::files::{read, read_toml, write_toml};
+use crate::{ClusterOptions, Lab, Process, Role, ScaleTarget, Topology, relay::RelayConfig};
+use anyhow::Result;
+use clap::{Args, FromArgMatches};
+use std::{collections::BTreeSet, fs, os::unix::fs::PermissionsExt, path::Path};
+use toml::Table;
+
+/// Plans a cluster from flags of `seam dev up`.
+fn plan(flags: &str) -> Result<Topology> {
+    let command = ClusterOptions::augment_args(clap::Command::new("up").no_binary_name(true));
+    let matches = command.try_get_matches_from(flags.split_whitespace())?;
+    Topology::plan(&ClusterOptions::from_arg_matches(&matches)?)
+}
+
+/// Plans a cluster and writes all its files to a temporary directory.
+fn written(flags: &str) -> Result<(tempfile::TempDir, Lab, Topology)> {
+    let dir = tempfile::tempdir()?;
+    let (lab, topology) = (Lab::at(&dir.path().join("cluster"))?, plan(flags)?);
+    lab.create_dirs()?;
+    write_toml(&lab.topology_file(), &topology)?;
+    assert_eq!(lab.topology()?, topology);
+    lab.write_service_files(&topology)?;
+    lab.write_client_file()?;
+    Ok((dir, lab, topology))
+}
+
+fn names(processes: Vec<Process>) -> String {
+    Vec::from_iter(processes.into_iter().map(|process| process.name)).join(" ")
+}
+
+#[track_caller]
+fn assert_fails<T: std::fmt::Debug>(result: Result<T>, message: &str) {
+    let error = format!("{:#}", result.expect_err(message));
+    assert!(error.contains(message), "{error}");
+}
+
+#[test]
+fn a_name_a_role_or_all_select_processes() -> Result<()> {
+    let (_dir, lab, _) = written("")?;
+    let all = "metad-1 metad-2 metad-3 segd-1 segd-2 segd-3 segd-4 segd-5 router-1 router-2";
+    assert_eq!(names(lab.processes()?), format!("relay {all}"));
+    assert_eq!(names(lab.select("all")?), all);
+    assert_eq!(names(lab.select("metad")?), "metad-1 metad-2 metad-3");
+    assert_eq!(names(lab.select("segd-3")?), "segd-3");
+    assert_eq!(names(lab.select("relay")?), "relay");
+    assert_fails(lab.select("segd-9"), all);
+    Ok(())
+}
+
+#[test]
+fn new_nodes_get_the_lowest_free_ids_alternating_domains_and_unused_ports() -> Result<()> {
+    let mut topology = plan("")?;
+    topology.services.retain(|node| node.name() != "segd-2");
+    topology.grow(Role::Segd, 6)?;
+    let nodes = || topology.of(Role::Segd);
+    assert!(nodes().map(|node| node.id).eq([1, 3, 4, 5, 2, 6]));
+    let racks = [1, 3, 1, 2, 2, 3].map(|rack| Some(format!("rack-{rack}")));
+    assert!(nodes().map(|node| node.domain.clone()).eq(racks));
+    let distinct = BTreeSet::from_iter(topology.addresses());
+    assert_eq!(distinct.len(), 3 * 3 + 6 * 2 + 2 * 2);
+    Ok(())
+}
+
+#[test]
+fn a_breakable_cluster_has_disks_and_addresses_of_its_own_and_no_relay() -> Result<()> {
+    let (_dir, lab, mut topology) = written("--netns --disks --metad 1 --segd 2 --router 1")?;
+    let services = "metad-1 segd-1 segd-2 router-1";
+    let all = format!("disk-metad-1 disk-segd-1 disk-segd-2 {services}");
+    assert_eq!(names(lab.processes()?), all);
+    assert_eq!(names(lab.select("all")?), services);
+    assert_eq!(names(lab.select("segd")?), "segd-1 segd-2");
+    topology.grow(Role::Segd, 3)?;
+    let mut hosts = BTreeSet::new();
+    for service in topology.services {
+        let name = service.name();
+        assert!(hosts.insert(service.listen.ip()), "{name} shares its host");
+        assert!(service.netns.is_some_and(|netns| netns.ends_with(&name)));
+    }
+    Ok(())
+}
+
+#[test]
+fn invalid_counts_are_refused_with_a_remedy() -> Result<()> {
+    assert_fails(plan("--metad 2"), "--metad must be odd");
+    assert_fails(plan("--segd 0"), "--segd must be 1 to 64");
+    assert_fails(plan("--router 65"), "--router must be 1 to 64");
+    let target = str::parse::<ScaleTarget>;
+    assert_eq!(target("segd=7")?, ScaleTarget::Segd(7));
+    assert_eq!(target("router=3")?, ScaleTarget::Router(3));
+    assert_fails(target("metad=1"), "seam dev up --metad 1");
+    assert_fails(target("relay=2"), "scale segd or router");
+    assert_fails(target("segd=0"), "1 to 64");
+    assert_fails(target("segd"), "ROLE=COUNT");
+    Ok(())
+}
+
+#[test]
+fn everybody_dials_metad_through_the_relay_and_a_member_dials_itself_directly() -> Result<()> {
+    let (_dir, lab, topology) = written("")?;
+    let relay: RelayConfig = read_toml(&lab.config_file("relay"))?;
+    for (index, member) in topology.of(Role::Metad).enumerate() {
+        let link = &relay.links[index];
+        assert!(link.target == member.listen && Some(link.listen) == member.relay);
+        let files = topology
+            .services
+            .iter()
+            .map(|service| lab.config_file(&service.name()));
+        for path in files.chain([lab.client_file()]) {
+            let file: Table = read_toml(&path)?;
+            let members = file.get("members").unwrap_or_else(|| &file["metad"]);
+            let is_own = path == lab.config_file(&member.name());
+            let addr = if is_own { link.target } else { link.listen };
+            assert_eq!(members[index]["addr"], addr.to_string().into(), "{path:?}");
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn the_files_hold_what_the_services_ask_for() -> Result<()> {
+    let (_dir, lab, _) = written("")?;
+    let segd: Table = read_toml(&lab.config_file("segd-2"))?;
+    assert_eq!(segd["id"], 2.into());
+    assert_eq!(segd["name"], "segd-2".into());
+    assert_eq!(segd["domain"], "rack-2".into());
+    assert_eq!(segd["quic"]["max_mtu"], 6500.into());
+    for (name, keys) in [
+        ("segd-2", "id domain data_dir metad quic"),
+        ("metad-1", "id data_dir members"),
+        ("router-1", "metad quic"),
+    ] {
+        let file: Table = read_toml(&lab.config_file(name))?;
+        let keys = format!("name listen metrics_listen tls {keys}");
+        let found: BTreeSet<_> = file.keys().map(String::as_str).collect();
+        assert_eq!(found, keys.split(' ').collect());
+        for key in ["ca", "cert", "key"] {
+            assert!(Path::new(file["tls"][key].as_str().expect("a path")).is_file());
+        }
+    }
+    let client = seamlog::ClientConfig::load(lab.client_file())?;
+    assert_eq!(client, lab.client_config()?);
+    seam_transport::TlsMaterial::load(&client.tls)?;
+    assert_eq!(client.routers.len(), 2);
+    let rtt_file = client.dev.and_then(|dev| dev.metad_rtt_file);
+    assert_eq!(rtt_file, Some(lab.rtt_file()));
+    Ok(())
+}
+
+#[test]
+fn keys_are_private_and_outlive_a_rewrite() -> Result<()> {
+    let (_dir, lab, topology) = written("")?;
+    assert_eq!(fs::metadata(lab.root())?.permissions().mode() & 0o077, 0);
+    let key = lab.pki_dir().join("segd-1.key");
+    let before = read(&key)?;
+    lab.write_service_files(&topology)?;
+    assert_eq!(read(&key)?, before);
+    Ok(())
+}
+
+#[test]
+fn the_lock_excludes_a_second_command_until_it_is_dropped() -> Result<()> {
+    let (_dir, lab, _) = written("")?;
+    let lock = lab.lock()?;
+    assert_fails(lab.lock(), "another `seam dev` command");
+    drop(lock);
+    lab.lock().map(drop)
+}
+
+#[test]
+fn wiping_leaves_other_files_alone() -> Result<()> {
+    let (_dir, lab, _) = written("")?;
+    let notes = lab.root().join("notes.txt");
+    fs::write(&notes, "mine")?;
+    lab.wipe()?;
+    assert!(notes.is_file() && !lab.topology_file().exists());
+    fs::remove_file(&notes)?;
+    lab.remove_files()?;
+    assert!(!lab.root().exists());
+    Ok(())
+}

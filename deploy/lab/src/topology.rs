@@ -1,0 +1,234 @@
+//! The services of a local cluster, with their addresses and failure domains. The topology is
+//! stored in `cluster.toml`, and all settings files derive from it. It does not say what runs.
+
+use crate::{Lab, files, netns, ports};
+use anyhow::{Context, Result, bail, ensure};
+use serde::{Deserialize, Serialize};
+use std::{fmt, net::SocketAddr};
+
+/// The version of `cluster.toml`. Other versions are refused.
+const FORMAT: u32 = 1;
+/// Most services of one role, and most failure domains.
+pub const COUNT_MAX: u32 = 64;
+
+/// The program that a process runs. Processes start in this order and stop in reverse.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Role {
+    /// Serves one service's data directory as a disk that can be made to fail.
+    Baddisk,
+    /// Delays the connections to metad.
+    Relay,
+    Metad,
+    Segd,
+    Router,
+}
+
+impl fmt::Display for Role {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
+    }
+}
+
+/// One metad member, segd node or router.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Service {
+    /// Unique within the role, from 1.
+    pub id: u32,
+    pub role: Role,
+    /// metad only: the address that peers dial, which the relay forwards to `listen`. Equal to
+    /// `listen` in a cluster without a relay.
+    pub relay: Option<SocketAddr>,
+    /// segd only: the failure domain.
+    pub domain: Option<String>,
+    /// The gRPC address of metad, or the QUIC address of segd and routers.
+    pub listen: SocketAddr,
+    /// The HTTP address of `/metrics`.
+    pub metrics: SocketAddr,
+    /// The name of the service's own network namespace, if it has one.
+    pub netns: Option<String>,
+    /// Whether a baddisk process serves the data directory.
+    #[serde(default)]
+    pub disk: bool,
+}
+
+impl Service {
+    /// The name of the process and of its certificate, such as `segd-3`.
+    pub fn name(&self) -> String {
+        format!("{}-{}", self.role, self.id)
+    }
+
+    /// The address that peers dial: the relay's for metad, otherwise `listen`.
+    pub(crate) fn dial_addr(&self) -> SocketAddr {
+        self.relay.unwrap_or(self.listen)
+    }
+}
+
+/// What to create. An unset option means the default for a new cluster, and "as it is" for an
+/// existing one.
+#[derive(Clone, Debug, Default, clap::Args)]
+pub struct ClusterOptions {
+    /// Number of metad members; must be odd [default: 3].
+    #[arg(long, value_name = "N")]
+    pub metad: Option<u32>,
+    /// Number of segd nodes [default: 5].
+    #[arg(long, value_name = "N")]
+    pub segd: Option<u32>,
+    /// Number of routers [default: 2].
+    #[arg(long, value_name = "N")]
+    pub router: Option<u32>,
+    /// Number of failure domains that the segd nodes are spread over [default: 3].
+    #[arg(long, value_name = "N")]
+    pub domains: Option<u32>,
+    /// Give each service its own network namespace, for `seam dev cut` and `loss`. Needs root.
+    #[arg(long, conflicts_with = "etcd")]
+    pub netns: bool,
+    /// Put each data directory on a disk that can fail, for `seam dev disk` and `power-loss`. Needs
+    /// root.
+    #[arg(long)]
+    pub disks: bool,
+    /// Keep metad's log in the etcd cluster with these comma-separated endpoints, under a new key
+    /// prefix. `seam dev down --wipe` does not delete the keys.
+    #[arg(long, value_name = "URL", value_delimiter = ',')]
+    pub etcd: Vec<String>,
+}
+
+/// The contents of `cluster.toml`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Topology {
+    /// The version of the file's format.
+    format: u32,
+    /// The number of failure domains, which are named `rack-1`, `rack-2` and so on.
+    domains: u32,
+    /// The name prefix of the cluster's network namespaces. `None` if it runs on loopback.
+    pub netns: Option<String>,
+    /// Whether metad and segd store their data on disks that can be made to fail.
+    #[serde(default)]
+    pub disks: bool,
+    /// `None` if the metad members replicate their log themselves.
+    pub(crate) etcd: Option<EtcdTable>,
+    #[serde(rename = "node")]
+    pub services: Vec<Service>,
+}
+
+/// The `[etcd]` table of metad's settings.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct EtcdTable {
+    endpoints: Vec<String>,
+    /// A random key prefix, so that clusters can share one etcd.
+    prefix: String,
+}
+
+impl Lab {
+    /// Reads `cluster.toml`. Fails if the directory holds no cluster.
+    pub fn topology(&self) -> Result<Topology> {
+        let path = self.topology_file();
+        ensure!(path.try_exists().unwrap_or(true), self.no_cluster());
+        let topology @ Topology { format, .. } = files::read_toml(&path)?;
+        ensure!(
+            format == FORMAT,
+            "{path:?} has format {format}, not {FORMAT}: `seam dev down --wipe`, then `seam dev up`"
+        );
+        Ok(topology)
+    }
+}
+
+impl Topology {
+    /// Validates `options` and lays out a new cluster on free ports. Writes nothing.
+    pub(crate) fn plan(options: &ClusterOptions) -> Result<Self> {
+        let count = |flag: &str, option: Option<u32>, default| match option.unwrap_or(default) {
+            count @ 1..=COUNT_MAX => Ok(count),
+            count => bail!("--{flag} must be 1 to {COUNT_MAX}, not {count}"),
+        };
+        let members = count("metad", options.metad, 3)?;
+        ensure!(
+            members % 2 == 1,
+            "--metad must be odd: {members} members survive no more failures than one fewer"
+        );
+        let mut topology = Topology {
+            format: FORMAT,
+            domains: count("domains", options.domains, 3)?,
+            netns: options.netns.then(netns::new_prefix),
+            disks: options.disks,
+            etcd: (!options.etcd.is_empty()).then(|| EtcdTable {
+                endpoints: options.etcd.clone(),
+                prefix: format!("/seamlog/dev-{:016x}", rand::random::<u64>()),
+            }),
+            services: Vec::new(),
+        };
+        topology.grow(Role::Metad, members)?;
+        topology.grow(Role::Segd, count("segd", options.segd, 5)?)?;
+        topology.grow(Role::Router, count("router", options.router, 2)?)?;
+        Ok(topology)
+    }
+
+    /// Says how this cluster was made if that contradicts `options`, such as "with --segd 4".
+    pub(crate) fn conflict_with(&self, options: &ClusterOptions) -> Option<String> {
+        for (flag, option, count) in [
+            ("metad", options.metad, self.count(Role::Metad)),
+            ("segd", options.segd, self.count(Role::Segd)),
+            ("router", options.router, self.count(Role::Router)),
+            ("domains", options.domains, self.domains),
+        ] {
+            if option.is_some_and(|option| option != count) {
+                return Some(format!("with --{flag} {count}"));
+            }
+        }
+        let same_etcd = self.etcd.iter().any(|etcd| etcd.endpoints == options.etcd);
+        let features = [
+            ("--netns", options.netns && self.netns.is_none()),
+            ("--disks", options.disks && !self.disks),
+            ("this --etcd", !options.etcd.is_empty() && !same_etcd),
+        ];
+        let (flag, _) = features.iter().find(|(_, is_missing)| *is_missing)?;
+        Some(format!("without {flag}"))
+    }
+
+    /// Appends services of `role`, each with the lowest free id, until the role has `total`.
+    pub(crate) fn grow(&mut self, role: Role, total: u32) -> Result<()> {
+        let mut taken = self.addresses();
+        while self.count(role) < total {
+            let id = (1..=COUNT_MAX).find(|id| self.of(role).all(|service| service.id != *id));
+            let id = id.context(format!("more than {COUNT_MAX} {role} services"))?;
+            let prefix = self.netns.as_ref();
+            let mut address = |port| match prefix {
+                Some(_) => Ok(netns::address(role, id, port)),
+                None => ports::take(&mut taken),
+            };
+            let relay = (role == Role::Metad).then(|| address(netns::LISTEN_PORT));
+            self.services.push(Service {
+                id,
+                role,
+                relay: relay.transpose()?,
+                domain: (role == Role::Segd)
+                    .then(|| format!("rack-{}", (id - 1) % self.domains + 1)),
+                listen: address(netns::LISTEN_PORT)?,
+                metrics: address(netns::METRICS_PORT)?,
+                netns: prefix.map(|prefix| format!("{prefix}-{role}-{id}")),
+                disk: self.disks && role != Role::Router,
+            });
+        }
+        Ok(())
+    }
+
+    /// The services of one role, oldest first.
+    pub fn of(&self, role: Role) -> impl Iterator<Item = &Service> {
+        self.services.iter().filter(move |one| one.role == role)
+    }
+
+    /// The number of services of one role.
+    pub(crate) fn count(&self, role: Role) -> u32 {
+        self.of(role).count() as u32
+    }
+
+    /// Every address that a service or the relay listens on.
+    pub(crate) fn addresses(&self) -> Vec<SocketAddr> {
+        let of = |service: &Service| [service.relay, Some(service.listen), Some(service.metrics)];
+        self.services.iter().flat_map(of).flatten().collect()
+    }
+
+    /// Whether peers reach metad through the relay. With network namespaces they dial it directly.
+    pub(crate) fn has_relay(&self) -> bool {
+        self.netns.is_none()
+    }
+}

@@ -1,0 +1,175 @@
+//! Faults that kill or pause processes, and the rotation of certificates. `FaultKind` describes
+//! each. The repair after a fault restarts the victims that are still down.
+
+use super::observe::{head, node_name};
+use super::{Attempt, FaultKind};
+use crate::target::Observed;
+use crate::verify::compare;
+use anyhow::{Context, Result, ensure};
+use lab::{Progress, Signal};
+use seamlog::SegmentInfo;
+use std::{collections::BTreeSet, time::Duration};
+
+/// How many successors may be skipped because their primary is also the head's. Killing that node
+/// would be a different fault.
+const SKIPS_MAX: usize = 5;
+/// The number of records that a consumer group commits before all processes are killed.
+const GROUP_RECORDS: usize = 20;
+/// How long the whole cluster may take to start again.
+const START_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// Yields the ready candidates for the head's successor.
+fn ready_successors(segments: &[SegmentInfo]) -> impl Iterator<Item = &SegmentInfo> {
+    let head = head(segments).map(|head| head.id);
+    let ready = segments.iter().filter(|segment| segment.state == "ready");
+    ready.filter(move |segment| segment.prior == head)
+}
+
+impl<T: Observed> Attempt<'_, T> {
+    /// Signals `victim`. The recorded time starts at the signal, not at the look-up of the pid.
+    fn signal(&mut self, victim: &str, signal: Signal) -> Result<()> {
+        let took = self.lab.signal(victim, signal)?[0].began.elapsed();
+        let took_us = took.unwrap_or_default().as_micros() as u64;
+        self.record_hit(victim, self.now_us().saturating_sub(took_us));
+        Ok(())
+    }
+
+    pub(super) async fn kill_primary(&mut self) -> Result<()> {
+        let primary = &self.aim_at_head().await?[0];
+        self.signal(primary, Signal::Kill)?;
+        self.await_recovery().await?;
+        self.survive().await
+    }
+
+    pub(super) async fn kill_follower(&mut self) -> Result<()> {
+        let replicas = self.aim_at_head().await?;
+        let follower = replicas.get(1).context("the head has no follower")?;
+        self.signal(follower, Signal::Kill)?;
+        self.survive().await
+    }
+
+    /// Waits for a candidate to become ready, and kills its primary before the switch.
+    pub(super) async fn kill_ready_successor(&mut self) -> Result<()> {
+        let before = self.segments().await.unwrap_or_default();
+        let mut seen: BTreeSet<_> = ready_successors(&before).map(|ready| ready.id).collect();
+        let skip_limit = seen.len() + SKIPS_MAX;
+        let found = self.await_segments("a ready successor", |all| {
+            let head = head(all)?;
+            let new = ready_successors(all).find(|ready| seen.insert(ready.id))?;
+            (new.replicas[0] != head.replicas[0] || seen.len() > skip_limit).then(|| new.clone())
+        });
+        let successor @ SegmentInfo { id, .. } = found.await?;
+        self.outcome.segment = successor.prior;
+        self.signal(&node_name(successor.replicas[0]), Signal::Kill)?;
+        if let Ok(after) = self.segments().await {
+            let successor = after.iter().find(|segment| segment.id == id);
+            let state = successor.map_or("reclaimed", |segment| &segment.state);
+            self.note(format!("successor {id} was {state} after the kill"));
+        }
+        self.survive().await
+    }
+
+    /// Waits for a roll, and kills the new primary.
+    pub(super) async fn kill_begun_successor(&mut self) -> Result<()> {
+        self.aim_at_head().await?;
+        let successor = self.await_roll().await?;
+        self.outcome.segment = Some(successor.id);
+        self.signal(&node_name(successor.replicas[0]), Signal::Kill)?;
+        self.await_recovery().await?;
+        self.survive().await
+    }
+
+    /// Kills the primary and then the recovery agent. A recovery takes only milliseconds, so a
+    /// follower is paused to keep the agent waiting for its answer.
+    pub(super) async fn kill_agent(&mut self) -> Result<()> {
+        let replicas = self.aim_at_head().await?;
+        let (primary, paused) = (&replicas[0], &replicas[replicas.len() - 1]);
+        self.lab.signal(paused, Signal::Pause)?;
+        self.signal(primary, Signal::Kill)?;
+        let appointed = self.await_sealed(|segment| segment.recovery.is_some());
+        let Some(recovery) = appointed.await?.recovery else {
+            return Ok(());
+        };
+        let (agent, epoch) = (node_name(recovery.agent), recovery.epoch);
+        self.signal(&agent, Signal::Kill)?;
+        self.note(format!(
+            "{agent}, the agent of epoch {epoch}, was waiting for {paused}"
+        ));
+        if agent != *paused {
+            self.lab.signal(paused, Signal::Resume)?;
+        }
+        // No recovery can finish while two of three replicas are down. The restarted node is no
+        // longer the agent.
+        self.lab.restart(&agent).await?;
+        if self.await_recovery().await? == Some(epoch) {
+            self.outcome.missed = Some(format!("{agent} had finished before it was killed"));
+        }
+        self.survive().await
+    }
+
+    /// Kills the leader, and waits for an ack and for a roll, which needs a new leader.
+    pub(super) async fn kill_metad_leader(&mut self) -> Result<()> {
+        let leader = self.injector.target.status().await?.leader;
+        self.aim_at_head().await?;
+        self.signal(&leader, Signal::Kill)?;
+        self.survive().await?;
+        self.await_roll().await.map(drop)
+    }
+
+    /// Kills and restarts one router after the other.
+    pub(super) async fn kill_routers(&mut self) -> Result<()> {
+        let routers = self.lab.select("router")?;
+        for router in &routers {
+            self.signal(&router.name, Signal::Kill)?;
+            match routers.len() {
+                1 => self.note("with only one router, clients wait until it is back".into()),
+                _ => self.survive_since(self.now_us()).await?,
+            }
+            self.lab.restart(&router.name).await?;
+            self.await_healthy().await?;
+        }
+        Ok(())
+    }
+
+    /// Kills every process, starts the cluster, and checks that topics and committed group offsets
+    /// have survived. For `PowerLossAll` the disks lose power first, with `power_loss_seed`.
+    pub(super) async fn kill_all(&mut self, power_loss_seed: Option<u64>) -> Result<()> {
+        let (target, topic) = (&self.injector.target, &self.injector.topic);
+        let group = format!("{topic}-kill-all");
+        target.commit_in_group(&group, topic, GROUP_RECORDS).await?;
+        let (offsets, topics) = (target.committed().await?, target.topics().await?);
+        self.aim_at_head().await?;
+        if self.outcome.kind == FaultKind::PowerLossAll {
+            self.power_loss("all", power_loss_seed)?;
+        }
+        self.signal("all", Signal::Kill)?;
+        self.lab.start(START_TIMEOUT, &Progress::silent()).await?;
+        self.await_healthy().await?;
+
+        let failures = &mut self.outcome.failures;
+        failures.extend(compare::differences(&topics, &target.topics().await?));
+        failures.extend(compare::forgotten(&offsets, &target.committed().await?));
+        let (topics, offsets) = (topics.len(), offsets.len());
+        self.note(format!(
+            "compared {topics} topics and {offsets} committed offsets"
+        ));
+        target.delete_group(&group).await?;
+        ensure!(offsets > 0, "group {group} had no offsets to compare");
+        Ok(())
+    }
+
+    /// Freezes the primary for the hold time, and resumes it.
+    pub(super) async fn pause_primary(&mut self) -> Result<()> {
+        let primary = &self.aim_at_head().await?[0];
+        self.signal(primary, Signal::Pause)?;
+        self.hold(|lab| lab.signal(primary, Signal::Resume)).await?;
+        self.expect_takeover().await
+    }
+
+    pub(super) async fn rotate_certificates(&mut self) -> Result<()> {
+        let started_us = self.now_us();
+        self.lab.rotate_certificates(&Progress::silent()).await?;
+        self.record_hit("all", started_us);
+        self.survive().await
+    }
+}
