@@ -15,7 +15,7 @@ use seam_transport::stream::FrameSender;
 use seam_wire::frame::Frame;
 use seam_wire::meta::{MetaItem, NodeState, NodeView};
 use seam_wire::msg::FromSegd;
-use seam_wire::{NodeId, Offset, SegmentId, TraceContext};
+use seam_wire::{Machine, NodeId, Offset, SegmentId, TraceContext};
 use segd_core::io::{Effect, Input, StreamId};
 use segd_core::node::{Load, Node};
 use std::collections::{BTreeMap, BTreeSet};
@@ -237,7 +237,7 @@ impl Driver {
     fn handle(&mut self, mut input: Input) {
         let mut out = Vec::new();
         self.traces.on_input(&mut input);
-        self.node.handle(self.clock.now(), input, &mut out);
+        self.node.step(self.clock.now(), input, &(), &mut out);
         for mut effect in out {
             self.traces.on_effect(&mut effect);
             self.carry_out(effect);
@@ -260,7 +260,7 @@ impl Driver {
                     self.inbox.complete(Input::JournalFailed);
                 }
             }
-            Effect::Found { first } => self.found(first),
+            Effect::MarkDisk { first } => self.found(first),
             Effect::Read {
                 token,
                 segment,
@@ -357,7 +357,7 @@ impl Driver {
     fn found(&self, first: SegmentId) {
         let (home, inbox) = (self.store.home(), self.inbox.clone());
         seam_work::blocking(move || match crate::identity::found(&*home, first) {
-            Ok(()) => inbox.complete(Input::Founded { first }),
+            Ok(()) => inbox.complete(Input::DiskMarked { first }),
             Err(error) => {
                 tracing::error!(
                     error = format!("{error:#}"),

@@ -21,7 +21,7 @@ use seam_transport::quic::{self, Acceptor};
 use seam_transport::tls::{CertWatch, TlsMaterial};
 use seam_wire::{NodeId, SegmentId};
 use segd_core::io::Input;
-use segd_core::node::{Node, Settings};
+use segd_core::node::{Node, NodeSettings};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -97,11 +97,11 @@ impl Server {
         let mut node_core = Node::new(
             node,
             incarnation,
-            Settings::default(),
+            NodeSettings::default(),
             founded,
             holdings.replicas,
         );
-        node_core.lose(holdings.lost);
+        node_core.set_unreadable(holdings.lost);
         let driver = Driver {
             node: node_core,
             store: Arc::clone(&store),

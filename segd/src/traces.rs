@@ -67,7 +67,7 @@ impl Traces {
             | Input::ReadDone { .. }
             | Input::ReportAnswered { .. }
             | Input::Registered { .. }
-            | Input::Founded { .. }
+            | Input::DiskMarked { .. }
             | Input::Tick => {}
         }
     }
@@ -131,7 +131,7 @@ impl Traces {
             | Effect::Read { .. }
             | Effect::Publish { .. }
             | Effect::Forget { .. }
-            | Effect::Found { .. }
+            | Effect::MarkDisk { .. }
             | Effect::LogStart { .. }
             | Effect::Moving { .. }
             | Effect::Count(_)

@@ -1,7 +1,7 @@
 //! The quorum sizes of a segment.
 
 /// A segment's replica count and ack quorum.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Quorum {
     pub replicas: usize,
     /// Number of replicas that must hold a record before it is acknowledged.

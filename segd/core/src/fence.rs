@@ -1,36 +1,36 @@
-//! A replica's promise: which epoch alone may still write to it. Keeps R8 (a fenced replica acks
-//! its old primary nothing).
+//! A replica's fence: the one epoch that may write to it. A fenced replica acknowledges nothing to
+//! its old primary (invariant R8).
 //!
-//! A raised fence shuts lower writers out at once and answers the agent only once it is durable.
-//! Writes in flight when it was raised finish, and count in the answer, but are acked to nobody:
-//! `admits` is asked again at completion.
+//! Raising the fence refuses lower epochs at once, but the recovery agent is answered only when the
+//! promise is durable. Writes that were already in the journal finish and count in that answer.
+//! Their sender gets no acknowledgement.
 
 use crate::traps::{self, Trap};
 use seam_wire::Epoch;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Fence {
-    /// Promised durably; survives restarts.
+    /// The highest epoch whose promise is durable.
     promised: Epoch,
-    /// Raised, perhaps not durable yet. Never below `promised`.
+    /// The highest epoch that was requested, durable or not. Never below `promised`.
     raised: Epoch,
 }
 
-/// What a request to raise the fence leads to.
+/// What the caller must do about a recovery agent's request to raise the fence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Raise {
-    /// Make it durable, then answer.
+    /// The epoch is new: persist the promise, then answer.
     Persist,
-    /// Durable already: answer at once.
+    /// The promise is durable already: answer now.
     Answer,
-    /// Being made durable: the answer follows.
+    /// The promise is being persisted, and will be answered then: do nothing.
     Wait,
-    /// A higher epoch stands.
+    /// The fence is already at the given higher epoch: refuse.
     Refused(Epoch),
 }
 
 impl Fence {
-    /// As found on disk.
+    /// Creates the fence from the promise that was read from disk.
     pub fn restored(promised: Epoch) -> Self {
         Fence {
             promised,
@@ -38,6 +38,7 @@ impl Fence {
         }
     }
 
+    /// Raises the fence to `epoch` in memory, unless it is that high already.
     pub fn raise(&mut self, epoch: Epoch) -> Raise {
         if epoch < self.raised {
             return Raise::Refused(self.raised);
@@ -53,23 +54,22 @@ impl Fence {
         }
     }
 
-    /// The promise of `epoch` is durable.
+    /// Notes that the promise for `epoch` is durable.
     pub fn persisted(&mut self, epoch: Epoch) {
         self.promised = self.promised.max(epoch);
         assert!(
             self.promised <= self.raised,
-            "R8: promised {:?} above raised {:?}",
-            self.promised,
-            self.raised
+            "R8: a promise above the fence: {self:?}"
         );
     }
 
-    /// May a writer of `epoch` write, or be acked, now?
+    /// Returns true if a writer with `epoch` may write, which means that the fence is exactly
+    /// there.
     pub fn admits(&self, epoch: Epoch) -> bool {
         epoch == self.raised || (traps::active(Trap::UnfencedRead) && epoch > self.raised)
     }
 
-    /// Asked again when a write completes.
+    /// Returns true if a finished write may be acknowledged. The fence may have risen meanwhile.
     pub fn admits_completion(&self, epoch: Epoch) -> bool {
         traps::active(Trap::V6FenceNotRechecked)
             || traps::active(Trap::P3LateAck)
@@ -84,8 +84,8 @@ impl Fence {
         self.promised
     }
 
-    /// No recovery ever asked for this replica's promise.
-    pub fn is_down(&self) -> bool {
+    /// Returns true if no recovery has ever raised this fence.
+    pub fn was_never_raised(&self) -> bool {
         self.raised == Epoch::PRIMARY
     }
 }
@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shuts_the_primary_out_before_it_is_durable() {
+    fn refuses_the_primary_before_the_promise_is_durable() {
         let mut fence = Fence::default();
         assert!(fence.admits(Epoch(0)));
         assert_eq!(fence.raise(Epoch(3)), Raise::Persist);
@@ -105,6 +105,6 @@ mod tests {
         assert_eq!(fence.raise(Epoch(3)), Raise::Answer);
         assert_eq!(fence.raise(Epoch(2)), Raise::Refused(Epoch(3)));
         assert_eq!(fence.raise(Epoch(4)), Raise::Persist);
-        assert!(!fence.admits(Epoch(3)), "the older agent is out");
+        assert!(!fence.admits(Epoch(3)), "the older agent is refused");
     }
 }

@@ -1,9 +1,8 @@
-//! The gate of a successor M: shut until its prior N is decided. Keeps R4 (M commits nothing before
-//! N is decided).
+//! The gate of a new segment: it commits nothing until the old segment is decided (invariant R4).
 //!
-//! Opens on A of N's replicas holding N's own seal entry that names M at M's start, or on metad's
-//! committed word. The same word, or metad's alone, can also close it for ever: N was decided
-//! otherwise.
+//! The gate opens when an ack quorum of the old segment's replicas hold a seal entry that names the
+//! new segment and its start, or when metad publishes that decision. If metad publishes another
+//! successor, the gate never opens.
 
 use crate::traps::{self, Trap};
 use seam_wire::msg::{Decision, SealEntry};
@@ -12,44 +11,45 @@ use std::collections::BTreeMap;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum GateState {
-    /// N is not decided as far as M's primary knows.
-    Shut,
-    /// N is decided, and M follows it.
+    /// The new primary does not know the old segment to be decided.
+    Closed,
+    /// The old segment is decided, with this segment as its successor.
     Open,
-    /// N is decided, and M does not follow it. M will never commit anything.
-    Elsewhere(Decision),
+    /// The old segment is decided with another successor. This segment will never commit.
+    NotChosen(Decision),
 }
 
-/// The gate between N and M.
+/// Counts the evidence that the old segment is decided.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Gate {
-    me: SegmentId,
+    /// The new segment, which this gate belongs to.
+    segment: SegmentId,
+    /// The nodes of the old segment's replicas.
     voters: Vec<NodeId>,
+    /// The number of matching votes that opens the gate: the old segment's ack quorum.
     needed: usize,
+    /// The seal entry that each voter holds, if it names this segment.
     votes: BTreeMap<NodeId, SealEntry>,
     state: GateState,
 }
 
 impl Gate {
-    /// A first segment has no prior: its gate stands open.
-    pub fn root(me: SegmentId) -> Self {
+    /// Creates the gate of a range's first segment, which is open from the start.
+    pub fn root(segment: SegmentId) -> Self {
         Gate {
-            me,
-            voters: Vec::new(),
-            needed: 0,
-            votes: BTreeMap::new(),
             state: GateState::Open,
+            ..Gate::after(segment, Vec::new(), 0)
         }
     }
 
-    /// `voters` are N's replicas, `needed` is N's ack quorum.
-    pub fn after(me: SegmentId, voters: Vec<NodeId>, needed: u8) -> Self {
+    /// Creates a closed gate, from the replicas and the ack quorum of the old segment.
+    pub fn after(segment: SegmentId, voters: Vec<NodeId>, needed: u8) -> Self {
         Gate {
-            me,
+            segment,
             voters,
             needed: usize::from(needed),
             votes: BTreeMap::new(),
-            state: GateState::Shut,
+            state: GateState::Closed,
         }
     }
 
@@ -58,105 +58,87 @@ impl Gate {
     }
 
     pub fn is_open(&self) -> bool {
-        let ignored = traps::active(Trap::GateIgnored) && self.state == GateState::Shut;
+        let ignored = traps::active(Trap::GateIgnored) && self.state == GateState::Closed;
         self.state == GateState::Open || ignored
     }
 
-    /// `node` holds `seal`, N's own entry, durable, and was not fenced before it was.
-    /// A vote for another successor says nothing for M; `start` is M's start, once bound.
+    /// Notes that `node` made the old segment's `seal` durable before any fence, and opens the gate
+    /// if that completes the quorum. `start` is the new segment's start, or `None` if not begun.
     pub fn vote(&mut self, node: NodeId, seal: SealEntry, start: Option<Offset>) {
-        if self.voters.contains(&node) && seal.next == self.me {
+        if self.voters.contains(&node) && seal.next == self.segment {
             self.votes.insert(node, seal);
         }
         self.count(start);
     }
 
-    /// Counts again, after M's start was bound.
+    /// Opens the gate if enough votes name `start` as the old segment's end. `None` does nothing.
     pub fn count(&mut self, start: Option<Offset>) {
         let Some(start) = start else { return };
         let votes = self.votes.values().filter(|seal| seal.end == start).count();
-        if self.state == GateState::Shut && votes >= self.needed {
+        if self.state == GateState::Closed && votes >= self.needed {
             self.state = GateState::Open;
         }
     }
 
-    /// metad's word after an accepted loss: it stands above what N's replicas said.
+    /// Applies metad's decision after an accepted loss. It may shut a gate that votes had opened.
     pub fn overruled(&mut self, decision: Decision) {
-        self.state = if decision.next == self.me {
+        self.state = if decision.next == self.segment {
             GateState::Open
         } else {
-            GateState::Elsewhere(decision)
+            GateState::NotChosen(decision)
         };
     }
 
-    /// metad's committed decision on N.
+    /// Applies metad's decision on the old segment. Panics if it contradicts the gate's state.
     pub fn decided(&mut self, decision: Decision) {
-        let state = if decision.next == self.me {
-            GateState::Open
-        } else {
-            GateState::Elsewhere(decision)
-        };
+        let before = self.state.clone();
+        self.overruled(decision);
         assert!(
-            self.state == GateState::Shut || self.state == state,
-            "R5: a decided next never changes: {:?} was {:?}, now {decision:?}",
-            self.me,
-            self.state
+            before == GateState::Closed || before == self.state,
+            "R5: a decided successor changed: the gate was {before:?} and is now {self:?}"
         );
-        self.state = state;
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fixtures::{decision, seal};
 
-    const M: SegmentId = SegmentId(2);
-    fn seal(end: u64, next: SegmentId) -> SealEntry {
-        SealEntry {
-            end: Offset(end),
-            next,
-            table_hash: 0,
-        }
-    }
     fn gate() -> Gate {
-        Gate::after(M, vec![NodeId(1), NodeId(2), NodeId(3)], 2)
+        Gate::after(SegmentId(2), vec![NodeId(1), NodeId(2), NodeId(3)], 2)
     }
 
     #[test]
-    fn opens_on_a_matching_votes_only() {
+    fn opens_only_on_an_ack_quorum_of_matching_votes() {
         let mut gate = gate();
-        gate.vote(NodeId(1), seal(5, M), Some(Offset(5)));
-        gate.vote(NodeId(1), seal(5, M), Some(Offset(5)));
-        gate.vote(NodeId(9), seal(5, M), Some(Offset(5)));
-        gate.vote(NodeId(2), seal(5, SegmentId(7)), Some(Offset(5)));
-        assert!(
-            !gate.is_open(),
-            "one replica twice, a stranger, and a vote for another"
-        );
-        gate.vote(NodeId(3), seal(5, M), Some(Offset(5)));
+        gate.vote(NodeId(1), seal(5, 2), Some(Offset(5)));
+        gate.vote(NodeId(1), seal(5, 2), Some(Offset(5)));
+        gate.vote(NodeId(9), seal(5, 2), Some(Offset(5)));
+        gate.vote(NodeId(2), seal(5, 7), Some(Offset(5)));
+        // One replica voted twice, one node is no replica, and one vote names another segment.
+        assert!(!gate.is_open());
+        gate.vote(NodeId(3), seal(5, 2), Some(Offset(5)));
         assert!(gate.is_open());
     }
 
     #[test]
-    fn votes_before_begin_count_once_the_start_is_bound() {
+    fn early_votes_count_once_the_segment_has_begun() {
         let mut gate = gate();
-        gate.vote(NodeId(1), seal(5, M), None);
-        gate.vote(NodeId(2), seal(5, M), None);
+        gate.vote(NodeId(1), seal(5, 2), None);
+        gate.vote(NodeId(2), seal(5, 2), None);
         assert!(!gate.is_open());
         gate.count(Some(Offset(5)));
         assert!(gate.is_open());
     }
 
     #[test]
-    fn metad_may_decide_otherwise() {
+    fn metad_may_choose_another_successor() {
         let mut gate = gate();
-        gate.vote(NodeId(1), seal(5, M), Some(Offset(5)));
-        let decision = Decision {
-            end: Offset(4),
-            next: SegmentId(9),
-        };
+        gate.vote(NodeId(1), seal(5, 2), Some(Offset(5)));
+        let decision = decision(4, 9);
         gate.decided(decision);
-        gate.vote(NodeId(2), seal(5, M), Some(Offset(5)));
-        assert_eq!(gate.state(), &GateState::Elsewhere(decision));
+        gate.vote(NodeId(2), seal(5, 2), Some(Offset(5)));
+        assert_eq!(gate.state(), &GateState::NotChosen(decision));
     }
 }

@@ -1,31 +1,35 @@
-//! Which successor a primary takes, and which it gives back. Keeps the promise of `Released`: never
-//! chosen after (trap V8).
+//! The old primary's choice among the candidates for its successor. A candidate that the primary
+//! has released to metad is never chosen, and the chosen one is never released.
 
 use crate::traps::{self, Trap};
 use seam_wire::{NodeId, SegmentId};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-/// A candidate as its binder, the primary of the prior, sees it.
+/// What the old primary knows about one candidate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Candidate {
+    /// 1 for the segment's first candidate, and higher for each later one.
     pub attempt: u32,
     pub primary: NodeId,
-    /// Open on this many of its replicas; 0: not ready.
+    /// The number of replicas that have opened the candidate, or 0 if it is not ready yet.
     pub open_on: usize,
+    /// The number of replicas that metad planned.
     pub replicas: usize,
-    /// Its primary answered the last ping.
+    /// The candidate's primary has answered a recent ping.
     pub answers: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Handoff {
     candidates: BTreeMap<SegmentId, Candidate>,
-    released: BTreeMap<SegmentId, ()>,
+    /// The candidates that were given back to metad.
+    released: BTreeSet<SegmentId>,
+    /// The successor, once the primary has switched.
     chosen: Option<SegmentId>,
 }
 
 impl Handoff {
-    /// metad's newest word on a candidate. Keeps what the pings said.
+    /// Adds or updates a candidate from its view. Keeps [`Candidate::answers`], which starts false.
     pub fn update(
         &mut self,
         id: SegmentId,
@@ -35,63 +39,53 @@ impl Handoff {
         replicas: usize,
     ) {
         let answers = self.candidates.get(&id).is_some_and(|known| known.answers);
-        self.candidates.insert(
-            id,
-            Candidate {
-                attempt,
-                primary,
-                open_on,
-                replicas,
-                answers,
-            },
-        );
+        let candidate = Candidate {
+            attempt,
+            primary,
+            open_on,
+            replicas,
+            answers,
+        };
+        self.candidates.insert(id, candidate);
     }
 
+    /// Records whether the primary of candidate `id` answers pings.
     pub fn answers(&mut self, id: SegmentId, answers: bool) {
         if let Some(candidate) = self.candidates.get_mut(&id) {
             candidate.answers = answers;
         }
     }
 
-    /// metad reclaims it (or its primary's life ended): it is no candidate any more.
+    /// Forgets a candidate that metad reclaims, or whose primary has restarted.
     pub fn remove(&mut self, id: SegmentId) {
         self.candidates.remove(&id);
     }
 
-    /// metad wants `id` back. True: it is given back, and will never be chosen. False: it was
-    /// chosen already.
+    /// Promises never to choose `id`, and returns true. Returns false if `id` is chosen already.
     pub fn release(&mut self, id: SegmentId) -> bool {
         if self.chosen == Some(id) {
             return false;
         }
-        self.released.insert(id, ());
+        self.released.insert(id);
         true
     }
 
-    /// The newest ready candidate whose primary answers. Before the hard cap only one that is open
-    /// on all its replicas: one open on A alone has spent its fault budget before it began.
-    pub fn best(&self, at_hard_cap: bool) -> Option<SegmentId> {
-        let usable = |id: &SegmentId, candidate: &Candidate| {
-            let released =
-                self.released.contains_key(id) && !traps::active(Trap::V8ReleasedIsChosen);
+    /// Returns the newest ready, unreleased candidate whose primary answers. Unless `allow_partial`
+    /// is set, it must be open on all its replicas, so that it does not start under-replicated.
+    pub fn best(&self, allow_partial: bool) -> Option<SegmentId> {
+        let usable = self.candidates.iter().filter(|(id, candidate)| {
+            let released = self.released.contains(id) && !traps::active(Trap::V8ReleasedIsChosen);
             let open_enough =
-                candidate.open_on == candidate.replicas || (at_hard_cap && candidate.open_on > 0);
-            let before_ready = traps::active(Trap::BeforeReady);
-            (candidate.answers && !released && open_enough) || before_ready
-        };
-        self.candidates
-            .iter()
-            .filter(|(id, c)| usable(id, c))
-            .max_by_key(|(id, c)| (c.attempt, **id))
-            .map(|(id, _)| *id)
+                candidate.open_on == candidate.replicas || (allow_partial && candidate.open_on > 0);
+            (candidate.answers && !released && open_enough) || traps::active(Trap::BeforeReady)
+        });
+        let (_, newest) = usable.map(|(id, c)| (c.attempt, *id)).max()?;
+        Some(newest)
     }
 
-    /// Takes `id` as the successor: no return.
+    /// Makes `id` the successor. Panics if one was chosen before.
     pub fn choose(&mut self, id: SegmentId) {
-        assert!(
-            self.chosen.is_none(),
-            "R5: a segment has one next: {self:?}"
-        );
+        assert!(self.chosen.is_none(), "R5: a second successor: {self:?}");
         self.chosen = Some(id);
     }
 
@@ -99,26 +93,16 @@ impl Handoff {
         self.chosen
     }
 
-    pub fn candidates(&self) -> impl Iterator<Item = (SegmentId, Candidate)> + '_ {
-        self.candidates
-            .iter()
-            .map(|(id, candidate)| (*id, *candidate))
+    /// Returns the ready candidates, including silent and released ones.
+    pub fn ready(&self) -> impl Iterator<Item = (SegmentId, Candidate)> + '_ {
+        let ready = self.candidates.iter().filter(|(_, c)| c.open_on > 0);
+        ready.map(|(id, candidate)| (*id, *candidate))
     }
 
-    /// Is some candidate known ready (whether or not its primary answers)?
-    pub fn any_ready(&self) -> bool {
-        self.candidates
-            .iter()
-            .any(|(id, c)| c.open_on > 0 && !self.released.contains_key(id))
-    }
-
-    /// The highest attempt seen; 0: none.
+    /// Returns the highest attempt among the current candidates, or 0 if there are none.
     pub fn last_attempt(&self) -> u32 {
-        self.candidates
-            .values()
-            .map(|candidate| candidate.attempt)
-            .max()
-            .unwrap_or(0)
+        let attempts = self.candidates.values().map(|candidate| candidate.attempt);
+        attempts.max().unwrap_or(0)
     }
 }
 
@@ -126,6 +110,7 @@ impl Handoff {
 mod tests {
     use super::*;
 
+    /// Creates answering candidates with ids from 10, each open on the given number of 3 replicas.
     fn with(open_on: &[usize]) -> Handoff {
         let mut handoff = Handoff::default();
         for (index, open_on) in open_on.iter().enumerate() {
@@ -137,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn before_the_hard_cap_only_one_open_on_all() {
+    fn a_partly_open_candidate_is_chosen_only_if_allowed() {
         assert_eq!(with(&[3, 2]).best(false), Some(SegmentId(10)));
         assert_eq!(with(&[3, 2]).best(true), Some(SegmentId(11)));
         assert_eq!(with(&[2, 0]).best(false), None);
@@ -145,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn v8_a_released_candidate_is_never_chosen_and_a_chosen_one_never_released() {
+    fn a_released_candidate_is_never_chosen_and_a_chosen_one_never_released() {
         let mut handoff = with(&[3, 3]);
         assert!(handoff.release(SegmentId(11)));
         assert_eq!(handoff.best(true), Some(SegmentId(10)));

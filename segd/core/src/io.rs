@@ -1,9 +1,7 @@
-//! What goes into a node and what comes out of it. The shell (or the simulator) receives, carries
-//! out, and decides nothing.
+//! The inputs and effects of a node. The shell, or the simulator, does the I/O and decides nothing.
 //!
-//! An effect that persists completes, as `Input::Persisted`, before any reply that depends on it
-//! leaves: the node holds such replies back itself. Effects of one call are carried out in order;
-//! journal writes keep their order over all calls.
+//! The shell carries out effects in order, and keeps journal writes in order across calls. It need
+//! not delay replies: the node itself holds a reply back until the write it depends on completes.
 
 use bytes::Bytes;
 use seam_wire::batch::BatchHeader;
@@ -15,30 +13,30 @@ use seam_wire::table::TableSnapshot;
 use seam_wire::topic::AckMode;
 use seam_wire::{Epoch, NodeId, Offset, RangeId, SegmentId, Tick, TraceContext};
 
-/// An append stream, numbered by the shell; never reused in the life of a process.
+/// Identifies an append stream. The shell assigns it and never reuses it within a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StreamId(pub u64);
 
-/// Names a persist or read effect until its completion; rises.
+/// Matches a journal write or a read with its completion. Later operations have higher tokens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Token(pub u64);
 
-/// Names a report until its answer.
+/// Matches a report with its answer. Repetitions of a report have the same id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ReportId(pub u64);
 
 #[derive(Clone, Debug)]
 pub enum Input {
-    /// metad's views, from the watch stream.
+    /// Changed views, or a full snapshot, from metad's watch.
     Meta(MetaUpdate),
-    /// metad's leader knows this life. Every segment planned before that has an id below
+    /// metad's leader has registered this process. All segments planned before that have ids below
     /// `next_segment`.
     Registered { next_segment: SegmentId },
-    /// The disk is marked, as `Effect::Found` asked.
-    Founded { first: SegmentId },
-    /// A connection to this peer stands (again): what was sent before may be lost.
+    /// The mark that [`Effect::MarkDisk`] asked for is durable.
+    DiskMarked { first: SegmentId },
+    /// A connection to this peer was established. Messages sent to it earlier may be lost.
     PeerUp(NodeId),
-    /// A message from another node, about `segment`.
+    /// A message from another node about `segment`. `payload` holds its batches, if it has any.
     Peer {
         from: NodeId,
         segment: SegmentId,
@@ -51,7 +49,8 @@ pub enum Input {
         stream: StreamId,
         segment: SegmentId,
     },
-    /// One batch on an append stream; the shell parsed the header and checked the batch's checksum.
+    /// One batch on an append stream, with its checksum verified. `seq` numbers the appends of the
+    /// stream, and the answer repeats it. `trace` is set if the append is sampled.
     Append {
         stream: StreamId,
         seq: u64,
@@ -59,35 +58,34 @@ pub enum Input {
         batch: Bytes,
         trace: Option<TraceContext>,
     },
-    /// The append stream is gone; what it sent and was accepted goes on.
+    /// An append stream has ended. The appends that the node took from it are still written.
     StreamClosed { stream: StreamId },
-    /// All journal writes up to and including `token` are durable (received, where
-    /// `Durability::Received` was asked).
+    /// All journal writes up to and including `token` have reached the durability they asked for.
     Persisted { token: Token },
-    /// Records of this segment left for a tail, the first since the process began.
+    /// This process has sent records of `segment` to a tail for the first time.
     Delivered { segment: SegmentId },
-    /// The journal failed: nothing on this disk is ever acked again.
+    /// The journal has failed. The node closes its append streams and ignores all further inputs.
     JournalFailed,
-    /// Answer to `Effect::Read`: batches `[base, next)` back to back; `next == base` when the store
-    /// cannot give them.
+    /// The result of [`Effect::Read`]: the batches with the offsets `base..next`, back to back.
+    /// `next == base` if the store could not read any.
     ReadDone {
         token: Token,
         base: Offset,
         next: Offset,
         payload: Bytes,
     },
-    /// metad answered a report; `done: false` means "not yet, again later".
+    /// metad has answered a report. If `done` is false, the node repeats the report soon.
     ReportAnswered { id: ReportId, done: bool },
-    /// The deadline the node asked for has come.
+    /// The time returned by `next_deadline` has come.
     Tick,
 }
 
-/// What an ack needs of the journal.
+/// When a journal write counts as complete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Durability {
-    /// Synced.
+    /// After the journal has synced it to disk.
     Synced,
-    /// In the journal's hands (`ack = replicated`); the sync follows.
+    /// When the journal has queued it; the sync follows later. Used for `ack = replicated`.
     Received,
 }
 
@@ -100,51 +98,50 @@ impl From<AckMode> for Durability {
     }
 }
 
-/// One journal entry of a segment, in order.
+/// One journal entry of a segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Write {
-    /// The replica exists: its durable header. Everything else of a segment follows it.
-    Header {
-        spec: SegmentSpec,
-    },
-    /// The start is bound; `table` is the producer table there.
-    Start {
-        start: Offset,
-        table: TableSnapshot,
-    },
-    /// Batches `[base, next)`, back to back, base offsets stamped.
+    /// Creates the replica. This is a segment's first entry.
+    Header { spec: SegmentSpec },
+    /// The segment's first offset, and the producer table at that offset.
+    Start { start: Offset, table: TableSnapshot },
+    /// The batches with the offsets `base..next`, back to back, sent by the writer of `epoch`.
     Records {
         epoch: Epoch,
         base: Offset,
         next: Offset,
         payload: Bytes,
     },
+    /// The end and successor that the primary chose.
     Seal(SealEntry),
+    /// The promise to refuse writers below this epoch.
     Promise(Epoch),
+    /// The final end and successor.
     Decided(Decision),
 }
 
 #[derive(Clone, Debug)]
 pub enum Effect {
-    /// Journal these, in order. Completion: `Input::Persisted` with this token or a later one.
+    /// Journal `writes` in order, then send [`Input::Persisted`] with this token or a later one.
     Persist {
         token: Token,
         segment: SegmentId,
         writes: Vec<Write>,
         durability: Durability,
     },
-    /// Mark the disk, durably: it can hold no segment below `first`, for that was planned before
-    /// this disk came into use. Completion: `Input::Founded`.
-    Found { first: SegmentId },
-    /// Read batches from `from` on, up to `max_bytes` (at least one batch), not beyond what was
-    /// persisted.
+    /// Durably store `first`, the first segment id planned after this disk came into use. Then send
+    /// [`Input::DiskMarked`].
+    MarkDisk { first: SegmentId },
+    /// Read persisted batches starting at `from`: at least one, and then up to `max_bytes`. Answer
+    /// with [`Input::ReadDone`].
     Read {
         token: Token,
         segment: SegmentId,
         from: Offset,
         max_bytes: u32,
     },
-    /// Send to another node, on the stream of (node, segment); in order per such stream.
+    /// Send a message to another node. Messages with the same `to` and `segment` must stay in
+    /// order. `payload` holds the message's batches, if it has any.
     Send {
         to: NodeId,
         segment: SegmentId,
@@ -152,18 +149,17 @@ pub enum Effect {
         payload: Bytes,
         trace: Option<TraceContext>,
     },
-    /// Answer on an append stream. `trace`: of the roll it is a part of, where it is.
+    /// Answer on an append stream. `trace` is set if the answer is a step of a traced roll.
     Reply {
         stream: StreamId,
         reply: FromSegd,
         trace: Option<TraceContext>,
     },
-    /// Nothing comes on this append stream any more, in either direction, once what was replied has
-    /// left.
+    /// Close the append stream in both directions, after sending the earlier replies.
     CloseStream { stream: StreamId },
-    /// What tails of this segment may see: records in `[start, committed)`, and the end once
-    /// decided. `serves`: this node may serve it (its primary, or a replica that holds the decided
-    /// end).
+    /// Let tails read the offsets `start..committed`. `start` is `None` until the segment begins,
+    /// and `decision` until its end is final. If `serves` is false, this node's replica is
+    /// incomplete and tails must go to another node.
     Publish {
         segment: SegmentId,
         start: Option<Offset>,
@@ -171,45 +167,46 @@ pub enum Effect {
         decision: Option<Decision>,
         serves: bool,
     },
-    /// The head moves on from this segment: what follows may be committed elsewhere before this
-    /// node learns that the end is decided. Until `Publish` says so nobody is told how far the
-    /// range goes. Comes before anything that lets it move.
+    /// The head may now leave this segment, so later records may be committed without this node's
+    /// knowledge. Stop answering questions for the range's end until `Publish` brings the decision.
     Moving { segment: SegmentId },
-    /// The log of this range starts at `start` now: whoever reads below is told so. Comes before
-    /// what lies there is forgotten.
+    /// Retention has raised the range's log start. Tell the tails that read below `start`. This
+    /// comes before the `Forget` of the trimmed segment.
     LogStart { range: RangeId, start: Offset },
-    /// The segment is gone by metad's word: delete its files, end its tails; its id stays refused.
-    /// `log_start`: it was in the chain, and the log starts there now.
+    /// Delete the replica's files and end its tails. `log_start` is the range's new start if the
+    /// segment's view says that retention trimmed it, and otherwise `None`.
     Forget {
         segment: SegmentId,
         log_start: Option<Offset>,
     },
-    /// Tell the metad leader; answered by `Input::ReportAnswered`.
+    /// Send a report to metad's leader, and pass the answer back as [`Input::ReportAnswered`].
     Report {
         id: ReportId,
         report: Report,
         trace: Option<TraceContext>,
     },
-    /// The segment was begun in a roll of this trace: the first records to a tail carry it.
+    /// The segment has just begun in a traced roll. Attach `trace` to the first records of its
+    /// tails.
     Fresh {
         segment: SegmentId,
         trace: TraceContext,
     },
-    /// A step of a traced roll or recovery is over.
+    /// Record a finished step of a traced roll or recovery as a span.
     Step(Step),
-    /// Something worth counting.
+    /// Add one to a metric.
     Count(Counter),
-    /// An error that concerns no single stream; logged by the shell.
+    /// Log an error that concerns no single append stream.
     Note {
         segment: SegmentId,
         error: WireError,
     },
 }
 
-/// A step of a traced roll or recovery, on this node's clock.
+/// A finished step of a traced roll or recovery. It ran `from` one tick of this node `to` another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Step {
     pub trace: TraceContext,
+    /// The span's name, such as `roll.switch`.
     pub name: &'static str,
     pub segment: SegmentId,
     pub from: Tick,
@@ -219,17 +216,30 @@ pub struct Step {
 /// Events the shell counts as metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Counter {
+    /// A primary switched to its successor.
     Switched,
+    /// A segment reached its hard cap and could not switch yet. Counted once per segment.
     SwitchedNotReady,
+    /// An append was held back because its segment was at the ceiling.
     AppendsWaited,
+    /// An append was recognized as a retry of a batch in the log.
     Duplicates,
+    /// An append was refused because its producer sequence was not the expected one.
     OutOfSequence,
+    /// An append was refused because its producer has a newer epoch.
     ProducerFenced,
+    /// A fenced replica refused a write with an older epoch.
     WritesFenced,
+    /// A new segment's gate opened.
     GateOpened,
+    /// Reserved for a candidate that learns it was not chosen. The node does not emit this.
     GateElsewhere,
+    /// A primary went back to an earlier offset to resend to a follower.
     Resends,
+    /// An append was refused because too many bytes were held back or unacknowledged.
     Overloaded,
+    /// This node started a recovery as its agent.
     RecoveryStarted,
+    /// This node's recovery found a safe end and reported it.
     RecoveryDone,
 }

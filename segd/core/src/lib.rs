@@ -1,19 +1,60 @@
-//! The decisions of a segd node, with no I/O: no sockets, no files, no clock, no randomness.
+//! The decisions of a segd node, without I/O, clock or randomness.
 //!
-//! Sub-machines (`fence`, `replica`, `quorum`, `gate`, `handoff`, `primary`, `recovery`, `table`)
-//! know nothing of time and measurement: the model checker runs these very types to exhaustion.
-//! `node` composes them, with timers and rates beside. The invariants R1-R15 of the roll protocol
-//! are named where they are kept; ARCHITECTURE.md says where they are asserted.
+//! There are three layers:
+//!
+//! - [`node`] takes the inputs of [`io`] and passes each to the segment that it concerns.
+//! - `segment` is everything that the node does for one segment: as a replica, as the primary, or
+//!   as the recovery agent.
+//! - The other public modules are the rules of the protocol, as small state machines without timers
+//!   or messages. The model checker explores these same types exhaustively.
+//!
+//! ARCHITECTURE.md lists the invariants R1 to R15 and says where each is asserted.
 
 pub mod fence;
 pub mod gate;
 pub mod handoff;
 pub mod io;
-pub mod marks;
+mod marks;
 pub mod node;
 pub mod primary;
 pub mod quorum;
 pub mod recovery;
 pub mod replica;
+mod segment;
 pub mod table;
 pub use seam_wire::traps;
+
+/// Short constructors for unit tests.
+#[cfg(test)]
+mod fixtures {
+    use seam_wire::meta::{Binder, SegmentSpec};
+    use seam_wire::msg::{Decision, SealEntry};
+    use seam_wire::{NodeId, Offset, RangeId, SegmentId, TopicId};
+
+    /// Returns the spec of segment 2, which follows segment 1, on the nodes `1..=replicas`.
+    pub fn spec(replicas: u32, ack_quorum: u8) -> SegmentSpec {
+        SegmentSpec {
+            id: SegmentId(2),
+            topic: TopicId(1),
+            range: RangeId(1),
+            prior: Some(SegmentId(1)),
+            attempt: 1,
+            replicas: (1..=replicas).map(NodeId).collect(),
+            ack_quorum,
+            binder: Binder::Primary,
+            config: Default::default(),
+        }
+    }
+
+    pub fn seal(end: u64, next_segment: u64) -> SealEntry {
+        SealEntry {
+            end: Offset(end),
+            next: SegmentId(next_segment),
+            table_hash: 0,
+        }
+    }
+
+    pub fn decision(end: u64, next_segment: u64) -> Decision {
+        seal(end, next_segment).decision()
+    }
+}

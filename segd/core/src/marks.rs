@@ -1,8 +1,8 @@
-//! When to announce a roll, when to switch, when to hold appends: fill, rates and roll latency of
-//! one open segment.
+//! Tracks an open segment's fill, age and append rate, and derives when to announce a roll, when to
+//! switch, and when to hold appends back.
 //!
-//! Measurement only, kept out of the sub-machines. Rates are those of the segment itself; the roll
-//! latency is what rolls really took, handed on with the write head.
+//! `soft mark = hard cap - max(hard cap / 10, rate × roll latency × 3)`. The roll latency is the
+//! time from an announcement to a ready candidate. Each primary passes it on to its successor.
 
 use seam_wire::Tick;
 use seam_wire::meta::RollReason;
@@ -10,25 +10,25 @@ use seam_wire::msg::Pace;
 use seam_wire::report::{Announcement, MarkBasis, RollCause};
 use seam_wire::topic::{Anticipation, TopicConfig};
 
-/// Times the p99 roll latency by which the announcement leads the hard cap.
+/// A roll is announced this many roll latencies before the hard cap is expected.
 const SAFETY: u64 = 3;
-/// Until a roll was measured the soft mark is at 90 % of the hard cap, or this much time before it,
-/// whichever is earlier.
+/// The roll latency that is assumed until one has been measured.
 const UNMEASURED_LATENCY_US: u64 = 500_000;
-/// The announcement leads by at least this part of the hard cap.
+/// The soft mark is at least `hard cap / FLOOR_DIVISOR` below the hard cap.
 const FLOOR_DIVISOR: u64 = 10;
 /// Rates are averaged over windows of this length.
 const WINDOW_US: u64 = 100_000;
-/// After so many windows nothing of an older average is left.
+/// After this many windows, an old average no longer matters. Bounds the work after a long pause.
 const FORGOTTEN_WINDOWS: u64 = 64;
-/// Past the hard cap writes go on for at most this long at the measured rate.
+/// The ceiling leaves room for this much time of appends past the hard cap, at the current rate.
 const OVERRUN_US: u64 = 10_000_000;
 
-/// Bytes or records a second: the higher of a quick and a slow average, so that a sudden rise is
-/// believed at once.
-#[derive(Clone, Debug, Default)]
+/// An estimate of bytes or records per second. It is the higher of a quick and a slow moving
+/// average, so it follows a rise at once and a fall slowly.
+#[derive(Clone, Copy, Debug)]
 struct Rate {
     window_start: Tick,
+    /// The amount added since `window_start`.
     in_window: u64,
     quick_per_s: u64,
     slow_per_s: u64,
@@ -49,6 +49,7 @@ impl Rate {
         self.in_window += amount;
     }
 
+    /// If a full window has passed, folds its amount into the averages and starts a new window.
     fn roll_window(&mut self, now: Tick) {
         let elapsed = now.since(self.window_start);
         let windows = elapsed / WINDOW_US;
@@ -72,284 +73,261 @@ impl Rate {
     fn per_s(&self) -> u64 {
         self.quick_per_s.max(self.slow_per_s)
     }
+
+    /// Returns the rate including the time that has passed since the last append.
+    fn per_s_at(mut self, now: Tick) -> u64 {
+        self.roll_window(now);
+        self.per_s()
+    }
+
+    /// Returns the amount that is expected to arrive within `duration_us`.
+    fn amount_in(&self, duration_us: u64) -> u64 {
+        let amount = u128::from(self.per_s()) * u128::from(duration_us) / 1_000_000;
+        u64::try_from(amount).unwrap_or(u64::MAX)
+    }
 }
 
-/// Why a primary wants to switch now.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Want {
-    /// Below every limit.
-    Nothing,
-    /// Announce: prepare a successor.
-    Announce,
-    /// Switch as soon as a successor open on all its replicas is ready (asked by hand, a drain,
-    /// age).
-    Switch,
-    /// The hard cap: switch to any ready successor.
-    HardCap,
-    /// Past the ceiling: hold appends until one is ready.
-    Hold,
-}
-
+/// How full a segment is in one unit: bytes or records.
 #[derive(Clone, Debug)]
-pub struct Marks {
-    hard_bytes: u64,
-    hard_records: u64,
-    max_age_us: u64,
-    anticipation: Anticipation,
-    opened: Tick,
-    bytes: u64,
-    records: u64,
-    byte_rate: Rate,
-    record_rate: Rate,
-    /// A decaying maximum of announce-to-ready; 0: unmeasured.
-    roll_latency_us: u64,
-    asked: Option<RollReason>,
+struct Fill {
+    /// The amount appended so far.
+    used: u64,
+    /// `u64::MAX` if the topic sets no limit in this unit.
+    hard_cap: u64,
+    rate: Rate,
 }
 
-impl Marks {
-    /// A segment opened now. `pace` is what the predecessor measured.
-    pub fn new(config: &TopicConfig, now: Tick, pace: Pace) -> Self {
-        Marks {
-            hard_bytes: config.segment_bytes,
-            hard_records: if config.segment_records == 0 {
-                u64::MAX
-            } else {
-                config.segment_records
-            },
-            max_age_us: config.max_age_ms.saturating_mul(1000),
-            anticipation: config.anticipation,
-            opened: now,
-            bytes: 0,
-            records: 0,
-            byte_rate: Rate::seeded(now, pace.rate_bytes_per_s),
-            record_rate: Rate::seeded(now, pace.rate_records_per_s),
-            roll_latency_us: pace.roll_latency_us,
-            asked: None,
+impl Fill {
+    fn empty(hard_cap: u64, now: Tick, rate_per_s: u64) -> Self {
+        Fill {
+            used: 0,
+            hard_cap,
+            rate: Rate::seeded(now, rate_per_s),
         }
     }
 
+    fn is_full(&self) -> bool {
+        self.used >= self.hard_cap
+    }
+}
+
+/// How urgently a segment needs to roll, in rising order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RollUrgency {
+    /// The segment is below all its soft marks.
+    NotDue,
+    /// The segment has reached a soft mark: ask metad for a candidate.
+    Announce,
+    /// The segment is too old, or a roll was requested: switch, preferably to a candidate that is
+    /// open on all its replicas.
+    Switch,
+    /// The segment has reached a hard cap: switch to any ready candidate.
+    HardCap,
+    /// The segment has reached its ceiling: also hold appends back until the switch.
+    Ceiling,
+}
+
+/// The fill and age of one segment, and the thresholds that they are compared with.
+#[derive(Clone, Debug)]
+pub struct Marks {
+    bytes: Fill,
+    records: Fill,
+    /// The age at which a segment with records rolls, or 0 for no limit.
+    max_age_us: u64,
+    anticipation: Anticipation,
+    /// The time from which the segment's age counts.
+    opened: Tick,
+    /// The estimated time from an announcement to a ready candidate, or 0 if never measured.
+    roll_latency_us: u64,
+    /// Why metad has requested a roll, if it has. Setting this makes the switch due.
+    pub requested: Option<RollReason>,
+}
+
+impl Marks {
+    /// Creates the marks of an empty segment. `pace` has the initial rates and roll latency.
+    pub fn new(config: &TopicConfig, now: Tick, pace: Pace) -> Self {
+        let max_records = match config.segment_records {
+            0 => u64::MAX,
+            limit => limit,
+        };
+        Marks {
+            bytes: Fill::empty(config.segment_bytes, now, pace.rate_bytes_per_s),
+            records: Fill::empty(max_records, now, pace.rate_records_per_s),
+            max_age_us: config.max_age_ms.saturating_mul(1000),
+            anticipation: config.anticipation,
+            opened: now,
+            roll_latency_us: pace.roll_latency_us,
+            requested: None,
+        }
+    }
+
+    /// Resets the age, and takes over the old segment's `pace`. Called when the segment begins.
+    pub fn restart(&mut self, now: Tick, pace: Pace) {
+        self.opened = now;
+        self.bytes.rate = Rate::seeded(now, pace.rate_bytes_per_s);
+        self.records.rate = Rate::seeded(now, pace.rate_records_per_s);
+        self.roll_latency_us = pace.roll_latency_us;
+    }
+
+    /// Adds one batch to the fill and the rates.
     pub fn appended(&mut self, now: Tick, bytes: u64, records: u64) {
-        self.bytes += bytes;
-        self.records += records;
-        self.byte_rate.add(now, bytes);
-        self.record_rate.add(now, records);
+        for (fill, amount) in [(&mut self.bytes, bytes), (&mut self.records, records)] {
+            fill.used += amount;
+            fill.rate.add(now, amount);
+        }
     }
 
-    /// An operator, a drain or a failing replica wants this segment rolled.
-    pub fn ask(&mut self, reason: RollReason) {
-        self.asked = Some(reason);
-    }
-
-    /// A roll took so long from announcement to ready. The estimate is a maximum that decays by an
-    /// eighth a roll: it follows a rise at once and a fall slowly.
+    /// Updates the roll latency. It rises to a higher sample at once, and falls by at most an
+    /// eighth.
     pub fn observe_roll_latency(&mut self, sample_us: u64) {
         let decayed = self.roll_latency_us - self.roll_latency_us / 8;
         self.roll_latency_us = decayed.max(sample_us).max(1);
     }
 
+    /// Returns how long before the hard cap a roll should be announced.
     fn lead_us(&self) -> u64 {
-        let latency = if self.roll_latency_us == 0 {
-            UNMEASURED_LATENCY_US
-        } else {
-            self.roll_latency_us
-        };
-        latency.saturating_mul(SAFETY)
+        match self.roll_latency_us {
+            0 => UNMEASURED_LATENCY_US * SAFETY,
+            measured => measured.saturating_mul(SAFETY),
+        }
     }
 
-    fn soft(&self, hard: u64, rate_per_s: u64) -> u64 {
+    fn soft_mark(&self, fill: &Fill) -> u64 {
         match self.anticipation {
             Anticipation::AtOpen => 0,
-            Anticipation::Off => hard,
-            Anticipation::Soft => {
-                let lead = u128::from(rate_per_s) * u128::from(self.lead_us()) / 1_000_000;
-                let lead = u64::try_from(lead)
-                    .unwrap_or(u64::MAX)
-                    .max(hard / FLOOR_DIVISOR);
-                hard.saturating_sub(lead)
-            }
+            Anticipation::Off => fill.hard_cap,
+            Anticipation::Soft => ahead_of(fill.hard_cap, fill.rate.amount_in(self.lead_us())),
         }
     }
 
-    /// The fill in bytes at which the roll is announced, as of now.
+    /// Returns the age at which the roll is announced.
+    fn soft_age_us(&self) -> u64 {
+        match self.anticipation {
+            Anticipation::Off => self.max_age_us,
+            Anticipation::AtOpen | Anticipation::Soft => ahead_of(self.max_age_us, self.lead_us()),
+        }
+    }
+
+    /// Returns the soft mark in bytes at the current rate.
     pub fn soft_bytes(&self) -> u64 {
-        self.soft(self.hard_bytes, self.byte_rate.per_s())
+        self.soft_mark(&self.bytes)
     }
 
-    /// Past this fill appends are held back if no successor is ready.
-    pub fn ceiling_bytes(&self) -> u64 {
+    fn is_past_soft_mark(&self, fill: &Fill) -> bool {
+        fill.used >= self.soft_mark(fill)
+    }
+
+    /// The ceiling is twice the hard cap, and in bytes at least [`OVERRUN_US`] of appends past it.
+    /// Without anticipation, it is the hard cap itself.
+    fn is_at_ceiling(&self) -> bool {
+        let (bytes, records) = (&self.bytes, &self.records);
         if self.anticipation == Anticipation::Off {
-            return self.hard_bytes;
+            return bytes.is_full() || records.is_full();
         }
-        let overrun = u128::from(self.byte_rate.per_s()) * u128::from(OVERRUN_US) / 1_000_000;
-        let overrun = u64::try_from(overrun).unwrap_or(u64::MAX);
-        self.hard_bytes
-            .saturating_mul(2)
-            .max(self.hard_bytes.saturating_add(overrun))
+        let allowed_overrun = bytes.rate.amount_in(OVERRUN_US).max(bytes.hard_cap);
+        self.over_hard_bytes() >= allowed_overrun || records.used / 2 >= records.hard_cap
     }
 
-    fn ceiling_records(&self) -> u64 {
-        if self.anticipation == Anticipation::Off {
-            self.hard_records
+    /// Returns true if an age limit applies. An empty segment never rolls because of its age.
+    fn ages(&self) -> bool {
+        self.max_age_us != 0 && self.records.used > 0
+    }
+
+    pub fn urgency(&self, now: Tick) -> RollUrgency {
+        let has_age = |age_us| self.ages() && now.since(self.opened) >= age_us;
+        if self.is_at_ceiling() {
+            RollUrgency::Ceiling
+        } else if self.bytes.is_full() || self.records.is_full() {
+            RollUrgency::HardCap
+        } else if self.requested.is_some() || has_age(self.max_age_us) {
+            RollUrgency::Switch
+        } else if self.is_past_soft_mark(&self.bytes)
+            || self.is_past_soft_mark(&self.records)
+            || has_age(self.soft_age_us())
+        {
+            RollUrgency::Announce
         } else {
-            self.hard_records.saturating_mul(2)
+            RollUrgency::NotDue
         }
     }
 
-    pub fn want(&self, now: Tick) -> Want {
-        let age_us = now.since(self.opened);
-        let aged = self.max_age_us != 0 && self.records > 0;
-        if self.bytes >= self.ceiling_bytes() || self.records >= self.ceiling_records() {
-            Want::Hold
-        } else if self.bytes >= self.hard_bytes || self.records >= self.hard_records {
-            Want::HardCap
-        } else if self.asked.is_some() || (aged && age_us >= self.max_age_us) {
-            Want::Switch
-        } else if self.announces(age_us, aged) {
-            Want::Announce
-        } else {
-            Want::Nothing
-        }
-    }
-
-    fn announces(&self, age_us: u64, aged: bool) -> bool {
-        let by_bytes = self.bytes >= self.soft_bytes();
-        let by_records = self.hard_records != u64::MAX
-            && self.records >= self.soft(self.hard_records, self.record_rate.per_s());
-        let by_age = aged
-            && self.anticipation != Anticipation::Off
-            && age_us >= self.max_age_us - self.age_lead_us();
-        by_bytes || by_records || by_age
-    }
-
-    /// When age alone changes what is wanted; `None` without a maximum age.
+    /// Returns the next time at which age alone may raise the urgency, if there is one.
     pub fn next_age_deadline(&self, now: Tick) -> Option<Tick> {
-        if self.max_age_us == 0 || self.records == 0 {
-            return None;
-        }
-        let announce = self.opened.after_us(self.max_age_us - self.age_lead_us());
-        let switch = self.opened.after_us(self.max_age_us);
-        [announce, switch].into_iter().find(|at| *at > now)
+        let ages_us = [ahead_of(self.max_age_us, self.lead_us()), self.max_age_us];
+        let deadlines = ages_us.map(|age_us| self.opened.after_us(age_us));
+        deadlines.into_iter().find(|at| self.ages() && *at > now)
     }
 
+    /// Returns the current rates and roll latency.
     pub fn pace(&self, now: Tick) -> Pace {
-        let mut bytes = self.byte_rate.clone();
-        let mut records = self.record_rate.clone();
-        bytes.roll_window(now);
-        records.roll_window(now);
         Pace {
-            rate_bytes_per_s: bytes.per_s(),
-            rate_records_per_s: records.per_s(),
+            rate_bytes_per_s: self.bytes.rate.per_s_at(now),
+            rate_records_per_s: self.records.rate.per_s_at(now),
             roll_latency_us: self.roll_latency_us,
         }
     }
 
+    /// Returns the total size of the batches appended so far.
     pub fn bytes(&self) -> u64 {
-        self.bytes
+        self.bytes.used
     }
 
+    /// Returns how many bytes the segment is past its hard cap, or 0.
     pub fn over_hard_bytes(&self) -> u64 {
-        self.bytes.saturating_sub(self.hard_bytes)
+        self.bytes.used.saturating_sub(self.bytes.hard_cap)
     }
 
-    /// What makes a switch due at this moment.
+    /// Returns why the switch is due. Meaningful only if it is due.
     pub fn switch_cause(&self, now: Tick) -> RollCause {
-        if self.bytes >= self.hard_bytes {
-            RollCause::Bytes
-        } else if self.records >= self.hard_records {
-            RollCause::Records
-        } else {
-            self.asked_or_aged(now)
+        self.cause(now, Fill::is_full)
+    }
+
+    fn cause(&self, now: Tick, reached: impl Fn(&Fill) -> bool) -> RollCause {
+        let too_old = self.max_age_us != 0 && now.since(self.opened) >= self.max_age_us;
+        match self.requested {
+            _ if reached(&self.bytes) => RollCause::Bytes,
+            _ if reached(&self.records) => RollCause::Records,
+            Some(reason) if !too_old => RollCause::Asked(reason),
+            _ => RollCause::Age,
         }
     }
 
-    fn asked_or_aged(&self, now: Tick) -> RollCause {
-        let aged = self.max_age_us != 0 && now.since(self.opened) >= self.max_age_us;
-        match self.asked {
-            Some(reason) if !aged => RollCause::Asked(reason),
-            Some(_) | None => RollCause::Age,
-        }
-    }
-
-    /// Why the roll is announced at this moment: what makes it due, and how the mark came about.
+    /// Explains an announcement made now: its cause, and how the soft mark was computed.
     pub fn announcement(&self, now: Tick) -> Announcement {
-        let lead_us = self.lead_us();
-        let ahead = |rate_per_s: u64| {
-            u64::try_from(u128::from(rate_per_s) * u128::from(lead_us) / 1_000_000)
-                .unwrap_or(u64::MAX)
+        let cause = self.cause(now, |fill| self.is_past_soft_mark(fill));
+        // Age is a fill in milliseconds that grows by 1000 per second.
+        let mut age = Fill::empty(self.max_age_us / 1000, now, 1000);
+        age.used = now.since(self.opened) / 1000;
+        let (fill, mark) = match cause {
+            RollCause::Bytes | RollCause::Asked(_) => (&self.bytes, self.soft_bytes()),
+            RollCause::Records => (&self.records, self.soft_mark(&self.records)),
+            RollCause::Age => (&age, self.soft_age_us() / 1000),
         };
-        let (byte_rate, record_rate) = (self.byte_rate.per_s(), self.record_rate.per_s());
-        let cause = if self.bytes >= self.soft(self.hard_bytes, byte_rate) {
-            RollCause::Bytes
-        } else if self.hard_records != u64::MAX
-            && self.records >= self.soft(self.hard_records, record_rate)
-        {
-            RollCause::Records
-        } else {
-            self.asked_or_aged(now)
-        };
-        let (hard, fill, rate_per_s, lead, mark) = match cause {
-            RollCause::Bytes | RollCause::Asked(_) => {
-                let mark = self.soft(self.hard_bytes, byte_rate);
-                (
-                    self.hard_bytes,
-                    self.bytes,
-                    byte_rate,
-                    ahead(byte_rate),
-                    mark,
-                )
-            }
-            RollCause::Records => {
-                let mark = self.soft(self.hard_records, record_rate);
-                (
-                    self.hard_records,
-                    self.records,
-                    record_rate,
-                    ahead(record_rate),
-                    mark,
-                )
-            }
-            RollCause::Age => {
-                let kept = if self.anticipation == Anticipation::Off {
-                    0
-                } else {
-                    self.age_lead_us()
-                };
-                let mark = self.max_age_us.saturating_sub(kept) / 1000;
-                (
-                    self.max_age_us / 1000,
-                    now.since(self.opened) / 1000,
-                    1000,
-                    lead_us / 1000,
-                    mark,
-                )
-            }
-        };
+        let lead = fill.rate.amount_in(self.lead_us());
         let basis = match self.anticipation {
             Anticipation::AtOpen => MarkBasis::AtOpen,
             Anticipation::Off => MarkBasis::Off,
             Anticipation::Soft if self.roll_latency_us == 0 => MarkBasis::Unmeasured,
-            Anticipation::Soft if lead >= hard / FLOOR_DIVISOR => MarkBasis::Lead,
+            Anticipation::Soft if lead >= fill.hard_cap / FLOOR_DIVISOR => MarkBasis::Lead,
             Anticipation::Soft => MarkBasis::Floor,
         };
-        let roll_latency_us = lead_us / SAFETY;
         Announcement {
             cause,
             basis,
-            hard,
+            hard: fill.hard_cap,
             mark,
-            fill,
+            fill: fill.used,
             lead,
-            rate_per_s,
-            roll_latency_us,
+            rate_per_s: fill.rate.per_s(),
+            roll_latency_us: self.lead_us() / SAFETY,
             safety: SAFETY,
         }
     }
+}
 
-    fn age_lead_us(&self) -> u64 {
-        self.lead_us()
-            .max(self.max_age_us / FLOOR_DIVISOR)
-            .min(self.max_age_us)
-    }
+/// Returns the mark that lies `lead` below `limit`, but at least a tenth of `limit`.
+fn ahead_of(limit: u64, lead: u64) -> u64 {
+    limit.saturating_sub(lead.max(limit / FLOOR_DIVISOR))
 }
 
 #[cfg(test)]
@@ -373,45 +351,35 @@ mod tests {
 
     #[test]
     fn the_soft_mark_follows_rate_and_latency() {
-        let slow = Marks::new(&config(Anticipation::Soft), Tick(0), pace(100_000, 100_000));
-        assert_eq!(slow.soft_bytes(), 900_000, "the floor");
-        let fast = Marks::new(
-            &config(Anticipation::Soft),
-            Tick(0),
-            pace(1_000_000, 100_000),
-        );
-        assert_eq!(fast.soft_bytes(), 700_000);
-        let faster = Marks::new(
-            &config(Anticipation::Soft),
-            Tick(0),
-            pace(10_000_000, 1_000_000),
-        );
-        assert_eq!(faster.soft_bytes(), 0, "never below 0");
+        let soft_mark = |pace| Marks::new(&config(Anticipation::Soft), Tick(0), pace).soft_bytes();
+        assert_eq!(soft_mark(pace(100_000, 100_000)), 900_000, "the least lead");
+        assert_eq!(soft_mark(pace(1_000_000, 100_000)), 700_000);
+        assert_eq!(soft_mark(pace(10_000_000, 1_000_000)), 0);
     }
 
     #[test]
-    fn the_modes_differ_in_the_threshold_alone() {
+    fn anticipation_modes_differ_only_in_their_thresholds() {
         let mut off = Marks::new(&config(Anticipation::Off), Tick(0), pace(1, 1));
         let mut at_open = Marks::new(&config(Anticipation::AtOpen), Tick(0), pace(1, 1));
-        assert_eq!(at_open.want(Tick(1)), Want::Announce);
+        assert_eq!(at_open.urgency(Tick(1)), RollUrgency::Announce);
         off.appended(Tick(1), 999_999, 1);
-        assert_eq!(off.want(Tick(1)), Want::Nothing);
+        assert_eq!(off.urgency(Tick(1)), RollUrgency::NotDue);
         off.appended(Tick(1), 1, 1);
-        assert_eq!(off.want(Tick(1)), Want::Hold);
+        assert_eq!(off.urgency(Tick(1)), RollUrgency::Ceiling);
         at_open.appended(Tick(1), 1_000_000, 1);
-        assert_eq!(at_open.want(Tick(1)), Want::HardCap);
+        assert_eq!(at_open.urgency(Tick(1)), RollUrgency::HardCap);
         at_open.appended(Tick(1), 1_000_000, 1);
-        assert_eq!(at_open.want(Tick(1)), Want::Hold);
+        assert_eq!(at_open.urgency(Tick(1)), RollUrgency::Ceiling);
     }
 
     #[test]
-    fn an_announcement_says_what_made_it_due_and_how_its_mark_came_about() {
-        let told = |anticipation, pace, bytes| {
+    fn an_announcement_explains_its_cause_and_its_soft_mark() {
+        let announce = |anticipation, pace, bytes| {
             let mut marks = Marks::new(&config(anticipation), Tick(0), pace);
             marks.appended(Tick(1), bytes, 1);
             marks.announcement(Tick(1))
         };
-        let floor = told(Anticipation::Soft, pace(100_000, 100_000), 900_000);
+        let floor = announce(Anticipation::Soft, pace(100_000, 100_000), 900_000);
         assert_eq!(
             (floor.cause, floor.basis),
             (RollCause::Bytes, MarkBasis::Floor)
@@ -420,7 +388,7 @@ mod tests {
             (floor.hard, floor.mark, floor.fill, floor.lead),
             (1_000_000, 900_000, 900_000, 30_000)
         );
-        let lead = told(Anticipation::Soft, pace(1_000_000, 100_000), 700_000);
+        let lead = announce(Anticipation::Soft, pace(1_000_000, 100_000), 700_000);
         assert_eq!(
             (lead.basis, lead.mark, lead.lead),
             (MarkBasis::Lead, 700_000, 300_000)
@@ -429,23 +397,23 @@ mod tests {
             (lead.rate_per_s, lead.roll_latency_us, lead.safety),
             (1_000_000, 100_000, 3)
         );
-        let unmeasured = told(Anticipation::Soft, pace(1, 0), 900_000);
+        let unmeasured = announce(Anticipation::Soft, pace(1, 0), 900_000);
         assert_eq!(
             (unmeasured.basis, unmeasured.mark),
             (MarkBasis::Unmeasured, 900_000)
         );
         assert_eq!(
-            told(Anticipation::AtOpen, pace(1, 1), 0).basis,
+            announce(Anticipation::AtOpen, pace(1, 1), 0).basis,
             MarkBasis::AtOpen
         );
         assert_eq!(
-            told(Anticipation::Off, pace(1, 1), 1_000_000).basis,
+            announce(Anticipation::Off, pace(1, 1), 1_000_000).basis,
             MarkBasis::Off
         );
     }
 
     #[test]
-    fn who_asked_is_told_and_so_are_age_and_records() {
+    fn age_records_and_requests_are_reported_as_causes() {
         let limits = TopicConfig {
             max_age_ms: 10_000,
             segment_records: 10,
@@ -458,15 +426,10 @@ mod tests {
             (aged.cause, aged.hard, aged.mark, aged.fill),
             (RollCause::Age, 10_000, 9_000, 9_000)
         );
-        marks.ask(RollReason::Drain);
-        assert_eq!(
-            marks.announcement(Tick(2)).cause,
-            RollCause::Asked(RollReason::Drain)
-        );
-        assert_eq!(
-            marks.switch_cause(Tick(2)),
-            RollCause::Asked(RollReason::Drain)
-        );
+        marks.requested = Some(RollReason::Drain);
+        let drain = RollCause::Asked(RollReason::Drain);
+        assert_eq!(marks.announcement(Tick(2)).cause, drain);
+        assert_eq!(marks.switch_cause(Tick(2)), drain);
         marks.appended(Tick(2), 10, 8);
         let full = marks.announcement(Tick(2));
         assert_eq!(
@@ -478,7 +441,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sudden_rise_of_the_rate_is_believed_within_two_windows() {
+    fn the_rate_follows_a_sudden_rise_within_two_windows() {
         let mut marks = Marks::new(&config(Anticipation::Soft), Tick(0), pace(100_000, 100_000));
         for step in 1..=3u64 {
             marks.appended(Tick(step * WINDOW_US), 100_000, 100);
@@ -504,13 +467,13 @@ mod tests {
         };
         let mut marks = Marks::new(&config, Tick(0), pace(0, 100_000));
         assert_eq!(
-            marks.want(Tick(20_000_000)),
-            Want::Nothing,
+            marks.urgency(Tick(20_000_000)),
+            RollUrgency::NotDue,
             "an empty segment does not age"
         );
         marks.appended(Tick(1), 10, 1);
         assert_eq!(marks.next_age_deadline(Tick(1)), Some(Tick(9_000_000)));
-        assert_eq!(marks.want(Tick(9_000_000)), Want::Announce);
-        assert_eq!(marks.want(Tick(10_000_000)), Want::Switch);
+        assert_eq!(marks.urgency(Tick(9_000_000)), RollUrgency::Announce);
+        assert_eq!(marks.urgency(Tick(10_000_000)), RollUrgency::Switch);
     }
 }

@@ -1,83 +1,89 @@
-//! A segment's primary: the only writer it ever has, in the life of one process.
+//! The rules for a segment's primary, from opening the replicas to the decided end. One process is
+//! the only primary that a segment ever has.
 //!
-//! From opening to the decided end. Not the streams and timers around it (`node`), not which
-//! successor is taken (`handoff`). Keeps R2 (dense offsets), R3 (one start), R13 (begun by its
-//! binder only), R15 (no switch behind a closed gate).
+//! The primary assigns offsets without holes (invariant R2) from a single start (invariant R3).
+//! Only the party that metad named may begin the segment (invariant R13), and the primary does not
+//! switch while its gate is closed (invariant R15).
 
 use crate::gate::{Gate, GateState};
-use crate::quorum::Quorum;
+use crate::quorum::AckTracker;
 use crate::traps::{self, Trap};
 use seam_wire::meta::{Binder, SegmentSpec};
 use seam_wire::msg::{Decision, SealEntry};
 use seam_wire::{NodeId, Offset, SegmentId};
 use std::collections::BTreeSet;
 
+/// How far a primary has come with its segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Phase {
-    /// Fewer replicas have it open than it may be chosen with.
+    /// Too few replicas have opened the segment for it to be chosen as a successor.
     Opening,
-    /// Open on enough, empty; its start is not bound. Holds what comes.
+    /// Enough replicas have opened the segment, but it has no start yet. Appends are held back.
     Ready,
-    /// Begun: writes and replicates. Commits only while the gate is open.
+    /// The segment has begun and takes appends. It commits only while its gate is open.
     Open,
-    /// Chose its end: assigns no more. The seal entry is under way.
+    /// The primary has chosen the end and takes no more appends. The seal entry is being
+    /// replicated.
     Switched(SealEntry),
-    /// A replicas hold the seal entry: decided.
+    /// An ack quorum holds the seal entry, so the end and the successor are final.
     Decided(SealEntry),
-    /// Fenced, decided otherwise, or reclaimed: writes and acks nothing, ever.
-    Over,
+    /// The primary has stopped for good: it was fenced, a recovery decided the segment, or the
+    /// segment was not chosen.
+    Closed,
 }
 
 /// Why a `Begin` is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BeginRefused {
-    /// R13: only its binder may begin a candidate.
-    NotItsBinder,
-    /// Not open on A replicas yet, or over.
+    /// The sender is not the party that metad allowed to begin this candidate.
+    NotEntitled,
+    /// The segment is still opening, or its primary is closed.
     NotReady,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Primary {
     id: SegmentId,
+    /// The primary's own node.
     me: NodeId,
+    /// The old segment that this one follows. `None` for the first segment of a range.
     prior: Option<SegmentId>,
+    /// Who may begin this segment.
     binder: Binder,
-    needed: usize,
-    /// Copies that a recovery's decision stands for: R - A + 1.
-    recovered: usize,
-    /// Replicas it must be open on: `Quorum::open`.
-    to_open: usize,
+    /// The replica count and the ack quorum, from which the other quorum sizes follow.
+    sizes: seam_wire::Quorum,
+    /// The nodes that have created their replica.
     opened: BTreeSet<NodeId>,
     phase: Phase,
+    /// The segment's first offset. `None` until the segment begins.
     start: Option<Offset>,
-    /// The offset the next record gets.
+    /// The offset that the next record gets.
     assigned: Offset,
-    quorum: Quorum,
+    /// What each replica has confirmed.
+    quorum: AckTracker,
     gate: Gate,
 }
 
 impl Primary {
-    /// `gate` is `Gate::root` for the first segment of a range, `Gate::after` its prior otherwise.
+    /// Pass [`Gate::root`] for the first segment of a range, and otherwise [`Gate::after`].
     pub fn new(spec: &SegmentSpec, gate: Gate) -> Self {
         Primary {
             id: spec.id,
             me: spec.primary(),
             prior: spec.prior,
             binder: spec.binder,
-            needed: usize::from(spec.ack_quorum),
-            recovered: spec.quorum().recovery(),
-            to_open: spec.quorum().open(),
+            sizes: spec.quorum(),
             opened: BTreeSet::new(),
             phase: Phase::Opening,
             start: None,
             assigned: Offset(0),
-            quorum: Quorum::new(spec.ack_quorum),
+            quorum: AckTracker::new(spec.ack_quorum),
             gate,
         }
     }
 
-    /// Trap V4 alone: a restarted primary that goes on where its own disk ends.
+    /// Creates a primary that continues from its own disk after a restart. This is a deliberate
+    /// bug, for the model checker to catch.
     #[cfg(feature = "traps")]
     pub fn resumed(spec: &SegmentSpec, gate: Gate, start: Offset, durable_end: Offset) -> Self {
         let mut primary = Primary::new(spec, gate);
@@ -88,18 +94,19 @@ impl Primary {
         primary
     }
 
-    /// `node` has the segment open. True when it is news worth reporting (Ready, or open on more).
+    /// Notes that `node` has created its replica. Returns true if `Ready` should be reported: the
+    /// node is new, and enough replicas exist, including the primary's own.
     pub fn opened(&mut self, node: NodeId) -> bool {
-        let news = self.opened.insert(node);
-        let quorum = self.opened.contains(&self.me) && self.opened.len() >= self.to_open;
-        if self.phase == Phase::Opening && quorum {
+        let is_new = self.opened.insert(node);
+        let enough = self.opened.contains(&self.me) && self.opened.len() >= self.sizes.open();
+        if self.phase == Phase::Opening && enough {
             self.phase = Phase::Ready;
         }
-        news && quorum
+        is_new && enough
     }
 
-    /// Binds the start, once, by the binder. `Ok(true)`: it was bound now; `Ok(false)`: it was, at
-    /// the same offset.
+    /// Sets the segment's start, if `prior` and `by` match its spec. Returns `Ok(true)` the first
+    /// time and `Ok(false)` for a repetition. Panics if a repetition names another start.
     pub fn begin(
         &mut self,
         prior: Option<SegmentId>,
@@ -108,10 +115,10 @@ impl Primary {
     ) -> Result<bool, BeginRefused> {
         let rightful = prior == self.prior && by == self.binder;
         if !rightful && !traps::active(Trap::V1AnyBinder) {
-            return Err(BeginRefused::NotItsBinder);
+            return Err(BeginRefused::NotEntitled);
         }
         match self.phase {
-            Phase::Opening | Phase::Over => Err(BeginRefused::NotReady),
+            Phase::Opening | Phase::Closed => Err(BeginRefused::NotReady),
             Phase::Ready => {
                 self.start = Some(start);
                 self.assigned = start;
@@ -120,30 +127,23 @@ impl Primary {
                 Ok(true)
             }
             Phase::Open | Phase::Switched(_) | Phase::Decided(_) => {
-                assert_eq!(
-                    self.start,
-                    Some(start),
-                    "R3: {:?} has one start, ever",
-                    self.id
-                );
+                assert_eq!(self.start, Some(start), "R3: a second start: {self:?}");
                 Ok(false)
             }
         }
     }
 
-    /// Gives `records` their offsets: `[base, base + records)`.
+    /// Reserves the next `records` offsets and returns the first. Panics unless the phase is
+    /// `Open`.
     pub fn assign(&mut self, records: u64) -> Offset {
-        assert!(
-            self.phase == Phase::Open,
-            "R2: only an open segment assigns offsets: {self:?}"
-        );
+        assert_eq!(self.phase, Phase::Open, "R2: cannot assign: {self:?}");
         let base = self.assigned;
         self.assigned = base.plus(records);
         base
     }
 
-    /// A replica's word: everything below `durable_end` is durable there, the seal entry too if
-    /// `sealed`.
+    /// Notes that `node` has stored all records below `durable_end`, and the seal entry if
+    /// `sealed`. The phase becomes `Decided` when an ack quorum holds the seal entry.
     pub fn stored(&mut self, node: NodeId, durable_end: Offset, sealed: bool) {
         self.quorum.holds(node, durable_end);
         if sealed {
@@ -156,30 +156,27 @@ impl Primary {
         }
     }
 
-    /// The offset below which records are committed: acked, shown, answered to retries. `None`
-    /// before the start is bound.
+    /// Returns the committed end, which stays at the start while the gate is closed. `None` until
+    /// the segment begins.
     pub fn committed(&self) -> Option<Offset> {
         let start = self.start?;
         if !self.gate.is_open() {
-            return Some(start); // R4: nothing is committed before the prior is decided.
+            return Some(start);
         }
         let held = self.quorum.committed().unwrap_or(start);
         Some(held.max(start).min(self.assigned))
     }
 
-    /// R15: a primary does not switch while its own gate is closed.
+    /// Returns true if the segment takes appends and its gate is open.
     pub fn may_switch(&self) -> bool {
         self.phase == Phase::Open
             && (self.gate.is_open() || traps::active(Trap::V3SwitchBehindClosedGate))
     }
 
-    /// Chooses the end: the offset after the last one assigned. Nothing is assigned in this segment
-    /// after this.
+    /// Ends the segment after its last assigned offset, and returns the seal entry to replicate.
+    /// `table_hash` is the hash of the producer table there. Panics unless [`Primary::may_switch`].
     pub fn switch(&mut self, next: SegmentId, table_hash: u64) -> SealEntry {
-        assert!(
-            self.may_switch(),
-            "R15: no switch behind a closed gate: {self:?}"
-        );
+        assert!(self.may_switch(), "R15: may not switch: {self:?}");
         let seal = SealEntry {
             end: self.assigned,
             next,
@@ -189,68 +186,61 @@ impl Primary {
         seal
     }
 
-    /// A replica of the prior holds its seal entry.
+    /// Counts a vote at the gate: `node` holds `seal`, the old segment's seal entry.
     pub fn vote(&mut self, node: NodeId, seal: SealEntry) {
         self.gate.vote(node, seal, self.start);
-        self.check_gate();
+        self.close_if_not_chosen();
     }
 
-    /// metad's committed decision on the prior.
+    /// Applies metad's decision on the old segment: opens the gate if this segment was chosen, and
+    /// otherwise closes the primary. Panics if the decision contradicts what the primary knew.
     pub fn prior_decided(&mut self, decision: Decision) {
-        if self
-            .start
-            .is_some_and(|start| decision.next == self.id && start != decision.end)
-        {
-            panic!(
-                "R3: {:?} begun at {:?}, but its prior is decided to end at {:?}",
-                self.id, self.start, decision.end
-            );
-        }
+        assert!(
+            decision.next != self.id || self.start.is_none_or(|start| start == decision.end),
+            "R3: the old segment's {decision:?} does not match the start of {self:?}"
+        );
         self.gate.decided(decision);
-        self.check_gate();
+        self.close_if_not_chosen();
     }
 
-    /// As [`Primary::prior_decided`], by an accepted loss: what this segment was begun with may be
-    /// overruled.
+    /// Like [`Primary::prior_decided`], after an accepted loss, which may contradict an open gate.
     pub fn prior_lost(&mut self, decision: Decision) {
         self.gate.overruled(decision);
-        self.check_gate();
+        self.close_if_not_chosen();
     }
 
-    fn check_gate(&mut self) {
-        match self.gate.state() {
-            GateState::Shut | GateState::Open => {}
-            GateState::Elsewhere(_) => self.phase = Phase::Over,
+    fn close_if_not_chosen(&mut self) {
+        if let GateState::NotChosen(_) = self.gate.state() {
+            self.end();
         }
     }
 
-    /// metad decided this segment by another's word: its rights are over. What it assigned below
-    /// the returned offset is in the log on A replicas and may be acked.
+    /// Closes the primary because a recovery decided its segment. Returns the offset below which it
+    /// may still acknowledge appends.
     ///
-    /// One writer ever, so what it assigned below the end is what the log holds there. But a
-    /// recovery stands for R - A + 1 copies, and where that is less than A (A = R) only what A
-    /// replicas told this primary themselves is safe to ack (R1).
+    /// The log below the decided end is what this primary wrote. But a recovery guarantees only a
+    /// recovery quorum of copies. If that is less than the ack quorum, only the records that an ack
+    /// quorum confirmed to this primary are safe (invariant R1).
     pub fn settle(&mut self, decision: Decision) -> Offset {
-        self.phase = Phase::Over;
-        let known = self.quorum.committed().unwrap_or_default();
-        let safe = if self.recovered >= self.needed {
-            decision.end
+        let confirmed = self.settle_lost(decision);
+        if self.sizes.recovery() >= self.sizes.ack {
+            decision.end.min(self.assigned)
         } else {
-            decision.end.min(known)
-        };
-        safe.min(self.assigned)
+            confirmed
+        }
     }
 
-    /// As [`Primary::settle`], by an accepted loss: it stands for no number of copies.
+    /// Like [`Primary::settle`], after an accepted loss. That guarantees no copies, so only the
+    /// records that an ack quorum confirmed may be acknowledged.
     pub fn settle_lost(&mut self, decision: Decision) -> Offset {
-        self.phase = Phase::Over;
+        self.phase = Phase::Closed;
         let known = self.quorum.committed().unwrap_or_default();
         decision.end.min(known).min(self.assigned)
     }
 
-    /// Its rights are over: fenced, recovered by another, or reclaimed.
+    /// Closes the primary for good.
     pub fn end(&mut self) {
-        self.phase = Phase::Over;
+        self.phase = Phase::Closed;
     }
 
     pub fn phase(&self) -> Phase {
@@ -261,98 +251,88 @@ impl Primary {
         &self.gate
     }
 
-    pub fn quorum(&self) -> &Quorum {
+    pub fn quorum(&self) -> &AckTracker {
         &self.quorum
     }
 
-    pub fn id(&self) -> SegmentId {
-        self.id
+    pub fn is_closed(&self) -> bool {
+        self.phase == Phase::Closed
+    }
+
+    /// Returns the seal entry in the phases `Switched` and `Decided`.
+    pub fn seal(&self) -> Option<SealEntry> {
+        match self.phase {
+            Phase::Switched(seal) | Phase::Decided(seal) => Some(seal),
+            Phase::Opening | Phase::Ready | Phase::Open | Phase::Closed => None,
+        }
     }
 
     pub fn start(&self) -> Option<Offset> {
         self.start
     }
 
-    /// The offset after the last one assigned.
+    /// Returns the offset that the next record gets.
     pub fn assigned(&self) -> Offset {
         self.assigned
     }
 
+    /// Returns the nodes that have created their replica.
     pub fn open_on(&self) -> impl ExactSizeIterator<Item = NodeId> + '_ {
         self.opened.iter().copied()
     }
 
-    /// What the primary itself may tell its followers and tails: the decided end.
+    /// Returns the end and the successor in the phase `Decided`.
     pub fn decision(&self) -> Option<Decision> {
-        match self.phase {
-            Phase::Decided(seal) => Some(Decision {
-                end: seal.end,
-                next: seal.next,
-            }),
-            Phase::Switched(seal) if traps::active(Trap::P8EndShownEarly) => Some(Decision {
-                end: seal.end,
-                next: seal.next,
-            }),
-            Phase::Opening | Phase::Ready | Phase::Open | Phase::Switched(_) | Phase::Over => None,
-        }
+        let decided = matches!(self.phase, Phase::Decided(_));
+        (decided || traps::active(Trap::P8EndShownEarly)).then_some(self.seal()?.decision())
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seam_wire::topic::TopicConfig;
-    use seam_wire::{Epoch, RangeId, TopicId};
+    use crate::fixtures::{decision, seal, spec};
+    use seam_wire::Epoch;
 
-    fn spec(binder: Binder) -> SegmentSpec {
-        SegmentSpec {
-            id: SegmentId(2),
-            topic: TopicId(1),
-            range: RangeId(1),
-            prior: Some(SegmentId(1)),
-            attempt: 1,
-            replicas: vec![NodeId(1), NodeId(2), NodeId(3)],
-            ack_quorum: 2,
-            binder,
-            config: TopicConfig::default(),
-        }
-    }
-    fn ready() -> Primary {
-        let spec = spec(Binder::Primary);
+    const PRIOR: Option<SegmentId> = Some(SegmentId(1));
+
+    /// Returns a ready primary whose old segment is on the nodes 4, 5 and 6.
+    fn ready(ack_quorum: u8) -> Primary {
+        let spec = spec(3, ack_quorum);
         let gate = Gate::after(spec.id, vec![NodeId(4), NodeId(5), NodeId(6)], 2);
         let mut primary = Primary::new(&spec, gate);
-        primary.opened(NodeId(1));
-        primary.opened(NodeId(3));
+        for node in 1..=ack_quorum {
+            primary.opened(NodeId(node.into()));
+        }
+        primary
+    }
+
+    fn begin_at_3(primary: &mut Primary) -> Result<bool, BeginRefused> {
+        primary.begin(PRIOR, Binder::Primary, Offset(3))
+    }
+
+    fn begun_at_3(ack_quorum: u8) -> Primary {
+        let mut primary = ready(ack_quorum);
+        assert_eq!(begin_at_3(&mut primary), Ok(true));
         primary
     }
 
     #[test]
-    fn v1_only_its_binder_begins_it() {
-        let mut primary = ready();
-        let prior = Some(SegmentId(1));
-        assert_eq!(
-            primary.begin(prior, Binder::Recovery(Epoch(1)), Offset(3)),
-            Err(BeginRefused::NotItsBinder)
-        );
-        assert_eq!(
-            primary.begin(Some(SegmentId(9)), Binder::Primary, Offset(3)),
-            Err(BeginRefused::NotItsBinder)
-        );
-        assert_eq!(primary.begin(prior, Binder::Primary, Offset(3)), Ok(true));
-        assert_eq!(primary.begin(prior, Binder::Primary, Offset(3)), Ok(false));
+    fn only_the_entitled_party_begins_a_segment() {
+        let mut primary = ready(2);
+        let by_agent = primary.begin(PRIOR, Binder::Recovery(Epoch(1)), Offset(3));
+        assert_eq!(by_agent, Err(BeginRefused::NotEntitled));
+        let by_stranger = primary.begin(Some(SegmentId(9)), Binder::Primary, Offset(3));
+        assert_eq!(by_stranger, Err(BeginRefused::NotEntitled));
+        assert_eq!(begin_at_3(&mut primary), Ok(true));
+        assert_eq!(begin_at_3(&mut primary), Ok(false));
     }
 
     #[test]
-    fn a_segment_of_two_of_four_is_not_ready_before_a_recovery_could_hear_enough() {
-        let spec = SegmentSpec {
-            replicas: (1..=4).map(NodeId).collect(),
-            ..spec(Binder::Primary)
-        };
-        let mut primary = Primary::new(&spec, Gate::root(spec.id));
-        assert!(
-            !primary.opened(NodeId(1)) && !primary.opened(NodeId(2)),
-            "A is two, but R - A + 1 is three"
-        );
+    fn a_segment_is_not_ready_until_a_recovery_quorum_has_opened_it() {
+        // With four replicas and an ack quorum of two, the recovery quorum is three.
+        let mut primary = Primary::new(&spec(4, 2), Gate::root(SegmentId(2)));
+        assert!(!primary.opened(NodeId(1)) && !primary.opened(NodeId(2)));
         assert_eq!(primary.phase(), Phase::Opening);
         assert!(primary.opened(NodeId(4)));
         assert_eq!(primary.phase(), Phase::Ready);
@@ -360,134 +340,65 @@ mod tests {
 
     #[test]
     fn commits_nothing_behind_its_gate_and_does_not_switch() {
-        let mut primary = ready();
-        primary
-            .begin(Some(SegmentId(1)), Binder::Primary, Offset(3))
-            .expect("its binder");
+        let mut primary = begun_at_3(2);
         assert_eq!(primary.assign(2), Offset(3));
         primary.stored(NodeId(1), Offset(5), false);
         primary.stored(NodeId(2), Offset(5), false);
         assert_eq!(primary.committed(), Some(Offset(3)));
         assert!(!primary.may_switch());
-        let seal = SealEntry {
-            end: Offset(3),
-            next: SegmentId(2),
-            table_hash: 0,
-        };
-        primary.vote(NodeId(4), seal);
-        primary.vote(NodeId(5), seal);
+        primary.vote(NodeId(4), seal(3, 2));
+        primary.vote(NodeId(5), seal(3, 2));
         assert_eq!(primary.committed(), Some(Offset(5)));
         assert!(primary.may_switch());
     }
 
     #[test]
-    fn decides_when_a_replicas_hold_the_seal_entry() {
-        let mut primary = ready();
-        primary
-            .begin(Some(SegmentId(1)), Binder::Primary, Offset(3))
-            .expect("its binder");
-        primary.prior_decided(Decision {
-            end: Offset(3),
-            next: SegmentId(2),
-        });
+    fn decides_when_an_ack_quorum_holds_the_seal_entry() {
+        let mut primary = begun_at_3(2);
+        primary.prior_decided(decision(3, 2));
         let seal = primary.switch(SegmentId(7), 0);
         assert_eq!(seal.end, Offset(3), "an empty segment is legal");
         primary.stored(NodeId(1), Offset(3), true);
         assert_eq!(primary.decision(), None);
         primary.stored(NodeId(2), Offset(3), true);
-        assert_eq!(
-            primary.decision(),
-            Some(Decision {
-                end: Offset(3),
-                next: SegmentId(7)
-            })
-        );
+        assert_eq!(primary.decision(), Some(decision(3, 7)));
     }
 
     #[test]
     fn a_recovery_under_all_ack_acks_only_what_all_hold() {
-        let all_ack = SegmentSpec {
-            ack_quorum: 3,
-            ..spec(Binder::Primary)
-        };
-        let mut primary = Primary::new(&all_ack, Gate::root(all_ack.id));
-        (1..=3).map(NodeId).for_each(|node| {
-            primary.opened(node);
-        });
-        primary
-            .begin(Some(SegmentId(1)), Binder::Primary, Offset(3))
-            .expect("its binder");
+        let mut primary = begun_at_3(3);
         primary.assign(2);
         primary.stored(NodeId(1), Offset(5), false);
         primary.stored(NodeId(2), Offset(5), false);
         primary.stored(NodeId(3), Offset(4), false);
-        let by_recovery = Decision {
-            end: Offset(5),
-            next: SegmentId(8),
-        };
-        assert_eq!(
-            primary.settle(by_recovery),
-            Offset(4),
-            "one copy of the last record may be all there is"
-        );
-        assert_eq!(primary.phase(), Phase::Over);
+        // The recovery may have left only one copy of the last record.
+        assert_eq!(primary.settle(decision(5, 8)), Offset(4));
+        assert!(primary.is_closed());
     }
 
     #[test]
-    fn a_recovery_of_two_of_three_stands_for_enough_copies() {
-        let mut primary = ready();
-        primary
-            .begin(Some(SegmentId(1)), Binder::Primary, Offset(3))
-            .expect("its binder");
+    fn a_recovery_by_two_of_three_replicas_allows_acks_up_to_its_end() {
+        let mut primary = begun_at_3(2);
         primary.assign(2);
-        assert_eq!(
-            primary.settle(Decision {
-                end: Offset(4),
-                next: SegmentId(8)
-            }),
-            Offset(4)
-        );
+        assert_eq!(primary.settle(decision(4, 8)), Offset(4));
     }
 
     #[test]
-    fn an_accepted_loss_overrules_an_open_gate_and_acks_only_what_a_hold() {
-        let mut primary = ready();
-        primary
-            .begin(Some(SegmentId(1)), Binder::Primary, Offset(3))
-            .expect("its binder");
-        primary.prior_decided(Decision {
-            end: Offset(3),
-            next: SegmentId(2),
-        });
+    fn an_accepted_loss_overrules_an_open_gate_and_acks_only_confirmed_records() {
+        let mut primary = begun_at_3(2);
+        primary.prior_decided(decision(3, 2));
         primary.assign(2);
         primary.stored(NodeId(1), Offset(5), false);
-        let by_loss = Decision {
-            end: Offset(4),
-            next: SegmentId(8),
-        };
-        assert_eq!(
-            primary.settle_lost(by_loss),
-            Offset::default(),
-            "one copy is no quorum"
-        );
-        primary.prior_lost(Decision {
-            end: Offset(2),
-            next: SegmentId(9),
-        });
-        assert_eq!(primary.phase(), Phase::Over);
+        assert_eq!(primary.settle_lost(decision(4, 8)), Offset(0));
+        primary.prior_lost(decision(2, 9));
+        assert!(primary.is_closed());
     }
 
     #[test]
-    fn ends_when_its_prior_goes_elsewhere() {
-        let mut primary = ready();
-        primary.prior_decided(Decision {
-            end: Offset(3),
-            next: SegmentId(8),
-        });
-        assert_eq!(primary.phase(), Phase::Over);
-        assert_eq!(
-            primary.begin(Some(SegmentId(1)), Binder::Primary, Offset(3)),
-            Err(BeginRefused::NotReady)
-        );
+    fn closes_when_the_old_segment_gets_another_successor() {
+        let mut primary = ready(2);
+        primary.prior_decided(decision(3, 8));
+        assert!(primary.is_closed());
+        assert_eq!(begin_at_3(&mut primary), Err(BeginRefused::NotReady));
     }
 }

@@ -1,40 +1,42 @@
-//! Who holds how much of a segment, and what is therefore committed. Keeps R1: nothing counts
-//! before A replicas hold it.
+//! The primary's record of what each replica has stored. A record is committed only when an ack
+//! quorum holds it (invariant R1).
 
 use crate::traps::{self, Trap};
 use seam_wire::{NodeId, Offset};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Durable ends and seal entries held, by replica.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Quorum {
+pub struct AckTracker {
+    /// The ack quorum.
     needed: usize,
+    /// The offset after the last stored record, for each replica that has answered.
     held: BTreeMap<NodeId, Offset>,
+    /// The replicas that hold the seal entry.
     sealed: BTreeSet<NodeId>,
 }
 
-impl Quorum {
-    /// `needed` is A, the ack quorum.
+impl AckTracker {
+    /// `needed` is the ack quorum.
     pub fn new(needed: u8) -> Self {
-        Quorum {
+        AckTracker {
             needed: usize::from(needed),
             held: BTreeMap::new(),
             sealed: BTreeSet::new(),
         }
     }
 
-    /// `node` holds everything below `durable_end`. Never goes back: late answers are ignored.
+    /// Notes that `node` holds all records below `durable_end`. Ignores a lower value than before.
     pub fn holds(&mut self, node: NodeId, durable_end: Offset) {
         let entry = self.held.entry(node).or_insert(durable_end);
         *entry = (*entry).max(durable_end);
     }
 
-    /// `node` holds the seal entry too.
+    /// Notes that `node` holds the seal entry.
     pub fn holds_seal(&mut self, node: NodeId) {
         self.sealed.insert(node);
     }
 
-    /// The offset below which A replicas hold everything; `None` while fewer than A have answered.
+    /// Returns the highest end that an ack quorum has reached, or `None` if too few have answered.
     pub fn committed(&self) -> Option<Offset> {
         let mut ends: Vec<Offset> = self.held.values().copied().collect();
         ends.sort_unstable_by(|a, b| b.cmp(a));
@@ -42,7 +44,7 @@ impl Quorum {
         ends.get(self.needed - 1 - short).copied()
     }
 
-    /// A replicas hold the seal entry.
+    /// Returns true if an ack quorum holds the seal entry.
     pub fn sealed(&self) -> bool {
         self.sealed.len() >= self.needed
     }
@@ -51,7 +53,7 @@ impl Quorum {
         self.sealed.contains(&node)
     }
 
-    /// What `node` is known to hold; `None` before its first answer.
+    /// Returns the end that `node` has confirmed, or `None` before its first answer.
     pub fn held_by(&self, node: NodeId) -> Option<Offset> {
         self.held.get(&node).copied()
     }
@@ -62,8 +64,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn committed_is_the_ath_highest_end() {
-        let mut quorum = Quorum::new(2);
+    fn committed_is_the_highest_end_of_an_ack_quorum() {
+        let mut quorum = AckTracker::new(2);
         quorum.holds(NodeId(1), Offset(9));
         assert_eq!(quorum.committed(), None);
         quorum.holds(NodeId(2), Offset(4));
@@ -73,16 +75,16 @@ mod tests {
     }
 
     #[test]
-    fn a_late_answer_takes_nothing_back() {
-        let mut quorum = Quorum::new(1);
+    fn a_late_answer_does_not_lower_the_committed_end() {
+        let mut quorum = AckTracker::new(1);
         quorum.holds(NodeId(1), Offset(9));
         quorum.holds(NodeId(1), Offset(3));
         assert_eq!(quorum.committed(), Some(Offset(9)));
     }
 
     #[test]
-    fn one_replica_sealing_twice_is_one() {
-        let mut quorum = Quorum::new(2);
+    fn a_repeated_seal_confirmation_counts_once() {
+        let mut quorum = AckTracker::new(2);
         quorum.holds_seal(NodeId(1));
         quorum.holds_seal(NodeId(1));
         assert!(!quorum.sealed());

@@ -1,8 +1,9 @@
-//! One recovery of a segment: an agent, in one epoch, finds the end where its primary cannot.
+//! The rules of a recovery: how an agent finds the end of a segment whose primary has failed.
 //!
-//! Fences R - A + 1 replicas, reads what they hold, fixes the end, copies records (never seal
-//! entries) until the end is safe, and tells metad, whose committed word alone decides. Keeps R1
-//! and R7; see roll traps V2, V6, L1.
+//! The agent fences a recovery quorum of replicas. If one holds the primary's seal entry, that
+//! entry gives the end and the successor. Otherwise the end is the highest that any of them holds.
+//! This keeps every record that was acknowledged (invariant R1) or read (invariant R7). The agent
+//! copies records until the end is safe, and then reports it. Only metad's commit makes it final.
 
 use crate::traps::{self, Trap};
 use seam_wire::meta::SegmentSpec;
@@ -10,36 +11,40 @@ use seam_wire::msg::{Decision, ReplicaTail};
 use seam_wire::{Epoch, NodeId, Offset, SegmentId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Rounds for which an agent waits on, before an accepted loss is carried out without those that
-/// say nothing.
+/// The extra retry rounds for which an agent waits for silent replicas after an accepted loss.
 const LOSS_ROUNDS: u8 = 8;
 
+/// What a recovery agent knows in one epoch.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Agent {
     segment: SegmentId,
     epoch: Epoch,
-    /// The agent's own candidate, for an end without a seal entry.
+    /// The successor, unless a seal entry names another one.
     candidate: SegmentId,
+    /// The first offset of `segment`.
     start: Offset,
+    /// The number of replicas that the segment was placed on.
     replicas: usize,
     ack_quorum: usize,
+    /// The recovery quorum: how many promises are needed to choose the end.
     quorum: usize,
+    /// What each fenced replica held when it answered.
     answers: BTreeMap<NodeId, ReplicaTail>,
-    /// Replicas that said that they cannot answer.
-    mute: BTreeSet<NodeId>,
-    /// Those that said nothing yet are not waited for any more.
+    /// The replicas that answered `CannotAnswer`, because they may have lost records.
+    unable: BTreeSet<NodeId>,
+    /// The agent no longer waits for the replicas that have not answered.
     given_up: bool,
-    /// `None`: only a recovery quorum fixes the end. Else an operator accepted the loss of what
-    /// nobody can tell of: those that answer will do, once the others were asked so many rounds
-    /// more.
+    /// Set if an operator accepted a loss: the rounds left to wait for silent replicas, before the
+    /// agent chooses the end without a quorum.
     loss_rounds: Option<u8>,
-    /// What each replica holds by now, copies included.
+    /// The durable end of each fenced replica, including the records copied to it since.
     holds: BTreeMap<NodeId, Offset>,
+    /// The end and successor that the agent has chosen. They may not be safe to report yet.
     decision: Option<Decision>,
 }
 
 impl Agent {
-    /// `start` is metad's: N is in the chain. `candidate` has `binder == Recovery(epoch)`.
+    /// `epoch`, `candidate` and `start` come from metad's appointment.
     pub fn new(spec: &SegmentSpec, epoch: Epoch, candidate: SegmentId, start: Offset) -> Self {
         Agent {
             segment: spec.id,
@@ -50,7 +55,7 @@ impl Agent {
             ack_quorum: usize::from(spec.ack_quorum),
             quorum: spec.quorum().recovery(),
             answers: BTreeMap::new(),
-            mute: BTreeSet::new(),
+            unable: BTreeSet::new(),
             given_up: false,
             loss_rounds: None,
             holds: BTreeMap::new(),
@@ -58,7 +63,7 @@ impl Agent {
         }
     }
 
-    /// An operator accepted the loss of what no replica that answers holds.
+    /// Allows the agent to choose an end without a recovery quorum. Needs an operator's consent.
     pub fn accepting_loss(self) -> Self {
         Agent {
             loss_rounds: Some(LOSS_ROUNDS),
@@ -66,27 +71,25 @@ impl Agent {
         }
     }
 
-    /// A replica promised this epoch durably, and holds `tail`. `Some` when the end became fixed by
-    /// this answer.
+    /// Notes that `node` is durably fenced and holds `tail`. Returns the decision only if this call
+    /// made it.
     pub fn promised(&mut self, node: NodeId, tail: ReplicaTail) -> Option<Decision> {
-        if let Some(bound) = tail.start {
-            assert_eq!(
-                bound, self.start,
-                "R3: {:?} has one start, ever; {node} has another",
-                self.segment
-            );
-        }
+        assert!(
+            tail.start.is_none_or(|start| start == self.start),
+            "R3: {node} has another start for {}: {tail:?}",
+            self.segment
+        );
         let end = tail.durable_end.max(self.start);
-        self.mute.remove(&node);
+        self.unable.remove(&node);
         self.answers.insert(node, tail);
         self.holds(node, end);
-        self.fix()
+        self.choose_end()
     }
 
-    /// Fixes the end, if it can be and is not yet.
-    fn fix(&mut self) -> Option<Decision> {
-        let all_said = self.answers.len() + self.mute.len() == self.replicas;
-        let by_loss = self.loss_rounds.is_some() && (self.given_up || all_said);
+    /// Chooses and returns the end, if there are enough answers and it was not chosen before.
+    fn choose_end(&mut self) -> Option<Decision> {
+        let all_replied = self.answers.len() + self.unable.len() == self.replicas;
+        let by_loss = self.loss_rounds.is_some() && (self.given_up || all_replied);
         let quorum = if traps::active(Trap::EndFromOne) {
             1
         } else {
@@ -96,131 +99,107 @@ impl Agent {
             return None;
         }
         let seal = self.answers.values().find_map(|tail| tail.seal);
-        let highest = self
-            .answers
-            .values()
-            .map(|tail| tail.durable_end)
-            .max()
-            .unwrap_or(self.start);
-        let highest = if traps::active(Trap::P4InclusiveEnd) {
-            Offset(highest.0.saturating_sub(1)).plus(1)
-        } else {
-            highest
-        };
-        self.decision = Some(match seal {
-            Some(seal) => Decision {
-                end: seal.end,
-                next: seal.next,
-            },
-            None => Decision {
-                end: highest.max(self.start),
-                next: self.candidate,
-            },
-        });
+        let ends = self.answers.values().map(|tail| tail.durable_end);
+        let mut highest = ends.max().unwrap_or(self.start);
+        if traps::active(Trap::P4InclusiveEnd) {
+            highest = Offset(highest.0.saturating_sub(1)).plus(1);
+        }
+        let (end, next) = (highest.max(self.start), self.candidate);
+        self.decision = Some(seal.map_or(Decision { end, next }, |seal| seal.decision()));
         self.decision
     }
 
-    /// A replica says that it cannot answer. `Some` when the end became fixed by this.
+    /// Notes that `node` may have lost records. Returns the decision only if this call made it.
     pub fn cannot_answer(&mut self, node: NodeId) -> Option<Decision> {
         if !self.has_answered(node) {
-            self.mute.insert(node);
+            self.unable.insert(node);
         }
-        self.fix()
+        self.choose_end()
     }
 
-    /// A round was waited for replicas that say nothing: what can be reached must do. With an
-    /// accepted loss, which cannot be mended, it takes some rounds more. `Some` when the end became
-    /// fixed by this.
+    /// Ends a retry round and stops waiting for silent replicas; after an accepted loss, only when
+    /// the extra rounds are used up. Returns the decision only if this call made it.
     pub fn give_up_on_silent(&mut self) -> Option<Decision> {
         match &mut self.loss_rounds {
             Some(left) if *left > 0 => *left -= 1,
             Some(_) | None => self.given_up = true,
         }
-        self.fix()
+        self.choose_end()
     }
 
-    /// The replicas that cannot answer, if they are too many for an end ever to be fixed.
+    /// Returns the replicas that cannot answer, if the others are too few for a recovery quorum and
+    /// no loss was accepted.
     pub fn undecidable(&self) -> Option<Vec<NodeId>> {
-        let hopeless = self.decision.is_none() && self.replicas - self.mute.len() < self.quorum;
-        (hopeless && self.loss_rounds.is_none()).then(|| self.mute.iter().copied().collect())
+        let hopeless = self.decision.is_none() && self.replicas - self.unable.len() < self.quorum;
+        (hopeless && self.loss_rounds.is_none()).then(|| self.unable.iter().copied().collect())
     }
 
-    /// Whether giving up makes a difference: only where fewer answers fix the end than copies make
-    /// it safe.
+    /// Returns true if the agent still waits for silent replicas to copy records to. That happens
+    /// only where the ack quorum is larger than the recovery quorum.
     pub fn waits_for_silent(&self) -> bool {
         !self.given_up
             && self.ack_quorum > self.quorum
-            && self.answers.len() + self.mute.len() < self.replicas
+            && self.answers.len() + self.unable.len() < self.replicas
     }
 
-    /// `node` holds everything below `end`.
+    /// Notes that `node` durably holds all records below `end`.
     pub fn holds(&mut self, node: NodeId, end: Offset) {
         let held = self.holds.entry(node).or_insert(end);
         *held = (*held).max(end);
     }
 
-    /// A replica to read from that holds more than `from`, the fullest first.
+    /// Returns the replica with the most records, if it holds the record at `from`.
     pub fn source(&self, from: Offset) -> Option<NodeId> {
-        self.holds
-            .iter()
-            .filter(|(_, end)| **end > from)
-            .max_by_key(|(node, end)| (**end, **node))
-            .map(|(node, _)| *node)
+        let (end, node) = self.holds.iter().map(|(node, end)| (*end, *node)).max()?;
+        (end > from).then_some(node)
     }
 
-    /// Replicas that answered and lack records below the end, with what they hold.
+    /// Returns the fenced replicas that lack records below the chosen end, each with its own end.
     pub fn behind(&self) -> Vec<(NodeId, Offset)> {
-        let Some(decision) = self.decision else {
-            return Vec::new();
-        };
-        self.holds
-            .iter()
-            .filter(|(_, end)| **end < decision.end)
-            .map(|(node, end)| (*node, *end))
-            .collect()
+        let chosen_end = self.decision.map(|decision| decision.end);
+        let ends = self.holds.iter().map(|(node, end)| (*node, *end));
+        ends.filter(|(_, end)| Some(*end) < chosen_end).collect()
     }
 
-    /// The end is safe to report: R - A + 1 replicas hold everything below it, and A where A can be
-    /// reached (L1). Who said nothing counts as reachable until it is given up: where one answer
-    /// fixes the end (A = R), what it alone holds would be a hole if that disk were lost too.
+    /// Returns the decision if enough replicas hold all records below its end to report it.
+    ///
+    /// Enough is a recovery quorum, and also an ack quorum as far as that many can be reached.
+    /// Silent replicas count as reachable until the agent gives up on them. After an accepted loss,
+    /// the replicas that promised suffice.
     pub fn safe(&self) -> Option<Decision> {
         let decision = self.decision?;
-        let full = self
-            .holds
-            .values()
-            .filter(|end| **end >= decision.end)
-            .count();
+        let full = self.holds.len() - self.behind().len();
         let reachable = if self.given_up {
             self.answers.len()
         } else {
-            self.replicas - self.mute.len()
+            self.replicas - self.unable.len()
         };
-        let wanted = if traps::active(Trap::L1RecoveryWaitsForAll) {
-            self.ack_quorum
-        } else {
-            self.quorum.max(self.ack_quorum.min(reachable))
-        };
-        let wanted = if self.loss_rounds.is_some() {
-            wanted.min(self.answers.len())
-        } else {
-            wanted
-        };
-        (full >= wanted || traps::active(Trap::NoCopies)).then_some(decision)
+        let mut needed = self.quorum.max(self.ack_quorum.min(reachable));
+        if traps::active(Trap::L1RecoveryWaitsForAll) {
+            needed = self.ack_quorum;
+        }
+        if self.loss_rounds.is_some() {
+            needed = needed.min(self.answers.len());
+        }
+        (full >= needed || traps::active(Trap::NoCopies)).then_some(decision)
     }
 
+    /// Returns true if `node` has promised. `CannotAnswer` does not count.
     pub fn has_answered(&self, node: NodeId) -> bool {
         self.answers.contains_key(&node)
     }
 
-    /// Replicas that answered so far.
+    /// Returns the number of replicas that have promised.
     pub fn promises(&self) -> usize {
         self.answers.len()
     }
 
+    /// Returns the durable end of the replica on `node`, or `None` if it is unknown.
     pub fn held_by(&self, node: NodeId) -> Option<Offset> {
         self.holds.get(&node).copied()
     }
 
+    /// Returns the chosen end and successor, even if they are not [safe](Agent::safe) yet.
     pub fn decision(&self) -> Option<Decision> {
         self.decision
     }
@@ -241,25 +220,14 @@ impl Agent {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seam_wire::meta::Binder;
+    use crate::fixtures::{self, seal, spec};
     use seam_wire::msg::SealEntry;
-    use seam_wire::topic::TopicConfig;
-    use seam_wire::{RangeId, TopicId};
 
     fn agent(replicas: u32, ack_quorum: u8) -> Agent {
-        let spec = SegmentSpec {
-            id: SegmentId(1),
-            topic: TopicId(1),
-            range: RangeId(1),
-            prior: None,
-            attempt: 1,
-            replicas: (1..=replicas).map(NodeId).collect(),
-            ack_quorum,
-            binder: Binder::Root,
-            config: TopicConfig::default(),
-        };
+        let spec = spec(replicas, ack_quorum);
         Agent::new(&spec, Epoch(1), SegmentId(9), Offset(5))
     }
+
     fn tail(end: u64, seal: Option<SealEntry>) -> ReplicaTail {
         ReplicaTail {
             start: Some(Offset(5)),
@@ -269,17 +237,11 @@ mod tests {
     }
 
     #[test]
-    fn the_highest_durable_end_of_a_recovery_quorum() {
+    fn the_end_is_the_highest_durable_end_of_a_recovery_quorum() {
         let mut agent = agent(3, 2);
         assert_eq!(agent.promised(NodeId(2), tail(7, None)), None);
         let decision = agent.promised(NodeId(3), tail(9, None));
-        assert_eq!(
-            decision,
-            Some(Decision {
-                end: Offset(9),
-                next: SegmentId(9)
-            })
-        );
+        assert_eq!(decision, Some(fixtures::decision(9, 9)));
         assert_eq!(agent.behind(), vec![(NodeId(2), Offset(7))]);
         assert_eq!(agent.safe(), None);
         agent.holds(NodeId(2), Offset(9));
@@ -289,47 +251,24 @@ mod tests {
     #[test]
     fn a_seal_entry_gives_end_and_next() {
         let mut agent = agent(3, 2);
-        let seal = SealEntry {
-            end: Offset(7),
-            next: SegmentId(2),
-            table_hash: 0,
-        };
         agent.promised(NodeId(1), tail(6, None));
-        let decision = agent.promised(NodeId(3), tail(7, Some(seal)));
-        assert_eq!(
-            decision,
-            Some(Decision {
-                end: Offset(7),
-                next: SegmentId(2)
-            })
-        );
+        let decision = agent.promised(NodeId(3), tail(7, Some(seal(7, 4))));
+        assert_eq!(decision, Some(fixtures::decision(7, 4)));
     }
 
     #[test]
     fn a_replica_that_never_learnt_its_start_counts_as_empty() {
         let mut agent = agent(3, 2);
-        agent.promised(
-            NodeId(1),
-            ReplicaTail {
-                start: None,
-                durable_end: Offset(0),
-                seal: None,
-            },
-        );
-        let decision = agent.promised(
-            NodeId(2),
-            ReplicaTail {
-                start: None,
-                durable_end: Offset(0),
-                seal: None,
-            },
-        );
+        let mut not_begun = tail(0, None);
+        not_begun.start = None;
+        agent.promised(NodeId(1), not_begun);
+        let decision = agent.promised(NodeId(2), not_begun);
         assert_eq!(decision.map(|d| d.end), Some(Offset(5)));
         assert_eq!(agent.safe(), decision);
     }
 
     #[test]
-    fn an_end_that_nobody_can_tell_is_fixed_by_an_accepted_loss_only() {
+    fn without_a_recovery_quorum_only_an_accepted_loss_decides() {
         let mut alone = agent(3, 2);
         alone.cannot_answer(NodeId(1));
         assert_eq!(alone.undecidable(), None, "two may answer yet");
@@ -341,19 +280,9 @@ mod tests {
 
         let mut accepted = agent(3, 2).accepting_loss();
         accepted.cannot_answer(NodeId(1));
-        assert_eq!(
-            accepted.promised(NodeId(2), tail(8, None)),
-            None,
-            "the third may answer yet"
-        );
+        assert_eq!(accepted.promised(NodeId(2), tail(8, None)), None);
         let decision = accepted.cannot_answer(NodeId(3));
-        assert_eq!(
-            decision,
-            Some(Decision {
-                end: Offset(8),
-                next: SegmentId(9)
-            })
-        );
+        assert_eq!(decision, Some(fixtures::decision(8, 9)));
         assert_eq!((accepted.safe(), accepted.undecidable()), (decision, None));
     }
 
@@ -362,19 +291,12 @@ mod tests {
         let mut agent = agent(1, 1).accepting_loss();
         (0..LOSS_ROUNDS).for_each(|_| assert_eq!(agent.give_up_on_silent(), None));
         let decision = agent.give_up_on_silent();
-        assert_eq!(
-            decision,
-            Some(Decision {
-                end: Offset(5),
-                next: SegmentId(9)
-            }),
-            "nothing of it is left"
-        );
+        assert_eq!(decision, Some(fixtures::decision(5, 9)), "empty");
         assert_eq!(agent.safe(), decision);
     }
 
     #[test]
-    fn l1_all_ack_recovery_with_one_replica_left_ends() {
+    fn all_ack_recovery_with_one_replica_left_ends() {
         let mut agent = agent(3, 3);
         let decision = agent.promised(NodeId(2), tail(8, None));
         assert!(decision.is_some());
@@ -386,11 +308,7 @@ mod tests {
     fn an_all_ack_end_is_not_safe_on_the_one_disk_that_fixed_it_while_others_may_answer() {
         let mut agent = agent(3, 3);
         let decision = agent.promised(NodeId(2), tail(8, None));
-        assert_eq!(
-            agent.safe(),
-            None,
-            "the record at 7 may be on this disk alone"
-        );
+        assert_eq!(agent.safe(), None, "offset 7 may have only one copy");
         agent.promised(NodeId(3), tail(7, None));
         agent.cannot_answer(NodeId(1));
         assert!(!agent.waits_for_silent());

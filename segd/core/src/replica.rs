@@ -1,43 +1,47 @@
-//! One replica of one segment: what it accepted, what is durable, whom it promised what.
+//! The rules for one replica of a segment: which writes it accepts, what is durable, and what it
+//! has promised. It tracks offsets only; the caller passes the bytes to the journal.
 //!
-//! Not the bytes (they go through the journal), not the writer's view (`primary`). Knows nothing of
-//! time. Keeps R3 (one start), R5 (a decision never changes), R8 (a fenced replica acks its old
-//! primary nothing).
+//! A replica has one start (invariant R3) and one decision (invariant R5). Once fenced, it
+//! acknowledges nothing to its old primary (invariant R8).
 
 use crate::fence::{Fence, Raise};
 use crate::traps::{self, Trap};
 use seam_wire::msg::{Decision, ReplicaTail, SealEntry};
 use seam_wire::{Epoch, NodeId, Offset, SegmentId};
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Replica {
     id: SegmentId,
     fence: Fence,
-    /// The agent to be answered when the raised promise is durable.
+    /// The recovery agent that last raised the fence. It is answered when the promise is durable.
     agent: Option<NodeId>,
+    /// The segment's first offset, once the replica knows it.
     start: Option<Offset>,
     /// The start was handed to the journal.
     start_written: bool,
     /// The offset after the last record handed to the journal.
     written_end: Offset,
-    /// The offset after the last record the journal has synced. Never above `written_end`.
+    /// The offset after the last record whose journal write is complete. At most `written_end`.
     durable_end: Offset,
-    /// The primary's own seal entry, handed to the journal.
+    /// The primary's seal entry, once it was handed to the journal.
     seal: Option<SealEntry>,
     seal_durable: bool,
-    /// The seal entry was durable before any fence: this replica's word counts at the gate.
+    /// The seal entry became durable before any fence, so it counts at the successor's gate.
     seal_votes: bool,
+    /// The segment's final end and successor, once the replica knows them.
     decision: Option<Decision>,
-    /// Successors' primaries that want to hear of the seal entry.
+    /// The candidates that subscribed to the seal entry, as (the candidate's primary, the
+    /// candidate).
     watchers: BTreeSet<(NodeId, SegmentId)>,
-    /// False after a lost disk or an unclean stop without sync: it answers nobody, neither writer
-    /// nor agent.
+    /// False if the replica may have lost records that it confirmed, for example in a crash before
+    /// a sync. Such a replica accepts no writes, makes no promises and serves no reads.
     tail_known: bool,
 }
 
-/// What a writer wants stored: records `[base, next)` of a segment that starts at `start`, and
-/// perhaps its seal entry.
+/// A request from the writer of `epoch` to store the records `base..next`, and then `seal` if it is
+/// set. `start` is the segment's first offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct WriteRequest {
     pub epoch: Epoch,
@@ -47,59 +51,81 @@ pub struct WriteRequest {
     pub seal: Option<SealEntry>,
 }
 
-/// What to do with a write.
+impl WriteRequest {
+    /// Creates a request without a seal entry.
+    pub fn records(epoch: Epoch, start: Offset, offsets: Range<Offset>) -> Self {
+        WriteRequest {
+            epoch,
+            start,
+            base: offsets.start,
+            next: offsets.end,
+            seal: None,
+        }
+    }
+}
+
+/// What the caller must do about a [`WriteRequest`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Accept {
-    /// Hand records `[from, to)` and the seal entry to the journal, then call `persisted`.
-    /// `binds_start`: write the start first.
+    /// Journal the segment's start if `binds_start`, then the records `from..to`, then `seal` if it
+    /// is set. Call [`Replica::persisted`] when the write is complete.
     Write {
         binds_start: bool,
         from: Offset,
         to: Offset,
         seal: Option<SealEntry>,
     },
-    /// All of it is here. Answer what is durable.
+    /// The request has nothing new. Answer with [`Replica::stored`].
     Known,
-    /// Records are missing before it: ask for them.
+    /// Records before the request are missing. Ask the writer to resend, starting at `from`.
     Resend { from: Offset },
-    /// The writer's rights are over.
+    /// The fence is at the higher epoch `promised`. Tell the writer so.
     Fenced { promised: Epoch },
-    /// Not an answer to be had from this replica.
+    /// Do not answer. The replica may have lost records, has not been fenced for this epoch yet, or
+    /// the request goes past the decided end.
     Ignore,
 }
 
-/// A replica's word to its writer.
+/// What a replica confirms to its writer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stored {
+    /// The offset after the last durable record.
     pub durable_end: Offset,
+    /// The seal entry is durable too.
     pub sealed: bool,
 }
 
-/// As found on disk at a restart.
+/// A replica's state as read from disk at startup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct RestoredState {
+    /// The segment's first offset, or `None` if the replica never received it.
     pub start: Option<Offset>,
+    /// The offset after the last record on disk.
     pub durable_end: Offset,
     pub seal: Option<SealEntry>,
+    /// The highest epoch promised to a recovery agent, or [`Epoch::PRIMARY`] if none was.
     pub promised: Epoch,
     pub decision: Option<Decision>,
+    /// False if the replica may have confirmed records that are not on disk.
     pub tail_known: bool,
 }
 
+impl RestoredState {
+    /// The state of a replica that was created and never written.
+    pub const EMPTY: Self = RestoredState {
+        start: None,
+        durable_end: Offset(0),
+        seal: None,
+        promised: Epoch::PRIMARY,
+        decision: None,
+        tail_known: true,
+    };
+}
+
 impl Replica {
-    /// A new, empty replica; its header is durable.
+    /// Creates an empty replica.
     pub fn new(id: SegmentId) -> Self {
-        Self::restored(
-            id,
-            RestoredState {
-                start: None,
-                durable_end: Offset(0),
-                seal: None,
-                promised: Epoch::PRIMARY,
-                decision: None,
-                tail_known: true,
-            },
-        )
+        Self::restored(id, RestoredState::EMPTY)
     }
 
     pub fn restored(id: SegmentId, state: RestoredState) -> Self {
@@ -127,6 +153,7 @@ impl Replica {
         }
     }
 
+    /// Checks a write. If it returns [`Accept::Write`], the replica counts that part as written.
     pub fn accept(&mut self, write: WriteRequest) -> Accept {
         if !self.tail_known {
             return Accept::Ignore;
@@ -136,13 +163,8 @@ impl Replica {
                 promised: self.fence.raised(),
             };
         }
-        if !self.fence.admits(write.epoch) {
-            return Accept::Ignore; // An agent this replica has not promised yet: it asks first.
-        }
-        if self
-            .decision
-            .is_some_and(|decision| write.next > decision.end)
-        {
+        let past_end = self.decision.is_some_and(|d| write.next > d.end);
+        if past_end || !self.fence.admits(write.epoch) {
             return Accept::Ignore;
         }
         let copies_count = traps::active(Trap::V2CopiesVote);
@@ -165,8 +187,7 @@ impl Replica {
         }
         assert!(
             self.seal.is_none() || to == from,
-            "R5: {:?} takes records after its seal entry: {self:?}",
-            self.id
+            "R5: records after the seal entry: {self:?}"
         );
         self.start_written = true;
         self.written_end = to;
@@ -181,11 +202,7 @@ impl Replica {
 
     fn bind_start(&mut self, start: Offset) {
         if let Some(bound) = self.start {
-            assert_eq!(
-                bound, start,
-                "R3: {:?} has one start, ever: {self:?}",
-                self.id
-            );
+            assert_eq!(bound, start, "R3: a second start: {self:?}");
             return;
         }
         self.start = Some(start);
@@ -193,24 +210,21 @@ impl Replica {
         self.durable_end = start;
     }
 
-    /// The journal synced records below `to` (and the seal entry, if `seal`) written in `epoch`.
-    /// `None`: tell the writer nothing.
+    /// Notes that a write from `epoch` is complete: the records below `to`, and the seal entry if
+    /// `seal`. Returns the answer for the writer, or `None` if the writer has been fenced since.
     pub fn persisted(&mut self, epoch: Epoch, to: Offset, seal: bool) -> Option<Stored> {
         self.durable_end = self.durable_end.max(to);
-        assert!(
-            self.durable_end <= self.written_end,
-            "R1: durable beyond written: {self:?}"
-        );
+        self.assert_invariants();
         if seal {
             self.seal_durable = true;
-            self.seal_votes = self.fence.is_down()
+            self.seal_votes = self.fence.was_never_raised()
                 || traps::active(Trap::V2CopiesVote)
                 || traps::active(Trap::V6FenceNotRechecked);
         }
         self.fence.admits_completion(epoch).then(|| self.stored())
     }
 
-    /// What is durable here, for a writer this replica still admits.
+    /// Returns what is durable, without checking the fence.
     pub fn stored(&self) -> Stored {
         Stored {
             durable_end: self.durable_end,
@@ -218,10 +232,12 @@ impl Replica {
         }
     }
 
-    /// An agent asks for a promise. On `Persist`, make it durable and call `promised`.
+    /// Raises the fence for a recovery agent. After [`Raise::Persist`], persist the promise and
+    /// call [`Replica::promised`]. Returns `None` if the replica may have lost records and cannot
+    /// answer.
     pub fn fence(&mut self, epoch: Epoch, agent: NodeId) -> Option<Raise> {
         if !self.tail_known {
-            return None; // "Cannot answer": never as if empty.
+            return None;
         }
         let raise = self.fence.raise(epoch);
         if !matches!(raise, Raise::Refused(_)) {
@@ -230,15 +246,15 @@ impl Replica {
         Some(raise)
     }
 
-    /// As [`Replica::fence`], where an operator accepted the loss of what nobody can tell of: what
-    /// is here is all there is.
+    /// Like [`Replica::fence`], after an operator accepted a loss. A replica that may have lost
+    /// records is trusted again from now on, and answers with what it has.
     pub fn fence_accepting_loss(&mut self, epoch: Epoch, agent: NodeId) -> Option<Raise> {
         self.tail_known = true;
         self.fence(epoch, agent)
     }
 
-    /// The promise of `epoch` is durable, and so is every write handed to the journal before it.
-    /// Whom to tell, and what.
+    /// Notes that the promise for `epoch`, and so every earlier write, is durable. Returns the
+    /// agent to answer and the answer, or `None` if the fence has risen further.
     pub fn promised(&mut self, epoch: Epoch) -> Option<(NodeId, ReplicaTail)> {
         self.fence.persisted(epoch);
         let current = self.fence.promised() == epoch && self.fence.admits(epoch);
@@ -246,7 +262,8 @@ impl Replica {
         Some((agent, self.tail()))
     }
 
-    /// What an agent learns from this replica. Only after a durable promise.
+    /// Returns what the replica durably holds. An agent may rely on it only after a durable
+    /// promise.
     pub fn tail(&self) -> ReplicaTail {
         let seal = self.seal.filter(|_| self.seal_durable);
         ReplicaTail {
@@ -256,36 +273,35 @@ impl Replica {
         }
     }
 
-    /// M's primary wants to hear of the seal entry. Answered now if it is held already.
+    /// Subscribes the candidate `watcher`, whose primary is `node`, to the seal entry. Returns the
+    /// current [`Replica::vote`].
     pub fn subscribe(&mut self, node: NodeId, watcher: SegmentId) -> Option<SealEntry> {
         self.watchers.insert((node, watcher));
         self.vote()
     }
 
-    /// This replica's word at the gate, if it may give it.
+    /// Returns the seal entry if it became durable before any fence, and so counts at the gate.
     pub fn vote(&self) -> Option<SealEntry> {
         self.seal.filter(|_| self.seal_votes && self.seal_durable)
     }
 
+    /// Returns the subscribed candidates, each after the node of its primary.
     pub fn watchers(&self) -> impl Iterator<Item = (NodeId, SegmentId)> + '_ {
         self.watchers.iter().copied()
     }
 
-    /// The segment's end and next are decided. True the first time.
+    /// Stores the final end and successor. Returns true the first time. Panics if they change.
     pub fn decide(&mut self, decision: Decision) -> bool {
-        if let Some(known) = self.decision {
-            assert_eq!(
-                known, decision,
-                "R5: a decided end, and its next, never change: {self:?}"
-            );
-            return false;
-        }
-        self.decision = Some(decision);
-        true
+        let before = self.decision.replace(decision);
+        assert!(
+            before.is_none_or(|before| before == decision),
+            "R5: the decision was {before:?} and has changed: {self:?}"
+        );
+        before.is_none()
     }
 
-    /// metad's word after an accepted loss stands above what this segment's own nodes had decided.
-    /// True if it is news.
+    /// Stores metad's decision after an accepted loss, replacing any other, and trusts the
+    /// replica's records again. Returns true if the decision changed.
     pub fn overrule(&mut self, decision: Decision) -> bool {
         self.tail_known = true;
         self.decision.replace(decision) != Some(decision)
@@ -295,8 +311,8 @@ impl Replica {
         self.decision
     }
 
-    /// `[start, end)` of the decided segment, if this replica holds all of it: then it may serve
-    /// reads. One that never learnt its start holds nothing, whatever the end is.
+    /// Returns the start and end of the decided segment if the replica holds all of it, and so may
+    /// serve reads.
     pub fn complete(&self) -> Option<(Offset, Offset)> {
         let decision = self.decision?;
         let start = self.start?;
@@ -304,15 +320,15 @@ impl Replica {
         (holds_all && self.tail_known).then_some((start, decision.end))
     }
 
-    /// metad's word on the bounds of the decided segment. One that is empty needs no record to be
-    /// complete.
+    /// Takes the start from metad if the sealed segment is empty, so that a replica that was never
+    /// written counts as complete. Does nothing for a segment with records.
     pub fn decided_bounds(&mut self, start: Offset, end: Offset) {
         if self.start.is_none() && start == end {
             self.bind_start(start);
         }
     }
 
-    /// The start, and with it the producer table there, was handed to the journal.
+    /// Returns true if the start and its producer table were handed to the journal.
     pub fn start_written(&self) -> bool {
         self.start_written
     }
@@ -333,36 +349,36 @@ impl Replica {
         self.written_end
     }
 
+    /// Returns the epoch that may write now, even if its promise is not durable yet.
     pub fn epoch(&self) -> Epoch {
         self.fence.raised()
     }
 
+    /// Returns false if the replica may have lost records that it confirmed.
     pub fn tail_known(&self) -> bool {
         self.tail_known
+    }
+
+    /// Panics unless `start <= durable_end <= written_end`.
+    pub fn assert_invariants(&self) {
+        let end = self.durable_end;
+        assert!(self.start <= Some(end), "R2: end below start: {self:?}");
+        assert!(end <= self.written_end, "R1: durable, unwritten: {self:?}");
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fixtures::{decision, seal};
 
     fn write(epoch: u64, base: u64, next: u64) -> WriteRequest {
-        WriteRequest {
-            epoch: Epoch(epoch),
-            start: Offset(10),
-            base: Offset(base),
-            next: Offset(next),
-            seal: None,
-        }
+        WriteRequest::records(Epoch(epoch), Offset(10), Offset(base)..Offset(next))
     }
+
     fn sealed(at: u64) -> WriteRequest {
-        let seal = SealEntry {
-            end: Offset(at),
-            next: SegmentId(2),
-            table_hash: 0,
-        };
         WriteRequest {
-            seal: Some(seal),
+            seal: Some(seal(at, 2)),
             ..write(0, at, at)
         }
     }
@@ -374,37 +390,21 @@ mod tests {
             replica.accept(write(0, 12, 13)),
             Accept::Resend { from: Offset(10) }
         );
-        let first = replica.accept(write(0, 10, 12));
-        assert_eq!(
-            first,
-            Accept::Write {
-                binds_start: true,
-                from: Offset(10),
-                to: Offset(12),
-                seal: None
-            }
-        );
-        assert_eq!(
-            replica
-                .persisted(Epoch(0), Offset(12), false)
-                .map(|s| s.durable_end),
-            Some(Offset(12))
-        );
+        let journal = |binds_start, from, to| Accept::Write {
+            binds_start,
+            from: Offset(from),
+            to: Offset(to),
+            seal: None,
+        };
+        assert_eq!(replica.accept(write(0, 10, 12)), journal(true, 10, 12));
+        let stored = replica.persisted(Epoch(0), Offset(12), false);
+        assert_eq!(stored.map(|s| s.durable_end), Some(Offset(12)));
         assert_eq!(replica.accept(write(0, 10, 12)), Accept::Known);
-        let overlap = replica.accept(write(0, 10, 14));
-        assert_eq!(
-            overlap,
-            Accept::Write {
-                binds_start: false,
-                from: Offset(12),
-                to: Offset(14),
-                seal: None
-            }
-        );
+        assert_eq!(replica.accept(write(0, 10, 14)), journal(false, 12, 14));
     }
 
     #[test]
-    fn p3_a_write_that_completes_after_the_fence_is_not_acked_but_counts_in_the_answer() {
+    fn a_write_that_completes_after_the_fence_is_not_acked_but_counts_in_the_answer() {
         let mut replica = Replica::new(SegmentId(1));
         replica.accept(write(0, 10, 12));
         assert_eq!(replica.fence(Epoch(1), NodeId(3)), Some(Raise::Persist));
@@ -418,19 +418,15 @@ mod tests {
     }
 
     #[test]
-    fn v2_a_copied_seal_entry_is_not_taken_and_never_votes() {
+    fn a_copied_seal_entry_is_not_taken_and_never_votes() {
         let mut replica = Replica::new(SegmentId(1));
         replica.accept(write(0, 10, 11));
         replica.persisted(Epoch(0), Offset(11), false);
         replica.fence(Epoch(1), NodeId(3));
         replica.promised(Epoch(1));
-        assert_eq!(
-            replica.accept(WriteRequest {
-                epoch: Epoch(1),
-                ..sealed(11)
-            }),
-            Accept::Known
-        );
+        let mut copy = sealed(11);
+        copy.epoch = Epoch(1);
+        assert_eq!(replica.accept(copy), Accept::Known);
         assert_eq!(replica.vote(), None);
     }
 
@@ -442,73 +438,43 @@ mod tests {
         replica.fence(Epoch(1), NodeId(3));
         assert_eq!(replica.persisted(Epoch(0), Offset(11), true), None);
         assert_eq!(replica.vote(), None);
-        assert!(
-            replica
-                .promised(Epoch(1))
-                .expect("answers")
-                .1
-                .seal
-                .is_some(),
-            "but the agent sees it"
-        );
+        let (_, tail) = replica.promised(Epoch(1)).expect("answers");
+        assert!(tail.seal.is_some(), "the agent still sees the entry");
     }
 
     #[test]
-    fn p4_an_empty_first_segment_seals_at_its_start() {
+    fn an_empty_first_segment_seals_at_its_start() {
         let mut replica = Replica::new(SegmentId(1));
-        let seal = SealEntry {
-            end: Offset(0),
-            next: SegmentId(2),
-            table_hash: 0,
-        };
-        let request = WriteRequest {
-            epoch: Epoch(0),
-            start: Offset(0),
-            base: Offset(0),
-            next: Offset(0),
-            seal: Some(seal),
-        };
-        assert!(matches!(
-            replica.accept(request),
-            Accept::Write { seal: Some(_), .. }
-        ));
+        let mut request = sealed(0);
+        request.start = Offset(0);
+        let accepted = replica.accept(request);
+        assert!(matches!(accepted, Accept::Write { seal: Some(_), .. }));
         replica.persisted(Epoch(0), Offset(0), true);
-        assert_eq!(replica.subscribe(NodeId(9), SegmentId(2)), Some(seal));
-        assert!(replica.decide(Decision {
-            end: Offset(0),
-            next: SegmentId(2)
-        }));
+        assert_eq!(replica.subscribe(NodeId(9), SegmentId(2)), request.seal);
+        assert!(replica.decide(decision(0, 2)));
         assert_eq!(replica.complete(), Some((Offset(0), Offset(0))));
     }
 
     #[test]
     fn a_replica_that_never_learnt_its_start_serves_nothing_of_a_segment_that_has_records() {
         let mut replica = Replica::new(SegmentId(1));
-        replica.decide(Decision {
-            end: Offset(12),
-            next: SegmentId(2),
-        });
+        replica.decide(decision(12, 2));
         assert_eq!(replica.complete(), None);
         replica.decided_bounds(Offset(10), Offset(12));
         assert_eq!(replica.complete(), None);
         let mut empty = Replica::new(SegmentId(1));
-        empty.decide(Decision {
-            end: Offset(12),
-            next: SegmentId(2),
-        });
+        empty.decide(decision(12, 2));
         empty.decided_bounds(Offset(12), Offset(12));
         assert_eq!(empty.complete(), Some((Offset(12), Offset(12))));
     }
 
     #[test]
     fn an_accepted_loss_makes_an_unknown_tail_answer_and_overrules_what_was_decided_here() {
-        let state = RestoredState {
+        let mut state = RestoredState {
             start: Some(Offset(10)),
             durable_end: Offset(12),
-            seal: None,
-            promised: Epoch(0),
-            decision: None,
             tail_known: false,
+            ..RestoredState::EMPTY
         };
         let mut replica = Replica::restored(SegmentId(1), state);
         assert_eq!(replica.fence(Epoch(1), NodeId(3)), None);
@@ -521,38 +487,18 @@ mod tests {
             Offset(12)
         );
 
-        let mut zombie = Replica::restored(
-            SegmentId(1),
-            RestoredState {
-                tail_known: true,
-                ..state
-            },
-        );
-        assert!(zombie.decide(Decision {
-            end: Offset(12),
-            next: SegmentId(2)
-        }));
-        let by_loss = Decision {
-            end: Offset(11),
-            next: SegmentId(9),
-        };
-        assert!(zombie.overrule(by_loss) && !zombie.overrule(by_loss));
-        assert_eq!(zombie.complete(), Some((Offset(10), Offset(11))));
+        state.tail_known = true;
+        let mut cut_off = Replica::restored(SegmentId(1), state);
+        assert!(cut_off.decide(decision(12, 2)));
+        assert!(cut_off.overrule(decision(11, 9)) && !cut_off.overrule(decision(11, 9)));
+        assert_eq!(cut_off.complete(), Some((Offset(10), Offset(11))));
     }
 
     #[test]
-    fn v7_a_replica_that_lost_its_disk_answers_nobody() {
-        let mut replica = Replica::restored(
-            SegmentId(1),
-            RestoredState {
-                start: None,
-                durable_end: Offset(0),
-                seal: None,
-                promised: Epoch(0),
-                decision: None,
-                tail_known: false,
-            },
-        );
+    fn a_replica_that_lost_its_disk_answers_nobody() {
+        let mut state = RestoredState::EMPTY;
+        state.tail_known = false;
+        let mut replica = Replica::restored(SegmentId(1), state);
         assert_eq!(replica.fence(Epoch(1), NodeId(3)), None);
         assert_eq!(replica.accept(write(0, 10, 11)), Accept::Ignore);
     }

@@ -1,26 +1,42 @@
-//! The producer table: which sequences of which producers the log holds, and where. Keeps R9 and
-//! R14.
+//! The producer table: the latest batches of each producer, with their sequences and offsets. It
+//! lets a retry get the offset of its original (invariant R9).
 //!
-//! A pure function of the log: a segment's header holds the table at its start, each batch adds to
-//! it, and what is forgotten depends on log content alone, never on a clock. Every replica keeps
-//! its own and they agree.
+//! The table depends only on the log, never on a clock. A segment stores the table at its start,
+//! and each batch updates it, so all replicas compute the same table.
 
 use crate::traps::{self, Trap};
+use seam_wire::batch::BatchHeader;
+use seam_wire::mix::Fnv;
 use seam_wire::table::{ProducerEntry, REMEMBERED_BATCHES, RememberedBatch, TableSnapshot};
 use seam_wire::{Offset, ProducerId};
 use std::collections::BTreeMap;
 
-/// Producers remembered per range; the one whose last batch is oldest in the log goes first. Bounds
-/// `Begin` too.
+/// The most producers that a range remembers. The one whose last batch is oldest is dropped first.
+/// This also limits the size of `Begin`.
 pub const MAX_PRODUCERS: usize = 1024;
 
-/// A batch's claim: who sent it, and its place among what they sent.
+/// A batch's producer, and its position in that producer's sequence of records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Claim {
     pub id: ProducerId,
+    /// The producer's epoch, not the segment's. A higher one replaces the producer's earlier
+    /// session.
     pub epoch: i16,
+    /// The sequence number of the batch's first record.
     pub base_sequence: i32,
+    /// The number of records in the batch.
     pub records: u32,
+}
+
+/// Returns the claim in a batch header, or `None` if the batch has no producer id.
+pub fn claim(header: &BatchHeader) -> Option<Claim> {
+    let (id, epoch, base_sequence) = header.producer?;
+    Some(Claim {
+        id,
+        epoch,
+        base_sequence,
+        records: header.record_count,
+    })
 }
 
 impl Claim {
@@ -36,135 +52,88 @@ fn advance(sequence: i32, by: u32) -> i32 {
     i32::try_from(next).expect("a remainder by 2^31 fits")
 }
 
-/// What the table says of a claim.
+/// How a batch relates to what its producer has written before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Verdict {
+    /// The batch is the producer's next one, and should be written.
     New,
-    /// The log holds it already, at this offset.
-    Duplicate {
-        base_offset: Offset,
-    },
-    /// A newer epoch of this producer wrote.
-    Fenced {
-        current: i16,
-    },
-    /// Neither the next sequence nor a remembered one.
-    OutOfSequence {
-        expected: i32,
-    },
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-struct Producer {
-    epoch: i16,
-    batches: Vec<RememberedBatch>,
+    /// The batch is a retry. The log has its first record at `base_offset`.
+    Duplicate { base_offset: Offset },
+    /// The producer has written with the higher epoch `current`.
+    Fenced { current: i16 },
+    /// The batch is no remembered retry, and does not start at the `expected` sequence.
+    OutOfSequence { expected: i32 },
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ProducerTable {
-    producers: BTreeMap<ProducerId, Producer>,
+    /// Each producer's epoch and its latest batches in that epoch, oldest first.
+    producers: BTreeMap<ProducerId, ProducerEntry>,
 }
 
 impl ProducerTable {
     pub fn from_snapshot(snapshot: &TableSnapshot) -> Self {
         let mut table = ProducerTable::default();
-        table.merge(snapshot);
+        table.apply_delta(snapshot, &[]);
         table
     }
 
     pub fn snapshot(&self) -> TableSnapshot {
-        let entries = self
-            .producers
-            .iter()
-            .map(|(id, producer)| producer.entry(*id))
-            .collect();
+        let entries = self.producers.values().cloned().collect();
         TableSnapshot { entries }
     }
 
-    /// Replaces the entries named in `delta`.
-    pub fn merge(&mut self, delta: &TableSnapshot) {
-        for entry in &delta.entries {
-            let producer = Producer {
-                epoch: entry.epoch,
-                batches: entry.batches.clone(),
-            };
-            self.producers.insert(entry.id, producer);
+    /// Inserts or replaces the `changed` entries, and drops the `removed` producers.
+    pub fn apply_delta(&mut self, changed: &TableSnapshot, removed: &[ProducerId]) {
+        for entry in &changed.entries {
+            self.producers.insert(entry.id, entry.clone());
+        }
+        for id in removed {
+            self.producers.remove(id);
         }
     }
 
-    pub fn remove(&mut self, id: ProducerId) {
-        self.producers.remove(&id);
-    }
-
-    /// What `self` has that `older` lacks or has otherwise, and whom `older` has that `self` lost.
+    /// Returns the entries that are new or changed since `older`, and the producers dropped since.
     pub fn delta_since(&self, older: &ProducerTable) -> (TableSnapshot, Vec<ProducerId>) {
-        let changed = self
-            .producers
-            .iter()
-            .filter(|(id, producer)| older.producers.get(id) != Some(producer));
-        let entries = changed.map(|(id, producer)| producer.entry(*id)).collect();
-        let removed = older
-            .producers
-            .keys()
-            .filter(|id| !self.producers.contains_key(id))
-            .copied()
-            .collect();
-        (TableSnapshot { entries }, removed)
+        let (old, new) = (&older.producers, &self.producers);
+        let changed = |entry: &&ProducerEntry| old.get(&entry.id) != Some(entry);
+        let entries = new.values().filter(changed).cloned().collect();
+        let removed = old.keys().filter(|id| !new.contains_key(id));
+        (TableSnapshot { entries }, removed.copied().collect())
     }
 
+    /// Classifies a batch without changing the table. A new producer or epoch starts at sequence 0.
     pub fn judge(&self, claim: &Claim) -> Verdict {
-        let Some(producer) = self.producers.get(&claim.id) else {
-            return Self::first(claim);
+        let batches = match self.producers.get(&claim.id) {
+            Some(known) if claim.epoch < known.epoch && !traps::active(Trap::OldEpochWrites) => {
+                return Verdict::Fenced {
+                    current: known.epoch,
+                };
+            }
+            Some(known) if claim.epoch == known.epoch => &known.batches[..],
+            _ => &[],
         };
-        if claim.epoch < producer.epoch && traps::active(Trap::OldEpochWrites) {
-            return Self::first(claim);
-        }
-        if claim.epoch < producer.epoch {
-            return Verdict::Fenced {
-                current: producer.epoch,
-            };
-        }
-        if claim.epoch > producer.epoch {
-            return Self::first(claim);
-        }
-        let last = claim.last_sequence();
-        let same = |batch: &&RememberedBatch| {
-            batch.base_sequence == claim.base_sequence && batch.last_sequence == last
-        };
-        if let Some(batch) = producer.batches.iter().find(same) {
-            return Verdict::Duplicate {
-                base_offset: batch.base_offset,
-            };
-        }
-        let expected = producer
-            .batches
-            .last()
-            .map_or(0, |batch| advance(batch.last_sequence, 1));
-        if claim.base_sequence == expected {
-            Verdict::New
-        } else {
-            Verdict::OutOfSequence { expected }
+        let sequences = (claim.base_sequence, claim.last_sequence());
+        let same = |b: &&RememberedBatch| (b.base_sequence, b.last_sequence) == sequences;
+        let expected = batches.last().map_or(0, |b| advance(b.last_sequence, 1));
+        match batches.iter().find(same) {
+            Some(&RememberedBatch { base_offset, .. }) => Verdict::Duplicate { base_offset },
+            None if claim.base_sequence == expected => Verdict::New,
+            None => Verdict::OutOfSequence { expected },
         }
     }
 
-    /// A session, or a new epoch of one, begins at sequence 0.
-    fn first(claim: &Claim) -> Verdict {
-        if claim.base_sequence == 0 {
-            Verdict::New
-        } else {
-            Verdict::OutOfSequence { expected: 0 }
-        }
-    }
-
-    /// The log holds the batch at `base_offset`. Called for every batch in log order, on every
-    /// replica.
+    /// Adds a batch that the log holds at `base_offset`, dropping the oldest batch or producer if
+    /// the table is full. Every replica calls this for every batch, in log order.
     pub fn record(&mut self, claim: &Claim, base_offset: Offset) {
-        let producer = self.producers.entry(claim.id).or_default();
+        let new_session = || ProducerEntry {
+            id: claim.id,
+            epoch: claim.epoch,
+            batches: Vec::new(),
+        };
+        let producer = self.producers.entry(claim.id).or_insert_with(new_session);
         if producer.epoch != claim.epoch {
-            *producer = Producer {
-                epoch: claim.epoch,
-                batches: Vec::new(),
-            };
+            *producer = new_session();
         }
         if producer.batches.len() == REMEMBERED_BATCHES {
             producer.batches.remove(0);
@@ -174,63 +143,36 @@ impl ProducerTable {
             last_sequence: claim.last_sequence(),
             base_offset,
         });
-        self.forget_oldest();
-    }
-
-    fn forget_oldest(&mut self) {
-        while self.producers.len() > MAX_PRODUCERS {
-            let age = |producer: &Producer| producer.batches.last().map(|batch| batch.base_offset);
-            let oldest = self
-                .producers
-                .iter()
-                .min_by_key(|(id, producer)| (age(producer), **id))
-                .map(|(id, _)| *id);
-            let Some(oldest) = oldest else { return };
+        let last_write = |p: &ProducerEntry| (p.batches.last().map(|b| b.base_offset), p.id);
+        while self.producers.len() > MAX_PRODUCERS
+            && let Some((_, oldest)) = self.producers.values().map(last_write).min()
+        {
             self.producers.remove(&oldest);
         }
     }
 
-    /// Same on every machine for the same table: FNV-1a over the entries in order.
+    /// Returns a hash of the table that is the same on every machine and in every release.
     pub fn stable_hash(&self) -> u64 {
-        let mut fnv = Fnv(0xcbf2_9ce4_8422_2325);
+        let mut fnv = Fnv::default();
         for (id, producer) in &self.producers {
-            fnv.add(&id.0.to_le_bytes());
-            fnv.add(&producer.epoch.to_le_bytes());
+            fnv.write(&id.0.to_le_bytes());
+            fnv.write(&producer.epoch.to_le_bytes());
             for batch in &producer.batches {
-                fnv.add(&batch.base_sequence.to_le_bytes());
-                fnv.add(&batch.last_sequence.to_le_bytes());
-                fnv.add(&batch.base_offset.0.to_le_bytes());
+                fnv.write(&batch.base_sequence.to_le_bytes());
+                fnv.write(&batch.last_sequence.to_le_bytes());
+                fnv.write(&batch.base_offset.0.to_le_bytes());
             }
         }
-        fnv.0
+        fnv.finish()
     }
 
+    /// Returns the number of producers.
     pub fn len(&self) -> usize {
         self.producers.len()
     }
 
     pub fn is_empty(&self) -> bool {
         self.producers.is_empty()
-    }
-}
-
-impl Producer {
-    fn entry(&self, id: ProducerId) -> ProducerEntry {
-        ProducerEntry {
-            id,
-            epoch: self.epoch,
-            batches: self.batches.clone(),
-        }
-    }
-}
-
-struct Fnv(u64);
-
-impl Fnv {
-    fn add(&mut self, bytes: &[u8]) {
-        for byte in bytes {
-            self.0 = (self.0 ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3);
-        }
     }
 }
 
@@ -288,26 +230,19 @@ mod tests {
     #[test]
     fn forgets_by_log_content_and_stays_bounded() {
         let mut table = ProducerTable::default();
+        let of = |producer, sequence| Claim {
+            id: ProducerId(producer),
+            ..claim(0, sequence, 1)
+        };
         for id in 0..=MAX_PRODUCERS as u64 {
-            let claim = Claim {
-                id: ProducerId(id),
-                epoch: 0,
-                base_sequence: 0,
-                records: 1,
-            };
-            table.record(&claim, Offset(id));
+            table.record(&of(id, 0), Offset(id));
         }
         assert_eq!(table.len(), MAX_PRODUCERS);
-        let first = Claim {
-            id: ProducerId(0),
-            epoch: 0,
-            base_sequence: 1,
-            records: 1,
-        };
-        assert_eq!(table.judge(&first), Verdict::OutOfSequence { expected: 0 });
+        let forgotten = Verdict::OutOfSequence { expected: 0 };
+        assert_eq!(table.judge(&of(0, 1)), forgotten);
     }
 
-    /// Nodes compare it: it must not change with the machine, the compiler or the release.
+    /// Nodes compare this hash, so it must not depend on the machine, the compiler or the release.
     #[test]
     fn the_hash_of_a_table_is_this_one_everywhere() {
         let mut table = ProducerTable::default();
@@ -322,8 +257,7 @@ mod tests {
         let mut newer = older.clone();
         newer.record(&claim(0, 1, 1), Offset(2));
         let (delta, removed) = newer.delta_since(&older);
-        older.merge(&delta);
-        removed.into_iter().for_each(|id| older.remove(id));
+        older.apply_delta(&delta, &removed);
         assert_eq!(older.stable_hash(), newer.stable_hash());
         assert_eq!(ProducerTable::from_snapshot(&newer.snapshot()), newer);
     }

@@ -8,7 +8,7 @@ use super::rng::Rng;
 use metad_core::Timing;
 use router_core::{ProducerSettings, TailSettings};
 use seam_wire::topic::{AckMode, Anticipation, Placement, TopicConfig};
-use segd_core::node::Settings;
+use segd_core::node::NodeSettings;
 use serde::{Deserialize, Serialize};
 
 /// How many processes of each kind. Clients: producers first, then consumers.
@@ -156,7 +156,7 @@ pub struct Plan {
     /// Candidates of one segment that metad keeps at once.
     pub candidates: u32,
     #[serde(skip, default = "fast_settings")]
-    pub segd: Settings,
+    pub segd: NodeSettings,
     #[serde(skip, default = "fast_producer")]
     pub producer: ProducerSettings,
     #[serde(skip, default = "fast_tail")]
@@ -357,8 +357,8 @@ pub fn fast_timing() -> Timing {
     }
 }
 
-pub fn fast_settings() -> Settings {
-    Settings {
+pub fn fast_settings() -> NodeSettings {
+    NodeSettings {
         report_retry_us: 150 * MS,
         report_later_us: 20 * MS,
         announce_retry_us: 150 * MS,
@@ -371,7 +371,7 @@ pub fn fast_settings() -> Settings {
         // Small, so that reading back from the store happens too.
         recent_bytes: 2_000,
         chunk_bytes: 1_000,
-        ..Settings::default()
+        ..NodeSettings::default()
     }
 }
 

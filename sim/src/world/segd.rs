@@ -16,7 +16,7 @@ use seam_wire::batch::BatchHeader;
 use seam_wire::meta::SegmentState;
 use seam_wire::msg::{Decision, FromSegd, Peer, ToSegd};
 use seam_wire::topic::AckMode;
-use seam_wire::{Incarnation, NodeId, Offset, SegmentId};
+use seam_wire::{Machine, Incarnation, NodeId, Offset, SegmentId};
 use segd_core::io::{Durability, Effect, Input, ReportId, StreamId};
 use segd_core::node::Node;
 use std::collections::BTreeMap;
@@ -224,7 +224,7 @@ impl World {
             }
             What::Founded(first) => {
                 self.segd(n).disk.founded = Some(first);
-                self.segd_input(n, Input::Founded { first });
+                self.segd_input(n, Input::DiskMarked { first });
             }
             What::PeerUp(node) => {
                 trace!(self, "{me:?} link to {node} stands");
@@ -285,7 +285,7 @@ impl World {
         let Some(node) = self.segds[usize::from(n)].node.as_mut() else {
             return;
         };
-        node.handle(clock, input, &mut effects);
+        node.step(clock, input, &(), &mut effects);
         node.assert_invariants();
         let deadline = node.next_deadline();
         for effect in effects.drain(..) {
@@ -324,7 +324,7 @@ impl World {
                     self.at(self.now + 20, me, What::Received);
                 }
             }
-            Effect::Found { first } => {
+            Effect::MarkDisk { first } => {
                 let (least, most) = (self.plan.disk.sync_min_us, self.plan.disk.sync_max_us);
                 let latency = self.dice(me).between(least, most);
                 self.at(self.now + latency, me, What::Founded(first));

@@ -1,135 +1,208 @@
-//! A segd node: its replicas, the segments it writes, the recoveries it runs, composed of the
-//! sub-machines beside timers and rates.
+//! A segd node: a map of segments, and the timers, reports, streams and disk queues that they
+//! share.
 //!
-//! Four verbs: `handle` decides and leaves effects in the outbox, `next_deadline` says when to come
-//! back, `load` says how busy it is, `assert_invariants` holds after every call. One file a
-//! concern: `views` (what metad says), `open` (replicas come to be), `forget` (and go), `gap` (what
-//! stands for an accepted loss), `write` (appends and acks), `replicate` (followers), `roll`
-//! (announce, switch, begin, gate), `recover` (the agent), `peers` (who said what), `reports` (to
-//! metad), `streams` (routers).
+//! The node only routes. It finds the segment that an input concerns and calls that segment with a
+//! `Context`, which gives no access to other segments. Two segments on one node exchange the same
+//! messages as segments on different nodes, through a loopback queue.
 
-mod begin;
-mod forget;
-mod found;
-mod gap;
-mod open;
-mod peers;
-mod persist;
-mod recover;
-mod replicate;
-mod reports;
-mod roll;
+pub(crate) mod context;
+pub(crate) mod disk;
+mod metadata;
+pub(crate) mod reports;
 mod settings;
-mod state;
 mod streams;
-mod timers;
+pub(crate) mod timers;
 mod trace;
 mod views;
-mod write;
 
-pub use settings::Settings;
-pub use state::{Load, RestoredReplica};
-pub use write::claim;
+pub use crate::segment::RestoredReplica;
+pub use crate::table::claim;
+pub use settings::NodeSettings;
 
-use crate::io::{Counter, Effect, Input, Token};
-use bytes::Bytes;
-use found::Founding;
-use persist::PendingWrite;
-use reports::Reports;
-use seam_wire::meta::{NodeView, SegmentView};
+use crate::io::{Effect, Input};
+use crate::primary::Primary;
+use crate::replica::Replica;
+use crate::segment::{Chunk, PeerFrame, PendingAppend, Segment, Writer};
+use context::{Context, SharedQueues};
+use disk::DiskBirth;
+use metadata::Metadata;
 use seam_wire::msg::Peer;
-use seam_wire::{Incarnation, NodeId, SegmentId, Tick, TopicId, TraceContext};
-use state::{AgentState, Held, ReplicaState, Writer};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use streams::Streams;
-use timers::{TimerKey, Timers};
+use seam_wire::{Incarnation, Machine, NodeId, SegmentId, Tick};
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 
-/// Effects of one `handle`, in order.
+/// The effects that the shell has to carry out, in order.
 pub type Outbox = Vec<Effect>;
 
+/// How busy a node is. Heartbeats carry this to metad, for placement.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Load {
+    /// The total append rate of the open segments whose primary is this node.
+    pub write_bytes_per_s: u64,
+    /// The number of replicas on this node whose end is not decided, candidates included.
+    pub open_segments: u32,
+}
+
+/// The state machine of one segd process.
 pub struct Node {
     id: NodeId,
     incarnation: Incarnation,
-    settings: Settings,
-    views: BTreeMap<SegmentId, SegmentView>,
-    nodes: BTreeMap<NodeId, NodeView>,
-    /// Deleted topics: all their segments are reclaimed, those of the chain too.
-    deleted: BTreeSet<TopicId>,
-    founding: Founding,
-    replicas: BTreeMap<SegmentId, ReplicaState>,
-    /// Who asked for segments that metad has not told this node of yet; bounded.
-    early_opens: BTreeMap<SegmentId, NodeId>,
-    writers: BTreeMap<SegmentId, Writer>,
-    agents: BTreeMap<SegmentId, AgentState>,
-    streams: Streams,
-    reports: Reports,
-    timers: Timers,
-    /// Journal writes under way, oldest first.
-    persisting: VecDeque<(Token, SegmentId, PendingWrite)>,
-    reads: BTreeMap<Token, state::ReadFor>,
-    next_token: u64,
-    /// Messages from this node to itself: a primary and its own replica may be one node, P and Q
-    /// too.
-    loopback: VecDeque<(SegmentId, Peer, Bytes)>,
-    /// The journal failed: this disk acks nothing any more.
-    failed: bool,
-    /// Segments whose roll, gate or commit must be looked at before `handle` returns.
-    dirty: BTreeSet<SegmentId>,
-    /// The time of the input at hand, for measures.
+    settings: NodeSettings,
+    /// The segments of which this node holds a replica or runs the recovery.
+    segments: BTreeMap<SegmentId, Segment>,
+    /// The keys of `segments` whose primary is this node. Saves a scan of all sealed segments.
+    primaries: BTreeSet<SegmentId>,
+    metadata: Metadata,
+    disk_birth: DiskBirth,
+    queues: SharedQueues,
+    /// Once this is set, the node ignores all inputs.
+    journal_failed: bool,
+    /// The time of the current call to `take` or `settle`.
     now: Tick,
 }
 
+impl Machine for Node {
+    type Input = Input;
+    type Effect = Effect;
+    type Shared = ();
+
+    /// Applies the input, then fires the timers that are due.
+    fn take(&mut self, now: Tick, input: Input, (): &(), out: &mut Outbox) {
+        if self.journal_failed {
+            return;
+        }
+        self.now = now;
+        self.route(input, out);
+        while let Some((id, timer)) = self.queues.timers.pop_due(now) {
+            self.visit(id, out, |segment, cx| segment.on_timer(timer, cx));
+        }
+    }
+
+    /// Delivers loopback messages, and lets each primary that changed commit, roll and replicate.
+    fn settle(&mut self, now: Tick, (): &(), out: &mut Outbox) {
+        self.now = now;
+        loop {
+            if let Some(frame) = self.queues.loopback.pop_front() {
+                self.route_frame(frame, out);
+            } else if let Some(id) = self.queues.unsettled.pop_first() {
+                self.visit_writer(id, out, Writer::settle);
+            } else {
+                return;
+            }
+        }
+    }
+
+    fn next_deadline(&self) -> Option<Tick> {
+        // A failed node ignores ticks. With a deadline, its shell would spin.
+        self.queues.timers.next().filter(|_| !self.journal_failed)
+    }
+}
+
 impl Node {
-    /// A node at the start of one life. `restored` is what its disk holds; rights to write, begin
-    /// and recover are not among it. `founded` is the disk's mark (`Effect::Found`); `None` on a
-    /// disk that never had one.
+    /// Creates the node at the start of a process, from the replicas on its disk. All of them start
+    /// as followers: the right to write or recover a segment ends with the process that had it.
+    ///
+    /// `disk_mark` is the id stored by [`Effect::MarkDisk`], or `None` on a new disk.
     pub fn new(
         id: NodeId,
         incarnation: Incarnation,
-        settings: Settings,
-        founded: Option<SegmentId>,
+        settings: NodeSettings,
+        disk_mark: Option<SegmentId>,
         restored: Vec<RestoredReplica>,
     ) -> Self {
-        let replicas = restored
-            .into_iter()
-            .map(|replica| (replica.spec.id, ReplicaState::restored(replica)))
-            .collect();
+        let restore = |replica: RestoredReplica| (replica.spec.id, Segment::restored(replica));
         Node {
             id,
             incarnation,
             settings,
-            views: BTreeMap::new(),
-            nodes: BTreeMap::new(),
-            deleted: BTreeSet::new(),
-            founding: Founding::of(founded),
-            replicas,
-            early_opens: BTreeMap::new(),
-            writers: BTreeMap::new(),
-            agents: BTreeMap::new(),
-            streams: Streams::default(),
-            reports: Reports::default(),
-            timers: Timers::default(),
-            persisting: VecDeque::new(),
-            reads: BTreeMap::new(),
-            next_token: 1,
-            loopback: VecDeque::new(),
-            failed: false,
-            dirty: BTreeSet::new(),
+            segments: restored.into_iter().map(restore).collect(),
+            primaries: BTreeSet::new(),
+            metadata: Metadata::default(),
+            disk_birth: DiskBirth {
+                mark: disk_mark,
+                ..DiskBirth::default()
+            },
+            queues: SharedQueues::default(),
+            journal_failed: false,
             now: Tick::default(),
         }
     }
 
-    /// Takes one input; what is to be done about it goes to `out`.
-    pub fn handle(&mut self, now: Tick, input: Input, out: &mut Outbox) {
-        if self.failed {
-            return;
+    /// Names the replicas that this disk held but cannot read, so that the node never creates them
+    /// again as empty replicas. Call this before the first input.
+    pub fn set_unreadable(&mut self, segments: BTreeSet<SegmentId>) {
+        self.disk_birth.unreadable = segments;
+    }
+
+    /// Calls `handler` with segment `id` and its context, and discards the result. An id that is
+    /// not in the map gets an empty segment, and a segment that is empty afterwards leaves the map.
+    fn visit<T>(
+        &mut self,
+        id: SegmentId,
+        out: &mut Outbox,
+        handler: impl FnOnce(&mut Segment, &mut Context<'_>) -> T,
+    ) {
+        let mut cx = Context {
+            segment: id,
+            now: self.now,
+            me: self.id,
+            incarnation: self.incarnation,
+            settings: &self.settings,
+            metadata: &self.metadata,
+            disk_birth: &self.disk_birth,
+            queues: &mut self.queues,
+            out,
+        };
+        let mut entry = match self.segments.entry(id) {
+            Entry::Occupied(entry) => entry,
+            Entry::Vacant(entry) => entry.insert_entry(Segment::default()),
+        };
+        let segment = entry.get_mut();
+        let was_primary = segment.role.writer().is_some();
+        handler(segment, &mut cx);
+        match (was_primary, segment.role.writer().is_some()) {
+            (false, true) => _ = self.primaries.insert(id),
+            (true, false) => _ = self.primaries.remove(&id),
+            _ => {}
         }
-        self.now = now;
+        if segment.is_empty() {
+            entry.remove();
+        }
+    }
+
+    /// Like [`Node::visit`], but does nothing unless this node is the segment's primary.
+    fn visit_writer(
+        &mut self,
+        id: SegmentId,
+        out: &mut Outbox,
+        handler: impl FnOnce(&mut Writer, &mut Context<'_>),
+    ) {
+        self.visit(id, out, |segment, cx| {
+            segment.role.writer_mut().map(|writer| handler(writer, cx))
+        });
+    }
+
+    /// Calls `handler` for each segment whose primary is this node, in id order.
+    fn visit_writers(&mut self, out: &mut Outbox, handler: impl Fn(&mut Writer, &mut Context<'_>)) {
+        for id in self.primaries.clone() {
+            self.visit_writer(id, out, &handler);
+        }
+    }
+
+    fn route(&mut self, input: Input, out: &mut Outbox) {
         match input {
-            Input::Meta(update) => self.on_meta(now, update, out),
-            Input::Registered { next_segment } => self.on_registered(next_segment, out),
-            Input::Founded { first } => self.on_founded(now, first, out),
-            Input::PeerUp(peer) => self.on_peer_up(now, peer, out),
+            Input::Meta(update) => self.on_meta(update, out),
+            Input::Registered { next_segment } => self.disk_birth.request_mark(next_segment, out),
+            Input::DiskMarked { first } => {
+                self.disk_birth.mark = Some(first);
+                for id in self.metadata.segment_ids() {
+                    self.visit(id, out, Segment::open_if_assigned);
+                }
+            }
+            Input::PeerUp(peer) => {
+                self.visit_writers(out, |writer, cx| writer.resend_to(peer, cx));
+                self.visit_writers(out, |writer, cx| writer.resubscribe_at(peer, cx));
+            }
             Input::Peer {
                 from,
                 segment,
@@ -137,12 +210,18 @@ impl Node {
                 payload,
                 trace,
             } => {
-                if trace.is_some() {
-                    self.learn_trace(segment, &msg, trace);
-                }
-                self.on_peer(now, from, segment, msg, payload, out);
+                self.metadata.learn_trace(segment, &msg, trace);
+                let frame = PeerFrame {
+                    from,
+                    segment,
+                    msg,
+                    payload,
+                };
+                self.route_frame(frame, out);
             }
-            Input::StreamOpen { stream, segment } => self.on_stream_open(stream, segment, out),
+            Input::StreamOpen { stream, segment } => {
+                self.visit(segment, out, |segment, cx| segment.open_stream(stream, cx));
+            }
             Input::Append {
                 stream,
                 seq,
@@ -150,182 +229,109 @@ impl Node {
                 batch,
                 trace,
             } => {
-                self.on_append(
-                    now,
-                    Held {
-                        stream,
-                        seq,
-                        header,
-                        batch,
-                        trace,
-                    },
-                    out,
-                );
+                let append = PendingAppend {
+                    stream,
+                    seq,
+                    header,
+                    batch,
+                    trace,
+                };
+                // The router resends to the successor what it sent on a stream that was moved.
+                if let Some(open) = self.queues.streams.get(&stream).filter(|open| !open.moved) {
+                    self.visit_writer(open.segment, out, |writer, cx| writer.on_append(append, cx));
+                }
             }
-            Input::StreamClosed { stream } => self.on_stream_closed(stream),
-            Input::Persisted { token } => self.on_persisted(now, token, out),
-            Input::Delivered { segment } => self.on_delivered(now, segment),
-            Input::JournalFailed => self.on_journal_failed(out),
+            Input::StreamClosed { stream } => {
+                if let Some(open) = self.queues.streams.remove(&stream) {
+                    self.visit_writer(open.segment, out, |writer, _| writer.forget_stream(stream));
+                }
+            }
+            Input::Persisted { token } => {
+                while let Some((id, write)) = self.queues.disk.pop_write_through(token) {
+                    self.visit(id, out, |segment, cx| segment.on_persisted(write, cx));
+                }
+            }
             Input::ReadDone {
                 token,
                 base,
                 next,
                 payload,
-            } => self.on_read_done(now, token, base, next, payload, out),
-            Input::ReportAnswered { id, done } => self.on_report_answered(now, id, done),
+            } => {
+                if let Some((id, purpose)) = self.queues.disk.reads.remove(&token) {
+                    let chunk = Chunk::new(base..next, payload);
+                    self.visit(id, out, |segment, cx| segment.on_read(purpose, chunk, cx));
+                }
+            }
+            Input::Delivered { segment } => self.visit_writer(segment, out, Writer::on_delivered),
+            Input::JournalFailed => {
+                self.journal_failed = true;
+                self.visit_writers(out, |writer, _| writer.primary.end());
+                let streams = self.queues.streams.keys();
+                out.extend(streams.map(|&stream| Effect::CloseStream { stream }));
+            }
+            Input::ReportAnswered { id, done } => {
+                if let Some(report) = self.queues.reports.unanswered.get(&id) {
+                    self.visit(report.segment(), out, |_, cx| cx.report_answered(id, done));
+                }
+            }
             Input::Tick => {}
         }
-        self.run_timers(now, out);
-        self.settle(now, out);
     }
 
-    /// When `Input::Tick` is due, if nothing else comes before.
-    pub fn next_deadline(&self) -> Option<Tick> {
-        // Out of service, nothing is due any more: a deadline that is never met would be asked for
-        // again at once, for ever.
-        if self.failed {
-            None
-        } else {
-            self.timers.next()
+    /// Passes a message to the segment that has to act on it. Four messages of a roll name one of
+    /// its two segments in their frame, but are meant for the other.
+    fn route_frame(&mut self, frame: PeerFrame, out: &mut Outbox) {
+        let addressee = match frame.msg {
+            Peer::Pong { nonce } => Some(SegmentId(nonce)),
+            Peer::Begun { .. } => self.metadata.prior_id(frame.segment),
+            Peer::TableRequest { prior } => Some(prior),
+            Peer::SealHeld { seal } => Some(seal.next),
+            _ => Some(frame.segment),
+        };
+        if let Some(id) = addressee {
+            self.visit(id, out, |segment, cx| segment.on_frame(frame, cx));
         }
     }
 
-    /// Loopback messages and segments marked dirty, until nothing is left to do.
-    fn settle(&mut self, now: Tick, out: &mut Outbox) {
-        loop {
-            if let Some((segment, msg, payload)) = self.loopback.pop_front() {
-                self.on_peer(now, self.id, segment, msg, payload, out);
-            } else if let Some(segment) = self.dirty.pop_first() {
-                self.drive_commit(now, segment, out);
-                self.drive_roll(now, segment, out);
-                self.pump_all(now, segment, out);
-            } else {
-                return;
-            }
-        }
-    }
-
-    fn on_journal_failed(&mut self, out: &mut Outbox) {
-        self.failed = true;
-        for writer in self.writers.values_mut() {
-            writer.machine.end();
-        }
-        for stream in self.streams.all() {
-            out.push(Effect::CloseStream { stream });
-        }
-    }
-
-    fn send(
-        &mut self,
-        to: NodeId,
-        segment: SegmentId,
-        msg: Peer,
-        payload: Bytes,
-        out: &mut Outbox,
-    ) {
-        let trace = self.frame_trace(segment, &msg);
-        self.send_traced(to, segment, msg, payload, trace, out);
-    }
-
-    fn send_traced(
-        &mut self,
-        to: NodeId,
-        segment: SegmentId,
-        msg: Peer,
-        payload: Bytes,
-        trace: Option<TraceContext>,
-        out: &mut Outbox,
-    ) {
-        if to == self.id {
-            self.loopback.push_back((segment, msg, payload));
-        } else {
-            out.push(Effect::Send {
-                to,
-                segment,
-                msg,
-                payload,
-                trace,
-            });
-        }
-    }
-
-    fn tell(&mut self, to: NodeId, segment: SegmentId, msg: Peer, out: &mut Outbox) {
-        self.send(to, segment, msg, Bytes::new(), out);
-    }
-
-    fn token(&mut self) -> Token {
-        let token = Token(self.next_token);
-        self.next_token += 1;
-        token
-    }
-
-    fn count(counter: Counter, out: &mut Outbox) {
-        out.push(Effect::Count(counter));
-    }
-
-    /// Every invariant a snapshot of one node can refute. Called by the simulator after every
-    /// event.
+    /// Panics if the node's state breaks an invariant. The simulator calls this after every input.
     pub fn assert_invariants(&self) {
-        for (id, writer) in &self.writers {
-            writer.assert_invariants();
-            let replica = &self.replicas[id];
-            if let (Some(own), Some(start)) = (replica.machine.start(), writer.machine.start()) {
-                assert_eq!(
-                    own, start,
-                    "R3: {id} has one start on its primary and its own replica"
-                );
-            }
-        }
-        for replica in self.replicas.values() {
-            replica.assert_invariants();
-        }
+        self.segments.values().for_each(Segment::assert_invariants);
     }
 
-    /// How busy this node is, for heartbeats.
     pub fn load(&self, now: Tick) -> Load {
-        let open = |writer: &&Writer| writer.machine.phase() == crate::primary::Phase::Open;
-        let rates = self
-            .writers
-            .values()
-            .filter(open)
-            .map(|writer| writer.marks.pace(now).rate_bytes_per_s);
-        let open = self
-            .replicas
-            .values()
-            .filter(|replica| replica.machine.decision().is_none())
-            .count();
+        let writers = self.segments.values().filter_map(|s| s.role.writer());
+        let undecided = self.replicas().filter(|r| r.decision().is_none());
         Load {
-            write_bytes_per_s: rates.sum(),
-            open_segments: u32::try_from(open).unwrap_or(u32::MAX),
+            write_bytes_per_s: writers.map(|writer| writer.append_bytes_per_s(now)).sum(),
+            open_segments: u32::try_from(undecided.count()).unwrap_or(u32::MAX),
         }
     }
 
-    /// Replicas that answer nobody, since the end on their disk may not be the end that was acked.
-    /// The next life must know.
+    /// Returns the segments whose replica may have lost acknowledged records in a crash, and
+    /// therefore answers neither writers nor recovery agents. The shell saves this set for the next
+    /// start.
     pub fn unknown_tails(&self) -> BTreeSet<SegmentId> {
-        let unknown = |(_, state): &(&SegmentId, &ReplicaState)| !state.machine.tail_known();
-        self.replicas
-            .iter()
-            .filter(unknown)
-            .map(|(id, _)| *id)
-            .collect()
+        let unknown = self.replicas().filter(|replica| !replica.tail_known());
+        unknown.map(Replica::id).collect()
+    }
+
+    fn replicas(&self) -> impl Iterator<Item = &Replica> {
+        let segments = self.segments.values();
+        segments.filter_map(|segment| Some(&segment.role.replica()?.state))
     }
 
     pub fn id(&self) -> NodeId {
         self.id
     }
 
-    pub fn incarnation(&self) -> Incarnation {
-        self.incarnation
+    /// Returns this node's replica of `segment`, if it has one. For tests and simulators.
+    pub fn replica(&self, segment: SegmentId) -> Option<&Replica> {
+        Some(&self.segments.get(&segment)?.role.replica()?.state)
     }
 
-    /// For tests and tools: the replica of a segment held here.
-    pub fn replica(&self, segment: SegmentId) -> Option<&crate::replica::Replica> {
-        self.replicas.get(&segment).map(|state| &state.machine)
-    }
-
-    /// For tests and tools: the segment's primary, if this node is it in this life.
-    pub fn primary(&self, segment: SegmentId) -> Option<&crate::primary::Primary> {
-        self.writers.get(&segment).map(|writer| &writer.machine)
+    /// Returns the primary's state if this process is the primary of `segment`. For tests and
+    /// simulators.
+    pub fn primary(&self, segment: SegmentId) -> Option<&Primary> {
+        Some(&self.segments.get(&segment)?.role.writer()?.primary)
     }
 }

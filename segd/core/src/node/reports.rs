@@ -1,116 +1,106 @@
-//! Reports to metad: each is repeated until answered; a newer one of the same kind and segment
-//! replaces it.
+//! Reports to metad's leader. The node repeats each report until the leader answers that it is
+//! done. A newer report of the same kind about the same segment replaces an older one.
 
-use super::{Node, Outbox, TimerKey};
+use super::context::Context;
+use super::timers::Timer;
 use crate::io::{Effect, ReportId};
+use seam_wire::SegmentId;
 use seam_wire::report::Report;
-use seam_wire::{SegmentId, Tick};
 use std::collections::BTreeMap;
 
-/// One report of a kind stands per segment.
+/// The variants of [`Report`] without their data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Kind {
+pub(crate) enum ReportKind {
+    /// The segment needs a successor.
     SoftMark,
+    /// The candidate is open on enough replicas.
     Ready,
+    /// The primary has decided the segment's end.
     Sealed,
+    /// Timings of the start of a new segment.
     GateOpened,
+    /// The old primary will never choose this candidate.
     Released,
+    /// This node has deleted its replica.
     Reclaimed,
+    /// The segment blocks commits.
     Stalled,
+    /// Too few replicas can answer the recovery agent.
     Undecidable,
+    /// The recovery agent has found the segment's end.
     Recovered,
 }
 
-fn subject(report: &Report) -> (Kind, SegmentId) {
-    match report {
-        Report::SoftMark { segment, .. } => (Kind::SoftMark, *segment),
-        Report::Ready { segment, .. } => (Kind::Ready, *segment),
-        Report::Sealed { segment, .. } => (Kind::Sealed, *segment),
-        Report::GateOpened { segment, .. } => (Kind::GateOpened, *segment),
-        Report::Released { segment } => (Kind::Released, *segment),
-        Report::Reclaimed { segment, .. } => (Kind::Reclaimed, *segment),
-        Report::Stalled { segment } => (Kind::Stalled, *segment),
-        Report::Undecidable { segment, .. } => (Kind::Undecidable, *segment),
-        Report::Recovered { segment, .. } => (Kind::Recovered, *segment),
+impl ReportKind {
+    pub fn of(report: &Report) -> Self {
+        match report {
+            Report::SoftMark { .. } => Self::SoftMark,
+            Report::Ready { .. } => Self::Ready,
+            Report::Sealed { .. } => Self::Sealed,
+            Report::GateOpened { .. } => Self::GateOpened,
+            Report::Released { .. } => Self::Released,
+            Report::Reclaimed { .. } => Self::Reclaimed,
+            Report::Stalled { .. } => Self::Stalled,
+            Report::Undecidable { .. } => Self::Undecidable,
+            Report::Recovered { .. } => Self::Recovered,
+        }
     }
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Reports {
+    /// The number of the next [`ReportId`].
     next_id: u64,
-    standing: BTreeMap<ReportId, Report>,
-    by_subject: BTreeMap<(Kind, SegmentId), ReportId>,
+    /// The reports that the leader has not confirmed as done. Each has a running timer.
+    pub unanswered: BTreeMap<ReportId, Report>,
+    /// The ids of the unanswered reports, by their segment and kind.
+    ids: BTreeMap<(SegmentId, ReportKind), ReportId>,
 }
 
-impl Reports {
-    fn put(&mut self, report: Report) -> (ReportId, Option<ReportId>) {
-        let id = ReportId(self.next_id);
-        self.next_id += 1;
-        let replaced = self.by_subject.insert(subject(&report), id);
-        if let Some(replaced) = replaced {
-            self.standing.remove(&replaced);
-        }
-        self.standing.insert(id, report);
-        (id, replaced)
+impl Context<'_> {
+    /// Sends `report` now, and repeats it until it is done or withdrawn.
+    pub fn report(&mut self, report: Report) {
+        let id = self.report_after(0, report);
+        self.send_report(id);
     }
 
-    fn take(&mut self, id: ReportId) {
-        if let Some(report) = self.standing.remove(&id) {
-            self.by_subject.remove(&subject(&report));
-        }
-    }
-}
-
-impl Node {
-    pub(super) fn report(&mut self, now: Tick, report: Report, out: &mut Outbox) {
-        let id = self.report_after(now, self.settings.report_retry_us, report.clone());
-        let trace = self.report_trace(&report);
-        out.push(Effect::Report { id, report, trace });
-    }
-
-    /// Reports for the first time when `delay_us` is over, if it still matters then.
-    pub(super) fn report_after(&mut self, now: Tick, delay_us: u64, report: Report) -> ReportId {
-        let (id, replaced) = self.reports.put(report);
-        if let Some(replaced) = replaced {
-            self.timers.cancel(TimerKey::Report(replaced));
-        }
-        self.timers
-            .set(TimerKey::Report(id), now.after_us(delay_us));
+    /// Like [`Context::report`], but sends the report for the first time after `delay_us`.
+    pub fn report_after(&mut self, delay_us: u64, report: Report) -> ReportId {
+        let (segment, kind) = (report.segment(), ReportKind::of(&report));
+        self.withdraw_report(segment, kind);
+        let (reports, timers) = (&mut self.queues.reports, &mut self.queues.timers);
+        let id = ReportId(reports.next_id);
+        reports.next_id += 1;
+        reports.ids.insert((segment, kind), id);
+        reports.unanswered.insert(id, report);
+        timers.set(segment, Timer::Report(id), self.now.after_us(delay_us));
         id
     }
 
-    /// The matter is settled otherwise: stop repeating.
-    pub(super) fn drop_report(&mut self, kind: Kind, segment: SegmentId) {
-        if let Some(id) = self.reports.by_subject.get(&(kind, segment)).copied() {
-            self.reports.take(id);
-            self.timers.cancel(TimerKey::Report(id));
+    /// Sends the unanswered report `id` and schedules its repetition.
+    pub fn send_report(&mut self, id: ReportId) {
+        let report = self.queues.reports.unanswered[&id].clone();
+        let (segment, trace) = (report.segment(), self.metadata.report_trace(&report));
+        self.out.push(Effect::Report { id, report, trace });
+        let retry_at = self.now.after_us(self.settings.report_retry_us);
+        self.queues.timers.set(segment, Timer::Report(id), retry_at);
+    }
+
+    /// Stops sending the report of this kind about `segment`, if there is one.
+    pub fn withdraw_report(&mut self, segment: SegmentId, kind: ReportKind) {
+        if let Some(id) = self.queues.reports.ids.remove(&(segment, kind)) {
+            self.queues.reports.unanswered.remove(&id);
+            self.queues.timers.cancel(segment, Timer::Report(id));
         }
     }
 
-    pub(super) fn on_report_answered(&mut self, now: Tick, id: ReportId, done: bool) {
+    /// Drops the unanswered report `id` about this segment if `done`, or else repeats it soon.
+    pub(super) fn report_answered(&mut self, id: ReportId, done: bool) {
         if done {
-            self.reports.take(id);
-            self.timers.cancel(TimerKey::Report(id));
-        } else if self.reports.standing.contains_key(&id) {
-            self.timers.set(
-                TimerKey::Report(id),
-                now.after_us(self.settings.report_later_us),
-            );
-        }
-    }
-
-    pub(super) fn repeat_report(&mut self, now: Tick, id: ReportId, out: &mut Outbox) {
-        if let Some(report) = self.reports.standing.get(&id) {
-            let trace = self.report_trace(report);
-            out.push(Effect::Report {
-                id,
-                report: report.clone(),
-                trace,
-            });
-            self.timers.set(
-                TimerKey::Report(id),
-                now.after_us(self.settings.report_retry_us),
-            );
+            let kind = ReportKind::of(&self.queues.reports.unanswered[&id]);
+            self.withdraw_report(self.segment, kind);
+        } else {
+            self.set_timer(Timer::Report(id), self.settings.report_later_us);
         }
     }
 }

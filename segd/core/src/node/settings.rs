@@ -1,48 +1,51 @@
-//! Bounds and patience of a node; each has a default that is safe.
+//! The timeouts and memory limits of a node.
 
-/// Times in microseconds, sizes in bytes.
+/// Times are in microseconds, sizes in bytes.
 #[derive(Clone, Debug)]
-pub struct Settings {
-    /// A report without an answer is sent again.
+pub struct NodeSettings {
+    /// The interval at which an unanswered report is repeated.
     pub report_retry_us: u64,
-    /// metad said "not yet".
+    /// The delay before a report is repeated that metad answered with "not done yet".
     pub report_later_us: u64,
-    /// An announcement without a usable candidate is repeated.
+    /// The interval at which a roll is announced again while there is no usable candidate.
     pub announce_retry_us: u64,
-    /// P pings its candidates; one silent for three intervals is not taken.
+    /// The interval at which the old primary pings its ready candidates.
     pub ping_interval_us: u64,
-    /// `Open`, `SubscribeSeal` and `Fence` are repeated until answered.
+    /// The interval at which `Open`, `SubscribeSeal` and a recovery's requests are repeated.
     pub ask_retry_us: u64,
-    /// `Begin` is repeated until `Begun`.
+    /// The interval at which `Begin` and `TableRequest` are repeated.
     pub begin_retry_us: u64,
-    /// Followers that make no progress are sent everything again from what they hold.
+    /// How long a follower may make no progress before the primary resends its unconfirmed records.
     pub resend_us: u64,
-    /// An asked-for roll waits so long for a candidate open on all replicas, then takes one open on
-    /// A.
+    /// How long a roll by age or request waits for a candidate that is open on all its replicas.
+    /// After that, any ready candidate is chosen.
     pub full_patience_us: u64,
-    /// No commit for so long while appends wait: complain to metad (`Stalled`). Behind a gate:
-    /// `gate_patience`.
+    /// The interval of the stall check. A primary reports `Stalled` if appends or its seal entry
+    /// wait for a whole interval without a commit.
     pub stall_patience_us: u64,
-    /// A decided seal is reported so much later: nothing waits for the record, and the commit of it
-    /// would compete with the successor's first records for disk and processor.
+    /// The delay between a segment's decision and its `Sealed` report. It keeps metad's commit from
+    /// competing with the new segment's first records for disk and processor.
     pub record_delay_us: u64,
-    /// Mere measurements are reported so much later.
+    /// The delay before a new segment's timings are reported, so that one report covers several.
     pub measures_delay_us: u64,
-    /// Records kept in memory per segment for followers; older ones are read back from the store.
+    /// The most bytes of batches that a primary caches for its followers, per segment. Older
+    /// batches are read back from disk.
     pub recent_bytes: usize,
-    /// Sent to a follower and not yet stored there.
+    /// The most bytes of a segment that may be sent to one follower and not yet confirmed.
     pub follower_window_bytes: usize,
-    /// Appends held back per segment (before `Begin`, past the ceiling). Beyond: `Overloaded`.
+    /// The most bytes of appends that a segment holds back before it begins or at its ceiling.
+    /// Further appends get `Overloaded`.
     pub held_bytes: usize,
-    /// Accepted and not yet acked, per segment. Beyond: `Overloaded`.
+    /// The most bytes of written but uncommitted appends per segment. Further ones get
+    /// `Overloaded`.
     pub unacked_bytes: usize,
-    /// One read or one replication message.
+    /// The size limit of one disk read or replication message. A single batch may exceed it.
     pub chunk_bytes: u32,
 }
 
-impl Default for Settings {
+impl Default for NodeSettings {
     fn default() -> Self {
-        Settings {
+        NodeSettings {
             report_retry_us: 1_000_000,
             report_later_us: 100_000,
             announce_retry_us: 1_000_000,

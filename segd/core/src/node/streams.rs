@@ -1,200 +1,93 @@
-//! Append streams of routers: which segment each is for, and how far it was accepted.
+//! The append streams that routers have open to this node. Each stream belongs to one segment.
 
+use super::context::Context;
 use crate::io::{Effect, StreamId};
-use crate::node::{Node, Outbox};
-use seam_wire::error::{ErrorCode, WireError};
-use seam_wire::meta::SegmentState;
-use seam_wire::msg::FromSegd;
-use seam_wire::{Offset, SegmentId};
-use std::collections::BTreeMap;
+use seam_wire::msg::{Decision, FromSegd};
+use seam_wire::{SegmentId, TraceContext};
 
 #[derive(Debug)]
-pub(super) struct Stream {
+pub(super) struct AppendStream {
     pub segment: SegmentId,
-    /// The last append of this stream that was accepted or answered with an error.
-    pub accepted_through: Option<u64>,
-    /// `Moved` was sent: nothing more is taken on it.
+    /// The stream sequence of the last append that this segment has answered or will answer; `None`
+    /// if there is none. After `Moved`, the router resends all later appends to the successor.
+    accepted_through: Option<u64>,
+    /// The stream was sent `Moved`. Its further appends are dropped.
     pub moved: bool,
 }
 
-#[derive(Debug, Default)]
-pub(super) struct Streams {
-    streams: BTreeMap<StreamId, Stream>,
-}
-
-impl Streams {
-    pub fn get_mut(&mut self, stream: StreamId) -> Option<&mut Stream> {
-        self.streams.get_mut(&stream)
-    }
-
-    pub fn open(&mut self, stream: StreamId, segment: SegmentId) {
-        self.streams.insert(
+impl Context<'_> {
+    /// Answers on an append stream. `trace` is set if the answer is a step of a traced roll.
+    pub fn reply(&mut self, stream: StreamId, reply: FromSegd, trace: Option<TraceContext>) {
+        self.out.push(Effect::Reply {
             stream,
-            Stream {
-                segment,
-                accepted_through: None,
-                moved: false,
-            },
-        );
-    }
-
-    pub fn close(&mut self, stream: StreamId) -> Option<Stream> {
-        self.streams.remove(&stream)
-    }
-
-    pub fn accepted(&mut self, stream: StreamId, seq: u64) {
-        if let Some(stream) = self.streams.get_mut(&stream) {
-            stream.accepted_through = Some(seq);
-        }
-    }
-
-    pub fn all(&self) -> Vec<StreamId> {
-        self.streams.keys().copied().collect()
-    }
-
-    /// Streams of this segment that may still be given `Moved`.
-    pub fn of(&self, segment: SegmentId) -> Vec<StreamId> {
-        let here = self
-            .streams
-            .iter()
-            .filter(|(_, stream)| stream.segment == segment && !stream.moved);
-        here.map(|(id, _)| *id).collect()
-    }
-
-    pub fn of_all(&self, segment: SegmentId) -> Vec<StreamId> {
-        self.streams
-            .iter()
-            .filter(|(_, stream)| stream.segment == segment)
-            .map(|(id, _)| *id)
-            .collect()
-    }
-}
-
-impl Node {
-    pub(super) fn on_stream_open(
-        &mut self,
-        stream: StreamId,
-        segment: SegmentId,
-        out: &mut Outbox,
-    ) {
-        self.streams.open(stream, segment);
-        if self.writers.contains_key(&segment) {
-            out.push(Effect::Reply {
-                stream,
-                reply: FromSegd::AppendOpened,
-                trace: None,
-            });
-            self.redirect_if_over(segment, stream, out);
-            return;
-        }
-        self.refuse_stream(stream, segment, out);
-    }
-
-    pub(super) fn on_stream_closed(&mut self, stream: StreamId) {
-        let closed = self.streams.close(stream);
-        if let Some(writer) = closed.and_then(|closed| self.writers.get_mut(&closed.segment)) {
-            // Nobody waits for these answers. A segment that cannot commit would gather them with
-            // every retry.
-            writer
-                .duplicates
-                .retain(|(_, waiting, _), _| *waiting != stream);
-        }
-    }
-
-    /// A stream to a segment whose head has moved is told so at once.
-    fn redirect_if_over(&mut self, segment: SegmentId, stream: StreamId, out: &mut Outbox) {
-        let writer = &self.writers[&segment];
-        if let Some(seal) = writer.seal() {
-            self.move_stream(stream, seal.next, seal.end, out);
-        } else if let Some((next, start)) = self.known_move(segment) {
-            self.move_stream(stream, next, start, out);
-        }
-    }
-
-    /// Where appends to `segment` belong, by metad's word: past its decided end, or past its
-    /// prior's when it was not chosen.
-    pub(super) fn known_move(&self, segment: SegmentId) -> Option<(SegmentId, Offset)> {
-        let view = self.views.get(&segment)?;
-        if let SegmentState::Sealed { end, next, .. } | SegmentState::Trimmed { end, next, .. } =
-            view.state
-        {
-            return Some((next, end));
-        }
-        match self.views.get(&view.spec.prior?)?.state {
-            SegmentState::Sealed { end, next, .. } | SegmentState::Trimmed { end, next, .. }
-                if next != segment =>
-            {
-                Some((next, end))
-            }
-            SegmentState::Sealed { .. }
-            | SegmentState::Trimmed { .. }
-            | SegmentState::Planned
-            | SegmentState::Ready { .. }
-            | SegmentState::Open { .. }
-            | SegmentState::Reclaiming
-            | SegmentState::Reclaimed => None,
-        }
-    }
-
-    pub(super) fn move_stream(
-        &mut self,
-        stream: StreamId,
-        next: SegmentId,
-        start: Offset,
-        out: &mut Outbox,
-    ) {
-        let Some(state) = self.streams.get_mut(stream) else {
-            return;
-        };
-        if state.moved {
-            return;
-        }
-        state.moved = true;
-        let accepted_through = state.accepted_through;
-        let trace = self.trace_into(next);
-        out.push(Effect::Reply {
-            stream,
-            reply: FromSegd::Moved {
-                next,
-                start,
-                accepted_through,
-            },
+            reply,
             trace,
         });
     }
 
-    fn refuse_stream(&mut self, stream: StreamId, segment: SegmentId, out: &mut Outbox) {
-        if let Some((next, start)) = self.known_move(segment) {
-            out.push(Effect::Reply {
-                stream,
-                reply: FromSegd::AppendOpened,
-                trace: None,
-            });
-            self.move_stream(stream, next, start, out);
-            return;
-        }
-        let error = match self.views.get(&segment) {
-            Some(_) => WireError::retry(
-                ErrorCode::NotPrimary,
-                format!(
-                    "{} does not write {segment}; look the range's head up again",
-                    self.id
-                ),
-            ),
-            None => WireError::retry(
-                ErrorCode::UnknownSegment,
-                format!(
-                    "{} knows no {segment}; look the range's head up again",
-                    self.id
-                ),
-            ),
+    /// Registers a new stream for this segment and answers `AppendOpened`. If `moved` is set, also
+    /// redirects the stream to that decision's successor.
+    pub fn accept_stream(&mut self, stream: StreamId, moved: Option<Decision>) {
+        let open = AppendStream {
+            segment: self.segment,
+            accepted_through: None,
+            moved: moved.is_some(),
         };
-        self.streams.close(stream);
-        out.push(Effect::Reply {
-            stream,
-            reply: FromSegd::Error { error },
-            trace: None,
-        });
-        out.push(Effect::CloseStream { stream });
+        self.queues.streams.insert(stream, open);
+        self.reply(stream, FromSegd::AppendOpened, None);
+        if let Some(decision) = moved {
+            self.reply_moved(stream, decision, None);
+        }
+    }
+
+    /// Notes that this segment will answer the stream's appends up to and including `seq`.
+    pub fn accept_through(&mut self, stream: StreamId, seq: u64) {
+        if let Some(open) = self.queues.streams.get_mut(&stream) {
+            open.accepted_through = Some(seq);
+        }
+    }
+
+    /// Sends `Moved` on each stream of this segment that has not had it yet.
+    pub fn move_streams(&mut self, decision: Decision) {
+        let mut moving = Vec::new();
+        for (&stream, open) in self.own_streams().filter(|(_, open)| !open.moved) {
+            open.moved = true;
+            moving.push((stream, open.accepted_through));
+        }
+        for (stream, accepted_through) in moving {
+            self.reply_moved(stream, decision, accepted_through);
+        }
+    }
+
+    /// Like [`Context::move_streams`], but makes routers resend every append. This is for a
+    /// candidate that was not chosen, and so never acknowledged anything.
+    pub fn move_streams_unanswered(&mut self, decision: Decision) {
+        for (_, open) in self.own_streams() {
+            open.accepted_through = None;
+        }
+        self.move_streams(decision);
+    }
+
+    /// Closes all streams of this segment. Routers then resend unanswered appends to the head.
+    pub fn close_streams(&mut self) {
+        let streams: Vec<_> = self.own_streams().map(|(stream, _)| *stream).collect();
+        for stream in streams {
+            self.queues.streams.remove(&stream);
+            self.out.push(Effect::CloseStream { stream });
+        }
+    }
+
+    fn own_streams(&mut self) -> impl Iterator<Item = (&StreamId, &mut AppendStream)> {
+        let (segment, streams) = (self.segment, self.queues.streams.iter_mut());
+        streams.filter(move |(_, open)| open.segment == segment)
+    }
+
+    fn reply_moved(&mut self, stream: StreamId, to: Decision, accepted_through: Option<u64>) {
+        let moved = FromSegd::Moved {
+            next: to.next,
+            start: to.end,
+            accepted_through,
+        };
+        self.reply(stream, moved, self.metadata.trace_starting(to.next));
     }
 }

@@ -1,66 +1,119 @@
-//! One deadline per concern; setting it again moves it.
+//! The one-shot timers of all segments. A segment has at most one deadline for each [`Timer`].
 
+use super::context::Context;
+use crate::io::ReportId;
 use seam_wire::{NodeId, SegmentId, Tick};
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::io::ReportId;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) enum TimerKey {
+/// What a segment does when the timer fires.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Timer {
+    /// Send this unanswered report to metad.
     Report(ReportId),
-    /// Ask followers whether they have the candidate open.
-    Open(SegmentId),
-    /// Ping the candidates of this segment.
-    Ping(SegmentId),
-    /// Repeat `Begin` to the successor of this segment.
-    Begin(SegmentId),
-    /// Repeat `SubscribeSeal` for this successor.
-    Subscribe(SegmentId),
-    /// Look whether this follower of the segment makes progress.
-    Resend(SegmentId, NodeId),
-    /// Age, announcement and patience of the roll of this segment.
-    Roll(SegmentId),
-    /// Repeat `Fence` in the recovery of this segment.
-    Fence(SegmentId),
-    /// Look whether the segment commits.
-    Stall(SegmentId),
+    /// Repeat `Open` to the followers that have not answered it.
+    Open,
+    /// Ping the primaries of the segment's ready candidates.
+    Ping,
+    /// Repeat `Begin` to the successor's primary.
+    Begin,
+    /// Ask the old segment's replicas again for their seal entry and, if needed, the producer
+    /// table.
+    Subscribe,
+    /// Check this follower's progress, and resend if there was none.
+    Resend(NodeId),
+    /// Check whether a roll has to be announced or carried out.
+    Roll,
+    /// Repeat the unanswered requests of the segment's recovery.
+    Recovery,
+    /// Check that the segment commits, and report a stall if it does not.
+    Stall,
+}
+
+/// Identifies a timer. Timers with equal deadlines fire in the order of their keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct TimerKey {
+    /// `timer` with any follower id set to 0, so that one segment's resends fire together.
+    kind: Timer,
+    segment: SegmentId,
+    timer: Timer,
+}
+
+impl TimerKey {
+    fn new(segment: SegmentId, timer: Timer) -> Self {
+        let kind = match timer {
+            Timer::Resend(_) => Timer::Resend(NodeId(0)),
+            other => other,
+        };
+        TimerKey {
+            kind,
+            segment,
+            timer,
+        }
+    }
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Timers {
-    due: BTreeMap<TimerKey, Tick>,
-    order: BTreeSet<(Tick, TimerKey)>,
+    deadlines: BTreeMap<TimerKey, Tick>,
+    /// The same entries as `deadlines`, earliest first.
+    queue: BTreeSet<(Tick, TimerKey)>,
 }
 
 impl Timers {
-    pub fn set(&mut self, key: TimerKey, at: Tick) {
-        self.cancel(key);
-        self.due.insert(key, at);
-        self.order.insert((at, key));
+    /// Sets the timer's deadline, replacing any earlier setting.
+    pub fn set(&mut self, segment: SegmentId, timer: Timer, at: Tick) {
+        self.cancel(segment, timer);
+        let key = TimerKey::new(segment, timer);
+        self.deadlines.insert(key, at);
+        self.queue.insert((at, key));
     }
 
-    pub fn set_if_unset(&mut self, key: TimerKey, at: Tick) {
-        if !self.due.contains_key(&key) {
-            self.set(key, at);
+    pub fn cancel(&mut self, segment: SegmentId, timer: Timer) {
+        if let Some((key, at)) = self.deadlines.remove_entry(&TimerKey::new(segment, timer)) {
+            self.queue.remove(&(at, key));
         }
     }
 
-    pub fn cancel(&mut self, key: TimerKey) {
-        if let Some(at) = self.due.remove(&key) {
-            self.order.remove(&(at, key));
-        }
-    }
-
+    /// Returns the earliest deadline.
     pub fn next(&self) -> Option<Tick> {
-        self.order.first().map(|(at, _)| *at)
+        self.queue.first().map(|(at, _)| *at)
     }
 
-    pub fn pop_due(&mut self, now: Tick) -> Option<TimerKey> {
-        let (at, key) = *self.order.first()?;
-        if at > now {
-            return None;
+    /// Removes and returns the earliest timer if its deadline is at or before `now`.
+    pub fn pop_due(&mut self, now: Tick) -> Option<(SegmentId, Timer)> {
+        let &(_, key) = self.queue.first().filter(|(at, _)| *at <= now)?;
+        self.cancel(key.segment, key.timer);
+        Some((key.segment, key.timer))
+    }
+}
+
+impl Context<'_> {
+    /// Starts or restarts a timer of this segment.
+    pub fn set_timer(&mut self, timer: Timer, delay_us: u64) {
+        let at = self.now.after_us(delay_us);
+        self.queues.timers.set(self.segment, timer, at);
+    }
+
+    /// Starts a timer of this segment unless it is running already.
+    pub fn ensure_timer(&mut self, timer: Timer, delay_us: u64) {
+        let key = TimerKey::new(self.segment, timer);
+        if !self.queues.timers.deadlines.contains_key(&key) {
+            self.set_timer(timer, delay_us);
         }
-        self.cancel(key);
-        Some(key)
+    }
+
+    pub fn cancel_timer(&mut self, timer: Timer) {
+        self.queues.timers.cancel(self.segment, timer);
+    }
+
+    /// Cancels all timers of this segment except those of its reports.
+    pub fn cancel_timers(&mut self) {
+        use Timer::*;
+        for timer in [Open, Ping, Begin, Subscribe, Roll, Recovery, Stall] {
+            self.cancel_timer(timer);
+        }
+        for &node in self.view().iter().flat_map(|view| &view.spec.replicas) {
+            self.cancel_timer(Resend(node));
+        }
     }
 }

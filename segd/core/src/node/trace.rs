@@ -1,110 +1,86 @@
-//! The trace of a roll: read from metad's views, handed on in frames, and told as finished steps.
-//! Decides nothing.
+//! Distributed tracing of rolls and recoveries. Nothing here influences a decision.
 //!
-//! A context stands in the view of the segment that ends. It is drawn outside (by the shell at the
-//! soft mark, or by metad's) and is data here. Without one, or with one that is not sampled,
-//! nothing is told.
+//! A shell creates the trace context, and metad publishes it in the view of the old segment. The
+//! node copies it into frames and reports, and emits finished steps, which its shell turns into
+//! spans.
 
-use super::{Node, Outbox};
+use super::context::Context;
+use super::metadata::Metadata;
+use super::reports::ReportKind;
 use crate::io::{Effect, Step};
 use seam_wire::msg::Peer;
 use seam_wire::report::Report;
 use seam_wire::{SegmentId, Tick, TraceContext};
 
-impl Node {
-    /// Of the roll or recovery that ends this segment.
-    pub(super) fn trace_of(&self, segment: SegmentId) -> Option<TraceContext> {
+impl Metadata {
+    /// Returns the trace of the roll or recovery in which `segment` is the old segment.
+    pub fn trace_ending(&self, segment: SegmentId) -> Option<TraceContext> {
         self.views.get(&segment)?.trace
     }
 
-    /// Of the roll or recovery that this segment is to follow.
-    pub(super) fn trace_into(&self, segment: SegmentId) -> Option<TraceContext> {
-        self.trace_of(self.views.get(&segment)?.spec.prior?)
+    /// Returns the trace of the roll or recovery in which `segment` is the new segment.
+    pub fn trace_starting(&self, segment: SegmentId) -> Option<TraceContext> {
+        self.prior(segment)?.trace
     }
 
-    /// A step that began at `from` (`None`: it never did) and is over now.
-    pub(super) fn step(
-        &self,
-        trace: Option<TraceContext>,
-        name: &'static str,
-        segment: SegmentId,
-        from: Option<Tick>,
-        out: &mut Outbox,
-    ) {
-        if let (Some(trace), Some(from)) = (trace, from) {
-            out.push(Effect::Step(Step {
+    /// Returns the trace of the roll or recovery that a message about `segment` is a step of.
+    pub(super) fn frame_trace(&self, segment: SegmentId, msg: &Peer) -> Option<TraceContext> {
+        use Peer::*;
+        match msg {
+            Open | Opened | Table { .. } | TableRequest { .. } | Begin { .. } | Begun { .. } => {
+                self.trace_starting(segment)
+            }
+            Replicate { seal: None, .. } | Stored { sealed: false, .. } => None,
+            Resend { .. } | Fenced { .. } | Ping { .. } | Pong { .. } => None,
+            _ => self.trace_ending(segment),
+        }
+    }
+
+    /// Returns the trace of the roll or recovery that `report` is a step of.
+    pub(super) fn report_trace(&self, report: &Report) -> Option<TraceContext> {
+        use ReportKind::*;
+        let segment = report.segment();
+        match ReportKind::of(report) {
+            SoftMark | Sealed | Stalled | Undecidable | Recovered => self.trace_ending(segment),
+            Ready | GateOpened | Released | Reclaimed => self.trace_starting(segment),
+        }
+    }
+
+    /// Copies the trace of a message about segment `id` into the old segment's view, if that view
+    /// has none yet. A peer's message can arrive before the watch brings the trace.
+    pub(super) fn learn_trace(&mut self, id: SegmentId, msg: &Peer, trace: Option<TraceContext>) {
+        let old_segment = match msg {
+            Peer::Begin { prior, .. } => *prior,
+            Peer::SealHeld { .. } | Peer::Fence { .. } => id,
+            _ => return,
+        };
+        if let Some(view) = self.views.get_mut(&old_segment) {
+            view.trace = view.trace.or(trace);
+        }
+    }
+}
+
+impl Context<'_> {
+    /// Records a span from `since` until now, in the trace of the roll or recovery that ends this
+    /// segment. Does nothing without a trace or without `since`.
+    pub fn span_as_old(&mut self, name: &'static str, since: Option<Tick>) {
+        self.span(self.metadata.trace_ending(self.segment), name, since);
+    }
+
+    /// Like [`Context::span_as_old`], for the roll or recovery that starts this segment.
+    pub fn span_as_new(&mut self, name: &'static str, since: Option<Tick>) {
+        self.span(self.metadata.trace_starting(self.segment), name, since);
+    }
+
+    fn span(&mut self, trace: Option<TraceContext>, name: &'static str, since: Option<Tick>) {
+        if let (Some(trace), Some(from)) = (trace, since) {
+            self.out.push(Effect::Step(Step {
                 trace,
                 name,
-                segment,
+                segment: self.segment,
                 from,
                 to: self.now,
             }));
-        }
-    }
-
-    /// What a message to another node carries.
-    pub(super) fn frame_trace(&self, segment: SegmentId, msg: &Peer) -> Option<TraceContext> {
-        match msg {
-            Peer::Open
-            | Peer::Opened
-            | Peer::Table { .. }
-            | Peer::TableRequest { .. }
-            | Peer::Begin { .. }
-            | Peer::Begun { .. } => self.trace_into(segment),
-            Peer::Replicate { seal: Some(_), .. }
-            | Peer::Stored { sealed: true, .. }
-            | Peer::SubscribeSeal { .. }
-            | Peer::SealHeld { .. }
-            | Peer::Decided { .. }
-            | Peer::Fence { .. }
-            | Peer::Promised { .. }
-            | Peer::CannotAnswer { .. }
-            | Peer::RecoveryFetch { .. }
-            | Peer::RecoveryData { .. } => self.trace_of(segment),
-            Peer::Replicate { seal: None, .. }
-            | Peer::Stored { sealed: false, .. }
-            | Peer::Resend { .. }
-            | Peer::Fenced { .. }
-            | Peer::Ping { .. }
-            | Peer::Pong { .. } => None,
-        }
-    }
-
-    /// What a report to metad carries.
-    pub(super) fn report_trace(&self, report: &Report) -> Option<TraceContext> {
-        match report {
-            Report::SoftMark { segment, .. }
-            | Report::Sealed { segment, .. }
-            | Report::Stalled { segment }
-            | Report::Undecidable { segment, .. }
-            | Report::Recovered { segment, .. } => self.trace_of(*segment),
-            Report::Ready { segment, .. }
-            | Report::GateOpened { segment, .. }
-            | Report::Released { segment }
-            | Report::Reclaimed { segment, .. } => self.trace_into(*segment),
-        }
-    }
-
-    /// A peer may know of the roll before our own watch told us.
-    pub(super) fn learn_trace(
-        &mut self,
-        segment: SegmentId,
-        msg: &Peer,
-        trace: Option<TraceContext>,
-    ) {
-        let ending = if let Peer::Begin { prior, .. } = msg {
-            *prior
-        } else if matches!(msg, Peer::SealHeld { .. } | Peer::Fence { .. }) {
-            segment
-        } else {
-            return;
-        };
-        if let Some(view) = self
-            .views
-            .get_mut(&ending)
-            .filter(|view| view.trace.is_none())
-        {
-            view.trace = trace;
         }
     }
 }

@@ -73,7 +73,7 @@ impl Step<'_> {
         let Some(writer) = &mut self.state.writer else {
             return;
         };
-        if writer.machine.phase() == Phase::Over {
+        if writer.machine.phase() == Phase::Closed {
             return;
         }
         match msg {
@@ -120,7 +120,7 @@ impl Step<'_> {
     /// Acks the committed records, and announces the decision if the segment is decided.
     fn observe_writer(&mut self) {
         let writer = self.writer();
-        if writer.machine.phase() == Phase::Over {
+        if writer.machine.phase() == Phase::Closed {
             return;
         }
         let decision = writer.machine.decision();

@@ -120,7 +120,7 @@ impl Step<'_> {
         let start = successor.start().expect("only a begun segment writes");
         let seal = match successor.phase() {
             Phase::Switched(seal) | Phase::Decided(seal) => Some(seal),
-            Phase::Opening | Phase::Ready | Phase::Open | Phase::Over => None,
+            Phase::Opening | Phase::Ready | Phase::Open | Phase::Closed => None,
         };
         let request = WriteRequest {
             epoch: Epoch::PRIMARY,
@@ -157,7 +157,7 @@ impl Step<'_> {
         let Some(start) = successor.start() else {
             return;
         };
-        let stopped = successor.phase() == Phase::Over;
+        let stopped = successor.phase() == Phase::Closed;
         let open = successor.gate().is_open() && !stopped;
         let committed = successor.committed().filter(|_| !stopped).unwrap_or(start);
         let decision = successor.decision();

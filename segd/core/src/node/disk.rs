@@ -1,0 +1,151 @@
+//! The node's disk as the core sees it: unfinished reads and writes, and the mark that tells a new
+//! replica from a lost one.
+
+use super::Outbox;
+use super::context::Context;
+use crate::io::{Durability, Effect, Token, Write};
+use seam_wire::{Epoch, NodeId, Offset, SegmentId};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+/// When this disk came into use, measured in segment ids.
+///
+/// A replica that is missing from the disk either never existed or was lost with an earlier disk. A
+/// lost replica must not be created again: in a recovery it would answer "empty", and acknowledged
+/// records could be cut off. So a new disk stores metad's next segment id before anything else.
+#[derive(Debug, Default)]
+pub(crate) struct DiskBirth {
+    /// The first segment id that no earlier disk of this node can have held. `None` until the mark
+    /// is durable.
+    pub mark: Option<SegmentId>,
+    /// This process has emitted [`Effect::MarkDisk`].
+    pub mark_requested: bool,
+    /// The segments that this disk held but can no longer read.
+    pub unreadable: BTreeSet<SegmentId>,
+}
+
+impl DiskBirth {
+    /// Returns true if a missing replica of `segment` is certain never to have existed.
+    pub fn cannot_have_lost(&self, segment: SegmentId) -> bool {
+        self.mark.is_some_and(|first| segment >= first) && !self.unreadable.contains(&segment)
+    }
+
+    /// Asks the shell to store `first` as the mark, unless a mark exists or is being written.
+    pub fn request_mark(&mut self, first: SegmentId, out: &mut Outbox) {
+        if self.mark.is_none() && !self.mark_requested {
+            self.mark_requested = true;
+            out.push(Effect::MarkDisk { first });
+        }
+    }
+}
+
+/// What an unfinished journal write contains. The segment gets it back when the write completes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum PendingWrite {
+    /// The header of a new replica.
+    Header,
+    Records(RecordsWrite),
+    /// The promise to refuse writers below this epoch.
+    Promise(Epoch),
+    /// The segment's decided end and successor. Nothing waits for this write.
+    Decision,
+}
+
+/// A write of a segment's start, records or seal entry, or several of them.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RecordsWrite {
+    /// The primary or recovery agent that waits for `Stored`.
+    pub sender: NodeId,
+    /// The sender's epoch.
+    pub epoch: Epoch,
+    /// The offset after the replica's last record, including this write.
+    pub end: Offset,
+    /// The write includes the seal entry.
+    pub sealed: bool,
+}
+
+/// Why batches are read from the local replica, and which node they go to.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum ReadPurpose {
+    /// The primary catches up a follower that needs batches which are no longer in memory.
+    CatchUp(NodeId),
+    /// The recovery agent on the given node fetches from this replica.
+    RecoveryFetch(NodeId),
+    /// The recovery agent on this node fills up the given node's replica.
+    RecoveryCopy(NodeId),
+}
+
+/// The reads and journal writes that the shell has not completed yet.
+#[derive(Debug, Default)]
+pub(super) struct DiskQueue {
+    /// The number of the latest read or write; 0 before the first.
+    last_token: u64,
+    /// Oldest first, which is also the order of completion.
+    writes: VecDeque<(Token, SegmentId, PendingWrite)>,
+    pub reads: BTreeMap<Token, (SegmentId, ReadPurpose)>,
+}
+
+impl DiskQueue {
+    fn next_token(&mut self) -> Token {
+        self.last_token += 1;
+        Token(self.last_token)
+    }
+
+    /// Removes and returns the oldest write if its token is at most `completed`.
+    pub fn pop_write_through(&mut self, completed: Token) -> Option<(SegmentId, PendingWrite)> {
+        let &(_, segment, write) = self.writes.front().filter(|write| write.0 <= completed)?;
+        self.writes.pop_front();
+        Some((segment, write))
+    }
+}
+
+impl Context<'_> {
+    /// Appends `writes` to the journal. `Segment::on_persisted` gets `pending` when they complete.
+    pub fn persist(&mut self, writes: Vec<Write>, pending: PendingWrite, durability: Durability) {
+        let (token, segment) = (self.queues.disk.next_token(), self.segment);
+        self.queues.disk.writes.push_back((token, segment, pending));
+        self.out.push(Effect::Persist {
+            token,
+            segment,
+            writes,
+            durability,
+        });
+    }
+
+    /// Adds `write` to the node's latest journal write, so that one sync covers both. Returns false
+    /// and does nothing unless that write is still in the outbox and holds the same sender's
+    /// records for this segment.
+    pub fn join_last_write(&mut self, write: Write, pending: RecordsWrite) -> bool {
+        let latest_write = |effect: &&mut Effect| matches!(effect, Effect::Persist { .. });
+        if let Some((last, segment, PendingWrite::Records(earlier))) =
+            self.queues.disk.writes.back_mut()
+            && *segment == self.segment
+            && (earlier.sender, earlier.epoch) == (pending.sender, pending.epoch)
+            && earlier.end <= pending.end
+            && let Some(Effect::Persist {
+                token,
+                writes,
+                durability,
+                ..
+            }) = self.out.iter_mut().rfind(latest_write)
+            && token == last
+        {
+            writes.push(write);
+            *durability = Durability::Synced;
+            *earlier = pending;
+            return true;
+        }
+        false
+    }
+
+    /// Reads one chunk of this segment, starting at `from`. `Segment::on_read` gets the result.
+    pub fn read(&mut self, from: Offset, purpose: ReadPurpose) {
+        let (token, segment) = (self.queues.disk.next_token(), self.segment);
+        self.queues.disk.reads.insert(token, (segment, purpose));
+        self.out.push(Effect::Read {
+            token,
+            segment,
+            from,
+            max_bytes: self.settings.chunk_bytes,
+        });
+    }
+}

@@ -1,0 +1,272 @@
+//! The messages, retries and timings of a recovery. [`Agent`] has its rules.
+//!
+//! The agent fences the replicas and chooses the end from their answers. It fetches the records
+//! that its local replica lacks, copies records to the other replicas, begins its candidate, and
+//! reports the end. Nothing is final until metad commits that report.
+//!
+//! `local` is always this node's replica, if it has one. A return value of `None` only means that
+//! there was nothing to do.
+
+use super::{Chunk, LocalReplica};
+use crate::io::Counter;
+use crate::node::context::Context;
+use crate::node::disk::ReadPurpose;
+use crate::node::timers::Timer;
+use crate::recovery::Agent;
+use crate::replica::WriteRequest;
+use crate::traps::{self, Trap};
+use seam_wire::meta::{Recovery, SegmentSpec};
+use seam_wire::msg::{Decision, Pace, Peer, ReplicaTail};
+use seam_wire::report::{AgentStats, Report};
+use seam_wire::table::TableSnapshot;
+use seam_wire::{Epoch, NodeId, Offset, Tick};
+use std::collections::BTreeSet;
+
+/// One recovery, in one epoch, with this node as the agent.
+#[derive(Debug)]
+pub(super) struct RecoveryRun {
+    pub agent: Agent,
+    /// The primary of the recovery's candidate has answered `Begun`.
+    pub candidate_begun: bool,
+    /// The appointment from metad.
+    order: Recovery,
+    /// The nodes that metad placed the segment on.
+    replicas: Vec<NodeId>,
+    /// A `RecoveryFetch` of this retry round has not brought new records yet.
+    fetching: bool,
+    /// The replicas for which a read of the local replica is running.
+    reading_for: BTreeSet<NodeId>,
+    /// The `Undecidable` report was sent.
+    reported_undecidable: bool,
+    /// The `Recovered` report was sent.
+    reported_end: bool,
+    started_at: Tick,
+    stats: AgentStats,
+}
+
+impl RecoveryRun {
+    /// Starts the recovery by sending `Fence` to all replicas.
+    pub fn start(spec: &SegmentSpec, order: &Recovery, cx: &mut Context<'_>) -> Self {
+        let mut agent = Agent::new(spec, order.epoch, order.candidate, order.start);
+        if order.loss_accepted {
+            agent = agent.accepting_loss();
+        }
+        let run = RecoveryRun {
+            agent,
+            candidate_begun: false,
+            order: order.clone(),
+            replicas: spec.replicas.clone(),
+            fetching: false,
+            reading_for: BTreeSet::new(),
+            reported_undecidable: false,
+            reported_end: false,
+            started_at: cx.now,
+            stats: AgentStats::default(),
+        };
+        cx.count(Counter::RecoveryStarted);
+        run.send_fences(cx);
+        run
+    }
+
+    /// Returns this recovery if it runs in `epoch`. Filters out answers to earlier recoveries.
+    pub fn in_epoch(&mut self, epoch: Epoch) -> Option<&mut Self> {
+        (self.order.epoch == epoch).then_some(self)
+    }
+
+    /// Starts a new round: repeats all unanswered requests, and stops waiting for silent replicas
+    /// where the others suffice.
+    pub fn retry(&mut self, local: Option<&LocalReplica>, cx: &mut Context<'_>) {
+        if self.agent.give_up_on_silent().is_some() {
+            self.measure_fencing(cx);
+        }
+        self.fetching = false;
+        self.reading_for.clear();
+        self.send_fences(cx);
+        self.advance(local, cx);
+    }
+
+    fn send_fences(&self, cx: &mut Context<'_>) {
+        let fence = Peer::Fence {
+            epoch: self.order.epoch,
+            loss_accepted: self.order.loss_accepted,
+        };
+        for &node in &self.replicas {
+            if !self.agent.has_answered(node) {
+                cx.send(node, fence.clone());
+            }
+        }
+        cx.set_timer(Timer::Recovery, cx.settings.ask_retry_us);
+    }
+
+    /// Notes that the replica on `from` is fenced and holds `tail`.
+    pub fn on_promised(&mut self, from: NodeId, tail: ReplicaTail, cx: &mut Context<'_>) {
+        if self.agent.promised(from, tail).is_some() {
+            self.measure_fencing(cx);
+        }
+    }
+
+    /// Notes that `from` may have lost records, and tells metad if too few replicas remain.
+    pub fn on_cannot_answer(&mut self, from: NodeId, cx: &mut Context<'_>) {
+        if self.agent.cannot_answer(from).is_some() {
+            self.measure_fencing(cx);
+        }
+        if !self.reported_undecidable
+            && let Some(mute) = self.agent.undecidable()
+        {
+            self.reported_undecidable = true;
+            cx.report(Report::Undecidable {
+                segment: cx.segment,
+                epoch: self.order.epoch,
+                mute,
+            });
+        }
+    }
+
+    /// Records how long it took to choose the end.
+    fn measure_fencing(&mut self, cx: &mut Context<'_>) {
+        self.stats.fence_us = cx.now.since(self.started_at);
+        self.stats.promised = u8::try_from(self.agent.promises()).unwrap_or(u8::MAX);
+        cx.span_as_old("agent.fence", Some(self.started_at));
+    }
+
+    /// Continues after more records have become durable in the local replica.
+    pub fn on_local_progress(&mut self, local: &LocalReplica, cx: &mut Context<'_>) {
+        if self.agent.has_answered(cx.me) && local.state.epoch() == self.order.epoch {
+            self.agent.holds(cx.me, local.state.durable_end());
+            self.advance(Some(local), cx);
+        }
+    }
+
+    /// Takes each step that is possible once the end is chosen: fetch, copy, begin and report.
+    pub fn advance(&mut self, local: Option<&LocalReplica>, cx: &mut Context<'_>) -> Option<()> {
+        let (epoch, decision) = (self.order.epoch, self.agent.decision()?);
+        if let Some(durable_here) = self.agent.held_by(cx.me) {
+            // Records that are in the journal but not yet durable need not be fetched again.
+            let begun = local.filter(|local| local.state.start().is_some());
+            let from = begun.map_or(self.order.start, |local| local.state.written_end());
+            if from < decision.end
+                && !self.fetching
+                && let Some(source) = self.agent.source(from)
+            {
+                self.fetching = true;
+                cx.send(source, Peer::RecoveryFetch { epoch, from });
+            }
+            if durable_here >= decision.end {
+                for (node, end) in self.agent.behind() {
+                    self.read_for_copy(node, end, cx);
+                }
+                if let Some(local) = local {
+                    self.begin_candidate(decision, local, cx);
+                }
+            }
+        }
+        if self.agent.safe().is_some() && !self.reported_end {
+            self.stats.bytes = local.map_or(0, |local| local.bytes);
+            self.report_end(decision, cx);
+        }
+        Some(())
+    }
+
+    fn report_end(&mut self, Decision { end, next }: Decision, cx: &mut Context<'_>) {
+        self.reported_end = true;
+        self.stats.safe_us = cx.now.since(self.started_at);
+        cx.count(Counter::RecoveryDone);
+        let fenced_at = self.started_at.after_us(self.stats.fence_us);
+        cx.span_as_old("agent.copy", Some(fenced_at));
+        cx.report(Report::Recovered {
+            segment: cx.segment,
+            epoch: self.order.epoch,
+            end,
+            next,
+            stats: self.stats,
+        });
+    }
+
+    /// Lets the recovery's candidate take appends early. Its gate stays closed until metad decides.
+    /// If the local replica lacks the producer table at the end, the candidate fetches it later.
+    fn begin_candidate(&mut self, decision: Decision, local: &LocalReplica, cx: &mut Context<'_>) {
+        if decision.next == self.order.candidate
+            && !self.candidate_begun
+            && local.has_table_at(decision.end)
+            && let Some(candidate) = cx.metadata.views.get(&decision.next)
+        {
+            let begin = Peer::Begin {
+                prior: cx.segment,
+                binder: self.order.binder(),
+                end: decision.end,
+                delta: local.table.snapshot(),
+                removed: Vec::new(),
+                table_hash: local.table.stable_hash(),
+                pace: Pace::default(),
+            };
+            let elapsed_us = cx.now.since(self.started_at);
+            self.stats.begin_us.get_or_insert(elapsed_us);
+            cx.send_about(decision.next, candidate.spec.primary(), begin);
+        }
+    }
+
+    /// Writes fetched batches to the local replica and fetches more. `start` and `start_table` are
+    /// the segment's start and the producer table there, according to the source.
+    pub fn on_fetched(
+        &mut self,
+        start: Offset,
+        start_table: Option<TableSnapshot>,
+        mut chunk: Chunk,
+        local: &mut LocalReplica,
+        cx: &mut Context<'_>,
+    ) -> Option<()> {
+        // A source that promised late may hold records beyond the chosen end.
+        let chunk = chunk.split_to(self.agent.decision()?.end);
+        if chunk.is_empty() {
+            return None; // The next round fetches again.
+        }
+        self.stats.copied_records += chunk.base.until(chunk.next);
+        let end_before = local.state.written_end();
+        let request = WriteRequest::records(self.order.epoch, start, chunk.base..chunk.next);
+        local.write(cx.me, request, start_table, chunk.payload, cx);
+        if local.state.written_end() > end_before {
+            self.fetching = false;
+            self.advance(Some(local), cx);
+        }
+        Some(())
+    }
+
+    /// Starts reading the local replica at `from` for the replica on `node`, unless a read for that
+    /// node is running. [`RecoveryRun::send_copy`] gets the result.
+    pub fn read_for_copy(&mut self, node: NodeId, from: Offset, cx: &mut Context<'_>) {
+        if self.agent.decision().is_some() && node != cx.me && self.reading_for.insert(node) {
+            cx.read(from.max(self.order.start), ReadPurpose::RecoveryCopy(node));
+        }
+    }
+
+    /// Sends the batches below the chosen end to the replica on `to`. The seal entry is never
+    /// copied, because only entries from the primary may count as votes at the successor's gate.
+    pub fn send_copy(
+        &mut self,
+        to: NodeId,
+        mut chunk: Chunk,
+        local: &LocalReplica,
+        cx: &mut Context<'_>,
+    ) -> Option<()> {
+        self.reading_for.remove(&to);
+        let (start, end) = (self.order.start, self.agent.decision()?.end);
+        let chunk = chunk.split_to(end);
+        let copies_seal = traps::active(Trap::V2CopiesVote) && chunk.next == end;
+        let seal = local.state.tail().seal.filter(|_| copies_seal);
+        if chunk.is_empty() && seal.is_none() {
+            return None;
+        }
+        self.stats.copied_records += chunk.base.until(chunk.next);
+        let msg = Peer::Replicate {
+            epoch: self.order.epoch,
+            start,
+            base: chunk.base,
+            next: chunk.next,
+            committed: start,
+            seal,
+            table: (chunk.base == start).then(|| local.start_table.clone()),
+        };
+        cx.send_frame(cx.segment, to, msg, chunk.payload, None);
+        Some(())
+    }
+}

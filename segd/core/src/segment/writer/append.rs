@@ -1,0 +1,128 @@
+//! An append at the primary: it is checked against the producer table, gets its offsets, and goes
+//! to the local journal and to the followers side by side.
+//!
+//! A retry gets the offset of its original (invariant R9), but only after the original is committed
+//! (invariant R14).
+
+use super::window::PendingAck;
+use super::{PendingAppend, Writer};
+use crate::io::{Counter, StreamId};
+use crate::marks::RollUrgency;
+use crate::node::context::Context;
+use crate::node::timers::Timer;
+use crate::primary::Phase;
+use crate::replica::WriteRequest;
+use crate::segment::Chunk;
+use crate::table::{Verdict, claim};
+use crate::traps::{self, Trap};
+use seam_wire::error::{ErrorCode, WireError};
+use seam_wire::msg::FromSegd;
+use seam_wire::{Epoch, TraceContext, batch};
+
+impl Writer {
+    /// Processes the append now, holds it back, or drops it if the segment has stopped writing.
+    pub fn on_append(&mut self, append: PendingAppend, cx: &mut Context<'_>) {
+        match self.primary.phase() {
+            Phase::Opening | Phase::Ready => self.window.hold(append, cx),
+            Phase::Open if self.has_room(cx) && !self.window.has_held() => self.admit(append, cx),
+            Phase::Open => {
+                self.roll.stats.appends_waited += 1;
+                cx.count(Counter::AppendsWaited);
+                self.window.hold(append, cx);
+                cx.settle_later();
+            }
+            // The append belongs to the successor. After a switch the stream is sent `Moved`, and
+            // the router resends. A closed primary moves or closes its streams when metad's
+            // decision arrives.
+            Phase::Switched(_) | Phase::Decided(_) | Phase::Closed => {}
+        }
+    }
+
+    /// Drops the waiting retries of a closed stream. They would pile up while nothing commits.
+    pub fn forget_stream(&mut self, stream: StreamId) {
+        self.window.retries.retain(|ack| ack.stream != stream);
+    }
+
+    /// Returns true if the segment is open and below its ceiling.
+    fn has_room(&self, cx: &Context<'_>) -> bool {
+        self.primary.phase() == Phase::Open && self.marks.urgency(cx.now) != RollUrgency::Ceiling
+    }
+
+    /// Processes held appends, oldest first, while the segment is open and below its ceiling.
+    pub(super) fn admit_held(&mut self, cx: &mut Context<'_>) {
+        while self.has_room(cx)
+            && let Some(append) = self.window.pop_held()
+        {
+            self.admit(append, cx);
+        }
+    }
+
+    /// Writes the append, treats it as a retry, or answers with an error.
+    fn admit(&mut self, append: PendingAppend, cx: &mut Context<'_>) {
+        let (stream, seq, limit) = (append.stream, append.seq, cx.settings.unacked_bytes);
+        cx.accept_through(stream, seq);
+        let verdict = claim(&append.header).map(|claim| self.replica.table.judge(&claim));
+        let error = match verdict {
+            _ if self.window.unacked_bytes + append.batch.len() > limit => {
+                cx.count(Counter::Overloaded);
+                let detail = format!("{} has {limit} bytes waiting for replicas", cx.segment);
+                WireError::retry(ErrorCode::Overloaded, detail)
+            }
+            None | Some(Verdict::New) => return self.write_new(append, cx),
+            Some(Verdict::Duplicate { base_offset }) => {
+                return self.ack_retry(PendingAck::new(&append, base_offset), cx);
+            }
+            Some(Verdict::Fenced { current }) => {
+                cx.count(Counter::ProducerFenced);
+                let detail = format!(
+                    "a newer epoch ({current}) of this producer writes; this session is over"
+                );
+                WireError::refused(ErrorCode::ProducerFenced, detail)
+            }
+            Some(Verdict::OutOfSequence { expected }) => {
+                cx.count(Counter::OutOfSequence);
+                let detail = format!("the next sequence is {expected}; resend from there");
+                WireError::retry(ErrorCode::OutOfSequence, detail)
+            }
+        };
+        cx.reply(stream, FromSegd::AppendError { seq, error }, None);
+    }
+
+    /// Acknowledges a retry, now or when its original is committed. An original in the old segment
+    /// counts as committed once the gate is open.
+    fn ack_retry(&mut self, ack: PendingAck, cx: &mut Context<'_>) {
+        cx.count(Counter::Duplicates);
+        let committed = self.primary.gate().is_open() && Some(ack.end) <= self.primary.committed();
+        if committed || traps::active(Trap::P2EarlyDuplicate) {
+            ack.send(None, cx);
+        } else {
+            self.window.retries.insert(ack);
+        }
+    }
+
+    fn write_new(&mut self, append: PendingAppend, cx: &mut Context<'_>) {
+        let records = u64::from(append.header.record_count);
+        let base = self.primary.assign(records);
+        let ack = PendingAck::new(&append, base);
+        let batch = batch::stamped(append.batch, base).expect("the shell parsed this header");
+        self.timings.first_append.get_or_insert(cx.now);
+        self.marks.appended(cx.now, batch.len() as u64, records);
+        self.window.push_unacked(ack, batch.len());
+        self.write(Chunk::new(base..ack.end, batch), append.trace, cx);
+    }
+
+    /// Journals a batch that has its offsets, and queues it for the followers. `trace` is set for a
+    /// sampled append.
+    pub(super) fn write(
+        &mut self,
+        batch: Chunk,
+        trace: Option<TraceContext>,
+        cx: &mut Context<'_>,
+    ) {
+        self.followers.cache.push(batch.clone(), trace);
+        let request = WriteRequest::records(Epoch::PRIMARY, self.start(), batch.base..batch.next);
+        self.replica.write(cx.me, request, None, batch.payload, cx);
+        cx.ensure_timer(Timer::Stall, cx.settings.stall_patience_us);
+        cx.settle_later();
+    }
+}

@@ -1,0 +1,316 @@
+//! A roll at the old primary. The new primary's side is in `begin`.
+//!
+//! 1. At the soft mark, the primary announces the roll: it asks metad for a candidate.
+//! 2. When a candidate is ready, the primary sends it the producer table and starts pinging it.
+//! 3. At the hard cap, the primary switches, without waiting for metad (invariant R12).
+//! 4. When an ack quorum holds the seal entry, the primary tells its followers and metad.
+
+use super::Writer;
+use crate::handoff::Handoff;
+use crate::io::{Counter, Effect};
+use crate::marks::RollUrgency;
+use crate::node::context::Context;
+use crate::node::reports::ReportKind;
+use crate::node::timers::Timer;
+use crate::primary::Phase;
+use crate::table::ProducerTable;
+use crate::traps::{self, Trap};
+use seam_wire::meta::{Binder, RollReason, SegmentSpec, SegmentState, SegmentView};
+use seam_wire::msg::{Decision, Peer};
+use seam_wire::report::{Report, RollStats};
+use seam_wire::{SegmentId, Tick};
+use std::collections::BTreeMap;
+
+/// A candidate that leaves this many pings in a row unanswered is not chosen until it answers.
+const MAX_UNANSWERED_PINGS: u32 = 3;
+/// The shortest interval at which a due switch is tried again by the timer.
+const MIN_SWITCH_RETRY_US: u64 = 1000;
+
+/// The progress of the roll that ends a segment. A time is `None` until its event happens.
+#[derive(Debug, Default)]
+pub(crate) struct OutgoingRoll {
+    /// The candidates, and the choice among them.
+    handoff: Handoff,
+    /// The producer table that was sent ahead to each ready candidate. `Begin` carries the changes.
+    tables_sent: BTreeMap<SegmentId, ProducerTable>,
+    /// The number of pings sent to each candidate since its last answer.
+    unanswered_pings: BTreeMap<SegmentId, u32>,
+    /// The highest value of the view's `roll_requested` counter that was acted on.
+    requests_seen: u32,
+    /// When the first `SoftMark` report was made.
+    first_announced_at: Option<Tick>,
+    /// When the latest `SoftMark` report was made.
+    last_announced_at: Option<Tick>,
+    /// When the latest candidate became ready.
+    ready_at: Option<Tick>,
+    /// When the switch became due, by fill, age or request.
+    due_at: Option<Tick>,
+    switched_at: Option<Tick>,
+    /// When the successor's `Begun` arrived.
+    begun_at: Option<Tick>,
+    /// The decision was sent to the followers and queued for metad.
+    finished: bool,
+    /// The measurements for the `Sealed` report.
+    pub(super) stats: RollStats,
+}
+
+impl OutgoingRoll {
+    /// Notes that the primary of `candidate` answered a ping, so the candidate may be chosen.
+    pub fn on_pong(&mut self, candidate: SegmentId, cx: &mut Context<'_>) {
+        self.unanswered_pings.remove(&candidate);
+        self.handoff.answers(candidate, true);
+        cx.settle_later();
+    }
+
+    /// Stops repeating `Begin` if `successor` is the chosen candidate.
+    pub fn on_begun(&mut self, successor: SegmentId, cx: &mut Context<'_>) {
+        if self.handoff.chosen() == Some(successor) && self.begun_at.is_none() {
+            self.begun_at = Some(cx.now);
+            cx.span_as_old("roll.begin", self.switched_at);
+            cx.cancel_timer(Timer::Begin);
+        }
+    }
+
+    /// Returns the attempt number to ask metad for. It exceeds that of the latest candidate, and so
+    /// asks for another one, if a ready candidate has not answered for a retry interval.
+    fn attempt_to_request(&self, cx: &Context<'_>) -> u32 {
+        let silent = self.handoff.ready().any(|(_, ready)| !ready.answers);
+        let ready_for_us = self.ready_at.map_or(0, |at| cx.now.since(at));
+        let replace = silent && ready_for_us > cx.settings.announce_retry_us;
+        (self.handoff.last_attempt() + u32::from(replace)).max(1)
+    }
+}
+
+impl Writer {
+    /// Announces or switches if fill, age or a request call for it. Admits held appends if the
+    /// segment is below its ceiling again.
+    pub(super) fn advance_roll(&mut self, cx: &mut Context<'_>) {
+        if self.primary.phase() != Phase::Open {
+            return;
+        }
+        if let Some(at) = self.marks.next_age_deadline(cx.now) {
+            cx.ensure_timer(Timer::Roll, at.since(cx.now));
+        }
+        let urgency = self.marks.urgency(cx.now);
+        if urgency == RollUrgency::NotDue {
+            return;
+        }
+        if self.roll.handoff.best(true).is_none() {
+            self.announce(cx);
+        }
+        if urgency >= RollUrgency::Switch {
+            self.try_to_switch(urgency >= RollUrgency::HardCap, cx);
+        }
+        self.admit_held(cx);
+    }
+
+    /// Makes the switch due if the view contains a new request to roll.
+    pub(super) fn note_roll_request(&mut self, view: &SegmentView, now: Tick) {
+        if view.roll_requested > self.roll.requests_seen {
+            self.roll.requests_seen = view.roll_requested;
+            self.roll.due_at.get_or_insert(now);
+            let reason = view.roll_reason.or(self.marks.requested);
+            self.marks.requested = reason.or(Some(RollReason::Operator));
+        }
+    }
+
+    /// Asks metad for a candidate, at most once in each retry interval.
+    fn announce(&mut self, cx: &mut Context<'_>) {
+        let (roll, now, retry_us) = (&mut self.roll, cx.now, cx.settings.announce_retry_us);
+        let elapsed_us = roll.last_announced_at.map_or(retry_us, |at| now.since(at));
+        if elapsed_us < retry_us {
+            return cx.ensure_timer(Timer::Roll, retry_us - elapsed_us);
+        }
+        roll.last_announced_at = Some(now);
+        if roll.first_announced_at.is_none() {
+            roll.first_announced_at = Some(now);
+            roll.stats.soft_mark_bytes = self.marks.soft_bytes();
+            roll.stats.announced = Some(self.marks.announcement(now));
+        }
+        cx.ensure_timer(Timer::Roll, retry_us);
+        cx.report(Report::SoftMark {
+            segment: cx.segment,
+            bytes: self.marks.bytes(),
+            end: self.primary.assigned(),
+            rate_bytes_per_s: self.marks.pace(now).rate_bytes_per_s,
+            soft_mark_bytes: roll.stats.soft_mark_bytes,
+            attempt: roll.attempt_to_request(cx),
+            trace: cx.metadata.trace_ending(cx.segment),
+        });
+    }
+
+    /// Acts on the changed view of `id`, a segment that was prepared to follow this one: adds,
+    /// updates or removes the candidate, and releases it if metad asks for that.
+    pub fn on_candidate_view(&mut self, id: SegmentId, cx: &mut Context<'_>) {
+        let view = &cx.metadata.views[&id];
+        let (spec, handoff) = (&view.spec, &mut self.roll.handoff);
+        let open_on = match &view.state {
+            _ if spec.binder != Binder::Primary => return,
+            SegmentState::Planned => 0,
+            SegmentState::Ready { open_on } => open_on.len(),
+            SegmentState::Reclaiming | SegmentState::Reclaimed => return handoff.remove(id),
+            _ => return,
+        };
+        let (node, incarnation) = (spec.primary(), view.primary_incarnation);
+        if incarnation.is_none_or(|incarnation| cx.metadata.is_current(node, incarnation)) {
+            handoff.update(id, spec.attempt, node, open_on, spec.replicas.len());
+            if open_on > 0 && !self.roll.tables_sent.contains_key(&id) {
+                self.on_candidate_ready(spec, cx);
+            }
+        } else {
+            handoff.remove(id); // Its primary has restarted and may no longer write it.
+        }
+        let release = view.release_asked && !traps::active(Trap::L3NoRelease);
+        if release && !self.primary.is_closed() && self.roll.handoff.release(id) {
+            cx.report(Report::Released { segment: id });
+        }
+        cx.settle_later();
+    }
+
+    fn on_candidate_ready(&mut self, candidate: &SegmentSpec, cx: &mut Context<'_>) {
+        let (roll, table) = (&mut self.roll, &self.replica.table);
+        roll.ready_at = Some(cx.now);
+        if let Some(latency_us) = roll.first_announced_at.map(|at| cx.now.since(at)) {
+            roll.stats.announce_to_ready_us = latency_us;
+            self.marks.observe_roll_latency(latency_us);
+        }
+        cx.withdraw_report(cx.segment, ReportKind::SoftMark);
+        cx.span_as_old("roll.announce", roll.first_announced_at);
+        roll.tables_sent.insert(candidate.id, table.clone());
+        let msg = Peer::Table {
+            prior: cx.segment,
+            end: self.primary.assigned(),
+            snapshot: table.snapshot(),
+        };
+        cx.send_about(candidate.id, candidate.primary(), msg);
+        self.ping_candidates(cx);
+    }
+
+    /// Pings the primary of each ready candidate, rules out those that stay silent, and schedules
+    /// the next ping. Does nothing after the switch.
+    pub fn ping_candidates(&mut self, cx: &mut Context<'_>) {
+        let roll = &mut self.roll;
+        if roll.handoff.chosen().is_some() || self.primary.is_closed() {
+            return;
+        }
+        let nonce = cx.segment.0; // The node routes the `Pong` by this number.
+        for (id, candidate) in roll.handoff.ready().collect::<Vec<_>>() {
+            let unanswered = roll.unanswered_pings.entry(id).or_default();
+            *unanswered += 1;
+            if *unanswered > MAX_UNANSWERED_PINGS {
+                roll.handoff.answers(id, false);
+            }
+            cx.send_about(id, candidate.primary, Peer::Ping { nonce });
+            cx.set_timer(Timer::Ping, cx.settings.ping_interval_us);
+            cx.settle_later();
+        }
+    }
+
+    /// Switches if a candidate is usable and this segment's own gate is open. Below the hard cap,
+    /// the primary waits a while for a candidate that is open on all its replicas.
+    fn try_to_switch(&mut self, at_hard_cap: bool, cx: &mut Context<'_>) {
+        let waited_us = cx.now.since(*self.roll.due_at.get_or_insert(cx.now));
+        let patience_us = cx.settings.full_patience_us.saturating_sub(waited_us);
+        let best = self.roll.handoff.best(at_hard_cap || patience_us == 0);
+        if let Some(next) = best.filter(|_| self.primary.may_switch()) {
+            self.switch(next, cx);
+        } else if !at_hard_cap {
+            cx.ensure_timer(Timer::Roll, patience_us.max(MIN_SWITCH_RETRY_US));
+        } else if !self.roll.stats.not_ready {
+            self.roll.stats.not_ready = true;
+            cx.count(Counter::SwitchedNotReady);
+        }
+    }
+
+    /// Moves the head to `next`. `Begin`, the seal entry and `Moved` all leave in this one step.
+    fn switch(&mut self, next: SegmentId, cx: &mut Context<'_>) {
+        // `Moving` must precede the seal entry, which may join a write already in the outbox.
+        let segment = cx.segment;
+        cx.out.insert(0, Effect::Moving { segment });
+        self.roll.handoff.choose(next);
+        let seal = self.primary.switch(next, self.replica.table.stable_hash());
+        self.measure_switch(cx);
+        cx.cancel_timer(Timer::Roll);
+        cx.ensure_timer(Timer::Stall, cx.settings.stall_patience_us);
+        cx.withdraw_report(segment, ReportKind::SoftMark);
+
+        self.send_begin(self.roll.tables_sent.get(&next), cx);
+        self.replica.write_own_seal(self.start(), seal, cx);
+        self.replicate(cx);
+        // Routers resend the held appends to the successor.
+        while self.window.pop_held().is_some() {}
+        cx.move_streams(seal.decision());
+    }
+
+    fn measure_switch(&mut self, cx: &mut Context<'_>) {
+        let (roll, now) = (&mut self.roll, cx.now);
+        roll.switched_at = Some(now);
+        roll.stats.switch_wait_us = roll.due_at.map_or(0, |at| now.since(at));
+        roll.stats.switched_by = Some(self.marks.switch_cause(now));
+        roll.stats.overrun_bytes = self.marks.over_hard_bytes();
+        roll.stats.bytes = self.marks.bytes();
+        roll.stats.rate_bytes_per_s = self.marks.pace(now).rate_bytes_per_s;
+        cx.count(Counter::Switched);
+        cx.span_as_old("roll.slack", roll.ready_at);
+        cx.span_as_old("roll.switch", roll.due_at);
+    }
+
+    /// Sends `Begin` with the changes to the producer table since `base`, or with the whole table.
+    /// Returns `None` and sends nothing if the primary is closed or the successor's view is gone.
+    fn send_begin(&self, base: Option<&ProducerTable>, cx: &mut Context<'_>) -> Option<()> {
+        let seal = self.primary.seal()?;
+        let new_primary = cx.metadata.views.get(&seal.next)?.spec.primary();
+        let empty = ProducerTable::default();
+        let (delta, removed) = self.replica.table.delta_since(base.unwrap_or(&empty));
+        let begin = Peer::Begin {
+            prior: cx.segment,
+            binder: Binder::Primary,
+            end: seal.end.plus(traps::active(Trap::OffByOneStart).into()),
+            delta,
+            removed,
+            table_hash: seal.table_hash,
+            pace: self.marks.pace(cx.now),
+        };
+        cx.send_about(seal.next, new_primary, begin);
+        cx.set_timer(Timer::Begin, cx.settings.begin_retry_us);
+        Some(())
+    }
+
+    /// Repeats an unanswered `Begin`, with the whole producer table in case the early one was lost.
+    pub fn repeat_begin(&self, cx: &mut Context<'_>) {
+        if self.roll.begun_at.is_none() && !traps::active(Trap::L2BeginOnce) {
+            self.send_begin(None, cx);
+        }
+    }
+
+    /// Tells the followers, the local replica and metad that an ack quorum holds the seal entry.
+    /// Only the first call has an effect.
+    pub(super) fn finish_roll(&mut self, decision: Decision, cx: &mut Context<'_>) {
+        if std::mem::replace(&mut self.roll.finished, true) {
+            return;
+        }
+        for node in self.followers.nodes() {
+            cx.send(node, Peer::Decided { decision });
+        }
+        if self.replica.state.decide(decision) {
+            self.replica.persist_decision(cx);
+        }
+        let switched_at = self.roll.switched_at.unwrap_or(cx.now);
+        cx.span_as_old("roll.seal", Some(switched_at));
+        let stats = RollStats {
+            seal_us: cx.now.since(switched_at),
+            begin_us: self.roll.begun_at.map_or(0, |at| at.since(switched_at)),
+            ready_to_switch_us: self.roll.ready_at.map_or(0, |at| switched_at.since(at)),
+            record_after_us: cx.settings.record_delay_us,
+            ..self.roll.stats
+        };
+        let report = Report::Sealed {
+            segment: cx.segment,
+            start: self.start(),
+            end: decision.end,
+            next: decision.next,
+            stats,
+        };
+        cx.report_after(cx.settings.record_delay_us, report);
+    }
+}

@@ -1,0 +1,159 @@
+//! Accepted losses: the agent decides without a quorum, the successor starts with a gap entry, and
+//! metad overrules what cut-off nodes had decided.
+
+use crate::rig::*;
+use seam_wire::batch::{self, LOSS_GAP};
+use seam_wire::msg::SealEntry;
+use segd_core::table::ProducerTable;
+
+const CANNOT_ANSWER: Peer = Peer::CannotAnswer { epoch: EPOCH };
+const BY_LOSS: Binder = Binder::Loss(EPOCH);
+const BY_RECOVERY: Binder = Binder::Recovery(EPOCH);
+
+/// Returns the view of [`OLD`] after an accepted loss has sealed it at `end`.
+fn sealed_by_loss(end: Offset) -> SegmentView {
+    SegmentView {
+        state: sealed(START, end, RECOVERY_CANDIDATE),
+        ..recovering(true)
+    }
+}
+
+/// Returns the primary of `id`, a ready candidate that follows `prior`.
+fn ready_after(prior: SegmentView, id: SegmentId, binder: Binder) -> Rig {
+    let mut rig = Rig::new(Vec::new());
+    rig.see([candidate(id, prior.spec.id, binder), prior]);
+    rig.receive(3, id, Peer::Opened);
+    rig
+}
+
+/// Returns the first offset and the length of each gap entry written to `segment`. Panics if
+/// ordinary records were written.
+fn gaps(effects: Effects, segment: SegmentId) -> Vec<(Offset, u64)> {
+    let mut gaps = Vec::new();
+    for write in effects.writes(segment).concat() {
+        if let Write::Records { payload, .. } = write {
+            let headers = batch::headers(&payload).map(Result::unwrap);
+            gaps.extend(headers.map(|header| (header.base_offset, header.gap.unwrap())));
+        }
+    }
+    gaps
+}
+
+#[test]
+fn an_agent_reports_when_too_few_replicas_can_answer() {
+    let mut rig = Rig::new(vec![on_disk(END, None)]);
+    assert_eq!(rig.see([recovering(false)]).reports(), []);
+    assert_eq!(rig.receive(1, OLD, CANNOT_ANSWER).reports(), []);
+    let undecidable = Report::Undecidable {
+        segment: OLD,
+        epoch: EPOCH,
+        mute: vec![NodeId(1), NodeId(3)],
+    };
+    assert_eq!(rig.receive(3, OLD, CANNOT_ANSWER).reports(), [undecidable]);
+}
+
+#[test]
+fn after_an_accepted_loss_the_agent_decides_without_a_quorum() {
+    let mut rig = Rig::new(vec![on_disk(END, None)]);
+    let sent = rig.see([recovering(true)]).sent_to(3);
+    assert!(matches!(sent[..], [Peer::Fence { loss_accepted, .. }] if loss_accepted));
+    rig.receive(1, OLD, CANNOT_ANSWER);
+    let reports = rig.receive(3, OLD, CANNOT_ANSWER).reports();
+    let [Report::Recovered { end, next, .. }] = reports[..] else {
+        panic!("{reports:?}")
+    };
+    assert_eq!(
+        (reports[0].segment(), end, next),
+        (OLD, END, RECOVERY_CANDIDATE)
+    );
+}
+
+#[test]
+fn the_successor_of_an_accepted_loss_begins_with_a_gap_entry() {
+    let id = RECOVERY_CANDIDATE;
+    let mut rig = ready_after(recovering(true), id, BY_LOSS);
+    rig.receive(3, id, begin(OLD, BY_RECOVERY, END));
+    assert_eq!(rig.primary(id).start(), None, "R13: not entitled");
+
+    let first = rig.receive(3, id, begin(OLD, BY_LOSS, END));
+    assert_eq!(gaps(first, id), [(END, LOSS_GAP)]);
+    assert_eq!(rig.primary(id).assigned(), END.plus(LOSS_GAP));
+    let repeated = rig.receive(3, id, begin(OLD, BY_LOSS, END));
+    assert_eq!(gaps(repeated, id), []);
+}
+
+/// The successor of a loss starts at [`END`], fails too, and is recovered to `end`. Returns the gap
+/// entries of the segment after it.
+fn gaps_after_second_failure(binder: Binder, end: Offset) -> Vec<(Offset, u64)> {
+    let mut failed = candidate(RECOVERY_CANDIDATE, OLD, BY_LOSS);
+    failed.spec.replicas[0] = NodeId(4);
+    failed.state = open(END);
+    let (id, begin) = (SegmentId(4), begin(RECOVERY_CANDIDATE, binder, end));
+    gaps(ready_after(failed, id, binder).receive(3, id, begin), id)
+}
+
+#[test]
+fn a_gap_entry_that_was_lost_with_its_segment_is_written_by_the_next() {
+    let if_lost = gaps_after_second_failure(BY_RECOVERY, END);
+    assert_eq!(if_lost, [(END, LOSS_GAP)]);
+    let if_kept = gaps_after_second_failure(BY_RECOVERY, END.plus(LOSS_GAP));
+    assert_eq!(if_kept, []);
+}
+
+/// Readers had seen records after the first gap. When those were lost too, their offsets were
+/// reused.
+#[test]
+fn a_second_loss_also_skips_the_offsets_after_the_first_gap() {
+    let gaps = gaps_after_second_failure(BY_LOSS, END);
+    assert_eq!(gaps, [(END, 2 * LOSS_GAP)]);
+}
+
+#[test]
+fn a_successor_begins_without_a_table_when_nobody_has_one() {
+    let id = RECOVERY_CANDIDATE;
+    let mut rig = ready_after(recovering(true), id, BY_LOSS);
+    let sent = rig.see([sealed_by_loss(START)]).sent_to(1);
+    assert!(sent.contains(&Peer::TableRequest { prior: OLD }));
+    assert_eq!(rig.primary(id).start(), None, "a replica may still answer");
+    assert_eq!(gaps(rig.wait_seconds(5), id), [(START, LOSS_GAP)]);
+    assert_eq!(rig.primary(id).start(), Some(START));
+}
+
+#[test]
+fn nodes_that_were_cut_off_are_overruled_when_they_come_back() {
+    // While cut off from metad, the node saw two segments decided.
+    let reclaimed = new(AS_FOLLOWER, SegmentState::Reclaiming);
+    let mut successor = on_disk(END.plus(5), Some(SegmentId(9)));
+    successor.spec = reclaimed.spec.clone();
+    successor.state.start = Some(END);
+    let mut rig = Rig::new(vec![on_disk(END, Some(NEW)), successor]);
+    let decision = rig.replica(OLD).decision().unwrap();
+
+    // metad has sealed the first one earlier, and reclaims the second.
+    let (end, next) = (Offset(END.0 - 1), RECOVERY_CANDIDATE);
+    rig.see([sealed_by_loss(end), reclaimed]);
+    assert_eq!(rig.replica(OLD).decision(), Some(Decision { end, next }));
+    assert_eq!(rig.replica(OLD).complete(), Some((START, end)));
+    assert!(rig.node.replica(NEW).is_none());
+
+    // The old primary is still cut off and repeats its own decision.
+    rig.receive(1, OLD, Peer::Decided { decision });
+    assert_eq!(rig.replica(OLD).decision(), Some(Decision { end, next }));
+}
+
+#[test]
+fn an_accepted_loss_closes_a_primary_whose_gate_was_open() {
+    let mut rig = ready_after(old(AS_FOLLOWER, open(START)), NEW, Binder::Primary);
+    rig.receive(1, NEW, begin(OLD, Binder::Primary, END));
+    let seal = SealEntry {
+        end: END,
+        next: NEW,
+        table_hash: ProducerTable::default().stable_hash(),
+    };
+    for voter in [1, 3] {
+        rig.receive(voter, OLD, Peer::SealHeld { seal });
+    }
+    assert!(rig.primary(NEW).gate().is_open());
+    rig.see([sealed_by_loss(START)]);
+    assert!(rig.primary(NEW).is_closed());
+}

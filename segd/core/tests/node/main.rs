@@ -1,0 +1,11 @@
+//! Tests of a whole node. The test plays metad, the peers, the routers and the disk. Where a test
+//! pins a past bug, its comment describes that bug.
+
+#![allow(clippy::unwrap_used)]
+
+mod followers;
+mod loss;
+mod recovery;
+mod rig;
+mod seal;
+mod views;

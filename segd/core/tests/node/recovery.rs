@@ -1,0 +1,60 @@
+//! The node as a recovery agent, and as the primary of a recovery's candidate.
+
+use crate::rig::*;
+use seam_wire::batch::{BatchBuilder, Compression, stamped};
+use seam_wire::msg::ReplicaTail;
+
+/// While fetched records waited for the agent's disk, every message made it fetch them again.
+#[test]
+fn an_agent_does_not_fetch_records_again_that_it_is_still_writing() {
+    let mut rig = Rig::new(vec![on_disk(START, None)]);
+    rig.see([recovering(false)]);
+
+    // Node 3 has more records than the agent, so the agent fetches them.
+    let tail = ReplicaTail {
+        start: Some(START),
+        durable_end: END,
+        seal: None,
+    };
+    let promised = || Peer::Promised { epoch: EPOCH, tail };
+    let sent = rig.receive(3, OLD, promised()).sent_to(3);
+    assert!(matches!(sent[..], [Peer::RecoveryFetch { .. }]));
+
+    let mut batch = BatchBuilder::new(Compression::None, None);
+    for _ in START.0..END.0 {
+        batch.push(1, None, Some(b"value"), &[]).unwrap();
+    }
+    let records = stamped(batch.build().unwrap(), START).unwrap();
+    let data = Peer::RecoveryData {
+        epoch: EPOCH,
+        base: START,
+        next: END,
+        table: None,
+        start: START,
+    };
+    assert_eq!(rig.receive_with(3, OLD, data, records).sent_to(3), []);
+
+    // Neither repeated promises nor the completed write cause another fetch.
+    for _ in 0..5 {
+        assert_eq!(rig.receive(3, OLD, promised()).sent_to(3), []);
+    }
+    assert_eq!(rig.sync().sent_to(3), []);
+    assert_eq!(rig.replica(OLD).durable_end(), END);
+}
+
+/// A candidate that was still opening dropped the agent's `Begin`, which cost a 250 ms retry.
+#[test]
+fn an_early_begin_is_handled_when_the_segment_becomes_ready() {
+    let mut rig = Rig::new(Vec::new());
+    let by_agent = Binder::Recovery(EPOCH);
+    let views = [old([1, 3, 4], open(START)), candidate(NEW, OLD, by_agent)];
+    rig.update(true, views.map(MetaItem::Segment).into());
+    assert_eq!(
+        rig.receive(4, NEW, begin(OLD, by_agent, END)).sent_to(4),
+        []
+    );
+    assert_eq!(rig.sync().sent_to(4), [], "one replica is not enough");
+    let answers = rig.receive(3, NEW, Peer::Opened).sent_to(4);
+    assert_eq!(answers, [Peer::Begun { start: END }]);
+    assert_eq!(rig.primary(NEW).start(), Some(END));
+}
