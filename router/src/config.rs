@@ -1,6 +1,6 @@
-//! `router.toml`.
+//! The settings in `router.toml`, with their defaults and bounds.
 
-use router_core::{ProducerSettings, TailSettings};
+use router_core::{ForwarderSettings, RelaySettings};
 use seam_transport::grpc::GrpcConfig;
 use seam_transport::meta_client::MetaMember;
 use seam_transport::quic::QuicConfig;
@@ -13,72 +13,72 @@ use std::time::Duration;
 /// Settings of one router.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Config {
-    /// As in its certificate: clients dial it by this name.
+pub struct RouterConfig {
+    /// The name in the router's certificate, such as `router-1`.
     pub name: String,
-    /// QUIC, for clients.
+    /// The UDP address on which the router accepts QUIC connections from clients.
     pub listen: SocketAddr,
+    /// The TCP address that serves `/metrics`, `/healthz` and `/status` over plain HTTP.
     pub metrics_listen: SocketAddr,
+    /// The router's certificate files.
     pub tls: TlsPaths,
+    /// All members of the metadata cluster.
     pub metad: Vec<MetaMember>,
+    /// The QUIC connections to clients and to segd nodes.
     #[serde(default)]
     pub quic: QuicConfig,
+    /// The gRPC connections to metad.
     #[serde(default)]
     pub grpc: GrpcConfig,
+    /// The router's size limits and timeouts.
     #[serde(default)]
-    pub limits: Limits,
+    pub limits: RouterLimits,
 }
 
-/// Bounds and waits.
+/// The size limits and timeouts of a router.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Limits {
-    /// The largest batch a client may append. Bytes, at most 8 MiB.
+pub struct RouterLimits {
+    /// The largest batch that a client may append, in bytes. At most 8 MiB.
     pub max_batch_bytes: usize,
-    /// What a batch's records may need once decompressed. Bytes.
+    /// The most bytes that the records of one batch may take after decompression.
     pub max_uncompressed_bytes: usize,
-    /// Appends of one range taken and not answered yet, all clients of this router together.
+    /// The most unanswered appends for one range, of all clients of this router together.
     pub range_inflight_batches: usize,
-    /// Their bytes.
+    /// The most bytes of unanswered appends for one range. At most 1 GiB.
     pub range_inflight_bytes: usize,
-    /// How long an append waits for room in its range (its stream is not read on meanwhile) before
-    /// it is refused as overloaded. Below the 4 s after which the SDK leaves a silent router, or it
-    /// sends the same elsewhere. Milliseconds.
+    /// How long an append waits for room in its range before the router refuses it as overloaded.
+    /// Keep it below the 4 s after which the SDK leaves a silent router.
     pub room_wait_ms: u64,
-    /// An append that has no answer by then is given up. Milliseconds.
+    /// The router fails an append that is still unanswered after this time.
     pub append_deadline_ms: u64,
-    /// Acks that may wait for one client; a client that lets more pile up loses its stream.
+    /// The most answers that may queue for one produce stream. Beyond that the router closes it.
     pub client_acks: usize,
-    /// How long a connection to a node is waited for by a stream that needs it. Milliseconds.
+    /// How long a request waits for the connection to a segd node.
     pub node_wait_ms: u64,
-    /// How long the ends of a range are asked for, and how long a tail with an end may lack a
-    /// replica that serves it. Below the 4 s after which the SDK leaves a silent router, or its
-    /// clients never hear why. Milliseconds.
+    /// The deadline for finding a range's committed end, and for finding a replica for a bounded
+    /// tail. Keep it below the 4 s after which the SDK leaves a silent router.
     pub query_ms: u64,
-    /// Tails of clients at a time. Who asks for more is refused as overloaded, and goes to another
-    /// router.
+    /// The most tails that the router serves at once. Further clients are sent to another router.
     pub tails: usize,
-    /// What a node may send ahead of a tail's client. Bytes, 64 KiB or more. A client that stopped
-    /// reading keeps so much here, twice if the head moved meanwhile: all of them together at most
-    /// `2 * tails * tail_window_bytes`.
+    /// The most bytes that a node may send ahead of a tail's client, from 64 KiB to 1 GiB. Paused
+    /// clients hold at most `2 * tails * tail_window_bytes` of the router's memory.
     pub tail_window_bytes: u64,
-    /// A replica that brings nothing for so long though its segment is sealed is left.
-    /// Milliseconds.
+    /// A tail leaves a replica that sends nothing for this long although records are due.
     pub tail_stall_ms: u64,
-    /// A tail that hears nothing of an open segment for so long asks whether records wait; less
-    /// often while none do. Milliseconds.
+    /// After this much silence on an open segment a tail asks whether it is missing records.
     pub tail_silence_ms: u64,
-    /// With no replica that serves a tail that follows for so long, the tail fails. Milliseconds.
+    /// A following tail fails after no replica has served it for this long.
     pub tail_patience_ms: u64,
-    /// A range without clients gives up its streams after this. Milliseconds.
+    /// The router closes a range's append streams after it has had no producer for this long.
     pub range_idle_ms: u64,
-    /// At a stop, appends in flight may still be answered for so long. Milliseconds.
+    /// How long a stopping router waits for the answers to appends in flight.
     pub drain_ms: u64,
 }
 
-impl Default for Limits {
+impl Default for RouterLimits {
     fn default() -> Self {
-        Limits {
+        RouterLimits {
             max_batch_bytes: MAX_BATCH_BYTES,
             max_uncompressed_bytes: MAX_UNCOMPRESSED_BYTES,
             range_inflight_batches: 16_384,
@@ -99,7 +99,8 @@ impl Default for Limits {
     }
 }
 
-impl Limits {
+impl RouterLimits {
+    /// Returns the limits against which the router verifies each batch.
     pub fn batch(&self) -> BatchLimits {
         BatchLimits {
             max_batch_bytes: self.max_batch_bytes,
@@ -108,83 +109,65 @@ impl Limits {
         }
     }
 
-    pub fn producer(&self) -> ProducerSettings {
-        ProducerSettings {
+    /// Returns the settings for the forwarder of one range.
+    pub fn forwarder(&self) -> ForwarderSettings {
+        ForwarderSettings {
             max_inflight_batches: self.range_inflight_batches,
             max_inflight_bytes: self.range_inflight_bytes,
-            ..ProducerSettings::default()
+            ..ForwarderSettings::default()
         }
     }
 
-    /// A tail with an end is a question like any other: its client waits for an answer, not for
-    /// better times.
-    pub fn tail(&self, bounded: bool) -> TailSettings {
+    /// Returns the settings for one tail. A `bounded` tail has an end, and its client waits for the
+    /// result, so it gives up after `query_ms`.
+    pub fn tail(&self, bounded: bool) -> RelaySettings {
         let patience_ms = if bounded {
             self.query_ms.min(self.tail_patience_ms)
         } else {
             self.tail_patience_ms
         };
-        TailSettings {
+        RelaySettings {
             stall_us: self.tail_stall_ms.saturating_mul(1_000),
             silence_us: self.tail_silence_ms.saturating_mul(1_000),
             patience_us: patience_ms.saturating_mul(1_000),
-            ..TailSettings::default()
+            ..RelaySettings::default()
         }
     }
 
-    pub fn node_wait(&self) -> Duration {
-        Duration::from_millis(self.node_wait_ms)
-    }
-
+    /// Returns `query_ms` as a duration.
     pub fn query(&self) -> Duration {
         Duration::from_millis(self.query_ms)
     }
 }
 
-impl Config {
-    /// What `toml` alone cannot check.
+impl RouterConfig {
+    /// Checks the name and the bounds of the limits. The error names the first bad setting.
     pub fn validate(&self) -> anyhow::Result<()> {
         anyhow::ensure!(
             !self.name.is_empty(),
             "name is empty; use the one in the certificate, like \"router-1\""
         );
         let limits = &self.limits;
-        let batch = limits.max_batch_bytes;
-        anyhow::ensure!(
-            (1..=MAX_BATCH_BYTES).contains(&batch),
-            "limits.max_batch_bytes = {batch} must lie in 1..={MAX_BATCH_BYTES}"
-        );
-        anyhow::ensure!(
-            (1..=1 << 30).contains(&limits.range_inflight_bytes),
-            "limits.range_inflight_bytes = {} must lie in 1..={}",
-            limits.range_inflight_bytes,
-            1 << 30
-        );
-        anyhow::ensure!(
-            (64 << 10..=1 << 30).contains(&limits.tail_window_bytes),
-            "limits.tail_window_bytes = {} must lie in {}..={}",
-            limits.tail_window_bytes,
-            64 << 10,
-            1 << 30
-        );
-        for (name, value) in [
-            (
-                "range_inflight_batches",
-                limits.range_inflight_batches as u64,
-            ),
-            ("client_acks", limits.client_acks as u64),
-            ("append_deadline_ms", limits.append_deadline_ms),
-            ("node_wait_ms", limits.node_wait_ms),
-            ("query_ms", limits.query_ms),
-            ("tails", limits.tails as u64),
-            ("tail_stall_ms", limits.tail_stall_ms),
-            ("tail_silence_ms", limits.tail_silence_ms),
-        ] {
+        let check = |name: &str, value: u64, bounds: std::ops::RangeInclusive<u64>| {
             anyhow::ensure!(
-                (1..=1 << 40).contains(&value),
-                "limits.{name} = {value} must lie in 1..=2^40"
+                bounds.contains(&value),
+                "limits.{name} = {value} must lie in {bounds:?}"
             );
-        }
-        Ok(())
+            Ok(())
+        };
+        let positive = |name, value| check(name, value, 1..=1 << 40);
+        let (batch, window) = (limits.max_batch_bytes as u64, limits.tail_window_bytes);
+        let (batches, bytes) = (limits.range_inflight_batches, limits.range_inflight_bytes);
+        check("max_batch_bytes", batch, 1..=MAX_BATCH_BYTES as u64)?;
+        check("range_inflight_bytes", bytes as u64, 1..=1 << 30)?;
+        check("tail_window_bytes", window, 64 << 10..=1 << 30)?;
+        positive("range_inflight_batches", batches as u64)?;
+        positive("client_acks", limits.client_acks as u64)?;
+        positive("append_deadline_ms", limits.append_deadline_ms)?;
+        positive("node_wait_ms", limits.node_wait_ms)?;
+        positive("query_ms", limits.query_ms)?;
+        positive("tails", limits.tails as u64)?;
+        positive("tail_stall_ms", limits.tail_stall_ms)?;
+        positive("tail_silence_ms", limits.tail_silence_ms)
     }
 }

@@ -1,33 +1,27 @@
-//! The router as a process: listens for clients, keeps connections to every segd node warm, follows
-//! metad, and carries out what `router-core` decides. Keeps no state that it cannot lose.
+//! The router's shell. It accepts clients, keeps connections to all segd nodes, watches metad, and
+//! carries out what `router-core` decides. It stores nothing on disk.
 //!
-//! | module | what it is |
-//! | --- | --- |
-//! | `server` | a router assembled from its configuration, and taken down |
-//! | `listen` | who may connect, and what each stream is for |
-//! | `produce` | a client's produce stream: frames in, batches checked, into the range |
-//! | `range` | one range's producer core with its clients and upstream streams |
-//! | `upstream` | an append stream to one segment's primary |
-//! | `tail` | a client's tail: one upstream tail each, no fan-out yet |
-//! | `offsets` | the ends of a range, asked of segd |
-//! | `nodes` | warm connections to every segd node |
-//! | `picture` | the chains as metad last told them, and who is to be woken |
+//! An append passes `listen`, `produce`, `range` and `upstream`. A tail passes `listen`,
+//! `tail_bounds`, `tail` and `relay`. `server` assembles the parts.
 
 mod config;
-mod context;
-mod counters;
 mod listen;
+mod metadata;
+mod metrics;
 mod nodes;
 mod offsets;
-mod picture;
-mod place;
 mod produce;
+mod program;
 mod range;
 mod ranges;
+mod relay;
+mod router;
 mod server;
 mod tail;
+mod tail_bounds;
 mod traces;
 mod upstream;
 
-pub use config::{Config, Limits};
+pub use config::{RouterConfig, RouterLimits};
+pub use program::main;
 pub use server::Server;

@@ -1,149 +1,97 @@
-//! Who may connect (clients, by their certificate), and what each of their streams is for.
+//! Accepts the connections of clients, and dispatches each stream by its first frame.
 
-use crate::context::Context;
-use crate::ranges::Ranges;
+use crate::router::Router;
 use crate::{offsets, produce, tail};
 use quinn::{RecvStream, SendStream};
 use seam_transport::Role;
-use seam_transport::quic::{self, Accepted, Acceptor, code};
+use seam_transport::quic::{self, Acceptor, code};
 use seam_transport::stream::{FrameReader, FrameWriter, StreamError};
-use seam_wire::RangeId;
-use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::frame::Frame;
 use seam_wire::msg::{FromRouter, ToRouter};
+use seam_wire::{ErrorCode, WireError};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A client gets this long to take a stream's last word.
-const ARRIVAL: Duration = Duration::from_secs(1);
+/// How long the router waits for a client to receive a stream's last message.
+const LAST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What the listener hands to every stream.
-#[derive(Clone)]
-pub struct Door {
-    pub context: Arc<Context>,
-    pub ranges: Arc<Ranges>,
-}
-
-pub async fn accept_loop(mut acceptor: Acceptor, door: Door) {
-    loop {
-        let accepted = tokio::select! {
-            () = door.context.stop.cancelled() => return,
-            accepted = acceptor.accept() => accepted,
-        };
-        let Some(Accepted {
-            connection,
-            identity,
-        }) = accepted
-        else {
-            return;
-        };
-        match identity.role {
-            Role::Client => {
-                let door = door.clone();
-                tokio::spawn(async move {
-                    while let Ok((send, recv)) = connection.accept_bi().await {
-                        door.context.streams.spawn(stream(
-                            door.clone(),
-                            Arc::clone(&identity.name),
-                            send,
-                            recv,
-                        ));
-                    }
-                });
-            }
-            Role::Metad | Role::Segd | Role::Router => {
-                door.context.counters.not_authorized.inc();
-                tracing::warn!(peer = %identity, "a router serves clients only");
-                quic::close(
-                    &connection,
-                    code::NOT_AUTHORIZED,
-                    "a router serves clients only",
-                );
-            }
+/// Serves each client connection in a task of its own. Closes the connections of other roles.
+pub async fn accept_loop(mut acceptor: Acceptor, router: Arc<Router>) {
+    while let Some(accepted) = acceptor.accept().await {
+        let (connection, peer, router) = (accepted.connection, accepted.identity, router.clone());
+        if peer.role != Role::Client {
+            let reason = "a router serves clients only";
+            router.metrics.not_authorized.inc();
+            tracing::warn!(%peer, "{reason}");
+            quic::close(&connection, code::NOT_AUTHORIZED, reason);
+            continue;
         }
+        tokio::spawn(async move {
+            while let Ok((send, recv)) = connection.accept_bi().await {
+                let stream = serve_stream(router.clone(), peer.name.clone(), send, recv);
+                router.streams.spawn(stream);
+            }
+        });
     }
 }
 
-async fn stream(door: Door, peer: Arc<str>, send: SendStream, recv: RecvStream) {
-    let mut reader = FrameReader::new(recv);
-    let context = Arc::clone(&door.context);
-    match reader.read::<ToRouter>().await {
-        Ok(Some(Frame { msg, .. })) => match msg {
-            ToRouter::ProduceOpen { topic, range_index } => {
-                match resolve(&context, &topic, range_index) {
-                    Ok(range) => produce::serve(door, peer, range, send, reader).await,
-                    Err(error) => refuse(&context, send, error).await,
-                }
+/// Serves one stream to its end. Returns `None` where the client needs no last message from here.
+async fn serve_stream(
+    router: Arc<Router>,
+    peer: Arc<str>,
+    send: SendStream,
+    recv: RecvStream,
+) -> Option<()> {
+    let (mut reader, mut writer) = (FrameReader::new(recv), FrameWriter::new(send));
+    let resolve = |topic: String, index| router.metadata.read().resolve(&topic, index);
+    let last = match reader.read().await.transpose()?.map(|frame| frame.msg) {
+        Ok(ToRouter::ProduceOpen { topic, range_index }) => match resolve(topic, range_index) {
+            Ok(range) => {
+                produce::serve(&router, &peer, range, writer.into_inner(), reader).await;
+                return None;
             }
-            ToRouter::TailOpen {
-                topic,
-                range_index,
-                from,
-                follow,
-            } => match resolve(&context, &topic, range_index) {
-                Ok(range) => tail::serve(context, range, from, follow, send).await,
-                Err(error) => refuse(&context, send, error).await,
-            },
-            ToRouter::Offsets { topic, range_index } => {
-                match resolve(&context, &topic, range_index) {
-                    Ok(range) => offsets::answer(&context, range, send).await,
-                    Err(error) => refuse(&context, send, error).await,
-                }
-            }
-            ToRouter::Append { .. } => {
-                context.counters.bad_frame(
-                    &peer,
-                    "order",
-                    &"an append on a stream that was not opened for it",
-                );
-                reader.stop(code::BAD_FRAME);
-                let detail = "a produce stream begins with ProduceOpen, not with an append";
-                refuse(
-                    &context,
-                    send,
-                    WireError::refused(ErrorCode::InvalidArgument, detail),
-                )
-                .await;
-            }
+            Err(error) => Err(error),
         },
-        Ok(None) => {}
-        Err(error) => {
-            note_bad(&context, &peer, &error);
-            if let StreamError::Frame(error) = error {
-                refuse(&context, send, error.into()).await;
-            }
+        Ok(ToRouter::TailOpen {
+            topic,
+            range_index,
+            from,
+            follow,
+        }) => match resolve(topic, range_index) {
+            Ok(range) => tail::serve(&router, range, from, follow, &mut writer).await?,
+            Err(error) => Err(error),
+        },
+        Ok(ToRouter::Offsets { topic, range_index }) => match resolve(topic, range_index) {
+            Ok(range) => offsets::answer(&router, range).await,
+            Err(error) => Err(error),
+        },
+        Ok(ToRouter::Append { .. }) => {
+            let detail = "a produce stream begins with ProduceOpen, not with an append";
+            router.errors.bad_frame(&peer, "order", &detail);
+            reader.stop(code::BAD_FRAME);
+            Err(WireError::refused(ErrorCode::InvalidArgument, detail))
         }
+        Err(error) => Err(count_read_error(&router, &peer, error)?),
+    };
+    let last = last.unwrap_or_else(|error| {
+        router.errors.stream_error(error.code);
+        FromRouter::Error { error }
+    });
+    writer.write(&Frame::new(last)).await.ok()?;
+    writer.finish().ok()?;
+    // A shutdown closes the connection after this task, which drops whatever has not arrived.
+    let _ = tokio::time::timeout(LAST_MESSAGE_TIMEOUT, writer.stopped()).await;
+    Some(())
+}
+
+/// Counts an invalid or truncated frame from `peer`. Returns the error to send back if the frame
+/// was invalid, and `None` if the stream just ended or broke.
+pub fn count_read_error(router: &Router, peer: &str, error: StreamError) -> Option<WireError> {
+    if let StreamError::Truncated { .. } = error {
+        router.errors.bad_frame(peer, "truncated", &error);
+    } else if let StreamError::Frame(error) = error {
+        router.errors.bad_frame(peer, "frame", &error);
+        return Some(error.into());
     }
-}
-
-fn resolve(context: &Context, topic: &str, index: u32) -> Result<RangeId, WireError> {
-    context.picture.read().resolve(topic, index)
-}
-
-/// Tells the client why its stream is over.
-pub async fn refuse(context: &Context, send: SendStream, error: WireError) {
-    context.counters.stream_error(error.code);
-    last_word(FrameWriter::new(send), FromRouter::Error { error }).await;
-}
-
-/// Writes one message and ends the stream. Errors mean that the client is gone.
-pub async fn last_word(mut writer: FrameWriter, msg: FromRouter) {
-    if writer.write(&Frame::new(msg)).await.is_ok() && writer.finish().is_ok() {
-        // At a stop the connection is closed when this task is over, and what has not arrived then
-        // is lost.
-        let _ = tokio::time::timeout(ARRIVAL, writer.stopped()).await;
-    }
-}
-
-/// A stream that ended with an error: counted, and logged once per peer, unless it merely broke.
-pub fn note_bad(context: &Context, peer: &str, error: &StreamError) {
-    match error {
-        StreamError::Frame(_) => context.counters.bad_frame(peer, "frame", error),
-        StreamError::Truncated { .. } => context.counters.bad_frame(peer, "truncated", error),
-        StreamError::Read(_)
-        | StreamError::Write(_)
-        | StreamError::Connection(_)
-        | StreamError::OpenTimeout { .. }
-        | StreamError::Finished => {}
-    }
+    None
 }

@@ -1,193 +1,176 @@
-//! A connection to every segd node, dialed as soon as the node is known and again whenever it is
-//! lost: its congestion window and its handshake are there before a segment is. QUIC's keep-alive
-//! pings hold it.
+//! Keeps a connection to every live segd node, so that no roll waits for a handshake.
 //!
-//! The router keeps two such sets: appends and questions travel on one, tails on the other. What a
-//! client does not read stays unread on a tail's stream, and neither the window nor the number of
-//! streams that it takes may be an ack's.
+//! The router has two such sets: one for appends and queries, and one for tails. Records that a
+//! paused client leaves unread thus use no flow-control window that acks need.
 
-use crate::context::Context;
+use crate::RouterConfig;
+use crate::router::{Router, unavailable};
 use parking_lot::Mutex;
-use quinn::{Connection, Endpoint};
+use quinn::{Connection, Endpoint, SendStream};
 use seam_transport::quic;
-use seam_wire::error::{ErrorCode, WireError};
+use seam_transport::stream::{FrameReader, FrameWriter, open_bi};
+use seam_wire::frame::Frame;
 use seam_wire::meta::NodeView;
-use seam_wire::{Incarnation, NodeId};
+use seam_wire::msg::ToSegd;
+use seam_wire::{NodeId, WireError};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
+use tokio_util::task::AbortOnDropHandle;
 
 const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
-/// Between two tries; doubles up to the second.
+/// The first wait between two attempts to connect. It doubles up to `BACKOFF_MAX`.
 const BACKOFF: Duration = Duration::from_millis(20);
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
 
-pub struct Nodes {
+/// One connection to each segd node, all from one QUIC endpoint.
+pub struct NodeConnections {
     endpoint: Endpoint,
-    links: Mutex<BTreeMap<NodeId, Link>>,
+    links: Mutex<BTreeMap<NodeId, NodeLink>>,
+    /// How long a request waits for its node to be connected.
+    connect_wait: Duration,
+    /// How long a request waits for the node to allow another stream.
+    open_timeout: Duration,
 }
 
-struct Link {
-    /// Name, address and life as metad told them.
-    at: (String, String, Incarnation),
+/// The connection to one incarnation of a node. Dropping the link closes it.
+struct NodeLink {
+    /// The node as metad described it when the link was made.
+    node: NodeView,
+    /// `None` while the node is not connected.
     connection: watch::Receiver<Option<Connection>>,
-    task: JoinHandle<()>,
+    /// Connects, and reconnects after each loss.
+    _dialer: AbortOnDropHandle<()>,
 }
 
-impl Drop for Link {
+impl Drop for NodeLink {
     fn drop(&mut self) {
-        self.task.abort();
-        // A process that was killed never says so: its streams end here.
+        // A killed process cannot close its connections. Closing ours ends their streams at once.
         if let Some(connection) = self.connection.borrow().as_ref() {
-            connection.close(quic::code::SHUTDOWN, b"another life");
+            connection.close(quic::code::SHUTDOWN, b"the router dropped this link");
         }
     }
 }
 
-impl Nodes {
-    pub fn new(endpoint: Endpoint) -> Nodes {
-        Nodes {
+/// One node's entry in `/status`.
+#[derive(serde::Serialize)]
+pub struct LinkStatus {
+    id: NodeId,
+    name: String,
+    pub connected: bool,
+}
+
+impl NodeConnections {
+    pub fn new(endpoint: Endpoint, config: &RouterConfig) -> Self {
+        NodeConnections {
             endpoint,
             links: Mutex::default(),
+            connect_wait: Duration::from_millis(config.limits.node_wait_ms),
+            open_timeout: config.quic.open_timeout(),
         }
     }
 
-    /// The connection to `node`, waited for at most `limits.node_wait_ms`.
-    pub async fn connection(&self, node: NodeId, wait: Duration) -> Result<Connection, WireError> {
-        let unavailable =
-            |why: &str| WireError::retry(ErrorCode::Unavailable, format!("{node} {why}"));
-        let mut link = {
-            let links = self.links.lock();
-            links
-                .get(&node)
-                .map(|link| link.connection.clone())
-                .ok_or_else(|| unavailable("is not known yet"))?
+    /// Opens a stream to `node`. Fails with `Unavailable` if the node is not connected in time.
+    pub async fn open(&self, node: NodeId) -> Result<(SendStream, FrameReader), WireError> {
+        let failure = |why: &str| unavailable(format!("{node} {why}"));
+        let mut link = match self.links.lock().get(&node) {
+            Some(link) => link.connection.clone(),
+            None => return Err(failure("is not known yet")),
         };
-        let stands = tokio::time::timeout(wait, link.wait_for(Option::is_some)).await;
-        match stands {
-            Ok(Ok(connection)) => Ok(connection.clone().expect("waited for")),
-            Ok(Err(_)) => Err(unavailable("left the cluster")),
-            Err(_) => Err(unavailable("cannot be reached")),
+        let connected = tokio::time::timeout(self.connect_wait, link.wait_for(Option::is_some));
+        let connection = match connected.await {
+            Ok(Ok(connection)) => connection.clone().expect("waited for `Some`"),
+            Ok(Err(_)) => return Err(failure("left the cluster")),
+            Err(_) => return Err(failure("cannot be reached")),
+        };
+        match open_bi(&connection, self.open_timeout).await {
+            Ok((send, recv)) => Ok((send, FrameReader::new(recv))),
+            Err(error) => Err(failure(&format!("took no new stream: {error}"))),
         }
     }
 
-    /// Name and whether the connection stands, of every node.
-    pub fn status(&self) -> Vec<(NodeId, String, bool)> {
-        let links = self.links.lock();
-        links
-            .iter()
-            .map(|(id, link)| (*id, link.at.0.clone(), link.connection.borrow().is_some()))
-            .collect()
+    /// Sends `frame` to `node` as the only frame of a new stream, and returns the answers.
+    pub async fn request(
+        &self,
+        node: NodeId,
+        frame: Frame<ToSegd>,
+    ) -> Result<FrameReader, WireError> {
+        let (send, reader) = self.open(node).await?;
+        let mut writer = FrameWriter::new(send);
+        writer.write(&frame).await.map_err(unavailable)?;
+        writer.finish().map_err(unavailable)?;
+        Ok(reader)
     }
 
+    pub fn status(&self) -> Vec<LinkStatus> {
+        let status = |link: &NodeLink| LinkStatus {
+            id: link.node.id,
+            name: link.node.name.clone(),
+            connected: link.connection.borrow().is_some(),
+        };
+        self.links.lock().values().map(status).collect()
+    }
+
+    /// Closes all connections and the endpoint.
     pub fn close(&self) {
         self.links.lock().clear();
         self.endpoint.close(quic::code::SHUTDOWN, b"router stops");
     }
 
-    fn keep(&self, context: &Arc<Context>) {
-        let live: BTreeMap<NodeId, NodeView> = context
-            .picture
-            .read()
-            .live_nodes()
-            .map(|node| (node.id, node.clone()))
-            .collect();
-        let mut links = self.links.lock();
-        // A node taken for dead keeps its connection while that stands: it may be metad who is cut
-        // off.
-        links.retain(|id, link| live.contains_key(id) || link.connection.borrow().is_some());
-        for (id, node) in live {
-            let at = (node.name, node.addr, node.incarnation);
-            if links.get(&id).is_some_and(|link| link.at == at) {
-                continue;
-            }
-            let (sender, connection) = watch::channel(None);
-            let (name, addr, _) = at.clone();
-            let task = tokio::spawn(hold(
-                self.endpoint.clone(),
-                (name, addr),
-                sender,
-                Arc::clone(context),
-            ));
-            links.insert(
-                id,
-                Link {
-                    at,
+    /// Dials the live nodes that are new, restarted or moved, and stops dialing dead ones.
+    pub fn update(&self, router: &Arc<Router>) {
+        let (chains, mut links) = (router.metadata.read(), self.links.lock());
+        // Keep a working connection to a dead node: it may be cut off from metad only.
+        links.retain(|id, link| chains.is_alive(*id) || link.connection.borrow().is_some());
+        let process = |node: &NodeView| (node.name.clone(), node.addr.clone(), node.incarnation);
+        for node in chains.live_nodes() {
+            if links.get(&node.id).map(|link| process(&link.node)) != Some(process(node)) {
+                let (sender, connection) = watch::channel(None);
+                let dialer = dial(self.endpoint.clone(), node.clone(), sender, router.clone());
+                let link = NodeLink {
+                    node: node.clone(),
                     connection,
-                    task,
-                },
-            );
+                    _dialer: AbortOnDropHandle::new(tokio::spawn(dialer)),
+                };
+                links.insert(node.id, link);
+            }
         }
     }
 }
 
-/// Keeps a link to every node that lives.
-pub async fn follow(context: Arc<Context>) {
-    let mut changed = context.picture.nodes();
-    loop {
-        changed.borrow_and_update();
-        context.nodes.keep(&context);
-        context.tail_nodes.keep(&context);
-        tokio::select! {
-            () = context.stop.cancelled() => return,
-            alive = changed.changed() => if alive.is_err() { return },
-        }
-    }
-}
-
-async fn hold(
+/// Keeps a connection to a node in `current`, until the task is aborted.
+async fn dial(
     endpoint: Endpoint,
-    (name, addr): (String, String),
-    sender: watch::Sender<Option<Connection>>,
-    context: Arc<Context>,
+    NodeView { name, addr, .. }: NodeView,
+    current: watch::Sender<Option<Connection>>,
+    router: Arc<Router>,
 ) {
-    let mut backoff = BACKOFF;
-    let mut told = false;
+    let (mut backoff, mut logged) = (BACKOFF, false);
     loop {
-        context.counters.segd_dials.inc();
+        router.metrics.segd_dials.inc();
+        backoff = (backoff * 2).min(BACKOFF_MAX);
         match quic::connect(&endpoint, &addr, &name, DIAL_TIMEOUT).await {
             Ok(connection) => {
                 tracing::debug!(node = %name, %addr, "connected");
-                let _gauge = Counted::new(&context);
-                sender.send_replace(Some(connection.clone()));
+                current.send_replace(Some(connection.clone()));
                 let since = tokio::time::Instant::now();
                 let why = connection.closed().await;
-                sender.send_replace(None);
-                tracing::info!(node = %name, %why, "the connection is lost; dialing again");
-                // One that was closed at once (turned away) is not tried in a tight loop.
-                backoff = if since.elapsed() > BACKOFF_MAX {
-                    BACKOFF
-                } else {
-                    (backoff * 2).min(BACKOFF_MAX)
-                };
-                told = false;
+                current.send_replace(None);
+                tracing::info!(node = %name, %why, "lost the connection; reconnecting");
+                // Keep backing off from a node that closes each connection at once.
+                if since.elapsed() > BACKOFF_MAX {
+                    backoff = BACKOFF;
+                }
+                logged = false;
             }
             Err(error) => {
-                context.counters.segd_dial_failures.inc();
-                if !std::mem::replace(&mut told, true) {
-                    tracing::warn!(node = %name, %error, "cannot connect; trying on");
+                router.metrics.segd_dial_failures.inc();
+                if !std::mem::replace(&mut logged, true) {
+                    tracing::warn!(node = %name, %error, "cannot connect; retrying");
                 }
-                backoff = (backoff * 2).min(BACKOFF_MAX);
             }
         }
         tokio::time::sleep(backoff).await;
-    }
-}
-
-/// Counts a standing connection, also when its task is aborted.
-struct Counted<'c>(&'c Context);
-
-impl<'c> Counted<'c> {
-    fn new(context: &'c Context) -> Self {
-        context.counters.segd_connections.inc();
-        Counted(context)
-    }
-}
-
-impl Drop for Counted<'_> {
-    fn drop(&mut self) {
-        self.0.counters.segd_connections.dec();
     }
 }

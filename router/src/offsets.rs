@@ -1,220 +1,136 @@
-//! The ends of a range: the earliest offset is the chain's, the latest is asked of the head's
-//! primary.
+//! Finds a range's log start in the metadata, and asks the head's primary for the committed end.
 
-use crate::context::Context;
-use crate::listen::{last_word, refuse};
-use quinn::SendStream;
-use seam_transport::stream::{FrameReader, FrameWriter, open_bi};
-use seam_wire::error::{ErrorCode, WireError};
+use crate::router::{Router, unavailable};
+use seam_transport::stream::FrameReader;
 use seam_wire::frame::Frame;
-use seam_wire::msg::{FromRouter, FromSegd, ToSegd};
-use seam_wire::{NodeId, Offset, RangeId, SegmentId};
-use std::sync::Arc;
+use seam_wire::msg::{Decision, FromRouter, FromSegd, ToSegd};
+use seam_wire::{ErrorCode, NodeId, Offset, RangeId, SegmentId, WireError};
+use std::ops::Range;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
-/// Between two tries.
-const PAUSE: Duration = Duration::from_millis(20);
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
-pub async fn answer(context: &Arc<Context>, range: RangeId, send: SendStream) {
-    let outcome = ends(context, range).await;
-    match outcome {
-        Ok((earliest, latest)) => {
-            last_word(
-                FrameWriter::new(send),
-                FromRouter::Offsets {
-                    range,
-                    earliest,
-                    latest,
-                },
-            )
-            .await;
-        }
-        Err(error) => refuse(context, send, error).await,
-    }
-}
-
-/// Earliest offset and committed end.
-pub async fn ends(context: &Context, range: RangeId) -> Result<(Offset, Offset), WireError> {
-    let latest = latest(context, range).await?;
-    let earliest = earliest(context, range)?;
-    Ok((earliest, latest.max(earliest)))
-}
-
-/// The earliest offset there is.
-pub fn earliest(context: &Context, range: RangeId) -> Result<Offset, WireError> {
-    context.picture.read().earliest(range).ok_or_else(|| {
-        WireError::retry(
-            ErrorCode::Unavailable,
-            format!("{range} has no segment yet; try again shortly"),
-        )
+/// Returns the answer to a client's `Offsets` request.
+pub async fn answer(router: &Router, range: RangeId) -> Result<FromRouter, WireError> {
+    let Range { start, end } = readable(router, range).await?;
+    Ok(FromRouter::Offsets {
+        range,
+        earliest: start,
+        latest: end,
     })
 }
 
-/// The committed end of the range at some moment after the call, from the head's primary. Waits up
-/// to `limits.query_ms` for one that answers. Errors name the head and its nodes.
-pub async fn latest(context: &Context, range: RangeId) -> Result<Offset, WireError> {
-    asked_latest(context, range).await.map_err(|error| {
-        let chains = context.picture.read();
-        let Some(head) = chains.head(range) else {
-            return error;
-        };
-        let why = format!(
-            "the end of {range} cannot be told, its head does not answer: {}",
-            chains.whereabouts(head)
-        );
-        WireError {
-            detail: format!("{why}; {}", error.detail),
-            ..error
-        }
-    })
+/// Returns the offsets from the log start to the committed end. Fails as [`latest`] does.
+pub async fn readable(router: &Router, range: RangeId) -> Result<Range<Offset>, WireError> {
+    let end = latest(router, range).await?;
+    let start = router.metadata.read().earliest(range);
+    let start = start.ok_or_else(|| no_segment(range))?;
+    Ok(start..end.max(start))
 }
 
-async fn asked_latest(context: &Context, range: RangeId) -> Result<Offset, WireError> {
-    let deadline = Instant::now() + context.limits.query();
-    let mut last = WireError::retry(
-        ErrorCode::Unavailable,
-        format!("{range} has no segment yet; try again shortly"),
-    );
-    // What a sealed segment said of its end and next, where metad does not know it yet.
-    let mut beyond: Option<(SegmentId, Offset)> = None;
-    loop {
-        let (segment, floor) = match beyond {
-            Some((segment, floor)) => (Some(segment), floor),
-            None => {
-                let chains = context.picture.read();
-                (chains.head(range), chains.decided_end(range))
-            }
-        };
-        let node = segment.and_then(|segment| context.picture.read().primary(segment));
-        if let (Some(segment), Some(node)) = (segment, node) {
-            let asked = timeout_at(deadline, ask(context, range, segment, node)).await;
-            match asked {
-                Ok(Ok(Answer::Open { committed })) => return Ok(committed.max(floor)),
-                Ok(Ok(Answer::Sealed { end, next })) => {
-                    beyond = Some((next, end));
-                    continue;
-                }
-                Ok(Err(error)) => last = error,
-                Err(_) => return Err(last),
-            }
+fn no_segment(range: RangeId) -> WireError {
+    unavailable(format!("{range} has no segment yet; try again shortly"))
+}
+
+/// Returns the committed end of `range` as of some moment during the call. Retries for
+/// `limits.query_ms`, then fails with an error that names the head and its nodes.
+pub async fn latest(router: &Router, range: RangeId) -> Result<Offset, WireError> {
+    let deadline = Instant::now() + router.limits.query();
+    let mut error = no_segment(range);
+    while let Ok(result) = timeout_at(deadline, ask_head(router, range)).await {
+        match result {
+            Ok(Some(end)) => return Ok(end),
+            Ok(None) => {}
+            Err(newer) => error = newer,
         }
-        // A recovery may have given the range another head meanwhile.
-        beyond = None;
-        if Instant::now() + PAUSE >= deadline {
-            return Err(last);
+        if Instant::now() + RETRY_PAUSE >= deadline {
+            break;
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(RETRY_PAUSE).await;
     }
-}
-
-enum Answer {
-    Open { committed: Offset },
-    Sealed { end: Offset, next: SegmentId },
-}
-
-async fn ask(
-    context: &Context,
-    range: RangeId,
-    segment: SegmentId,
-    node: NodeId,
-) -> Result<Answer, WireError> {
-    match exchange(context, range, segment, node, ToSegd::Committed, 1).await? {
-        FromSegd::Committed {
-            committed,
-            end: None,
-            ..
-        } => Ok(Answer::Open { committed }),
-        FromSegd::Committed { end: Some(end), .. } => {
-            let known = context.picture.read().sealed(segment);
-            if let Some((end, next)) = known {
-                return Ok(Answer::Sealed { end, next });
-            }
-            // The node knows what follows; a tail at the end is told at once.
-            let at_end = ToSegd::TailOpen {
-                from: Some(end),
-                until: None,
-            };
-            match exchange(context, range, segment, node, at_end, 2).await? {
-                FromSegd::End { end, next } => Ok(Answer::Sealed { end, next }),
-                other => Err(unexpected(node, &other)),
-            }
-        }
-        other => Err(unexpected(node, &other)),
+    let chains = router.metadata.read();
+    if let Some(head) = chains.head(range).map(|head| chains.describe(head)) {
+        let why = format!("the end of {range} is unknown because its head does not answer");
+        error.detail = format!("{why}: {head}; {}", error.detail);
     }
+    Err(error)
 }
 
-/// What one node says is committed of a segment, and where it ends if that is decided. Waits up to
-/// `limits.query_ms`.
-pub async fn committed(
-    context: &Context,
-    range: RangeId,
-    segment: SegmentId,
-    node: NodeId,
-) -> Result<(Offset, Option<Offset>), WireError> {
-    let deadline = Instant::now() + context.limits.query();
-    match timeout_at(
-        deadline,
-        exchange(context, range, segment, node, ToSegd::Committed, 1),
-    )
-    .await
-    {
-        Ok(Ok(FromSegd::Committed { committed, end, .. })) => Ok((committed, end)),
-        Ok(Ok(other)) => Err(unexpected(node, &other)),
-        Ok(Err(error)) => Err(error),
-        Err(_) => Err(WireError::retry(
-            ErrorCode::DeadlineExceeded,
-            format!("{node} did not answer"),
-        )),
-    }
-}
-
-/// Asks on a stream of its own; the answer is the message `nth` from 1 on.
-async fn exchange(
-    context: &Context,
-    range: RangeId,
-    segment: SegmentId,
-    node: NodeId,
-    question: ToSegd,
-    nth: u32,
-) -> Result<FromSegd, WireError> {
-    let lost = |why: &dyn std::fmt::Display| {
-        WireError::retry(ErrorCode::Unavailable, format!("{node}: {why}"))
+/// Asks metad's head, then each successor that metad has not recorded yet. Returns `None` if the
+/// metadata lacks one of these segments.
+async fn ask_head(router: &Router, range: RangeId) -> Result<Option<Offset>, WireError> {
+    let (mut head, mut floor) = {
+        let chains = router.metadata.read();
+        (chains.head(range), chains.decided_end(range))
     };
-    let connection = context
-        .nodes
-        .connection(node, context.limits.node_wait())
-        .await?;
-    let (send, recv) = open_bi(&connection, context.quic.open_timeout())
-        .await
-        .map_err(|error| lost(&error))?;
-    let mut writer = FrameWriter::new(send);
-    let question = Frame::new(question).range(range).segment(segment);
-    writer
-        .write(&question)
-        .await
-        .map_err(|error| lost(&error))?;
-    writer.finish().map_err(|error| lost(&error))?;
-    let mut reader = FrameReader::new(recv);
-    for at in 1.. {
-        match reader
-            .read::<FromSegd>()
-            .await
-            .map_err(|error| lost(&error))?
-            .map(|frame| frame.msg)
-        {
-            Some(FromSegd::Error { error }) => return Err(error),
-            Some(answer) if at == nth => return Ok(answer),
-            Some(_) => {}
-            None => break,
-        }
+    let primary = |segment| router.metadata.read().primary(segment);
+    while let Some((segment, node)) = head.zip(head.and_then(primary)) {
+        let replica = ReplicaAddress {
+            range,
+            segment,
+            node,
+        };
+        let decision = match replica.committed(router).await? {
+            (committed, None) => return Ok(Some(committed.max(floor))),
+            (_, Some(end)) => replica.decision(router, end).await?,
+        };
+        (head, floor) = (Some(decision.next), decision.end);
     }
-    Err(lost(&"it ended the stream without an answer"))
+    Ok(None)
 }
 
-fn unexpected(node: NodeId, msg: &FromSegd) -> WireError {
-    WireError::retry(
-        ErrorCode::Internal,
-        format!("{node} answered with {msg:?}, which is no answer to that"),
-    )
+/// Names the replica of `segment` on `node`.
+#[derive(Clone, Copy)]
+pub struct ReplicaAddress {
+    pub range: RangeId,
+    pub segment: SegmentId,
+    pub node: NodeId,
+}
+
+impl ReplicaAddress {
+    /// Wraps `msg` in a frame for this range and segment.
+    pub fn frame(&self, msg: ToSegd) -> Frame<ToSegd> {
+        Frame::new(msg).range(self.range).segment(self.segment)
+    }
+
+    /// Asks the replica for its committed end and, if decided, the segment's final end. The caller
+    /// must bound the wait.
+    pub async fn committed(&self, router: &Router) -> Result<(Offset, Option<Offset>), WireError> {
+        let request = self.frame(ToSegd::Committed);
+        match next_answer(&mut router.nodes.request(self.node, request).await?).await? {
+            FromSegd::Committed { committed, end, .. } => Ok((committed, end)),
+            other => Err(self.unexpected(&other)),
+        }
+    }
+
+    /// Finds the successor of a segment that is decided to end at `end`.
+    async fn decision(&self, router: &Router, end: Offset) -> Result<Decision, WireError> {
+        if let Some(recorded) = router.metadata.read().decision(self.segment) {
+            return Ok(recorded);
+        }
+        // A tail at the end gets `TailOpened` and then `End`, which names the successor.
+        let from = Some(end);
+        let request = self.frame(ToSegd::TailOpen { from, until: None });
+        let mut answers = router.nodes.request(self.node, request).await?;
+        next_answer(&mut answers).await?;
+        match next_answer(&mut answers).await? {
+            FromSegd::End { end, next } => Ok(Decision { end, next }),
+            other => Err(self.unexpected(&other)),
+        }
+    }
+
+    fn unexpected(&self, msg: &FromSegd) -> WireError {
+        let detail = format!("{} sent the unexpected answer {msg:?}", self.node);
+        WireError::retry(ErrorCode::Internal, detail)
+    }
+}
+
+async fn next_answer(reader: &mut FrameReader) -> Result<FromSegd, WireError> {
+    let frame = reader.read().await.map_err(unavailable)?;
+    match frame.map(|frame| frame.msg) {
+        Some(FromSegd::Error { error }) => Err(error),
+        Some(answer) => Ok(answer),
+        None => Err(unavailable("the node ended the stream without an answer")),
+    }
 }

@@ -1,155 +1,119 @@
-//! A client's produce stream: frames in, every batch checked whole, into the range; answers come as
-//! the range gives them.
+//! Reads a client's produce stream, verifies each batch and hands it to its range. The range writes
+//! the answers.
 
-use crate::listen::{Door, note_bad};
-use crate::range::Range;
+use crate::listen::count_read_error;
+use crate::range::{ActiveRange, ProducingClient};
+use crate::router::Router;
 use quinn::SendStream;
-use router_core::producer::ClientStream;
+use router_core::forwarder::{ClientAppend, ClientStream, Input, ProducerSeq};
 use seam_transport::quic::code;
-use seam_transport::stream::{
-    FrameReader, FrameSender, StreamError, WriterLimits, spawn_writer_with,
-};
-use seam_wire::RangeId;
-use seam_wire::batch;
-use seam_wire::error::{ErrorCode, WireError};
+use seam_transport::stream::{FrameReader, FrameSender, spawn_writer};
 use seam_wire::frame::Frame;
 use seam_wire::msg::{FromRouter, ToRouter};
+use seam_wire::{ErrorCode, RangeId, WireError, batch};
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
-/// Bytes of answers that may wait for one client.
-const REPLY_BYTES: u32 = 32 << 20;
-
-/// How a stream ended.
-enum End {
-    /// The client finished its side.
-    Done,
-    Broken,
-}
-
+/// Serves the produce stream of the client named `peer` until its last answer, or until it breaks.
 pub async fn serve(
-    door: Door,
-    peer: Arc<str>,
+    router: &Arc<Router>,
+    peer: &str,
     range: RangeId,
     send: SendStream,
     mut reader: FrameReader,
 ) {
-    let context = Arc::clone(&door.context);
-    let limits = WriterLimits {
-        frames: context.limits.client_acks,
-        bytes: REPLY_BYTES,
-    };
-    let replies = spawn_writer_with::<FromRouter>(send, limits);
-    let max_batch_bytes = u32::try_from(context.limits.max_batch_bytes).unwrap_or(u32::MAX);
+    let replies = spawn_writer(send, router.limits.client_acks);
     let opened = Frame::new(FromRouter::ProduceOpened {
         range,
-        max_batch_bytes,
-    })
-    .range(range);
-    if replies.send(opened).await.is_err() {
+        max_batch_bytes: u32::try_from(router.limits.max_batch_bytes).unwrap_or(u32::MAX),
+    });
+    if replies.send(opened.range(range)).await.is_err() {
         return;
     }
-    let cut = CancellationToken::new();
-    let (range, client) = door
-        .ranges
-        .join(range, &context, replies.clone(), cut.clone());
-    context.counters.produce_streams.inc();
-    let end = take_appends(&peer, &range, client, &mut reader, &replies, &cut).await;
-    context.counters.produce_streams.dec();
-    match end {
-        End::Done => {
+    let too_slow = CancellationToken::new();
+    let client = ProducingClient {
+        replies: replies.clone(),
+        unanswered: 0,
+        finished: false,
+        too_slow: too_slow.clone(),
+    };
+    let (range, client) = router.ranges.join(router, range, client);
+    router.metrics.produce_streams.inc();
+    let reading = read_appends(peer, &range, client, &mut reader, &replies);
+    let result = too_slow.run_until_cancelled(reading).await;
+    router.metrics.produce_streams.dec();
+    match result {
+        Some(Ok(())) => {
             range.finish(client);
-            // The range holds the other end until its last answer. One who does not want that any
-            // more has left, however cleanly he finished his side: what he sent, he sends
-            // elsewhere.
-            if replies.finish().await.is_err() {
-                range.leave(client);
+            // A client that finishes its side but does not wait for the answers has left.
+            if replies.finish().await.is_ok() {
+                return;
             }
         }
-        End::Broken => range.leave(client),
+        Some(Err(Some(error))) => {
+            let _ = replies.send(Frame::new(FromRouter::Error { error })).await;
+            reader.stop(code::BAD_FRAME);
+        }
+        Some(Err(None)) => {}
+        None => reader.stop(code::CANCELLED),
     }
+    range.step(Input::ClientGone { client }, None);
 }
 
-async fn take_appends(
+/// Reads appends until the client finishes its side or the router stops. Fails with the error to
+/// send if the client breaks the protocol, and with `None` if the client has left.
+async fn read_appends(
     peer: &str,
-    range: &Arc<Range>,
+    range: &Arc<ActiveRange>,
     client: ClientStream,
     reader: &mut FrameReader,
     replies: &FrameSender<FromRouter>,
-    cut: &CancellationToken,
-) -> End {
-    let context = &range.context;
-    let limits = context.limits.batch();
-    let mut expected = 0;
-    loop {
-        let read = tokio::select! {
-            biased;
-            () = cut.cancelled() => {
-                reader.stop(code::CANCELLED);
-                return End::Broken;
-            }
-            // What was taken is still answered; the rest is the client's to send elsewhere.
-            () = context.stop.cancelled() => return End::Done,
-            read = reader.read::<ToRouter>() => read,
+) -> Result<(), Option<WireError>> {
+    let router = &range.router;
+    let limits = router.limits.batch();
+    let timeout_us = router.limits.append_deadline_ms.saturating_mul(1_000);
+    for seq in 0.. {
+        let read = router.stop.run_until_cancelled(reader.read::<ToRouter>());
+        let frame = match read.await {
+            Some(Ok(Some(frame))) => frame,
+            Some(Ok(None)) | None => break,
+            Some(Err(error)) => return Err(count_read_error(router, peer, error)),
         };
-        let (seq, payload, trace) = match read {
-            Ok(Some(Frame {
-                msg: ToRouter::Append { seq },
-                payload,
-                trace,
-                ..
-            })) if seq == expected => (seq, payload, trace),
-            Ok(Some(frame)) => {
-                let detail = format!(
-                    "append {expected} was due on this stream, not {:?}",
-                    frame.msg
-                );
-                context.counters.bad_frame(peer, "order", &detail);
-                let error = WireError::refused(ErrorCode::InvalidArgument, detail);
-                // The client may be gone already.
-                let _ = replies.send(Frame::new(FromRouter::Error { error })).await;
-                reader.stop(code::BAD_FRAME);
-                return End::Broken;
-            }
-            Ok(None) => return End::Done,
-            Err(error) => {
-                note_bad(context, peer, &error);
-                if let StreamError::Frame(error) = error {
-                    // The client may be gone already.
-                    let _ = replies
-                        .send(Frame::new(FromRouter::Error {
-                            error: error.into(),
-                        }))
-                        .await;
-                }
-                return End::Broken;
-            }
-        };
-        expected += 1;
-        match batch::verify_with(&payload, &limits) {
-            Ok(header) => {
-                context.counters.append_bytes.inc_by(payload.len() as u64);
-                tokio::select! {
-                    biased;
-                    () = range.append(client, seq, &header, payload, trace) => {}
-                    // It left while this waited for room, and was not taken.
-                    _ = replies.closed() => return End::Broken,
-                }
-            }
-            Err(error) => {
-                context.counters.bad_batch(error.code());
-                let reply = FromRouter::AppendError {
-                    seq,
-                    error: error.into(),
-                };
-                if replies
-                    .send(Frame::new(reply).range(range.id))
-                    .await
-                    .is_err()
-                {
-                    return End::Broken;
-                }
-            }
+        if frame.msg != (ToRouter::Append { seq }) {
+            let detail = format!("expected append {seq} on this stream, got {:?}", frame.msg);
+            router.errors.bad_frame(peer, "order", &detail);
+            return Err(Some(WireError::refused(ErrorCode::InvalidArgument, detail)));
         }
+        let producer = match batch::verify_with(&frame.payload, &limits).map_err(WireError::from) {
+            Ok(header) => header.producer,
+            Err(error) => {
+                router.errors.bad_batch(error.code);
+                let answer = Frame::new(FromRouter::AppendError { seq, error }).range(range.id);
+                replies.send(answer).await.map_err(|_| None)?;
+                continue;
+            }
+        };
+        let Frame { payload, trace, .. } = frame;
+        router.metrics.append_bytes.inc_by(payload.len() as u64);
+        let mut append = ClientAppend {
+            client,
+            seq,
+            producer: producer.map(|(id, epoch, base_sequence)| ProducerSeq {
+                id,
+                epoch,
+                base_sequence,
+            }),
+            payload,
+            deadline: Default::default(),
+            trace,
+        };
+        tokio::select! {
+            biased;
+            () = range.wait_for_room(&append) => {}
+            _ = replies.closed() => return Err(None),
+        }
+        append.deadline = router.clock.now().after_us(timeout_us);
+        range.step(Input::Append(append), None);
     }
+    Ok(())
 }

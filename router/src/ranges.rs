@@ -1,75 +1,56 @@
-//! The ranges that clients of this router produce to.
+//! The table of the ranges that clients of this router produce to.
 
-use crate::context::Context;
-use crate::range::{Range, RangeStatus};
+use crate::range::{ActiveRange, ProducingClient, RangeStatus};
+use crate::router::Router;
 use parking_lot::Mutex;
-use router_core::producer::ClientStream;
-use seam_transport::stream::FrameSender;
+use router_core::forwarder::ClientStream;
 use seam_wire::RangeId;
-use seam_wire::msg::FromRouter;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use tokio_util::sync::CancellationToken;
 
 #[derive(Default)]
-pub struct Ranges {
-    ranges: Mutex<BTreeMap<RangeId, Arc<Range>>>,
+pub struct ActiveRanges {
+    ranges: Mutex<BTreeMap<RangeId, Arc<ActiveRange>>>,
+    /// The number of the next `ClientStream`.
     next_client: AtomicU64,
 }
 
-impl Ranges {
-    /// A client begins to produce to `range`.
+impl ActiveRanges {
+    /// Adds a client to `range`, which starts if needed. Returns the range and the client's new id.
     pub fn join(
         &self,
+        router: &Arc<Router>,
         range: RangeId,
-        context: &Arc<Context>,
-        replies: FrameSender<FromRouter>,
-        cut: CancellationToken,
-    ) -> (Arc<Range>, ClientStream) {
-        let client = ClientStream(self.next_client.fetch_add(1, Ordering::Relaxed));
+        client: ProducingClient,
+    ) -> (Arc<ActiveRange>, ClientStream) {
+        let id = ClientStream(self.next_client.fetch_add(1, Ordering::Relaxed));
+        // Hold the lock until the client has joined, or `sweep` could close the range first.
         let mut ranges = self.ranges.lock();
-        let entry = ranges
-            .entry(range)
-            .or_insert_with(|| Range::start(range, Arc::clone(context)));
-        // Under the lock, so that the range is not swept away before it knows of the client.
-        entry.join(client, replies, cut);
-        context.counters.ranges.set(ranges.len() as i64);
-        (Arc::clone(&ranges[&range]), client)
+        let start = || ActiveRange::start(range, router.clone());
+        let range = ranges.entry(range).or_insert_with(start);
+        range.join(id, client);
+        (range.clone(), id)
     }
 
-    /// Lets go of ranges that nobody uses.
-    pub async fn sweep(&self, context: &Context) {
-        let idle = Duration::from_millis(context.limits.range_idle_ms);
+    /// Periodically closes the ranges that have been unused for `idle`. Never returns.
+    pub async fn sweep(&self, idle: Duration) {
         let period = idle.clamp(Duration::from_millis(10), Duration::from_secs(10));
         loop {
-            tokio::select! {
-                () = context.stop.cancelled() => return,
-                () = tokio::time::sleep(period) => {}
-            }
-            let mut ranges = self.ranges.lock();
-            ranges.retain(|_, range| {
-                let over = range.is_over(idle);
-                if over {
-                    range.close();
-                }
-                !over
-            });
-            context.counters.ranges.set(ranges.len() as i64);
+            tokio::time::sleep(period).await;
+            self.close_if(|range| range.has_expired(idle));
         }
     }
 
     pub fn status(&self) -> Vec<RangeStatus> {
-        self.ranges
-            .lock()
-            .values()
-            .map(|range| range.status())
-            .collect()
+        let ranges = self.ranges.lock();
+        ranges.values().map(|range| range.status()).collect()
     }
 
-    pub fn close(&self) {
-        for range in std::mem::take(&mut *self.ranges.lock()).into_values() {
+    /// Closes and removes the ranges for which `pick` returns true.
+    pub fn close_if(&self, pick: impl Fn(&ActiveRange) -> bool) {
+        for (_, range) in self.ranges.lock().extract_if(.., |_, range| pick(range)) {
             range.close();
         }
     }

@@ -1,14 +1,13 @@
-//! One router, assembled: from its configuration to running tasks, and back down.
+//! Starts a router from its settings, and shuts it down.
 
-use crate::config::Config;
-use crate::context::Context;
-use crate::counters::Counters;
-use crate::listen::{Door, accept_loop};
-use crate::nodes::{self, Nodes};
-use crate::picture::Picture;
-use crate::ranges::Ranges;
+use crate::config::RouterConfig;
+use crate::listen::accept_loop;
+use crate::metrics::{ErrorMetrics, RouterMetrics};
+use crate::nodes::NodeConnections;
+use crate::range::RangeStatus;
+use crate::router::Router;
 use seam_transport::clock::Clock;
-use seam_transport::meta_client::{MetaClient, MetaClientConfig};
+use seam_transport::meta_client::MetaClient;
 use seam_transport::metrics::{MetricsServer, Registry, serve_metrics};
 use seam_transport::quic::{self, Acceptor};
 use seam_transport::tls::{CertWatch, TlsMaterial};
@@ -18,204 +17,148 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
-use tokio::task::JoinHandle;
-use tokio_stream::Stream;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
+use tokio::task::JoinSet;
+use tokio_stream::{Stream, StreamExt};
 
 /// A running router.
 pub struct Server {
-    context: Arc<Context>,
-    ranges: Arc<Ranges>,
+    router: Arc<Router>,
+    /// The QUIC endpoint that clients connect to.
     endpoint: quinn::Endpoint,
-    tasks: Vec<JoinHandle<()>>,
+    /// The tasks that watch metad, accept clients and close idle ranges.
+    tasks: JoinSet<()>,
     metrics: MetricsServer,
 }
 
 impl Server {
-    /// Binds the sockets, follows metad, starts the tasks. Does not wait for metad: what is unknown
-    /// is refused as unavailable until it is known. Errors name the setting and the remedy.
-    pub async fn start(config: Config) -> anyhow::Result<Server> {
-        anyhow::ensure!(
-            !config.metad.is_empty(),
-            "no [[metad]] member is named; list all of them"
-        );
+    /// Binds the sockets and starts serving. It does not wait for metad: clients get `Unavailable`
+    /// until the first update arrives. Errors name the setting and the remedy.
+    pub async fn start(config: RouterConfig) -> anyhow::Result<Server> {
         let tls = TlsMaterial::load(&config.tls)?;
-        let client = MetaClient::new(
-            &config.metad,
-            &tls,
-            &config.grpc,
-            MetaClientConfig::default(),
-        )?;
-        let updates = client.watch(0, &config.name);
-        Server::assemble(config, tls, updates).await
+        let metad = MetaClient::new(&config.metad, &tls, &config.grpc, Default::default())?;
+        let updates = metad.watch(0, &config.name);
+        Server::start_with(config, tls, updates).await
     }
 
-    /// As `start`, with the updates of metad from elsewhere.
+    /// Like `start`, with loaded certificates and with `updates` in place of metad's watch.
     pub async fn start_with(
-        config: Config,
-        updates: impl Stream<Item = MetaUpdate> + Send + 'static,
-    ) -> anyhow::Result<Server> {
-        let tls = TlsMaterial::load(&config.tls)?;
-        Server::assemble(config, tls, updates).await
-    }
-
-    async fn assemble(
-        config: Config,
+        config: RouterConfig,
         tls: TlsMaterial,
-        updates: impl Stream<Item = MetaUpdate> + Send + 'static,
+        updates: impl Stream<Item = MetaUpdate> + Send + Unpin + 'static,
     ) -> anyhow::Result<Server> {
         config.validate()?;
-        let endpoint = quic::endpoint(config.listen, &tls, &config.quic)?;
-        let upstream = quic::client_endpoint(&tls, &config.quic)?;
-        let tail_upstream = quic::client_endpoint(
-            &tls,
-            &config
-                .quic
-                .with_streams_apart(config.limits.tail_window_bytes),
-        )?;
+        let RouterConfig { quic, limits, .. } = &config;
+        let endpoint = quic::endpoint(config.listen, &tls, quic)?;
+        let tail_quic = quic.with_independent_streams(limits.tail_window_bytes);
         let registry = Registry::new("router");
-        CertWatch::start(&tls, &config.tls).show(&registry);
-        let context = Arc::new(Context {
-            name: config.name,
-            tail_places: Semaphore::new(config.limits.tails),
-            limits: config.limits,
+        let router = Arc::new(Router {
+            name: config.name.clone(),
+            limits: limits.clone(),
             clock: Clock::new(),
-            picture: Picture::new(),
-            nodes: Nodes::new(upstream),
-            tail_nodes: Nodes::new(tail_upstream),
-            counters: Counters::new(&registry),
-            stop: CancellationToken::new(),
-            streams: TaskTracker::new(),
-            quic: config.quic,
+            metadata: Default::default(),
+            ranges: Default::default(),
+            nodes: NodeConnections::new(quic::client_endpoint(&tls, quic)?, &config),
+            tail_nodes: NodeConnections::new(quic::client_endpoint(&tls, &tail_quic)?, &config),
+            tail_permits: Semaphore::new(limits.tails),
+            metrics: RouterMetrics::new(&registry),
+            errors: ErrorMetrics {
+                registry: registry.clone(),
+                logged_peers: Default::default(),
+            },
+            stop: Default::default(),
+            streams: Default::default(),
         });
-        let ranges = Arc::new(Ranges::default());
-        refresh_gauges(&registry, &ranges);
-        let acceptor = Acceptor::new(endpoint.clone(), context.quic.handshake_timeout());
+        let acceptor = Acceptor::new(endpoint.clone(), quic.handshake_timeout());
         acceptor.failures().show(&registry);
+        CertWatch::start(&tls, &config.tls).show(&registry);
+        // The router owns the registry, so the registry must not own the router.
+        let weak = Arc::downgrade(&router);
+        registry.on_scrape(move || weak.upgrade().iter().for_each(refresh_gauges));
+        let shown = router.clone();
         let metrics =
-            serve_metrics(config.metrics_listen, registry, status(&context, &ranges)).await?;
-        let door = Door {
-            context: Arc::clone(&context),
-            ranges: Arc::clone(&ranges),
-        };
-        let follower = Arc::clone(&context);
-        let (sweeper, swept) = (Arc::clone(&context), Arc::clone(&ranges));
-        let tasks = vec![
-            tokio::spawn(async move {
-                follower
-                    .picture
-                    .follow(updates, &follower.counters, &follower.stop)
-                    .await
-            }),
-            tokio::spawn(nodes::follow(Arc::clone(&context))),
-            tokio::spawn(accept_loop(acceptor, door)),
-            tokio::spawn(async move { swept.sweep(&sweeper).await }),
-        ];
+            serve_metrics(config.metrics_listen, registry, move || status(&shown)).await?;
+
+        let mut tasks = JoinSet::new();
+        tasks.spawn(apply_updates(router.clone(), updates));
+        tasks.spawn(accept_loop(acceptor, router.clone()));
+        let (swept, idle) = (router.clone(), Duration::from_millis(limits.range_idle_ms));
+        tasks.spawn(async move { swept.ranges.sweep(idle).await });
         tracing::info!(listen = %endpoint.local_addr()?, metrics = %metrics.local_addr(), "ready");
         Ok(Server {
-            context,
-            ranges,
+            router,
             endpoint,
             tasks,
             metrics,
         })
     }
 
-    /// Where it listens: the port, where 0 was asked for.
+    /// Returns the bound address for clients.
     pub fn local_addr(&self) -> std::io::Result<SocketAddr> {
         self.endpoint.local_addr()
     }
 
-    /// Where `/metrics` and `/status` are.
+    /// Returns the bound address of `/metrics` and `/status`.
     pub fn metrics_addr(&self) -> SocketAddr {
         self.metrics.local_addr()
     }
 
-    /// Takes no new clients, lets appends in flight be answered for a while, closes.
-    pub async fn shutdown(self) {
-        self.context.stop.cancel();
-        self.context.streams.close();
-        let drain = Duration::from_millis(self.context.limits.drain_ms);
-        if tokio::time::timeout(drain, self.context.streams.wait())
-            .await
-            .is_err()
-        {
-            let left = self.context.streams.len();
-            tracing::info!(
-                left,
-                "some streams did not end in time; their clients go on elsewhere"
-            );
+    /// Stops taking clients and appends, waits up to `limits.drain_ms` for the outstanding answers,
+    /// and closes all connections.
+    pub async fn shutdown(mut self) {
+        let router = &self.router;
+        router.stop.cancel();
+        self.tasks.shutdown().await;
+        router.streams.close();
+        let drain = Duration::from_millis(router.limits.drain_ms);
+        let drained = tokio::time::timeout(drain, router.streams.wait()).await;
+        if drained.is_err() {
+            let streams = router.streams.len();
+            tracing::info!(streams, "closing streams that did not drain in time");
         }
-        self.ranges.close();
-        self.context.nodes.close();
-        self.context.tail_nodes.close();
+        router.ranges.close_if(|_| true);
+        router.nodes.close();
+        router.tail_nodes.close();
         self.endpoint.close(quic::code::SHUTDOWN, b"router stops");
-        for task in self.tasks {
-            if let Err(error) = task.await {
-                tracing::error!(%error, "a task did not end well");
-            }
+    }
+}
+
+async fn apply_updates(router: Arc<Router>, mut updates: impl Stream<Item = MetaUpdate> + Unpin) {
+    while let Some(update) = updates.next().await {
+        let changes = router.metadata.apply(update, &router.metrics);
+        if changes.nodes {
+            router.nodes.update(&router);
+            router.tail_nodes.update(&router);
         }
+        router.metadata.notify(&changes);
     }
 }
 
-fn refresh_gauges(registry: &Registry, ranges: &Arc<Ranges>) {
-    let ranges = Arc::downgrade(ranges);
-    let warm = registry.gauge("warm_streams", "Append streams open to candidates");
-    let upstreams = registry.gauge("upstreams", "Append streams to segd");
-    let batches = registry.gauge("inflight_batches", "Appends not answered yet");
-    let bytes = registry.gauge("inflight_bytes", "Their bytes");
-    registry.on_scrape(move || {
-        let Some(ranges) = ranges.upgrade() else {
-            return;
-        };
-        let all = ranges.status();
-        warm.set(all.iter().map(|range| range.warm_streams as i64).sum());
-        upstreams.set(all.iter().map(|range| range.upstreams as i64).sum());
-        batches.set(all.iter().map(|range| range.inflight_batches as i64).sum());
-        bytes.set(all.iter().map(|range| range.inflight_bytes as i64).sum());
+fn refresh_gauges(router: &Arc<Router>) {
+    let (metrics, ranges) = (&router.metrics, router.ranges.status());
+    let sum = |count: fn(&RangeStatus) -> usize| ranges.iter().map(count).sum::<usize>() as i64;
+    metrics.ranges.set(ranges.len() as i64);
+    metrics.warm_streams.set(sum(|range| range.warm_streams));
+    metrics.upstreams.set(sum(|range| range.upstreams));
+    metrics
+        .inflight_batches
+        .set(sum(|range| range.inflight_batches));
+    metrics
+        .inflight_bytes
+        .set(sum(|range| range.inflight_bytes));
+    let links = [router.nodes.status(), router.tail_nodes.status()];
+    let connected = links.iter().flatten().filter(|link| link.connected);
+    metrics.segd_connections.set(connected.count() as i64);
+}
+
+/// Returns the JSON document of `/status`.
+fn status(router: &Router) -> String {
+    let meta_version = router.metadata.read().version();
+    let status = json!({
+        "name": router.name,
+        "meta_version": meta_version,
+        "nodes": router.nodes.status(),
+        "ranges": router.ranges.status(),
+        "tails": router.metrics.tails.get(),
     });
-}
-
-fn status(
-    context: &Arc<Context>,
-    ranges: &Arc<Ranges>,
-) -> impl Fn() -> String + Send + Sync + 'static {
-    let (context, ranges) = (Arc::downgrade(context), Arc::downgrade(ranges));
-    move || {
-        let (Some(context), Some(ranges)) = (context.upgrade(), ranges.upgrade()) else {
-            return json!({ "state": "stopping" }).to_string();
-        };
-        let nodes: Vec<_> = context.nodes.status();
-        let nodes: Vec<_> = nodes
-            .into_iter()
-            .map(
-                |(id, name, connected)| json!({ "id": id.0, "name": name, "connected": connected }),
-            )
-            .collect();
-        let ranges: Vec<_> = ranges
-            .status()
-            .into_iter()
-            .map(|range| {
-                json!({
-                    "range": range.range.0,
-                    "head": range.head.map(|head| head.0),
-                    "clients": range.clients,
-                    "inflight_batches": range.inflight_batches,
-                    "inflight_bytes": range.inflight_bytes,
-                    "upstreams": range.upstreams,
-                    "warm_streams": range.warm_streams,
-                })
-            })
-            .collect();
-        let meta_version = context.picture.read().version();
-        json!({
-            "name": context.name,
-            "meta_version": meta_version,
-            "nodes": nodes,
-            "ranges": ranges,
-            "tails": context.counters.tails.get(),
-        })
-        .to_string()
-    }
+    status.to_string()
 }

@@ -1,85 +1,54 @@
-//! Spans of one range at this router: of the rolls it comes over, and of sampled appends.
+//! Records the router's spans in the traces of rolls and of sampled appends.
 
-use router_core::producer::ClientStream;
-use seam_transport::telemetry::{OpenSpan, Step};
+use router_core::forwarder::{ClientAppend, ClientStream};
+use seam_transport::telemetry::OpenSpan;
 use seam_wire::{SegmentId, TraceContext};
 use std::collections::HashMap;
-use std::time::Instant;
+use tokio::time::Instant;
 
-/// Sampled appends that may be open at once; beyond it no more are followed.
+/// The most open append spans of one range. Further appends get no span from the router.
 const MAX_OPEN: usize = 4096;
 
+/// The spans of a range's unanswered sampled appends, by client and position on its stream.
 #[derive(Default)]
-pub struct Traces {
-    appends: HashMap<(ClientStream, u64), OpenSpan>,
-    /// What the next answer to a client carries: it is the first out of a successor.
-    pub first_ack: Option<TraceContext>,
-}
+pub struct AppendSpans(HashMap<(ClientStream, u64), OpenSpan>);
 
-impl Traces {
-    /// A sampled append goes on under a span of this router.
-    pub fn append(
-        &mut self,
-        client: ClientStream,
-        seq: u64,
-        trace: Option<TraceContext>,
-    ) -> Option<TraceContext> {
-        let trace = trace?;
-        if self.appends.len() >= MAX_OPEN {
-            return Some(trace);
+impl AppendSpans {
+    /// Starts a span for a sampled append, and makes it the parent that the append carries to segd.
+    pub fn begin(&mut self, append: &mut ClientAppend) {
+        if let Some(trace) = &mut append.trace
+            && self.0.len() < MAX_OPEN
+            && let Some(span) = OpenSpan::child("router.append", trace, Instant::now().into_std())
+        {
+            *trace = span.context();
+            self.0.insert((append.client, append.seq), span);
         }
-        let Some(span) = OpenSpan::child("router.append", &trace, Instant::now()) else {
-            return Some(trace);
-        };
-        let context = span.context();
-        self.appends.insert((client, seq), span);
-        Some(context)
     }
 
-    pub fn answered(&mut self, client: ClientStream, seq: u64) {
-        if let Some(span) = self.appends.remove(&(client, seq)) {
+    /// Ends the span of an answered append, if it has one.
+    pub fn end(&mut self, client: ClientStream, seq: u64) {
+        if let Some(span) = self.0.remove(&(client, seq)) {
             span.end();
         }
     }
 
-    pub fn gone(&mut self, client: ClientStream) {
-        self.appends.retain(|(of, _), _| *of != client);
+    /// Ends all spans of a client that has left.
+    pub fn end_all(&mut self, client: ClientStream) {
+        self.0.retain(|(owner, _), _| *owner != client);
     }
 }
 
-/// A stream to a successor, from its dialing on.
-#[derive(Clone, Copy)]
-pub struct Ahead {
-    pub trace: TraceContext,
-    pub since: Instant,
-}
-
-impl Ahead {
-    pub fn now(trace: TraceContext) -> Ahead {
-        Ahead {
-            trace,
-            since: Instant::now(),
-        }
-    }
-
-    /// The successor's primary took the stream.
-    pub fn opened(&self, name: &'static str, segment: SegmentId) {
-        record(name, &self.trace, self.since, segment);
-    }
-}
-
-/// A step that ends now; its context, for what hangs below it.
-pub fn record(
+/// Records a span about `segment` from `since` until now, and returns its context. Records nothing
+/// and returns `None` without a sampled `parent`.
+pub fn record_span(
     name: &'static str,
-    trace: &TraceContext,
-    from: Instant,
+    parent: Option<TraceContext>,
+    since: Instant,
     segment: SegmentId,
 ) -> Option<TraceContext> {
-    Step {
-        name,
-        parent: trace,
-        from,
-        to: Instant::now(),
-    }
-    .record(&[("segment", &segment)])
+    let mut span = OpenSpan::child(name, &parent?, since.into_std())?;
+    let context = span.context();
+    span.attribute("segment", segment);
+    span.end();
+    Some(context)
 }

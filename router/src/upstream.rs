@@ -1,121 +1,123 @@
-//! An append stream to one segment's primary: opened, written from a queue, its answers brought to
-//! the range.
+//! Runs an upstream: the append stream from one range of this router to a segment's primary.
 
-use crate::range::Range;
-use router_core::producer::{Input, UpstreamId};
-use seam_transport::stream::{FrameReader, FrameSender, WriterLimits, open_bi, spawn_writer_with};
-use seam_wire::error::{ErrorCode, WireError};
+use crate::offsets::ReplicaAddress;
+use crate::range::ActiveRange;
+use crate::router::unavailable;
+use crate::traces::record_span;
+use router_core::forwarder::{Input, UpstreamId};
+use seam_transport::stream::{FrameSender, StreamError, WriterLimits, spawn_writer_with};
+use seam_wire::WireError;
 use seam_wire::frame::Frame;
 use seam_wire::msg::{FromSegd, ToSegd};
-use seam_wire::{NodeId, SegmentId};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::Instant;
+use tokio_util::task::AbortOnDropHandle;
 
-/// A primary that stops the stream says why on the other half: this long it is waited for.
-const LAST_WORD: Duration = Duration::from_secs(2);
-/// What a frame takes beside its batch, at most.
+/// How long a primary that stops reading the stream may take to send the reason.
+const REASON_TIMEOUT: Duration = Duration::from_secs(2);
+/// An upper bound on the bytes that a frame adds to its batch.
 const FRAME_OVERHEAD_BYTES: usize = 256;
 
-/// Where sends go: a queue until the stream stands.
-pub enum Pipe {
-    Opening(Vec<Frame<ToSegd>>),
-    Open(FrameSender<ToSegd>),
+/// The sending end of an upstream. Dropping it closes the stream.
+pub struct UpstreamSender {
+    /// `None` until the stream is open.
+    sender: Option<FrameSender<ToSegd>>,
+    /// The frames that wait for the stream to open.
+    backlog: Vec<Frame<ToSegd>>,
+    /// When the first append was sent. The span `router.first_ack` starts then.
+    pub first_sent: Option<Instant>,
+    /// Opens the stream and passes its answers to the range.
+    _reader: AbortOnDropHandle<()>,
 }
 
-impl Pipe {
-    /// Never waits: what is in flight is bounded by the range, and the queue holds all of it. A
-    /// stream that is over loses the frame; its end is told by its reader.
+impl UpstreamSender {
+    /// Spawns the task that opens a stream to `primary` and reports to `range` under the id `up`.
+    pub fn open(range: Arc<ActiveRange>, up: UpstreamId, primary: ReplicaAddress) -> Self {
+        let reader = tokio::spawn(async move {
+            if let Err(error) = read_answers(&range, up, primary).await {
+                let ReplicaAddress { segment, node, .. } = primary;
+                tracing::debug!(%segment, %node, %error, "an append stream broke");
+            }
+            range.step(Input::UpstreamBroken { up }, None);
+        });
+        UpstreamSender {
+            sender: None,
+            backlog: Vec::new(),
+            first_sent: None,
+            _reader: AbortOnDropHandle::new(reader),
+        }
+    }
+
+    /// Queues a frame without waiting: the queue holds all that the range may have in flight. A
+    /// broken stream drops the frame, and its reader reports the break.
     pub fn send(&mut self, frame: Frame<ToSegd>) {
-        match self {
-            Pipe::Opening(waiting) => waiting.push(frame),
-            Pipe::Open(sender) => {
-                let _ = sender.try_send(frame);
-            }
+        self.first_sent.get_or_insert_with(Instant::now);
+        match &self.sender {
+            Some(sender) => drop(sender.try_send(frame)),
+            None => self.backlog.push(frame),
         }
     }
 
-    /// The stream stands: what waited goes first.
-    pub fn open(&mut self, sender: FrameSender<ToSegd>) {
-        if let Pipe::Opening(waiting) = std::mem::replace(self, Pipe::Open(sender)) {
-            for frame in waiting {
-                self.send(frame);
-            }
+    /// Takes the opened stream and sends the backlog on it.
+    fn attach(&mut self, sender: FrameSender<ToSegd>) {
+        self.sender = Some(sender);
+        for frame in std::mem::take(&mut self.backlog) {
+            self.send(frame);
         }
     }
 }
 
-/// Runs the stream to its end and tells the range. Aborted when the range closes it.
-pub async fn run(range: Arc<Range>, up: UpstreamId, segment: SegmentId, node: NodeId) {
-    if let Err(error) = carry(&range, up, segment, node).await {
-        tracing::debug!(range = %range.id, %segment, %node, %error, "an append stream is over");
-    }
-    range.feed(Input::UpstreamBroken { up });
-}
-
-async fn carry(
-    range: &Arc<Range>,
+async fn read_answers(
+    range: &Arc<ActiveRange>,
     up: UpstreamId,
-    segment: SegmentId,
-    node: NodeId,
+    primary: ReplicaAddress,
 ) -> Result<(), WireError> {
-    let context = &range.context;
-    let broken =
-        |why: &dyn std::fmt::Display| WireError::retry(ErrorCode::Unavailable, why.to_string());
-    let connection = context
-        .nodes
-        .connection(node, context.limits.node_wait())
-        .await?;
-    let (send, recv) = open_bi(&connection, context.quic.open_timeout())
-        .await
-        .map_err(|error| broken(&error))?;
-    let limits = &context.limits;
-    let frames = limits.range_inflight_batches + 1;
-    let bytes =
-        limits.range_inflight_bytes.max(limits.max_batch_bytes) + frames * FRAME_OVERHEAD_BYTES;
-    let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
-    let sender = spawn_writer_with::<ToSegd>(
-        send,
-        WriterLimits {
-            frames: frames + 1,
-            bytes,
-        },
-    );
-    let hello = Frame::new(ToSegd::AppendOpen)
-        .range(range.id)
-        .segment(segment);
-    sender.send(hello).await.map_err(|error| broken(&error))?;
-    range.attach(up, sender.clone());
-    let mut reader = FrameReader::new(recv);
-    let mut last_word = None;
+    let (router, limits, segment) = (&range.router, &range.router.limits, primary.segment);
+    let (opened_at, roll_trace) = (Instant::now(), router.metadata.read().roll_trace(segment));
+    let (send, mut reader) = router.nodes.open(primary.node).await?;
+    let frames = limits.range_inflight_batches + 2;
+    let bytes = limits.range_inflight_bytes.max(limits.max_batch_bytes);
+    let bytes = u32::try_from(bytes + frames * FRAME_OVERHEAD_BYTES).unwrap_or(u32::MAX);
+    let sender = spawn_writer_with(send, WriterLimits { frames, bytes });
+    let request = primary.frame(ToSegd::AppendOpen);
+    sender.send(request).await.map_err(unavailable)?;
+    range.with_upstream(up, |upstream| upstream.attach(sender.clone()));
+    let mut stopped = std::pin::pin!(async {
+        sender.closed().await;
+        tokio::time::sleep(REASON_TIMEOUT).await;
+    });
+    let mut moved = false;
     loop {
         let read = tokio::select! {
             biased;
             read = reader.read::<FromSegd>() => read,
-            _ = sender.closed(), if last_word.is_none() => {
-                last_word = Some(tokio::time::Instant::now() + LAST_WORD);
-                continue;
-            }
-            () = seam_transport::clock::sleep_until(last_word), if last_word.is_some() => {
-                // After `Moved` the stream is stopped and goes on acking: then silence is no fault.
-                if range.awaits_word(up) {
-                    context.counters.stopped_without_moved.inc();
-                    return Err(broken(&"stopped by the primary without a reason"));
-                }
-                last_word = Some(tokio::time::Instant::now() + LAST_WORD);
-                continue;
+            // After `Moved` the primary stops reading but still sends acks.
+            () = &mut stopped, if !moved => {
+                router.metrics.stopped_without_moved.inc();
+                return Err(unavailable("the primary stopped the stream without a reason"));
             }
         };
-        match read {
-            Ok(Some(frame)) => range.from_segd(up, frame),
-            Ok(None) => return Err(broken(&"ended by the primary")),
-            Err(error) => {
-                if matches!(error, seam_transport::stream::StreamError::Frame(_)) {
-                    context
-                        .counters
-                        .bad_frame(&node.to_string(), "segd", &error);
-                }
-                return Err(broken(&error));
-            }
+        if let Err(error @ StreamError::Frame(_)) = &read {
+            let peer = primary.node.to_string();
+            router.errors.bad_frame(&peer, "segd", error);
+        }
+        let Some(Frame { msg, trace, .. }) = read.map_err(unavailable)? else {
+            return Ok(());
+        };
+        let (arrived, is_move) = (Instant::now(), matches!(msg, FromSegd::Moved { .. }));
+        let mut ack_trace = None;
+        if msg == FromSegd::AppendOpened {
+            record_span("router.open_successor", roll_trace, opened_at, segment);
+        } else if trace.is_some() && matches!(msg, FromSegd::AppendAck { .. }) {
+            let sent = range.with_upstream(up, |upstream| upstream.first_sent);
+            let since = sent.flatten().unwrap_or(arrived);
+            ack_trace = record_span("router.first_ack", trace, since, segment);
+        }
+        range.step(Input::FromSegd { up, msg }, ack_trace);
+        if is_move {
+            moved = true;
+            record_span("router.moved", trace, arrived, segment);
         }
     }
 }

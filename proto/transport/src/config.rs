@@ -1,4 +1,4 @@
-//! Settings files: TOML, with errors that name the file, the place and the remedy.
+//! Loads TOML settings files. Errors name the file, the line and the remedy.
 
 use serde::de::DeserializeOwned;
 use std::io;
@@ -8,9 +8,10 @@ use thiserror::Error;
 /// A settings file that cannot be used.
 #[derive(Debug, Error)]
 pub enum ConfigError {
-    #[error("cannot read {}: {source}; check the path given with --config and its permissions", .path.display())]
+    #[error("cannot read {path}: {source}; check the path given with --config and its permissions")]
     Read { path: PathBuf, source: io::Error },
-    #[error("{}:{line}:{column}: {detail}; correct this line and start again", .path.display())]
+    /// The text is not valid TOML or does not fit the settings. Line and column count from 1.
+    #[error("{path}:{line}:{column}: {detail}; correct this line and start again")]
     Parse {
         path: PathBuf,
         line: usize,
@@ -19,8 +20,8 @@ pub enum ConfigError {
     },
 }
 
-/// Reads `path` as a `T`. Types should refuse unknown fields, so that a misspelt setting is told
-/// and not ignored.
+/// Reads the file at `path` as a `T`. `T` should deny unknown fields, so that a misspelt setting is
+/// an error.
 pub fn load_toml<T: DeserializeOwned>(path: impl AsRef<Path>) -> Result<T, ConfigError> {
     let path = path.as_ref();
     let text = std::fs::read_to_string(path).map_err(|source| ConfigError::Read {
@@ -38,7 +39,7 @@ pub fn load_toml<T: DeserializeOwned>(path: impl AsRef<Path>) -> Result<T, Confi
     })
 }
 
-/// Line and column of a byte, both from 1; the column counts characters.
+/// Returns the line and the column of a byte, both from 1. The column counts characters.
 fn position(text: &str, byte: usize) -> (usize, usize) {
     let before = text.get(..byte).unwrap_or(text);
     let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);

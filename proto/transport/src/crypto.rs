@@ -1,13 +1,13 @@
-//! The one TLS crypto provider of the product: ring, AES-128-GCM first.
+//! The one TLS crypto provider of all programs: ring.
 //!
-//! Every rustls configuration is built with `provider()`, never with the process default, so that a
-//! dependency which brings a second provider into the graph cannot make a builder panic.
+//! Every rustls configuration names `provider()` explicitly. rustls would panic on choosing a
+//! default if a dependency brought in a second provider.
 
 use rustls::crypto::{CryptoProvider, ring};
 use std::sync::{Arc, OnceLock};
 
-/// The provider: TLS 1.3 suites only, AES-128-GCM preferred (QUIC requires it, and it is the
-/// cheapest per byte).
+/// Returns the provider. It has only TLS 1.3 suites and prefers AES-128-GCM, which QUIC requires
+/// and which costs least per byte.
 pub fn provider() -> Arc<CryptoProvider> {
     static PROVIDER: OnceLock<Arc<CryptoProvider>> = OnceLock::new();
     Arc::clone(PROVIDER.get_or_init(|| {
@@ -23,8 +23,7 @@ pub fn provider() -> Arc<CryptoProvider> {
     }))
 }
 
-/// Makes `provider()` the process default, for libraries that ask for one. Call it first in `main`;
-/// calling it again is harmless: the first default stays.
+/// Makes `provider()` the process default, for libraries that use it. Later calls do nothing.
 pub fn install_default() {
     let _ = CryptoProvider::install_default(CryptoProvider::clone(&provider()));
 }

@@ -1,18 +1,12 @@
-//! Open files: a node holds a few for each segment that is written, metad and the relay one or two
-//! for each connection.
+//! Raises the limit of open files. A service needs some for each open segment and connection.
 
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use rustix::process::{Resource, getrlimit, setrlimit};
 
-/// As many as the system lets this process have. Best effort: what needs one more says so.
+/// Raises the soft limit of open files to the hard limit. A failure is only logged.
 pub fn raise_limit() {
-    let limit = getrlimit(Resource::Nofile);
-    if let Err(error) = setrlimit(
-        Resource::Nofile,
-        Rlimit {
-            current: limit.maximum,
-            maximum: limit.maximum,
-        },
-    ) {
+    let mut limit = getrlimit(Resource::Nofile);
+    limit.current = limit.maximum;
+    if let Err(error) = setrlimit(Resource::Nofile, limit) {
         tracing::warn!(%error, "cannot raise the limit of open files");
     }
 }

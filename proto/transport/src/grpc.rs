@@ -1,8 +1,8 @@
-//! gRPC over mutual TLS: our own acceptor in front of tonic, so that certificates can be reloaded
-//! and every request carries the verified identity of its sender.
+//! gRPC over mutual TLS. This module does the TLS for tonic, so that certificates can be reloaded
+//! and every request carries its sender's verified identity.
 //!
-//! Generated clients and servers have a decode limit of 4 MiB of their own: give them
-//! `.max_decoding_message_size(MAX_MESSAGE_BYTES)`, both sides.
+//! Generated clients and servers decode at most 4 MiB by default. Set
+//! `.max_decoding_message_size(MAX_MESSAGE_BYTES)` on both sides.
 
 mod accept;
 mod client;

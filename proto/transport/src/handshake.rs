@@ -1,5 +1,5 @@
-//! Failed handshakes: counted always, logged once per peer address and minute, so that a broken
-//! peer that dials in a loop neither fills the log nor goes unseen.
+//! Counts failed TLS handshakes, and logs one per peer address and minute. A broken peer that dials
+//! in a loop is thus visible but cannot fill the log.
 
 use crate::metrics::Registry;
 use parking_lot::Mutex;
@@ -11,33 +11,33 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 const LOG_EVERY: Duration = Duration::from_secs(60);
-/// Addresses remembered at a time; beyond it the memory starts anew.
+/// The most addresses in `last_logged`. The map is cleared when it is full.
 const MAX_PEERS: usize = 1024;
 
-/// The failures of one listener.
+/// The failed handshakes of one listener.
 #[derive(Debug, Default)]
 pub struct HandshakeFailures {
     count: AtomicU64,
+    /// When a failure of each address was last logged.
     last_logged: Mutex<HashMap<IpAddr, Instant>>,
 }
 
 impl HandshakeFailures {
-    /// Failures since the listener started.
+    /// Returns the number of failures since the listener started.
     pub fn count(&self) -> u64 {
         self.count.load(Ordering::Relaxed)
     }
 
-    /// Shows the count as `handshake_failures_total`. Once per registry.
+    /// Exports the count as the metric `handshake_failures_total`. Call it once per registry.
     pub fn show(self: Arc<Self>, registry: &Registry) {
-        let shown = registry.counter(
-            "handshake_failures",
-            "Peers turned away: no certificate, or none of our CA",
-        );
+        let shown = registry.counter("handshake_failures", "Incoming TLS handshakes that failed");
         registry.on_scrape(move || {
             shown.inc_by(self.count().saturating_sub(shown.get()));
         });
     }
 
+    /// Counts a failure, and logs it unless `peer` was logged within the last minute. `listener`
+    /// names the protocol.
     pub(crate) fn record(&self, listener: &'static str, peer: IpAddr, error: &dyn Display) {
         self.count.fetch_add(1, Ordering::Relaxed);
         if self.should_log(peer, Instant::now()) {
@@ -52,10 +52,7 @@ impl HandshakeFailures {
 
     fn should_log(&self, peer: IpAddr, now: Instant) -> bool {
         let mut last = self.last_logged.lock();
-        if last
-            .get(&peer)
-            .is_some_and(|at| now.duration_since(*at) < LOG_EVERY)
-        {
+        if last.get(&peer).is_some_and(|at| now - *at < LOG_EVERY) {
             return false;
         }
         if last.len() >= MAX_PEERS {

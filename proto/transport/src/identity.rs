@@ -1,17 +1,16 @@
-//! Who a peer is: a name and a role, read from the certificate it proved to hold.
+//! Reads a peer's name and role from its verified certificate.
 //!
-//! A certificate carries both as DNS subject alternative names: its own name (`segd-3`) and its
-//! role (`segd`). Nothing a request says of its sender is trusted; only this is.
+//! The certificate carries both as DNS subject alternative names, such as `segd-3` and `segd`. The
+//! services trust nothing else about who sent a request.
 
 use rustls_pki_types::CertificateDer;
 use serde::{Deserialize, Serialize};
 use std::fmt;
-use std::str::FromStr;
 use std::sync::Arc;
 use thiserror::Error;
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
-/// What a process is allowed to be.
+/// The kind of a process. It determines which requests the process may make.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
@@ -24,8 +23,12 @@ pub enum Role {
 impl Role {
     pub const ALL: [Role; 4] = [Role::Metad, Role::Segd, Role::Router, Role::Client];
 
-    /// The role as it stands in a certificate, and the server name that any process of the role
-    /// answers to.
+    /// Returns the role whose DNS name is `name`, if there is one.
+    pub fn named(name: &str) -> Option<Role> {
+        Role::ALL.into_iter().find(|role| role.as_str() == name)
+    }
+
+    /// Returns the role's DNS name. Clients may dial any process of the role under that name.
     pub fn as_str(self) -> &'static str {
         match self {
             Role::Metad => "metad",
@@ -42,25 +45,10 @@ impl fmt::Display for Role {
     }
 }
 
-impl FromStr for Role {
-    type Err = UnknownRole;
-
-    fn from_str(word: &str) -> Result<Self, Self::Err> {
-        Role::ALL
-            .into_iter()
-            .find(|role| role.as_str() == word)
-            .ok_or_else(|| UnknownRole(word.to_owned()))
-    }
-}
-
-/// A word that names no role.
-#[derive(Clone, Debug, PartialEq, Eq, Error)]
-#[error("{0:?} is not a role; use one of metad, segd, router, client")]
-pub struct UnknownRole(pub String);
-
-/// A verified peer. Cheap to clone.
+/// The holder of a certificate. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Identity {
+    /// The first DNS name that is neither the role nor `localhost`; else the role's name.
     pub name: Arc<str>,
     pub role: Role,
 }
@@ -71,15 +59,17 @@ impl fmt::Display for Identity {
     }
 }
 
-/// A certificate that says nothing useful of its holder.
+/// Why a certificate does not identify its holder.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum IdentityError {
     #[error("the peer showed no certificate; give it one signed by the cluster's CA")]
     NoCertificate,
     #[error("the certificate does not parse as X.509: {0}")]
     Unreadable(String),
+    /// The DNS names contain `found` roles, not exactly one.
     #[error(
-        "the certificate's DNS names {names:?} hold {found} roles; exactly one of metad, segd, router, client must be among them"
+        "the certificate's DNS names {names:?} hold {found} roles; exactly one of metad, segd, \
+         router, client must be among them"
     )]
     Role { names: Vec<String>, found: usize },
 }
@@ -89,7 +79,7 @@ impl Identity {
     /// signature and no date.
     pub fn from_certificate(cert: &CertificateDer<'_>) -> Result<Identity, IdentityError> {
         let names = dns_names(cert)?;
-        let mut roles: Vec<Role> = names.iter().filter_map(|name| name.parse().ok()).collect();
+        let mut roles: Vec<Role> = names.iter().filter_map(|name| Role::named(name)).collect();
         roles.sort_unstable();
         roles.dedup();
         let [role] = roles[..] else {
@@ -98,7 +88,6 @@ impl Identity {
                 names,
             });
         };
-        // A holder that has no name of its own goes by its role.
         let own = names
             .iter()
             .find(|name| *name != role.as_str() && *name != "localhost");
@@ -108,7 +97,7 @@ impl Identity {
         })
     }
 
-    /// Reads the identity of a peer from the chain a TLS session verified, leaf first.
+    /// Reads the identity from the first certificate of a chain that TLS has verified.
     pub fn from_chain(chain: Option<&[CertificateDer<'_>]>) -> Result<Identity, IdentityError> {
         let leaf = chain
             .and_then(<[_]>::first)

@@ -1,22 +1,15 @@
-//! How Seamlog processes talk: mutual TLS, QUIC streams of frames, gRPC, and what every process
-//! shows of itself.
+//! The plumbing that all Seamlog processes share. It makes no decision of the log's protocol.
 //!
-//! | module | what it is |
+//! | modules | purpose |
 //! | --- | --- |
-//! | `clock` | the monotonic clock whose ticks the cores take |
-//! | `crypto` | the one TLS crypto provider |
-//! | `descriptors` | the limit of open files |
-//! | `identity` | who a peer is, read from its verified certificate |
-//! | `pki` | a small certificate authority for development and tests |
-//! | `tls` | certificates from files to rustls configurations |
-//! | `net` | the sockets under all of it |
-//! | `quic` | endpoints, dialing, accepting |
-//! | `stream` | frames over QUIC streams |
-//! | `grpc` | tonic over mutual TLS |
-//! | `meta_client` | calls to the metadata cluster, its leader and its watch stream |
-//! | `metrics`, `telemetry`, `config` | `/metrics` and `/status`, logs and traces, settings files |
-//!
-//! No decision of the log's protocol is taken here, and nothing here knows a segment from a range.
+//! | `quic`, `stream` | QUIC connections, and frames over their streams |
+//! | `grpc`, `meta_client` | gRPC over mutual TLS, and the client of metad |
+//! | `tls`, `identity`, `crypto`, `handshake` | certificates, and who a peer is |
+//! | `pki` | a certificate authority for development and tests |
+//! | `net` | real or simulated sockets |
+//! | `runner`, `clock` | the loop around a pure core, and its time |
+//! | `service`, `config`, `descriptors` | the start of a service |
+//! | `metrics`, `telemetry` | `/metrics` and `/status`, logs and traces |
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
@@ -33,6 +26,7 @@ pub mod net;
 pub mod pki;
 pub mod quic;
 pub mod runner;
+pub mod service;
 pub mod stream;
 pub mod telemetry;
 pub mod tls;

@@ -1,10 +1,8 @@
-//! How segd, routers and the SDK talk to metad: any member is asked, the leader is found and
-//! remembered.
+//! The client with which segd, routers and the SDK talk to metad.
 //!
-//! Calls go to the leader, as last seen; a member that is not the leader says who is. A call has
-//! one deadline and a bounded number of attempts inside it. All calls of the control plane are
-//! idempotent, so one whose answer was lost is simply made again. [`MetaClient::watch`] follows the
-//! state by version, over the death of any member.
+//! A call goes to the last known leader, and any other member redirects it. Each call has one
+//! deadline and ends in an answer or a [`MetaError`]. All calls are idempotent, so the client
+//! repeats one whose answer was lost.
 
 mod call;
 mod config;
@@ -35,7 +33,7 @@ use std::sync::Arc;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 
-/// A client of the metadata cluster. Clones share connections and the knowledge of the leader.
+/// A client of the metadata cluster. Clones share the connections and the known leader.
 #[derive(Clone)]
 pub struct MetaClient {
     members: Arc<Members>,
@@ -54,33 +52,16 @@ fn admin(channel: Channel) -> AdminClient<Channel> {
         .max_encoding_message_size(MAX_MESSAGE_BYTES)
 }
 
-/// A request that carries the trace of whoever makes it.
+/// Wraps `message` in a request that carries the current span's trace context.
 fn traced<T>(message: T) -> Request<T> {
     let mut request = Request::new(message);
     inject(request.metadata_mut());
     request
 }
 
-macro_rules! calls {
-    ($($(#[$doc:meta])* $service:ident.$name:ident($request:ty) -> $response:ty;)*) => {$(
-        $(#[$doc])*
-        ///
-        /// # Errors
-        /// [`MetaError::Refused`] with the member's reason, or [`MetaError::Deadline`].
-        pub async fn $name(&self, request: $request) -> Result<$response, MetaError> {
-            self.call(stringify!($name), &request, |channel, request| async move {
-                $service(channel).$name(traced(request)).await
-            })
-            .await
-        }
-    )*};
-}
-
 impl MetaClient {
-    /// Prepares connections to `members`; none is made before it is used.
-    ///
-    /// # Errors
-    /// An address or a name that cannot be dialed, or no member at all.
+    /// Creates a client that connects on first use. Fails if `members` is empty, or has an invalid
+    /// address or name.
     pub fn new(
         members: &[MetaMember],
         tls: &TlsMaterial,
@@ -91,41 +72,42 @@ impl MetaClient {
         Ok(MetaClient { members, config })
     }
 
-    /// The leader's name, as last seen.
+    /// Returns the name of the last known leader.
     pub fn leader(&self) -> Option<String> {
         self.members.leader_name()
     }
 
-    calls! {
-        /// A node came up.
-        metadata.register(rpc::RegisterRequest) -> rpc::RegisterResponse;
-        /// The state of the member that answers: the leader where one is known.
-        admin.status(rpc::StatusRequest) -> rpc::StatusResponse;
+    /// Registers a segd node that has started.
+    pub async fn register(
+        &self,
+        request: rpc::RegisterRequest,
+    ) -> Result<rpc::RegisterResponse, MetaError> {
+        let attempt = |channel, body| async { metadata(channel).register(traced(body)).await };
+        self.call("register", &request, attempt).await
     }
 
-    /// Opens a session with the leader: `first` is its first heartbeat, whose answer is the next
-    /// thing to take.
-    ///
-    /// # Errors
-    /// [`MetaError::Refused`] with the member's reason, or [`MetaError::Deadline`].
+    /// Returns the status of the first member that answers, which is the leader if one is known.
+    pub async fn status(
+        &self,
+        request: rpc::StatusRequest,
+    ) -> Result<rpc::StatusResponse, MetaError> {
+        let attempt = |channel, body| async move { admin(channel).status(traced(body)).await };
+        self.call("status", &request, attempt).await
+    }
+
+    /// Opens a session with the leader and sends the heartbeat `first`. The caller must read its
+    /// answer next.
     pub async fn open_session(
         &self,
         first: rpc::HeartbeatRequest,
     ) -> Result<MetaSession, MetaError> {
-        let open = |channel: Channel, first| async move { session::open(channel, first).await };
-        let (beats, answers) = self.call("session", &first, open).await?;
-        Ok(MetaSession::new(
-            self.members.clone(),
-            self.config.attempt_timeout(),
-            beats,
-            answers,
-        ))
+        let (beats, answers) = self.call("session", &first, session::open).await?;
+        let (members, timeout) = (self.members.clone(), self.config.attempt_timeout());
+        Ok(MetaSession::new(members, timeout, beats, answers))
     }
 
-    /// Reports to the leader. `done == false`: try again later.
-    ///
-    /// # Errors
-    /// [`MetaError::Refused`] with the member's reason, or [`MetaError::Deadline`].
+    /// Sends a node's report to the leader. If the answer's `done` is false, the node must send the
+    /// report again later.
     pub async fn report(
         &self,
         node: NodeId,
@@ -194,15 +176,11 @@ impl MetaClient {
         }
     }
 
-    /// Follows the state: everything after `after_version`, or a snapshot first (`reset`) where
-    /// that is too old or 0. Never ends and never fails: it goes from member to member, and prefers
-    /// the leader, who knows first.
+    /// Streams all updates after `after_version`. The stream starts with a snapshot if that version
+    /// is 0 or too old. It never fails or ends, because it moves on to another member. `who` names
+    /// this process in metad's log.
     pub fn watch(&self, after_version: u64, who: &str) -> MetaWatch {
-        MetaWatch::start(
-            self.members.clone(),
-            self.config.clone(),
-            after_version,
-            who.to_owned(),
-        )
+        let (members, config) = (self.members.clone(), self.config.clone());
+        MetaWatch::start(members, config, after_version, who.to_owned())
     }
 }

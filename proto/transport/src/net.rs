@@ -1,5 +1,4 @@
-//! Sockets: those of the machine. In a simulator's build, those of the simulated network under the
-//! host that asks.
+//! Sockets: the operating system's, or with the feature `simulated` those of a simulated network.
 
 #[cfg(not(feature = "simulated"))]
 mod machine;

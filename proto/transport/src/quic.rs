@@ -1,8 +1,7 @@
-//! QUIC: endpoints, dialing, accepting, and who is at the other end. Frames over streams are in
-//! `crate::stream`.
+//! QUIC endpoints and connections. `crate::stream` sends frames over them.
 //!
-//! An endpoint drives all its UDP traffic from one task: give replication and clients an endpoint
-//! each. Connections are kept and shared; a handshake costs a millisecond, a stream nothing.
+//! One task drives all UDP traffic of an endpoint, so replication and clients should get an
+//! endpoint each. Keep and share connections: a handshake costs a millisecond, a stream nothing.
 
 mod accept;
 mod config;
@@ -18,23 +17,23 @@ use crate::identity::{Identity, IdentityError};
 use quinn::VarInt;
 use rustls_pki_types::CertificateDer;
 
-/// Why a connection or a stream was closed, as it travels in QUIC's application error codes.
+/// The QUIC application error codes that say why a connection or a stream was closed.
 pub mod code {
     use quinn::VarInt;
 
-    /// All is well.
+    /// The close is normal.
     pub const DONE: VarInt = VarInt::from_u32(0);
-    /// A frame did not parse; the stream is over, the connection is not.
+    /// A frame did not parse. Only its stream ends.
     pub const BAD_FRAME: VarInt = VarInt::from_u32(1);
-    /// The peer's certificate does not give it this right.
+    /// The peer's certificate does not permit the request.
     pub const NOT_AUTHORIZED: VarInt = VarInt::from_u32(2);
-    /// The process is going down.
+    /// The process is shutting down.
     pub const SHUTDOWN: VarInt = VarInt::from_u32(3);
-    /// The other side no longer wants what the stream carries.
+    /// The receiver no longer needs the stream's data.
     pub const CANCELLED: VarInt = VarInt::from_u32(4);
 }
 
-/// Who is at the other end, from its verified certificate.
+/// Returns the peer's identity from its verified certificate.
 pub fn peer_identity(connection: &quinn::Connection) -> Result<Identity, IdentityError> {
     let chain = connection
         .peer_identity()
@@ -42,8 +41,7 @@ pub fn peer_identity(connection: &quinn::Connection) -> Result<Identity, Identit
     Identity::from_chain(chain.as_ref().map(|certs| certs.as_slice()))
 }
 
-/// Closes with a reason for people. Undelivered data is dropped: where it matters, the last
-/// receiver closes.
+/// Closes the connection with a readable reason. Data that has not arrived yet is dropped.
 pub fn close(connection: &quinn::Connection, code: VarInt, reason: &str) {
     connection.close(code, reason.as_bytes());
 }

@@ -17,5 +17,5 @@ mod writer;
 pub use error::{StreamError, TrySendError};
 pub use open::{open_bi, open_uni};
 pub use reader::FrameReader;
-pub use sender::{FrameSender, WriterLimits, WriterStats, spawn_writer, spawn_writer_with};
+pub use sender::{FrameSender, WriterLimits, spawn_writer, spawn_writer_with};
 pub use writer::FrameWriter;

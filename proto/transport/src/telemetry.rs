@@ -1,18 +1,16 @@
-//! Logs to stderr, traces to an OpenTelemetry collector where one is named, and the trace context
-//! that travels in frames and gRPC metadata.
+//! Writes logs to stderr, exports traces to an OpenTelemetry collector, and passes trace contexts
+//! between processes. Spans cover batches and the steps of rolls, never single records.
 //!
 //! | variable | meaning |
 //! | --- | --- |
-//! | `SEAM_LOG`, else `RUST_LOG` | what is logged, as in `info,segd=debug`; default `info` |
-//! | `OTEL_EXPORTER_OTLP_ENDPOINT` | where spans go, as in `http://collector:4317`; unset: nowhere |
-//! | `OTEL_EXPORTER_OTLP_TRACES_ENDPOINT` | the same, of traces alone |
-//! | `OTEL_EXPORTER_OTLP_PROTOCOL` | `grpc`, if anything |
-//! | `OTEL_BSP_*` | how spans are gathered before they are sent |
-//! | `OTEL_SERVICE_NAME`, `OTEL_RESOURCE_ATTRIBUTES` | other names than the program's own (`segd`); more attributes |
-//! | `OTEL_TRACES_EXPORTER=none`, `OTEL_SDK_DISABLED=true` | nowhere after all |
-//! | `OTEL_TRACES_SAMPLER`, `OTEL_TRACES_SAMPLER_ARG` | which traces begin here; a parent's decision is kept |
-//!
-//! No span is made for a record, only for batches and steps of a roll.
+//! | `SEAM_LOG`, else `RUST_LOG` | log levels by module, as in `info,segd=debug`; default `info` |
+//! | `OTEL_EXPORTER_OTLP_ENDPOINT` | the collector, as in `http://host:4317`; unset: no export |
+//! | `OTEL_EXPORTER_OTLP_TRACES_ENDPOINT` | overrides the collector for traces |
+//! | `OTEL_EXPORTER_OTLP_PROTOCOL` | must be `grpc` or unset |
+//! | `OTEL_BSP_*` | how spans are batched |
+//! | `OTEL_SERVICE_NAME`, `OTEL_RESOURCE_ATTRIBUTES` | the service's name and further attributes |
+//! | `OTEL_TRACES_EXPORTER=none`, `OTEL_SDK_DISABLED=true` | switch the export off |
+//! | `OTEL_TRACES_SAMPLER`, `OTEL_TRACES_SAMPLER_ARG` | which new traces are sampled |
 
 mod context;
 mod init;

@@ -1,5 +1,5 @@
-//! Traces end to end: a context from another process, a span here, a collector there. One test,
-//! because logs and traces are set up once in a process.
+//! Tests that a span joins a remote parent and reaches a collector. This file has a single test,
+//! because a process can set up telemetry only once.
 
 #![allow(clippy::unwrap_used)]
 
@@ -22,7 +22,7 @@ async fn a_span_joins_its_remote_parent_and_reaches_the_collector() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let endpoint = format!("http://{}", listener.local_addr().unwrap());
     let store = Arc::clone(&received);
-    // An empty message and status 0: what a collector answers.
+    // A collector answers with an empty message and status 0.
     let export = any(async move |body: Bytes| {
         store.lock().push(body);
         (
@@ -63,7 +63,7 @@ async fn a_span_joins_its_remote_parent_and_reaches_the_collector() {
     assert_ne!(here.span_id, parent.span_id);
     assert_eq!(telemetry::extract(&metadata), Some(here));
 
-    // A parent that was not sampled: nothing is recorded, nothing travels.
+    // A child of an unsampled parent is neither recorded nor propagated.
     let quiet = tracing::info_span!("unsampled_step");
     telemetry::set_parent(&quiet, &TraceContext { flags: 0, ..parent });
     assert_eq!(quiet.in_scope(telemetry::current), None);

@@ -1,25 +1,24 @@
-//! What a router decides, without doing it: which segment is the head, what is in flight, where a
-//! tail goes on.
+//! The router's decisions: where appends go, and where each tail reads.
 //!
-//! | module | what it is |
-//! | --- | --- |
-//! | [`chain`] | the newest picture of topics, chains, candidates and nodes, built from metad's watch |
-//! | [`producer`] | appends of one range: order, hand-over at a move, resends, limits |
-//! | [`tail`] | one tail: dense delivery over boundaries, successors opened ahead |
+//! - [`chain`] holds the router's copy of the cluster's metadata.
+//! - [`forwarder`] sends the appends of one range to its head, in order, across rolls and failures.
+//! - [`tail`] delivers one client's records without gap or duplicate, across segments.
 //!
-//! No I/O, no clock, no randomness, no hash-map order: time comes in as a [`Tick`], effects go out
-//! as values. The shell carries them out and decides nothing. A router keeps no state that it
-//! cannot lose.
-//!
-//! Invariants asserted here: R2 and R6 (what a tail delivers is dense, in order, once), and of a
-//! producer: every append is answered exactly once, and goes to the log in the order of its client
-//! stream.
+//! This crate is a pure core: it does no I/O and reads no clock. All its state is in memory, and a
+//! router that restarts loses nothing that clients cannot send again.
 
 pub mod chain;
-pub mod producer;
+pub mod forwarder;
 pub mod tail;
 
 pub use chain::{Chains, Changes};
-pub use producer::{ProducerSettings, RangeProducer};
-pub use seam_wire::Tick;
-pub use tail::{Tail, TailSettings};
+pub use forwarder::{ForwarderSettings, RangeForwarder};
+pub use tail::{RelaySettings, TailRelay};
+
+/// The arguments of the `Machine` call in progress.
+struct Context<'a, Effect> {
+    now: seam_wire::Tick,
+    chains: &'a Chains,
+    /// The effects for the shell.
+    out: &'a mut Vec<Effect>,
+}

@@ -1,10 +1,11 @@
-//! The router over real connections: moves, breaks, hostile clients, slow readers.
+//! Tests a router over real QUIC connections, with a stand-in for segd.
 
 #![allow(clippy::unwrap_used)]
 
-mod doors;
-mod left;
+mod client;
 mod moves;
-mod paused;
+mod producers;
+mod readers;
+mod requests;
 mod segd;
 mod world;

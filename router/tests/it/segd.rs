@@ -1,347 +1,229 @@
-//! A stand-in for segd: speaks its side of the protocol over real QUIC with mutual TLS, and commits
-//! all it takes at once. All its nodes share one state, so that any of them serves any segment. It
-//! does not replicate, persist or recover.
+//! A stand-in for a segd node. It speaks the real protocol over QUIC, keeps its segments in memory
+//! and commits each batch at once.
 
 use bytes::Bytes;
-use parking_lot::Mutex;
-use quinn::{Connection, Endpoint, RecvStream, SendStream};
+use quinn::{Connection, RecvStream, SendStream};
+use seam_transport::TlsMaterial;
 use seam_transport::quic::{self, QuicConfig};
 use seam_transport::stream::{FrameReader, FrameWriter};
-use seam_transport::tls::TlsMaterial;
 use seam_wire::batch::{BatchHeader, stamped};
-use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::frame::Frame;
 use seam_wire::msg::{FromSegd, ToSegd};
 use seam_wire::{Offset, ProducerId, SegmentId};
-use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
-use std::sync::Arc;
+use std::collections::BTreeMap;
 use tokio::sync::watch;
 
-#[derive(Default)]
-struct Segment {
-    start: Option<u64>,
-    end: u64,
-    batches: Vec<Bytes>,
-    next: Option<u64>,
-    /// It takes appends but answers none.
-    silent: bool,
+#[derive(Clone, Default)]
+struct FakeSegment {
+    /// `None` for a candidate that is not begun.
+    start: Option<Offset>,
+    end: Offset,
+    /// The batches, each with the offset after its last record.
+    batches: Vec<(Offset, Bytes)>,
+    /// The successor, once the head has moved on.
+    next: Option<SegmentId>,
+    /// True once a router has opened an append stream to the segment.
+    dialed: bool,
 }
 
 #[derive(Default)]
-struct State {
-    segments: BTreeMap<u64, Segment>,
-    /// Where a producer's batches are, for its retries.
-    known: BTreeMap<(ProducerId, i32), u64>,
+struct FakeState {
+    segments: BTreeMap<u64, FakeSegment>,
+    /// The offset of each stored batch, by producer id, epoch and sequence.
+    stored: BTreeMap<(ProducerId, i16, i32), Offset>,
+    /// While true, the node stores appends and keeps their acks back.
+    withholds_acks: bool,
     tails_opened: u64,
-    /// So many of the tails opened first bring nothing more, and say nothing.
-    deaf: u64,
-    appends_opened: BTreeSet<u64>,
+    /// The first this many tails send nothing more.
+    frozen_tails: u64,
     connections: Vec<Connection>,
 }
 
-/// The state behind all stand-in nodes.
-#[derive(Clone)]
-pub struct Cluster {
-    state: Arc<Mutex<State>>,
-    changed: watch::Sender<u64>,
-}
+/// A handle to the node. Each change of its state wakes the tasks of all streams.
+#[derive(Clone, Default)]
+pub struct FakeNode(watch::Sender<FakeState>);
 
-impl Cluster {
-    pub fn new() -> Cluster {
-        Cluster {
-            state: Arc::default(),
-            changed: watch::Sender::new(0),
-        }
+impl FakeNode {
+    fn segment(&self, id: u64) -> FakeSegment {
+        self.0.borrow().segments[&id].clone()
     }
 
-    fn change<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
-        let out = change(&mut self.state.lock());
-        self.changed.send_modify(|version| *version += 1);
-        out
+    fn change(&self, id: u64, change: impl FnOnce(&mut FakeSegment)) {
+        self.0
+            .send_modify(|state| change(state.segments.entry(id).or_default()));
     }
 
-    /// A segment that is open (`start` known) or a candidate.
-    pub fn add(&self, segment: u64, start: Option<u64>) {
-        let end = start.unwrap_or(0);
-        self.change(|state| {
-            state.segments.insert(
-                segment,
-                Segment {
-                    start,
-                    end,
-                    ..Segment::default()
-                },
-            )
+    /// Opens segment `id` at offset `start`, or makes it a candidate with `None`.
+    pub fn add(&self, id: u64, start: Option<u64>) {
+        self.change(id, |segment| {
+            segment.start = start.map(Offset);
+            segment.end = segment.start.unwrap_or_default();
         });
     }
 
-    /// The head moves from `old` to `next`; returns the end.
+    /// Moves the head from `old` to `next`, and returns the end of `old`.
     pub fn switch(&self, old: u64, next: u64) -> u64 {
-        self.change(|state| {
-            let seg = state.segments.get_mut(&old).unwrap();
-            seg.next = Some(next);
-            let end = seg.end;
-            let successor = state.segments.get_mut(&next).unwrap();
-            successor.start = Some(end);
-            successor.end = end;
-            end
-        })
+        self.change(old, |segment| segment.next = Some(SegmentId(next)));
+        self.add(next, Some(self.end(old)));
+        self.end(old)
     }
 
-    pub fn silence(&self, segment: u64, silent: bool) {
-        self.change(|state| state.segments.get_mut(&segment).unwrap().silent = silent);
+    /// Starts to keep acks back, or sends those kept back.
+    pub fn withhold_acks(&self, withhold: bool) {
+        self.0.send_modify(|state| state.withholds_acks = withhold);
     }
 
-    pub fn end(&self, segment: u64) -> u64 {
-        self.state.lock().segments[&segment].end
+    /// Returns the offset after the last record of segment `id`.
+    pub fn end(&self, id: u64) -> u64 {
+        self.segment(id).end.0
     }
 
-    /// All connections of routers break.
+    /// Closes all connections from routers.
     pub fn cut(&self) {
-        for connection in std::mem::take(&mut self.state.lock().connections) {
-            quic::close(&connection, quic::code::SHUTDOWN, "cut by the test");
+        for connection in &self.0.borrow().connections {
+            quic::close(connection, quic::code::SHUTDOWN, "cut by the test");
         }
     }
 
+    /// Counts all tail streams that were ever opened.
     pub fn tails_opened(&self) -> u64 {
-        self.state.lock().tails_opened
+        self.0.borrow().tails_opened
     }
 
-    /// The tails there are bring nothing more; later ones do.
-    pub fn deafen_tails(&self) {
-        self.change(|state| state.deaf = state.tails_opened);
+    /// Makes the present tail streams fall silent. Later ones work.
+    pub fn freeze_tails(&self) {
+        self.0
+            .send_modify(|state| state.frozen_tails = state.tails_opened);
     }
 
-    pub fn has_append_stream(&self, segment: u64) -> bool {
-        self.state.lock().appends_opened.contains(&segment)
+    /// Returns true once a router has opened an append stream to segment `id`.
+    pub fn was_dialed(&self, id: u64) -> bool {
+        self.segment(id).dialed
     }
 
-    /// A node that serves this state; its address.
-    pub fn serve(&self, tls: &TlsMaterial) -> SocketAddr {
-        let endpoint =
-            quic::endpoint("127.0.0.1:0".parse().unwrap(), tls, &QuicConfig::default()).unwrap();
+    /// Starts to accept connections, and returns the address.
+    pub fn serve(&self, tls: &TlsMaterial) -> std::net::SocketAddr {
+        let endpoint = quic::endpoint("127.0.0.1:0".parse().unwrap(), tls, &QuicConfig::default());
+        let (endpoint, node) = (endpoint.unwrap(), self.clone());
         let addr = endpoint.local_addr().unwrap();
-        tokio::spawn(accept(endpoint, self.clone()));
+        tokio::spawn(async move {
+            while let Some(incoming) = endpoint.accept().await {
+                tokio::spawn(node.clone().connection(incoming));
+            }
+        });
         addr
     }
-}
 
-async fn accept(endpoint: Endpoint, cluster: Cluster) {
-    while let Some(incoming) = endpoint.accept().await {
-        let cluster = cluster.clone();
-        tokio::spawn(async move {
-            let Ok(connection) = incoming.await else {
-                return;
-            };
-            cluster.state.lock().connections.push(connection.clone());
-            while let Ok((send, recv)) = connection.accept_bi().await {
-                tokio::spawn(stream(cluster.clone(), send, recv));
-            }
-        });
+    async fn connection(self, incoming: quinn::Incoming) -> anyhow::Result<()> {
+        let connection = incoming.await?;
+        self.0
+            .send_modify(|state| state.connections.push(connection.clone()));
+        loop {
+            tokio::spawn(self.clone().stream(connection.accept_bi().await?));
+        }
     }
-}
 
-async fn stream(cluster: Cluster, send: SendStream, recv: RecvStream) {
-    let (mut reader, writer) = (FrameReader::new(recv), FrameWriter::new(send));
-    let Ok(Some(frame)) = reader.read::<ToSegd>().await else {
-        return;
-    };
-    let segment = frame.segment.0;
-    match frame.msg {
-        ToSegd::AppendOpen => appends(cluster, segment, reader, writer).await,
-        ToSegd::TailOpen { from, until: None } => {
-            tail(cluster, segment, from.map(|from| from.0), writer).await
-        }
-        ToSegd::Committed => committed(cluster, segment, writer).await,
-        other => panic!("{other:?} opens no stream"),
-    }
-}
-
-async fn say(writer: &mut FrameWriter, segment: u64, msg: FromSegd, payload: Bytes) -> bool {
-    writer
-        .write(&Frame::new(msg).segment(SegmentId(segment)).payload(payload))
-        .await
-        .is_ok()
-}
-
-async fn appends(cluster: Cluster, segment: u64, mut reader: FrameReader, mut writer: FrameWriter) {
-    cluster.change(|state| state.appends_opened.insert(segment));
-    say(&mut writer, segment, FromSegd::AppendOpened, Bytes::new()).await;
-    let mut changed = cluster.changed.subscribe();
-    let mut accepted = None;
-    let mut owed = Vec::new();
-    loop {
-        let (begun, next, end, silent) = {
-            let state = cluster.state.lock();
-            let seg = &state.segments[&segment];
-            (seg.start.is_some(), seg.next, seg.end, seg.silent)
-        };
-        if !silent {
-            for (seq, base) in owed.drain(..) {
-                let ack = FromSegd::AppendAck {
-                    seq,
-                    base_offset: Offset(base),
-                };
-                if !say(&mut writer, segment, ack, Bytes::new()).await {
-                    return;
-                }
-            }
-        }
-        if let Some(next) = next {
-            let moved = FromSegd::Moved {
-                next: SegmentId(next),
-                start: Offset(end),
-                accepted_through: accepted,
-            };
-            say(&mut writer, segment, moved, Bytes::new()).await;
-            reader.stop(quic::code::CANCELLED);
-            while !owed.is_empty() {
-                changed.changed().await.unwrap();
-                if !cluster.state.lock().segments[&segment].silent {
-                    for (seq, base) in owed.drain(..) {
-                        say(
-                            &mut writer,
-                            segment,
-                            FromSegd::AppendAck {
-                                seq,
-                                base_offset: Offset(base),
-                            },
-                            Bytes::new(),
-                        )
-                        .await;
-                    }
-                }
-            }
-            let _ = writer.finish();
-            // The router closes it.
-            let _ = writer.stopped().await;
-            return;
-        }
-        tokio::select! {
-            biased;
-            _ = changed.changed() => {}
-            read = reader.read::<ToSegd>(), if begun => match read {
-                Ok(Some(Frame { msg: ToSegd::Append { seq }, payload, .. })) => {
-                    // What came after the switch is not accepted: the next round tells where the
-                    // segment goes on.
-                    if let Some(base) = take(&cluster, segment, payload) {
-                        accepted = Some(seq);
-                        owed.push((seq, base));
-                    }
-                }
-                Ok(Some(other)) => panic!("{other:?} on an append stream"),
-                Ok(None) | Err(_) => return,
+    async fn stream(self, (send, recv): (SendStream, RecvStream)) -> Option<()> {
+        let (mut reader, writer) = (FrameReader::new(recv), &mut FrameWriter::new(send));
+        let request = reader.read::<ToSegd>().await.ok()??;
+        let (id, segment) = (request.segment.0, self.segment(request.segment.0));
+        let last = match request.msg {
+            ToSegd::AppendOpen => self.appends(id, reader, writer).await?,
+            ToSegd::TailOpen { from, until: None } => self.tail(id, from, writer).await?,
+            ToSegd::Committed => FromSegd::Committed {
+                start: segment.start,
+                committed: segment.end,
+                end: segment.next.map(|_| segment.end),
             },
+            other => panic!("{other:?} opens no stream"),
+        };
+        send_message(writer, last).await
+    }
+
+    /// Serves an append stream until the head moves, and returns the `Moved` to send.
+    async fn appends(
+        &self,
+        id: u64,
+        mut reader: FrameReader,
+        writer: &mut FrameWriter,
+    ) -> Option<FromSegd> {
+        self.change(id, |segment| segment.dialed = true);
+        send_message(writer, FromSegd::AppendOpened).await?;
+        let (mut changed, mut accepted_through, mut acks) = (self.0.subscribe(), None, Vec::new());
+        loop {
+            if !self.0.borrow().withholds_acks {
+                for ack in acks.drain(..) {
+                    send_message(writer, ack).await?;
+                }
+            }
+            let segment = self.segment(id);
+            if let Some(next) = segment.next {
+                return Some(FromSegd::Moved {
+                    next,
+                    start: segment.end,
+                    accepted_through,
+                });
+            }
+            let frame = tokio::select! {
+                _ = changed.changed() => continue,
+                read = reader.read(), if segment.start.is_some() => read.ok()??,
+            };
+            let ToSegd::Append { seq } = frame.msg else {
+                panic!("{frame:?} on an append stream")
+            };
+            self.0.send_modify(|state| {
+                if let Some(base_offset) = state.store(id, frame.payload) {
+                    accepted_through = Some(seq);
+                    acks.push(FromSegd::AppendAck { seq, base_offset });
+                }
+            });
+        }
+    }
+
+    /// Serves a tail stream up to the segment's end, and returns the `End` to send.
+    async fn tail(
+        &self,
+        id: u64,
+        from: Option<Offset>,
+        writer: &mut FrameWriter,
+    ) -> Option<FromSegd> {
+        self.0.send_modify(|state| state.tails_opened += 1);
+        let (number, start) = (self.tails_opened(), self.segment(id).start);
+        send_message(writer, FromSegd::TailOpened { start }).await?;
+        let (mut changed, mut at) = (self.0.subscribe(), from.unwrap_or_default());
+        loop {
+            let segment = self.segment(id);
+            if number <= self.0.borrow().frozen_tails {
+                return std::future::pending().await;
+            } else if let Some((next, batch)) = segment.batches.into_iter().find(|b| b.0 > at) {
+                at = next;
+                let frame = Frame::new(FromSegd::Records { next }).payload(batch);
+                writer.write(&frame).await.ok()?;
+            } else if let (end, Some(next)) = (segment.end, segment.next) {
+                return Some(FromSegd::End { end, next });
+            } else {
+                changed.changed().await.ok()?;
+            }
         }
     }
 }
 
-/// The offset of the batch: a known one's, or the next. `None` where the head has moved on.
-fn take(cluster: &Cluster, segment: u64, payload: Bytes) -> Option<u64> {
-    let header = BatchHeader::parse(&payload).unwrap();
-    let key = header.producer.map(|(id, _, sequence)| (id, sequence));
-    cluster.change(|state| {
-        let seg = state.segments.get_mut(&segment).unwrap();
-        if seg.next.is_some() {
-            return None;
-        }
-        if let Some(base) = key.and_then(|key| state.known.get(&key)) {
+impl FakeState {
+    /// Stores a batch unless it is a retry, and returns its offset. `None` if the head has moved.
+    fn store(&mut self, id: u64, batch: Bytes) -> Option<Offset> {
+        let header = BatchHeader::parse(&batch).unwrap();
+        let segment = self.segments.get_mut(&id).filter(|s| s.next.is_none())?;
+        if let Some(base) = header.producer.and_then(|key| self.stored.get(&key)) {
             return Some(*base);
         }
-        let base = seg.end;
-        seg.end += u64::from(header.record_count);
-        seg.batches.push(stamped(payload, Offset(base)).unwrap());
-        if let Some(key) = key {
-            state.known.insert(key, base);
-        }
+        let (base, batch) = (segment.end, stamped(batch, segment.end).unwrap());
+        segment.end.0 += u64::from(header.record_count);
+        segment.batches.push((segment.end, batch));
+        self.stored.extend(header.producer.map(|key| (key, base)));
         Some(base)
-    })
-}
-
-async fn tail(cluster: Cluster, segment: u64, from: Option<u64>, mut writer: FrameWriter) {
-    let nth = cluster.change(|state| {
-        state.tails_opened += 1;
-        state.tails_opened
-    });
-    let start = cluster
-        .state
-        .lock()
-        .segments
-        .get(&segment)
-        .map(|seg| seg.start);
-    let Some(start) = start else {
-        let error = WireError::retry(ErrorCode::UnknownSegment, "not here");
-        say(
-            &mut writer,
-            segment,
-            FromSegd::Error { error },
-            Bytes::new(),
-        )
-        .await;
-        return;
-    };
-    say(
-        &mut writer,
-        segment,
-        FromSegd::TailOpened {
-            start: start.map(Offset),
-        },
-        Bytes::new(),
-    )
-    .await;
-    let mut changed = cluster.changed.subscribe();
-    let mut at = from;
-    loop {
-        let (batch, end, next) = {
-            let state = cluster.state.lock();
-            let seg = &state.segments[&segment];
-            at = at.or(seg.start);
-            let above = |batch: &&Bytes| {
-                at.is_some_and(|at| BatchHeader::parse(batch).unwrap().next_offset().0 > at)
-            };
-            if nth <= state.deaf {
-                (None, seg.end, None)
-            } else {
-                (seg.batches.iter().find(above).cloned(), seg.end, seg.next)
-            }
-        };
-        if let Some(batch) = batch {
-            let next = BatchHeader::parse(&batch).unwrap().next_offset();
-            at = Some(next.0);
-            if !say(&mut writer, segment, FromSegd::Records { next }, batch).await {
-                return;
-            }
-        } else if let Some(next) = next {
-            let end = FromSegd::End {
-                end: Offset(end),
-                next: SegmentId(next),
-            };
-            say(&mut writer, segment, end, Bytes::new()).await;
-            let _ = writer.finish();
-            let _ = writer.stopped().await;
-            return;
-        } else {
-            tokio::select! {
-                _ = changed.changed() => {}
-                _ = writer.stopped() => return,
-            }
-        }
     }
 }
 
-async fn committed(cluster: Cluster, segment: u64, mut writer: FrameWriter) {
-    let answer = {
-        let state = cluster.state.lock();
-        let seg = &state.segments[&segment];
-        let end = seg.next.map(|_| Offset(seg.end));
-        FromSegd::Committed {
-            start: seg.start.map(Offset),
-            committed: Offset(seg.end),
-            end,
-        }
-    };
-    say(&mut writer, segment, answer, Bytes::new()).await;
-    let _ = writer.finish();
-    let _ = writer.stopped().await;
+async fn send_message(writer: &mut FrameWriter, msg: FromSegd) -> Option<()> {
+    writer.write(&Frame::new(msg)).await.ok()
 }

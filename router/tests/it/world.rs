@@ -1,323 +1,214 @@
-//! A router in this process, stand-in nodes behind it, and a plain client: all over real QUIC with
-//! mutual TLS. What metad would tell is told by the test.
+//! A router in this process, with a stand-in node behind it. The test plays metad.
 
-use crate::segd::Cluster;
-use bytes::Bytes;
+use crate::client::TestStream;
+use crate::segd::FakeNode;
 use quinn::Connection;
-use router::{Config, Limits, Server};
-use seam_transport::Role;
+use router::{RouterConfig, RouterLimits, Server};
 use seam_transport::pki::DevCa;
 use seam_transport::quic::{self, QuicConfig};
-use seam_transport::stream::{FrameReader, FrameWriter, open_bi};
-use seam_transport::tls::TlsMaterial;
-use seam_wire::batch::{BatchBuilder, Compression};
-use seam_wire::frame::Frame;
-use seam_wire::meta::{
-    Binder, MetaItem, MetaUpdate, NodeState, NodeView, SegmentSpec, SegmentState, SegmentView,
-    TopicView,
-};
+use seam_transport::{Role, TlsMaterial};
+use seam_wire::meta::*;
 use seam_wire::msg::{FromRouter, TailFrom, ToRouter};
-use seam_wire::topic::TopicConfig;
-use seam_wire::{Incarnation, NodeId, Offset, ProducerId, RangeId, SegmentId, TopicId};
+use seam_wire::{Incarnation, NodeId, Offset, RangeId, SegmentId, TopicId};
 use std::time::Duration;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::mpsc;
 
-pub const LONG: Duration = Duration::from_secs(20);
+/// How long a test waits for anything.
+pub const TIMEOUT: Duration = Duration::from_secs(20);
 
+/// The topic `t` with one range. Its segments have the ids 1, 2, 3 and so on, in chain order.
 pub struct World {
-    pub cluster: Cluster,
+    pub node: FakeNode,
     pub server: Server,
-    pub client: Connection,
+    /// Stands in for metad's watch.
     updates: mpsc::UnboundedSender<MetaUpdate>,
-    version: u64,
     ca: DevCa,
     _dir: tempfile::TempDir,
+    /// A client's connection to the router.
+    pub client: Connection,
 }
 
 impl World {
-    /// Topic `t` with one range whose head is segment 1, on one node.
-    pub async fn start(limits: Limits) -> World {
-        seam_transport::install_default();
+    /// Starts a router with the limits that `tune` sets, and waits until it can serve segment 1.
+    pub async fn start(tune: fn(&mut RouterLimits)) -> World {
         let dir = tempfile::tempdir().unwrap();
         let ca = DevCa::create(dir.path()).unwrap();
-        let tls = |name: &str, role| {
-            ca.issue(name, role).unwrap();
-            TlsMaterial::load(&ca.paths(name)).unwrap()
+        let node = FakeNode::default();
+        node.add(1, Some(0));
+        let view = NodeView {
+            id: NodeId(1),
+            name: "segd-1".to_owned(),
+            addr: node.serve(&tls(&ca, "segd-1", Role::Segd)).to_string(),
+            domain: "d".to_owned(),
+            incarnation: Incarnation(1),
+            state: NodeState::Live,
         };
-        let cluster = Cluster::new();
-        cluster.add(1, Some(0));
-        let node = cluster.serve(&tls("segd-1", Role::Segd));
-        tls("router-1", Role::Router);
-        let config = Config {
+        let mut config = RouterConfig {
             name: "router-1".to_owned(),
             listen: "127.0.0.1:0".parse().unwrap(),
             metrics_listen: "127.0.0.1:0".parse().unwrap(),
             tls: ca.paths("router-1"),
             metad: Vec::new(),
-            quic: QuicConfig::default(),
+            quic: Default::default(),
             grpc: Default::default(),
-            limits,
+            limits: Default::default(),
         };
-        let (updates, receiver) = mpsc::unbounded_channel();
-        let stream = tokio_stream::wrappers::UnboundedReceiverStream::new(receiver);
-        let server = Server::start_with(config, stream).await.unwrap();
-        let client = dial(
-            &server,
-            &tls("client", Role::Client),
-            &QuicConfig::default(),
-        )
-        .await;
-        let mut world = World {
-            cluster,
+        tune(&mut config.limits);
+        let (updates, watch) = mpsc::unbounded_channel();
+        let watch = tokio_stream::wrappers::UnboundedReceiverStream::new(watch);
+        let server = Server::start_with(config, tls(&ca, "router-1", Role::Router), watch);
+        let server = server.await.unwrap();
+        let world = World {
+            client: dial(&server, &ca, Role::Client, &QuicConfig::default()).await,
+            node,
             server,
-            client,
             updates,
-            version: 0,
             ca,
             _dir: dir,
         };
         let topic = TopicView {
             id: TopicId(1),
             name: "t".to_owned(),
-            config: TopicConfig::default(),
+            config: Default::default(),
             ranges: vec![RangeId(7)],
             deleted: false,
         };
-        let node = NodeView {
-            id: NodeId(1),
-            name: "segd-1".to_owned(),
-            addr: node.to_string(),
-            domain: "d".to_owned(),
-            incarnation: Incarnation(1),
-            state: NodeState::Live,
-        };
-        world.tell(vec![MetaItem::Node(node), MetaItem::Topic(topic)]);
-        world.tell_segment(1, None, SegmentState::Open { start: Offset(0) });
-        // What the router has been told is what it knows from here on.
-        wait_for("the router to know its topic", async || {
-            world.metric("meta_version").await == 2.0
-        })
-        .await;
-        // One connection for appends, one for tails.
-        wait_for("the router to reach the node", async || {
-            world.metric("segd_connections").await == 2.0
-        })
-        .await;
+        world.publish(MetaItem::Node(view)).await;
+        world.publish(MetaItem::Topic(topic)).await;
+        world.publish_head(1, 0, NodeId(1)).await;
+        // The router has one connection for appends and one for tails.
+        world.await_metric("segd_connections", 2).await;
         world
     }
 
-    pub fn tell(&mut self, items: Vec<MetaItem>) {
-        self.version += 1;
-        self.updates
-            .send(MetaUpdate {
-                version: self.version,
-                reset: self.version == 1,
-                items,
-            })
-            .unwrap();
+    /// Sends one update and waits until the router has applied it.
+    async fn publish(&self, item: MetaItem) {
+        let version = self.metric("meta_version").await + 1;
+        let update = MetaUpdate {
+            version,
+            reset: version == 1,
+            items: vec![item],
+        };
+        self.updates.send(update).unwrap();
+        self.await_metric("meta_version", version).await;
     }
 
-    pub fn tell_segment(&mut self, id: u64, prior: Option<u64>, state: SegmentState) {
-        self.tell_segment_on(id, prior, state, NodeId(1));
-    }
-
-    pub fn tell_segment_on(
-        &mut self,
-        id: u64,
-        prior: Option<u64>,
-        state: SegmentState,
-        node: NodeId,
-    ) {
+    async fn publish_segment(&self, id: u64, state: SegmentState, node: NodeId) {
         let spec = SegmentSpec {
             id: SegmentId(id),
             topic: TopicId(1),
             range: RangeId(7),
-            prior: prior.map(SegmentId),
+            prior: (id > 1).then(|| SegmentId(id - 1)),
             attempt: 1,
             replicas: vec![node],
             ack_quorum: 1,
             binder: Binder::Primary,
-            config: TopicConfig::default(),
+            config: Default::default(),
         };
-        let view = SegmentView {
-            spec,
-            state,
-            primary_incarnation: Some(Incarnation(1)),
-            recovery: None,
-            release_asked: false,
-            roll_requested: 0,
-            roll_reason: None,
-            trace: None,
+        let view = SegmentView::new(spec, state);
+        self.publish(MetaItem::Segment(view)).await;
+    }
+
+    /// Tells the router that segment `id` is open from offset `start`, on `node`.
+    pub async fn publish_head(&self, id: u64, start: u64, node: NodeId) {
+        let state = SegmentState::Open {
+            start: Offset(start),
         };
-        self.tell(vec![MetaItem::Segment(view)]);
+        self.publish_segment(id, state, node).await;
     }
 
-    /// A ready candidate to follow `prior`.
-    pub fn prepare(&mut self, id: u64, prior: u64) {
-        self.cluster.add(id, None);
-        self.tell_segment(
-            id,
-            Some(prior),
-            SegmentState::Ready {
-                open_on: vec![NodeId(1)],
-            },
+    /// Creates segment `id` as a ready candidate, and tells the router.
+    pub async fn prepare(&self, id: u64) {
+        self.node.add(id, None);
+        let state = SegmentState::Ready { open_on: vec![] };
+        self.publish_segment(id, state, NodeId(1)).await;
+    }
+
+    /// Tells the router that segment `id` is sealed with `offsets`, and that the next one is open.
+    pub async fn record_roll(&self, id: u64, offsets: std::ops::Range<u64>) {
+        let (start, end, next) = (
+            Offset(offsets.start),
+            Offset(offsets.end),
+            SegmentId(id + 1),
         );
+        let state = SegmentState::Sealed { start, end, next };
+        self.publish_segment(id, state, NodeId(1)).await;
+        self.publish_head(id + 1, end.0, NodeId(1)).await;
     }
 
-    pub fn record(&mut self, id: u64, prior: Option<u64>, start: u64, end: u64, next: u64) {
-        let (start, end) = (Offset(start), Offset(end));
-        self.tell_segment(
-            id,
-            prior,
-            SegmentState::Sealed {
-                start,
-                end,
-                next: SegmentId(next),
-            },
-        );
-        self.tell_segment(next, Some(id), SegmentState::Open { start: end });
+    /// Opens another connection to the router, with a certificate of `role`.
+    pub async fn dial(&self, role: Role, quic: &QuicConfig) -> Connection {
+        dial(&self.server, &self.ca, role, quic).await
     }
 
-    pub async fn stranger(&self, name: &str, role: Role) -> Connection {
-        self.ca.issue(name, role).unwrap();
-        dial(
-            &self.server,
-            &TlsMaterial::load(&self.ca.paths(name)).unwrap(),
-            &QuicConfig::default(),
-        )
-        .await
+    /// Opens a produce stream and reads its confirmation.
+    pub async fn producer(&self) -> TestStream {
+        let mut stream = self.open_produce("t", 0).await;
+        let answer = stream.next().await.msg;
+        assert!(matches!(answer, FromRouter::ProduceOpened { range, .. } if range.0 == 7));
+        stream
     }
 
-    /// Another connection of the client, with settings of its own.
-    pub async fn dial_again(&self, quic: &QuicConfig) -> Connection {
-        dial(
-            &self.server,
-            &TlsMaterial::load(&self.ca.paths("client")).unwrap(),
-            quic,
-        )
-        .await
+    /// Asks for a produce stream, without reading the answer.
+    pub async fn open_produce(&self, topic: &str, range_index: u32) -> TestStream {
+        let topic = topic.to_owned();
+        TestStream::open(&self.client, ToRouter::ProduceOpen { topic, range_index }).await
     }
 
-    pub async fn open(&self, hello: ToRouter) -> (FrameWriter, FrameReader) {
-        open_on(&self.client, hello).await
+    /// Asks for a tail, without reading the answer.
+    pub async fn tail(&self, from: TailFrom, follow: bool) -> TestStream {
+        TestStream::tail(&self.client, from, follow).await
     }
 
-    pub async fn produce(&self) -> (FrameWriter, FrameReader) {
-        let (writer, mut reader) = self
-            .open(ToRouter::ProduceOpen {
-                topic: "t".to_owned(),
-                range_index: 0,
-            })
-            .await;
-        assert!(matches!(
-            hear(&mut reader).await.msg,
-            FromRouter::ProduceOpened {
-                range: RangeId(7),
-                ..
-            }
-        ));
-        (writer, reader)
+    /// Opens a tail that follows from offset 0, and reads its confirmation.
+    pub async fn follower(&self) -> TestStream {
+        let tail = self.tail(TailFrom::Earliest, true).await;
+        tail.expect_start(0).await
     }
 
-    pub async fn tail(&self, from: TailFrom, follow: bool) -> FrameReader {
-        tail_on(&self.client, from, follow).await
-    }
-
-    /// The sum of a metric over its labels, as `/metrics` shows it.
-    pub async fn metric(&self, name: &str) -> f64 {
-        let text = http_get(self.server.metrics_addr(), "/metrics").await;
+    /// Returns the sum of a metric over its labels, as `/metrics` shows it.
+    pub async fn metric(&self, name: &str) -> u64 {
         let value = |line: &str| {
-            let (metric, value) = line.rsplit_once(' ')?;
-            let base = metric.split('{').next()?;
-            let plain = base.strip_suffix("_total").unwrap_or(base);
-            (plain == format!("router_{name}"))
-                .then(|| value.parse::<f64>().ok())
-                .flatten()
+            let (metric, value) = line.strip_prefix("router_")?.rsplit_once(' ')?;
+            let metric = metric.split('{').next()?.trim_end_matches("_total");
+            value.parse::<u64>().ok().filter(|_| metric == name)
         };
-        text.lines().filter_map(value).sum()
+        self.get("/metrics").await.lines().filter_map(value).sum()
     }
 
-    pub async fn status(&self) -> serde_json::Value {
-        serde_json::from_str(&http_get(self.server.metrics_addr(), "/status").await).unwrap()
+    /// Waits until the metric `name` equals `value`.
+    pub async fn await_metric(&self, name: &str, value: u64) {
+        wait_for(name, async || self.metric(name).await == value).await;
+    }
+
+    /// Returns the body of a page of the router's metrics server.
+    pub async fn get(&self, path: &str) -> String {
+        let connected = tokio::net::TcpStream::connect(self.server.metrics_addr()).await;
+        let (mut stream, mut answer) = (connected.unwrap(), String::new());
+        let request = format!("GET {path} HTTP/1.1\r\nhost: router\r\nconnection: close\r\n\r\n");
+        stream.write_all(request.as_bytes()).await.unwrap();
+        stream.read_to_string(&mut answer).await.unwrap();
+        answer.split_once("\r\n\r\n").unwrap().1.to_owned()
     }
 }
 
-async fn open_on(connection: &Connection, hello: ToRouter) -> (FrameWriter, FrameReader) {
-    let (send, recv) = open_bi(connection, LONG).await.unwrap();
-    let mut writer = FrameWriter::new(send);
-    writer.write(&Frame::new(hello)).await.unwrap();
-    (writer, FrameReader::new(recv))
+fn tls(ca: &DevCa, name: &str, role: Role) -> TlsMaterial {
+    TlsMaterial::load(&ca.issue(name, role).unwrap()).unwrap()
 }
 
-pub async fn tail_on(connection: &Connection, from: TailFrom, follow: bool) -> FrameReader {
-    open_on(
-        connection,
-        ToRouter::TailOpen {
-            topic: "t".to_owned(),
-            range_index: 0,
-            from,
-            follow,
-        },
-    )
-    .await
-    .1
+async fn dial(server: &Server, ca: &DevCa, role: Role, quic: &QuicConfig) -> Connection {
+    let endpoint = quic::client_endpoint(&tls(ca, "caller", role), quic).unwrap();
+    let addr = server.local_addr().unwrap().to_string();
+    let connected = quic::connect(&endpoint, &addr, "router-1", TIMEOUT).await;
+    connected.unwrap()
 }
 
-async fn dial(server: &Server, tls: &TlsMaterial, quic: &QuicConfig) -> Connection {
-    let endpoint = quic::client_endpoint(tls, quic).unwrap();
-    quic::connect(
-        &endpoint,
-        &server.local_addr().unwrap().to_string(),
-        "router-1",
-        LONG,
-    )
-    .await
-    .unwrap()
-}
-
-async fn http_get(addr: std::net::SocketAddr, path: &str) -> String {
-    use tokio::io::{AsyncReadExt, AsyncWriteExt};
-    let mut stream = tokio::net::TcpStream::connect(addr).await.unwrap();
-    let request = format!("GET {path} HTTP/1.1\r\nhost: router\r\nconnection: close\r\n\r\n");
-    stream.write_all(request.as_bytes()).await.unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.unwrap();
-    answer.split_once("\r\n\r\n").unwrap().1.to_owned()
-}
-
-/// The next frame, soon.
-pub async fn hear(reader: &mut FrameReader) -> Frame<FromRouter> {
-    let read = tokio::time::timeout(LONG, reader.read::<FromRouter>()).await;
-    read.expect("a frame within the time")
-        .unwrap()
-        .expect("a frame, not the end")
-}
-
-/// Polls a condition that no message announces.
+/// Polls until `holds` returns true. Panics with `what` after `TIMEOUT`.
 pub async fn wait_for(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let until = tokio::time::Instant::now() + LONG;
+    let start = tokio::time::Instant::now();
     while !holds().await {
-        assert!(
-            tokio::time::Instant::now() < until,
-            "waited in vain for {what}"
-        );
+        assert!(start.elapsed() < TIMEOUT, "timed out waiting for {what}");
         tokio::time::sleep(Duration::from_millis(2)).await;
     }
-}
-
-/// A batch of `records` records; with a sequence, of an idempotent producer.
-pub fn batch(records: usize, bytes: usize, sequence: Option<i32>) -> Bytes {
-    let producer = sequence.map(|sequence| (ProducerId(5), 0, sequence));
-    let mut builder = BatchBuilder::new(Compression::None, producer);
-    for _ in 0..records {
-        builder.push(1, None, Some(&vec![7; bytes]), &[]).unwrap();
-    }
-    builder.build().unwrap()
-}
-
-pub async fn append(writer: &mut FrameWriter, seq: u64, payload: Bytes) {
-    writer
-        .write(&Frame::new(ToRouter::Append { seq }).payload(payload))
-        .await
-        .unwrap();
 }

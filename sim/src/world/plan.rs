@@ -6,7 +6,7 @@ use super::event::Proc;
 use super::fault::Fault;
 use super::rng::Rng;
 use metad_core::Timing;
-use router_core::{ProducerSettings, TailSettings};
+use router_core::{ForwarderSettings, RelaySettings};
 use seam_wire::topic::{AckMode, Anticipation, Placement, TopicConfig};
 use segd_core::node::NodeSettings;
 use serde::{Deserialize, Serialize};
@@ -158,9 +158,9 @@ pub struct Plan {
     #[serde(skip, default = "fast_settings")]
     pub segd: NodeSettings,
     #[serde(skip, default = "fast_producer")]
-    pub producer: ProducerSettings,
+    pub producer: ForwarderSettings,
     #[serde(skip, default = "fast_tail")]
-    pub tail: TailSettings,
+    pub tail: RelaySettings,
     /// When, and what. In order of time.
     pub faults: Vec<(u64, Fault)>,
     /// When faults end and everything is made whole.
@@ -375,17 +375,17 @@ pub fn fast_settings() -> NodeSettings {
     }
 }
 
-pub fn fast_producer() -> ProducerSettings {
-    ProducerSettings {
+pub fn fast_producer() -> ForwarderSettings {
+    ForwarderSettings {
         reopen_min_us: 5 * MS,
         reopen_max_us: 100 * MS,
         moved_patience_us: 300 * MS,
-        ..ProducerSettings::default()
+        ..ForwarderSettings::default()
     }
 }
 
-pub fn fast_tail() -> TailSettings {
-    TailSettings {
+pub fn fast_tail() -> RelaySettings {
+    RelaySettings {
         stall_us: 200 * MS,
         silence_us: 500 * MS,
         silence_max_us: 8_000 * MS,

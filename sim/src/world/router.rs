@@ -1,4 +1,4 @@
-//! A router process around real `Chains`, `RangeProducer`s and `Tail`s: carries their effects.
+//! A router process around real `Chains`, `RangeForwarder`s and `TailRelay`s: carries their effects.
 //! Keeps nothing over a restart.
 
 use super::World;
@@ -8,23 +8,23 @@ use super::net::{Frame, PipeId};
 use super::trace::trace;
 use super::watch::Watcher;
 use bytes::Bytes;
-use router_core::producer::{self, ClientStream, ProducerSeq, UpstreamId};
+use router_core::forwarder::{self, ClientStream, ProducerSeq, UpstreamId};
 use router_core::tail::{self, TailStream};
-use router_core::{Chains, RangeProducer, Tail};
+use router_core::{Chains, RangeForwarder, TailRelay};
 use seam_wire::batch::BatchHeader;
 use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::msg::{FromRouter, FromSegd, TailFrom, ToRouter, ToSegd};
-use seam_wire::{NodeId, Offset, RangeId, SegmentId};
+use seam_wire::{Machine, NodeId, Offset, RangeId, SegmentId};
 use std::collections::{BTreeMap, VecDeque};
 
 struct RangeSide {
-    core: RangeProducer,
+    core: RangeForwarder,
     ups: BTreeMap<UpstreamId, PipeId>,
 }
 
 struct RouterTail {
     range: RangeId,
-    core: Tail,
+    core: TailRelay,
     streams: BTreeMap<TailStream, PipeId>,
     /// What came on a stream and was not read yet.
     unread: BTreeMap<TailStream, VecDeque<Unread>>,
@@ -143,7 +143,7 @@ impl World {
             .map(|(pipe, _)| *pipe)
             .collect();
         for range in ranges {
-            self.range_input(n, range, producer::Input::Tick);
+            self.range_input(n, range, forwarder::Input::Tick);
         }
         for pipe in tails {
             self.tail_input(n, pipe, tail::Input::Tick);
@@ -198,7 +198,7 @@ impl World {
             .map(|(pipe, _)| *pipe)
             .collect();
         for range in ranges {
-            self.range_input(n, range, producer::Input::ChainChanged);
+            self.range_input(n, range, forwarder::Input::ChainChanged);
         }
         for pipe in tails {
             self.tail_input(n, pipe, tail::Input::ChainChanged);
@@ -226,11 +226,11 @@ impl World {
         router.clients.insert(client, pipe);
         let is_new = !router.ranges.contains_key(&range);
         router.ranges.entry(range).or_insert_with(|| RangeSide {
-            core: RangeProducer::new(range, settings),
+            core: RangeForwarder::new(range, settings),
             ups: BTreeMap::new(),
         });
         if is_new {
-            self.range_input(n, range, producer::Input::ChainChanged);
+            self.range_input(n, range, forwarder::Input::ChainChanged);
         }
         let opened = FromRouter::ProduceOpened {
             range,
@@ -261,18 +261,18 @@ impl World {
         self.range_input(
             n,
             range,
-            producer::Input::Append {
+            forwarder::Input::Append(forwarder::ClientAppend {
                 client,
                 seq,
                 producer,
                 payload,
                 deadline,
                 trace: None,
-            },
+            }),
         );
     }
 
-    fn range_input(&mut self, n: u8, range: RangeId, input: producer::Input) {
+    fn range_input(&mut self, n: u8, range: RangeId, input: forwarder::Input) {
         let me = Proc::Router(n);
         let clock = self.clock(me);
         let mut effects = Vec::new();
@@ -280,11 +280,11 @@ impl World {
         let Some(side) = router.ranges.get_mut(&range) else {
             return;
         };
-        side.core.handle(clock, input, &router.chains, &mut effects);
+        side.core.step(clock, input, &router.chains, &mut effects);
         side.core.assert_invariants();
         for effect in effects {
             match &effect {
-                producer::Effect::Send {
+                forwarder::Effect::Send {
                     up,
                     segment,
                     seq,
@@ -298,8 +298,8 @@ impl World {
                 other => trace!(self, "{me:?} {other:?}"),
             }
             match effect {
-                producer::Effect::OpenUpstream { up, segment, node }
-                | producer::Effect::WarmUpstream { up, segment, node } => {
+                forwarder::Effect::OpenUpstream { up, segment, node }
+                | forwarder::Effect::WarmUpstream { up, segment, node } => {
                     let pipe = self.dial_segd(n, node, segment, ToSegd::AppendOpen);
                     let router = self.router(n);
                     router.ups.insert(pipe, (range, up));
@@ -310,7 +310,7 @@ impl World {
                         .ups
                         .insert(up, pipe);
                 }
-                producer::Effect::Send {
+                forwarder::Effect::Send {
                     up,
                     segment,
                     seq,
@@ -325,17 +325,17 @@ impl World {
                         );
                     }
                 }
-                producer::Effect::AckClient {
+                forwarder::Effect::AckClient {
                     client,
                     seq,
                     base_offset,
                 } => {
                     self.tell_producer(n, client, FromRouter::AppendAck { seq, base_offset });
                 }
-                producer::Effect::FailClient { client, seq, error } => {
+                forwarder::Effect::FailClient { client, seq, error } => {
                     self.tell_producer(n, client, FromRouter::AppendError { seq, error });
                 }
-                producer::Effect::CloseUpstream { up, segment: _ } => {
+                forwarder::Effect::CloseUpstream { up, segment: _ } => {
                     let router = self.router(n);
                     if let Some(pipe) = router
                         .ranges
@@ -405,7 +405,7 @@ impl World {
     }
 
     fn new_tail(&self, range: RangeId, from: Offset, until: Option<Offset>) -> RouterTail {
-        let core = Tail::new(range, from, until, 0, self.plan.tail);
+        let core = TailRelay::new(range, from, until, 0, self.plan.tail);
         RouterTail {
             range,
             core,
@@ -459,7 +459,7 @@ impl World {
         let Some(tail) = router.tails.get_mut(&client) else {
             return;
         };
-        tail.core.handle(clock, input, &router.chains, &mut effects);
+        tail.core.step(clock, input, &router.chains, &mut effects);
         for effect in effects {
             match effect {
                 tail::Effect::Open {
@@ -553,7 +553,7 @@ impl World {
     fn router_from_segd(&mut self, n: u8, pipe: PipeId, msg: FromSegd, payload: Bytes) {
         let router = self.router(n);
         if let Some((range, up)) = router.ups.get(&pipe).copied() {
-            self.range_input(n, range, producer::Input::FromSegd { up, msg });
+            self.range_input(n, range, forwarder::Input::FromSegd { up, msg });
         } else if let Some((client, stream)) = router.tail_pipes.get(&pipe).copied() {
             if let Some(unread) = router
                 .tails
@@ -584,7 +584,7 @@ impl World {
                 .expect("ranges stay")
                 .ups
                 .remove(&up);
-            self.range_input(n, range, producer::Input::UpstreamBroken { up });
+            self.range_input(n, range, forwarder::Input::UpstreamBroken { up });
         } else if let Some((client, stream)) = router.tail_pipes.remove(&pipe) {
             let Some(tail) = router.tails.get_mut(&client) else {
                 return;
@@ -614,7 +614,7 @@ impl World {
             );
         } else if let Some((range, client)) = router.produce.remove(&pipe) {
             router.clients.remove(&client);
-            self.range_input(n, range, producer::Input::ClientGone { client });
+            self.range_input(n, range, forwarder::Input::ClientGone { client });
         } else if let Some(tail) = router.tails.remove(&pipe) {
             for up in tail.streams.into_values() {
                 self.router(n).tail_pipes.remove(&up);

@@ -1,11 +1,9 @@
-//! From a TCP listener to verified TLS streams, handshakes side by side.
+//! Accepts TCP connections and runs their TLS handshakes concurrently.
 
-use super::{GrpcConfig, Peer};
-use crate::handshake::HandshakeFailures;
+use super::{GrpcServer, Peer};
 use crate::identity::Identity;
-use crate::net::{TcpListener, TcpStream};
+use crate::net::TcpStream;
 use crate::tls::TlsMaterial;
-use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -18,49 +16,37 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tonic::transport::server::Connected;
 
-/// Handshakes in progress at a time; more wait in the kernel's backlog.
+/// The most concurrent handshakes. Further connections wait in the kernel's backlog.
 const MAX_HANDSHAKES: usize = 256;
-/// Pause after a failed accept: out of file descriptors is not cured by trying at once.
+/// The pause after a failed accept, which usually means that the process has no descriptor left.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-pub(super) type Accepted = Result<PeerStream, io::Error>;
-
-/// Accepts until nobody takes the streams any more.
+/// Sends each verified connection to `sender`, until its receiver is dropped. The connections are
+/// cut when the sender of `killed` is dropped.
 pub(super) async fn accept_loop(
-    listener: TcpListener,
-    tls: TlsMaterial,
-    config: GrpcConfig,
-    failures: Arc<HandshakeFailures>,
-    killed: watch::Receiver<bool>,
-    sender: mpsc::Sender<Accepted>,
+    server: GrpcServer,
+    killed: watch::Receiver<()>,
+    sender: mpsc::Sender<io::Result<PeerStream>>,
 ) {
     let slots = Arc::new(Semaphore::new(MAX_HANDSHAKES));
     loop {
-        let slot = Arc::clone(&slots)
-            .acquire_owned()
-            .await
-            .expect("the semaphore is never closed");
+        let slot = slots.clone().acquire_owned().await;
         let (tcp, addr) = tokio::select! {
-            () = sender.closed() => return,
-            accepted = listener.accept() => match accepted {
-                Ok(accepted) => accepted,
-                Err(error) => {
-                    tracing::warn!(%error, "accept failed; check the limit of open files");
-                    tokio::time::sleep(ACCEPT_PAUSE).await;
-                    continue;
-                }
-            },
-        };
-        let (tls, failures, sender, killed) = (
-            tls.clone(),
-            Arc::clone(&failures),
-            sender.clone(),
-            killed.clone(),
-        );
-        let timeout = config.connect_timeout();
+                    () = sender.closed() => return,
+        accepted = server.listener.accept() => match accepted {
+                        Ok(accepted) => accepted,
+                        Err(error) => {
+                            tracing::warn!(%error, "accept failed; check the limit of open files");
+                            tokio::time::sleep(ACCEPT_PAUSE).await;
+                            continue;
+                        }
+                    },
+                };
+        let (tls, failures) = (server.tls.clone(), server.failures());
+        let (sender, killed) = (sender.clone(), killed.clone());
+        let timeout = Duration::from_millis(server.config.connect_timeout_ms);
         tokio::spawn(async move {
             match tokio::time::timeout(timeout, handshake(tcp, addr, &tls, killed)).await {
-                // The receiver is gone only when the server is going down.
                 Ok(Ok(stream)) => drop(sender.send(Ok(stream)).await),
                 Ok(Err(error)) => failures.record("grpc", addr.ip(), &error),
                 Err(_) => failures.record("grpc", addr.ip(), &"the handshake timed out"),
@@ -74,16 +60,13 @@ async fn handshake(
     tcp: TcpStream,
     addr: SocketAddr,
     tls: &TlsMaterial,
-    mut killed: watch::Receiver<bool>,
+    mut killed: watch::Receiver<()>,
 ) -> io::Result<PeerStream> {
     tcp.set_nodelay(true)?;
     let stream = TlsAcceptor::from(tls.grpc_server()).accept(tcp).await?;
     let identity =
         Identity::from_chain(stream.get_ref().1.peer_certificates()).map_err(io::Error::other)?;
-    let cut = Box::pin(async move {
-        // An error means that the server itself is gone.
-        let _ = killed.wait_for(|killed| *killed).await;
-    });
+    let cut = Box::pin(async move { drop(killed.changed().await) });
     Ok(PeerStream {
         stream,
         peer: Peer { identity, addr },
@@ -91,10 +74,11 @@ async fn handshake(
     })
 }
 
-/// A verified connection. It ends when the server has waited long enough for it.
+/// A TLS connection with its verified peer.
 pub(super) struct PeerStream {
     stream: TlsStream<TcpStream>,
     peer: Peer,
+    /// Completes when the server stops. Reads fail from then on.
     cut: Pin<Box<dyn Future<Output = ()> + Send>>,
 }
 

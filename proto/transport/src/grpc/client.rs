@@ -1,4 +1,4 @@
-//! Dialing: a channel that connects when first used and again whenever it must.
+//! Creates gRPC channels that connect on first use and reconnect after a failure.
 
 use super::GrpcConfig;
 use crate::net::TcpStream;
@@ -12,57 +12,54 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint, Uri};
 
-/// A channel that can never connect.
+/// A mistake in the settings that keeps a channel from ever connecting.
 #[derive(Debug, Error)]
 pub enum ChannelError {
-    #[error("{addr:?} is no address: {source}; write host:port")]
+    #[error("{addr:?} is not an address: {source}; write host:port")]
     Address {
         addr: String,
         source: tonic::transport::Error,
     },
-    #[error("{0:?} is no server name; use the name or role in the server's certificate")]
+    #[error("{0:?} is not a server name; use the name or role in the server's certificate")]
     ServerName(String),
     #[error("no metad member is configured; add one to [[metad]]")]
     NoMembers,
 }
 
-/// Why there is no connection. Nothing was asked of the peer.
+/// Why a call got no connection, with a text for people. The request did not reach the peer.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum NoConnection {
-    /// Nobody listens there, or nobody answers. This may pass.
+    /// The peer does not listen or does not answer. A retry may succeed.
     #[error("{0}")]
     Unreachable(String),
-    /// One side does not take the other's certificate. This stays until somebody changes
-    /// certificates or settings.
+    /// One side rejects the other's certificate. No retry helps until certificates or settings
+    /// change.
     #[error("{0}")]
     Untrusted(String),
 }
 
-/// How rustls words what the peer says of our certificate, which comes after the handshake and
-/// through HTTP/2, as text alone.
+/// rustls's text when the peer rejects our certificate. The alert arrives after our handshake, and
+/// HTTP/2 passes on only its text.
 const ALERT: &str = "received fatal alert";
 
 impl NoConnection {
-    /// What a failed call says of its connection; `None` if it failed in another way.
+    /// Finds a connection failure among the causes of a failed call. `None` if there is none.
     pub fn of(error: &(dyn Error + 'static)) -> Option<NoConnection> {
-        let mut at = Some(error);
-        while let Some(error) = at {
-            if let Some(found) = error.downcast_ref::<NoConnection>() {
-                return Some(found.clone());
-            }
-            at = error.source();
+        let mut causes = std::iter::successors(Some(error), |&error| error.source());
+        if let Some(found) = causes.find_map(|cause| cause.downcast_ref::<NoConnection>()) {
+            return Some(found.clone());
         }
         let cause = root_cause(error);
-        let what = "the certificate shown there was refused; check that the CA of the other side signed it, and its dates";
+        let what = "our certificate was refused; check its dates, and that the peer's CA signed it";
         cause
             .contains(ALERT)
             .then(|| NoConnection::Untrusted(format!("{what}: {cause}")))
     }
 }
 
-/// A channel to `addr` (`host:port`), whose certificate must carry `server_name`. It connects
-/// lazily; calls fail with `Unavailable` while it cannot, and the next call tries again. Reloaded
-/// certificates count from the next connect.
+/// Creates a channel to `addr` (`host:port`), whose certificate must carry `server_name`. Calls
+/// fail with `Unavailable` while it cannot connect, and each call tries again. Reloaded
+/// certificates apply from the next connection on.
 pub fn channel(
     addr: &str,
     server_name: &str,
@@ -71,24 +68,24 @@ pub fn channel(
 ) -> Result<Channel, ChannelError> {
     let name = ServerName::try_from(server_name.to_owned())
         .map_err(|_| ChannelError::ServerName(server_name.to_owned()))?;
-    // "http", because TLS is in the connector below and tonic must not add its own.
+    // The scheme is "http" because the connector below does the TLS.
     let endpoint = Endpoint::from_shared(format!("http://{addr}"))
         .map_err(|source| ChannelError::Address {
             addr: addr.to_owned(),
             source,
         })?
-        .http2_keep_alive_interval(config.keep_alive())
-        .keep_alive_timeout(config.keep_alive_timeout())
+        .http2_keep_alive_interval(Duration::from_millis(config.keep_alive_ms))
+        .keep_alive_timeout(Duration::from_millis(config.keep_alive_timeout_ms))
         .keep_alive_while_idle(true)
         .initial_stream_window_size(config.stream_window_bytes)
         .initial_connection_window_size(config.connection_window_bytes);
-    let (addr, tls, timeout) = (addr.to_owned(), tls.clone(), config.connect_timeout());
-    Ok(
-        endpoint.connect_with_connector_lazy(tower::service_fn(move |_: Uri| {
-            let (addr, tls, name) = (addr.clone(), tls.clone(), name.clone());
-            async move { dial(&addr, name, &tls, timeout).await.map(TokioIo::new) }
-        })),
-    )
+    let (addr, tls) = (addr.to_owned(), tls.clone());
+    let timeout = Duration::from_millis(config.connect_timeout_ms);
+    let connector = tower::service_fn(move |_: Uri| {
+        let (addr, tls, name) = (addr.clone(), tls.clone(), name.clone());
+        async move { dial(&addr, name, &tls, timeout).await.map(TokioIo::new) }
+    });
+    Ok(endpoint.connect_with_connector_lazy(connector))
 }
 
 async fn dial(
@@ -105,14 +102,14 @@ async fn dial(
     let connect = async {
         let tcp = TcpStream::connect(addr).await.map_err(unreachable)?;
         tcp.set_nodelay(true).map_err(unreachable)?;
-        TlsConnector::from(tls.grpc_client()).connect(name.clone(), tcp).await.map_err(|error| {
-            let name = name.to_str();
-            let why = format!("TLS with {addr} as {name} failed; check the CA, the dates and the server name: {error}");
-            // A peer that dies in the middle of it is no matter of certificates.
-            if error.get_ref().is_some_and(|inner| inner.is::<rustls::Error>()) {
-                NoConnection::Untrusted(why)
-            } else {
-                NoConnection::Unreachable(why)
+        let handshake = TlsConnector::from(tls.grpc_client()).connect(name.clone(), tcp);
+        handshake.await.map_err(|error| {
+            let (name, remedy) = (name.to_str(), "check the CA, the dates and the server name");
+            let why = format!("TLS with {addr} as {name} failed; {remedy}: {error}");
+            match error.downcast::<rustls::Error>() {
+                Ok(_) => NoConnection::Untrusted(why),
+                // The peer died during the handshake.
+                Err(_) => NoConnection::Unreachable(why),
             }
         })
     };
@@ -125,7 +122,7 @@ async fn dial(
     }
 }
 
-/// The innermost cause of an error, for people: tonic's own words are "transport error".
+/// Returns the text of an error's innermost cause. tonic itself only says "transport error".
 pub fn root_cause(error: &dyn Error) -> String {
     let mut innermost = error;
     while let Some(source) = innermost.source() {

@@ -1,25 +1,25 @@
 //! gRPC settings and their defaults.
 
 use serde::{Deserialize, Serialize};
-use std::time::Duration;
 
-/// Bound of one decoded message. Bytes.
+/// The largest gRPC message that a client or server decodes.
 pub const MAX_MESSAGE_BYTES: usize = 16 << 20;
 
-/// Settings of both ends.
+/// The `[grpc]` settings, for clients and servers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct GrpcConfig {
-    /// Deadline of TCP connect and TLS handshake together, on both sides.
+    /// The deadline for the TCP connect and the TLS handshake together.
     pub connect_timeout_ms: u64,
-    /// A connection is pinged this often, idle or not, and given up `keep_alive_timeout_ms` after a
-    /// lost ping.
+    /// How often each connection is pinged, idle or not.
     pub keep_alive_ms: u64,
+    /// A connection is closed if a ping stays unanswered for this long.
     pub keep_alive_timeout_ms: u64,
-    /// Flow control windows of HTTP/2. Bytes.
+    /// The HTTP/2 flow-control window of one call, in bytes.
     pub stream_window_bytes: u32,
+    /// The HTTP/2 flow-control window of one connection, in bytes.
     pub connection_window_bytes: u32,
-    /// How long a server that is going down lets running calls end before it cuts them.
+    /// How long a stopping server lets running calls finish before it cuts them.
     pub drain_ms: u64,
 }
 
@@ -33,23 +33,5 @@ impl Default for GrpcConfig {
             connection_window_bytes: 4 << 20,
             drain_ms: 1_000,
         }
-    }
-}
-
-impl GrpcConfig {
-    pub(super) fn connect_timeout(&self) -> Duration {
-        Duration::from_millis(self.connect_timeout_ms)
-    }
-
-    pub(super) fn keep_alive(&self) -> Duration {
-        Duration::from_millis(self.keep_alive_ms)
-    }
-
-    pub(super) fn keep_alive_timeout(&self) -> Duration {
-        Duration::from_millis(self.keep_alive_timeout_ms)
-    }
-
-    pub(super) fn drain(&self) -> Duration {
-        Duration::from_millis(self.drain_ms)
     }
 }

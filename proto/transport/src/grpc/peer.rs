@@ -1,25 +1,24 @@
-//! Who sent a request, and whether it may.
+//! Identifies the sender of a gRPC request and checks its role.
 
 use crate::identity::{Identity, Role};
 use std::net::SocketAddr;
 use tonic::{Request, Status};
 
-/// The sender of a request, in its extensions. Verified by TLS; nothing in the request can change
-/// it.
+/// The sender of a request, as TLS verified it. The server puts it into the request's extensions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Peer {
     pub identity: Identity,
     pub addr: SocketAddr,
 }
 
-/// The sender of a request. Fails only if the service is not behind a `GrpcServer`.
+/// Returns the sender of a request. Fails only if the service is not behind a `GrpcServer`.
 pub fn peer<T>(request: &Request<T>) -> Result<&Peer, Status> {
     request.extensions().get::<Peer>().ok_or_else(|| {
         Status::unauthenticated("no verified peer; connect with a certificate of the cluster's CA")
     })
 }
 
-/// The sender's identity, if it has one of `roles`.
+/// Returns the sender's identity, or `PermissionDenied` unless it has one of `roles`.
 pub fn require_role<T>(request: &Request<T>, roles: &[Role]) -> Result<Identity, Status> {
     let identity = &peer(request)?.identity;
     if roles.contains(&identity.role) {

@@ -1,24 +1,24 @@
-//! Serving tonic routes to verified peers.
+//! Serves tonic routes to peers with a verified certificate.
 
 use super::GrpcConfig;
-use super::accept::{Accepted, accept_loop};
+use super::accept::accept_loop;
 use crate::handshake::HandshakeFailures;
 use crate::net::TcpListener;
 use crate::tls::TlsMaterial;
-use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 use thiserror::Error;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::service::Routes;
 use tonic::transport::Server;
 
-/// Verified connections not yet taken.
+/// The most verified connections that may wait for tonic.
 const BACKLOG: usize = 64;
 
-/// Why a server does not serve.
+/// Why a server could not start, or stopped early.
 #[derive(Debug, Error)]
 pub enum GrpcError {
     #[error(
@@ -29,74 +29,59 @@ pub enum GrpcError {
     Server(#[from] tonic::transport::Error),
 }
 
-/// A listener with its certificates, not yet serving.
+/// A bound listener that serves once `serve` is called.
 pub struct GrpcServer {
-    listener: TcpListener,
-    tls: TlsMaterial,
-    config: GrpcConfig,
+    pub(super) listener: TcpListener,
+    pub(super) tls: TlsMaterial,
+    pub(super) config: GrpcConfig,
     failures: Arc<HandshakeFailures>,
 }
 
 impl GrpcServer {
-    /// Listens on `addr` (port 0: any).
+    /// Listens on `addr`. Port 0 picks a free port.
     pub async fn bind(
         addr: SocketAddr,
         tls: &TlsMaterial,
         config: GrpcConfig,
     ) -> Result<GrpcServer, GrpcError> {
-        let listener = TcpListener::bind(addr)
-            .await
-            .map_err(|source| GrpcError::Bind { addr, source })?;
-        Ok(GrpcServer::new(listener, tls, config))
-    }
-
-    /// Takes over a listener.
-    pub fn new(listener: TcpListener, tls: &TlsMaterial, config: GrpcConfig) -> GrpcServer {
-        GrpcServer {
-            listener,
+        let bound = TcpListener::bind(addr).await;
+        Ok(GrpcServer {
+            listener: bound.map_err(|source| GrpcError::Bind { addr, source })?,
             tls: tls.clone(),
             config,
             failures: Arc::default(),
-        }
+        })
     }
 
-    /// Where it listens.
+    /// Returns the bound address.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         self.listener.local_addr()
     }
 
-    /// Handshakes that failed, for a metric.
+    /// Returns this listener's counter of failed TLS handshakes.
     pub fn failures(&self) -> Arc<HandshakeFailures> {
         Arc::clone(&self.failures)
     }
 
-    /// Serves until `shutdown` resolves; then accepts no more, lets running calls end for
-    /// `drain_ms`, and cuts the rest. Dropping the future cuts everything at once.
+    /// Serves until `shutdown` completes. Running calls then get `drain_ms` to finish, and the rest
+    /// are cut. Dropping the future cuts all connections at once.
     pub async fn serve(
         self,
         routes: Routes,
         shutdown: impl Future<Output = ()>,
     ) -> Result<(), GrpcError> {
-        let GrpcServer {
-            listener,
-            tls,
-            config,
-            failures,
-        } = self;
-        // Dropped when this function ends, however it ends: every connection ends with it.
-        let (_kill, killed) = watch::channel(false);
-        let (sender, accepted) = mpsc::channel::<Accepted>(BACKLOG);
-        tokio::spawn(accept_loop(
-            listener,
-            tls,
-            config.clone(),
-            failures,
-            killed,
-            sender,
-        ));
+        let config = self.config.clone();
+        // Dropping `_kill` cuts all connections, however this function ends.
+        let (_kill, killed) = watch::channel(());
+        let (sender, accepted) = mpsc::channel(BACKLOG);
+        tokio::spawn(accept_loop(self, killed, sender));
 
         let (draining, drain) = oneshot::channel();
-        let serving = builder(&config)
+        let serving = Server::builder()
+            .http2_keepalive_interval(Some(Duration::from_millis(config.keep_alive_ms)))
+            .http2_keepalive_timeout(Some(Duration::from_millis(config.keep_alive_timeout_ms)))
+            .initial_stream_window_size(config.stream_window_bytes)
+            .initial_connection_window_size(config.connection_window_bytes)
             .add_routes(routes)
             .serve_with_incoming_shutdown(ReceiverStream::new(accepted), async move {
                 shutdown.await;
@@ -104,8 +89,8 @@ impl GrpcServer {
             });
         let drained = async {
             match drain.await {
-                Ok(()) => tokio::time::sleep(config.drain()).await,
-                // The server ended before it was told to.
+                Ok(()) => tokio::time::sleep(Duration::from_millis(config.drain_ms)).await,
+                // The server failed before the shutdown; `serving` has the error.
                 Err(_) => std::future::pending().await,
             }
         };
@@ -114,12 +99,4 @@ impl GrpcServer {
             () = drained => Ok(()),
         }
     }
-}
-
-fn builder(config: &GrpcConfig) -> Server {
-    Server::builder()
-        .http2_keepalive_interval(Some(config.keep_alive()))
-        .http2_keepalive_timeout(Some(config.keep_alive_timeout()))
-        .initial_stream_window_size(config.stream_window_bytes)
-        .initial_connection_window_size(config.connection_window_bytes)
 }

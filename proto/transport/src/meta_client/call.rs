@@ -1,36 +1,38 @@
-//! One call: the leader if known, else members in turn, within one deadline. No randomness, no
-//! unbounded retry.
+//! Makes one call to metad. It tries the known leader first, then the members in turn, until the
+//! call's deadline.
 
-use super::error::{MetaError, Next, next_after};
+use super::MetaClient;
+use super::error::{AfterFailure, MetaError, next_after};
 use super::members::Members;
-use super::{MetaClient, MetaClientConfig};
 use crate::grpc::{NoConnection, root_cause};
-use std::future::Future;
+use std::collections::BTreeMap;
+use std::time::Duration;
 use tokio::time::Instant;
 use tonic::transport::Channel;
 use tonic::{Response, Status};
 
-/// Where the attempts of one call go.
-struct Tour {
+/// Chooses the member for each attempt of one call. Members are named by their index.
+struct MemberRotation {
+    /// The number of members.
     members: usize,
     /// The member to ask now.
     at: usize,
-    /// Members that did not answer in this round: a hint to one of them is not followed, it may
-    /// name a dead leader.
+    /// The members that did not answer in this round. A hint to one of them may name a dead leader.
     silent: Vec<usize>,
-    /// Hints followed without a pause; bounded so that two members cannot send us to and fro.
+    /// Counts the hints followed without a pause, so that two members cannot redirect us for ever.
     hints: usize,
+    /// Counts the pauses so far, for the backoff.
     tries: u32,
 }
 
-impl Tour {
-    /// Begins with the leader; where none is known, behind the one that has just `failed`.
-    fn new(members: usize, leader: Option<usize>, failed: Option<usize>) -> Tour {
+impl MemberRotation {
+    /// Starts at `leader` if known, else at the member after the former leader that has `failed`.
+    fn new(members: usize, leader: Option<usize>, failed: Option<usize>) -> MemberRotation {
         let failed = failed.filter(|_| leader.is_none());
         let at = leader
             .or(failed.map(|failed| (failed + 1) % members))
             .unwrap_or(0);
-        Tour {
+        MemberRotation {
             members,
             at,
             silent: failed.into_iter().collect(),
@@ -39,7 +41,8 @@ impl Tour {
         }
     }
 
-    /// Follows a hint to another member, if that is worth a try.
+    /// Moves to the member that an answer named as leader, if that is worth a try. Returns true if
+    /// so.
     fn follow(&mut self, hint: Option<usize>) -> bool {
         match hint {
             Some(leader)
@@ -55,7 +58,7 @@ impl Tour {
         }
     }
 
-    /// Goes on to the next member; the pause is the caller's.
+    /// Moves to the next member in turn. `was_silent` says that the current one did not answer.
     fn next(&mut self, was_silent: bool) {
         if was_silent && !self.silent.contains(&self.at) {
             self.silent.push(self.at);
@@ -68,58 +71,25 @@ impl Tour {
     }
 }
 
-/// How each member failed last, as far as it was asked.
-struct Failures(Vec<Option<Failure>>);
-
-struct Failure {
+/// The last failure of one member during a call.
+struct MemberFailure {
+    /// True if one side rejected the other's certificate.
     untrusted: bool,
     why: String,
 }
 
-impl Failures {
-    fn new(members: usize) -> Failures {
-        Failures((0..members).map(|_| None).collect())
-    }
-
-    fn note(&mut self, at: usize, untrusted: bool, why: String) {
-        self.0[at] = Some(Failure { untrusted, why });
-    }
-
-    /// So many members that no majority of the others is left, and so nobody who could answer.
-    fn are_final(&self) -> bool {
-        let untrusted = self
-            .0
-            .iter()
-            .flatten()
-            .filter(|failure| failure.untrusted)
-            .count();
-        untrusted * 2 > self.0.len()
-    }
-
-    fn tell(&self, members: &Members) -> String {
-        let told: Vec<String> = self
-            .0
-            .iter()
-            .enumerate()
-            .filter_map(|(at, failure)| {
-                let member = members.get(at);
-                Some(format!(
-                    "{} at {}: {}",
-                    member.name,
-                    member.addr,
-                    failure.as_ref()?.why
-                ))
-            })
-            .collect();
-        if told.is_empty() {
-            "not asked yet".to_owned()
-        } else {
-            told.join("; ")
-        }
-    }
+/// Lists the failures, which are keyed by member index, for an error message.
+fn describe(failures: &BTreeMap<usize, MemberFailure>, members: &Members) -> String {
+    let lines = failures.iter().map(|(at, failure)| {
+        let member = members.get(*at);
+        format!("{} at {}: {}", member.name, member.addr, failure.why)
+    });
+    lines.collect::<Vec<_>>().join("; ")
 }
 
 impl MetaClient {
+    /// Repeats `attempt` with `request` until a member answers or refuses, or the deadline passes.
+    /// `name` names the call in errors.
     pub(super) async fn call<Q, A, F>(
         &self,
         name: &'static str,
@@ -133,7 +103,7 @@ impl MetaClient {
         self.call_noting(name, request, attempt, &mut false).await
     }
 
-    /// Sets `unsure` once an attempt ended in a way that leaves open whether it took effect.
+    /// Like `call`. Also sets `unsure` if a failed attempt may have taken effect.
     pub(super) async fn call_noting<Q, A, F>(
         &self,
         name: &'static str,
@@ -145,99 +115,64 @@ impl MetaClient {
         Q: Clone,
         F: Future<Output = Result<Response<A>, Status>>,
     {
-        let config = &self.config;
-        let started = Instant::now();
-        let deadline = started + config.call_timeout();
-        let mut tour = Tour::new(
-            self.members.count(),
-            self.members.leader(),
-            self.members.failed(),
-        );
-        let mut failures = Failures::new(self.members.count());
+        let (config, members, started) = (&self.config, &self.members, Instant::now());
+        let deadline = started + Duration::from_millis(config.call_timeout_ms);
+        let mut rotation = MemberRotation::new(members.count(), members.leader(), members.failed());
+        let mut failures = BTreeMap::new();
         while Instant::now() < deadline {
-            let member = self.members.get(tour.at);
             let until = deadline.min(Instant::now() + config.attempt_timeout());
-            let outcome =
-                tokio::time::timeout_at(until, attempt(member.channel.clone(), request.clone()))
-                    .await;
-            let (next, hint, was_silent) = match outcome {
+            let answer = attempt(members.get(rotation.at).channel.clone(), request.clone());
+            let status = match tokio::time::timeout_at(until, answer).await {
                 Ok(Ok(answer)) => {
-                    // What any member may answer names the leader; all else only the leader
-                    // answers.
-                    self.members
-                        .is_leader(self.members.named_in(answer.metadata()).unwrap_or(tour.at));
+                    // A follower's answer names the leader. Any other answer is the leader's.
+                    members.set_leader(members.named_in(answer.metadata()).unwrap_or(rotation.at));
                     return Ok(answer.into_inner());
                 }
-                Ok(Err(status)) => {
-                    let next = next_after(&status);
-                    let is_settled = next == Next::Settle && started.elapsed() >= config.settle();
-                    if next == Next::GiveUp || is_settled {
-                        return Err(MetaError::Refused(status));
-                    }
-                    let hint = self.members.named_in(status.metadata());
-                    // A status with a cause was made on this side: the member itself said nothing.
-                    let cause = std::error::Error::source(&status);
-                    let without = cause.and_then(NoConnection::of);
-                    let untrusted = matches!(without, Some(NoConnection::Untrusted(_)));
-                    let why = match (&without, cause) {
-                        (Some(without), _) => without.to_string(),
-                        (None, Some(cause)) => root_cause(cause),
-                        (None, None) => status.message().to_owned(),
-                    };
-                    failures.note(tour.at, untrusted, why);
-                    if untrusted && failures.are_final() {
-                        let members = failures.tell(&self.members);
-                        return Err(MetaError::Untrusted {
-                            members,
-                            unsure: *unsure,
-                        });
-                    }
-                    *unsure |= next == Next::Elsewhere && hint.is_none() && without.is_none();
-                    (next, hint, cause.is_some())
-                }
-                Err(_) => {
-                    *unsure = true;
-                    failures.note(tour.at, false, "no answer".to_owned());
-                    (Next::Elsewhere, None, true)
-                }
+                Ok(Err(status)) => status,
+                Err(_) => Status::from_error("no answer".into()),
             };
-            self.advance(&mut tour, next, hint, was_silent, deadline, config)
-                .await;
+            let next = next_after(&status);
+            let settled = started.elapsed() >= Duration::from_millis(config.settle_ms);
+            if next == AfterFailure::GiveUp || (next == AfterFailure::Settle && settled) {
+                return Err(MetaError::Refused(status));
+            }
+            let hint = members.named_in(status.metadata());
+            // Only a status that this process made has a cause: the member sent nothing.
+            let cause = || std::error::Error::source(&status);
+            let unconnected = cause().and_then(NoConnection::of);
+            let untrusted = matches!(unconnected, Some(NoConnection::Untrusted(_)));
+            let why = match (&unconnected, cause()) {
+                (Some(unconnected), _) => unconnected.to_string(),
+                (None, Some(cause)) => root_cause(cause),
+                (None, None) => status.message().to_owned(),
+            };
+            failures.insert(rotation.at, MemberFailure { untrusted, why });
+            let distrusting = failures.values().filter(|failure| failure.untrusted);
+            if distrusting.count() * 2 > members.count() {
+                let (members, unsure) = (describe(&failures, members), *unsure);
+                return Err(MetaError::Untrusted { members, unsure });
+            }
+            if next == AfterFailure::Elsewhere {
+                *unsure |= hint.is_none() && unconnected.is_none();
+                members.forget_leader(rotation.at);
+                if rotation.follow(hint) {
+                    continue;
+                }
+                // A leader that still waits for its lease names itself. Ask it again.
+                if hint != Some(rotation.at) {
+                    rotation.next(cause().is_some());
+                }
+            }
+            rotation.tries += 1;
+            let resume = Instant::now() + config.backoff(rotation.tries);
+            tokio::time::sleep_until(resume.min(deadline)).await;
         }
-        let last = failures.tell(&self.members);
         Err(MetaError::Deadline {
             call: name,
             timeout_ms: config.call_timeout_ms,
-            last,
+            last: describe(&failures, members),
             unsure: *unsure,
         })
-    }
-
-    async fn advance(
-        &self,
-        tour: &mut Tour,
-        next: Next,
-        hint: Option<usize>,
-        was_silent: bool,
-        deadline: Instant,
-        config: &MetaClientConfig,
-    ) {
-        match next {
-            Next::GiveUp => return,
-            Next::Later | Next::Settle => {}
-            Next::Elsewhere => {
-                self.members.is_not_leader(tour.at);
-                if tour.follow(hint) {
-                    return;
-                }
-                // A leader without a lease names itself: it is the right one, a moment later.
-                if hint != Some(tour.at) {
-                    tour.next(was_silent);
-                }
-            }
-        }
-        tour.tries += 1;
-        tokio::time::sleep_until(deadline.min(Instant::now() + config.backoff(tour.tries))).await;
     }
 }
 
@@ -247,40 +182,40 @@ mod tests {
 
     #[test]
     fn a_hint_is_followed_at_once_but_not_for_ever() {
-        let mut tour = Tour::new(3, None, None);
-        assert!(tour.follow(Some(2)) && tour.at == 2);
-        assert!(tour.follow(Some(1)) && tour.at == 1);
-        assert!(tour.follow(Some(2)) && tour.at == 2);
+        let mut rotation = MemberRotation::new(3, None, None);
+        assert!(rotation.follow(Some(2)) && rotation.at == 2);
+        assert!(rotation.follow(Some(1)) && rotation.at == 1);
+        assert!(rotation.follow(Some(2)) && rotation.at == 2);
         assert!(
-            !tour.follow(Some(1)),
+            !rotation.follow(Some(1)),
             "two members that name each other cannot keep us"
         );
         assert!(
-            !tour.follow(Some(2)),
+            !rotation.follow(Some(2)),
             "a member that names itself is asked again after a pause"
         );
-        assert!(!tour.follow(None));
+        assert!(!rotation.follow(None));
     }
 
-    /// Following it cost a node another timeout, and metad took that node for dead.
+    /// Following that hint once cost a node a second timeout, and metad declared the node dead.
     #[test]
     fn a_hint_to_the_leader_that_has_just_failed_is_not_followed() {
-        let mut tour = Tour::new(3, None, Some(0));
-        assert_eq!(tour.at, 1);
-        assert!(!tour.follow(Some(0)) && tour.follow(Some(2)));
+        let mut rotation = MemberRotation::new(3, None, Some(0));
+        assert_eq!(rotation.at, 1);
+        assert!(!rotation.follow(Some(0)) && rotation.follow(Some(2)));
     }
 
     #[test]
     fn a_hint_to_a_silent_member_is_not_followed() {
-        let mut tour = Tour::new(3, Some(1), None);
-        tour.next(true);
-        assert_eq!(tour.at, 2);
-        assert!(!tour.follow(Some(1)), "1 did not answer in this round");
-        tour.next(true);
-        tour.next(true);
-        assert_eq!(tour.at, 1);
+        let mut rotation = MemberRotation::new(3, Some(1), None);
+        rotation.next(true);
+        assert_eq!(rotation.at, 2);
+        assert!(!rotation.follow(Some(1)), "1 did not answer in this round");
+        rotation.next(true);
+        rotation.next(true);
+        assert_eq!(rotation.at, 1);
         assert!(
-            tour.silent.is_empty(),
+            rotation.silent.is_empty(),
             "when all are silent the round begins anew"
         );
     }

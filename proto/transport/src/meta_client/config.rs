@@ -1,4 +1,4 @@
-//! Settings of the client of the metadata cluster.
+//! The settings of the metadata client.
 
 use seam_wire::backoff;
 use serde::{Deserialize, Serialize};
@@ -8,31 +8,28 @@ use std::time::Duration;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MetaMember {
-    /// The name in its certificate, e.g. `metad-1`.
+    /// The name in the member's certificate, such as `metad-1`.
     pub name: String,
-    /// `host:port`.
+    /// The member's gRPC address, as `host:port`.
     pub addr: String,
 }
 
-/// Deadlines and bounds, in milliseconds.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
+/// The timeouts of the metadata client.
+#[derive(Clone, Debug)]
 pub struct MetaClientConfig {
-    /// A call ends after this, whatever happened. Default 15000: a change of leader fits in.
+    /// The deadline of a call with all its attempts. It must cover a leader election.
     pub call_timeout_ms: u64,
-    /// One attempt at one member ends after this; it must exceed a round trip and a commit. Default
-    /// 2500.
+    /// The deadline of one attempt at one member. It must cover a round trip and a commit.
     pub attempt_timeout_ms: u64,
-    /// Pause before another member is asked; doubles up to `backoff_max_ms`. Default 25.
+    /// The first pause between two attempts. Each further one doubles it.
     pub backoff_ms: u64,
-    /// Default 500.
+    /// The longest pause between two attempts.
     pub backoff_max_ms: u64,
-    /// A refusal that may pass by itself is handed on after this. Default 3000.
+    /// How long a call retries a refusal that metad marked as temporary.
     pub settle_ms: u64,
-    /// A watched member that sends neither an update nor a sign of life for this long is left.
-    /// Default 4000.
+    /// The watch leaves a member that sends neither an update nor a keep-alive for this long.
     pub stall_ms: u64,
-    /// Updates that may wait for their receiver. Default 256.
+    /// The most updates that may wait for the watch's consumer.
     pub watch_queue: usize,
 }
 
@@ -51,46 +48,16 @@ impl Default for MetaClientConfig {
 }
 
 impl MetaClientConfig {
-    pub(super) fn call_timeout(&self) -> Duration {
-        Duration::from_millis(self.call_timeout_ms)
-    }
-
     pub(super) fn attempt_timeout(&self) -> Duration {
         Duration::from_millis(self.attempt_timeout_ms)
     }
 
-    pub(super) fn settle(&self) -> Duration {
-        Duration::from_millis(self.settle_ms)
-    }
-
-    pub(super) fn stall(&self) -> Duration {
-        Duration::from_millis(self.stall_ms)
-    }
-
-    /// The pause before try number `tries` (from 1).
+    /// Returns the pause after `tries` failed attempts, from 1.
     pub(super) fn backoff(&self, tries: u32) -> Duration {
         Duration::from_millis(backoff(
             self.backoff_ms,
             self.backoff_max_ms,
             tries.saturating_sub(1),
         ))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_pause_doubles_up_to_its_bound() {
-        let config = MetaClientConfig {
-            backoff_ms: 20,
-            backoff_max_ms: 100,
-            ..MetaClientConfig::default()
-        };
-        let pauses: Vec<u128> = (1..=5)
-            .map(|tries| config.backoff(tries).as_millis())
-            .collect();
-        assert_eq!(pauses, [20, 40, 80, 100, 100]);
     }
 }

@@ -1,27 +1,26 @@
-//! What a call to the metadata cluster can end in.
+//! The errors of a call to metad, and which of them the client retries.
 
 use thiserror::Error;
 use tonic::{Code, Status};
 
-/// Why a call gave no answer.
+/// Why a call failed.
 #[derive(Clone, Debug, Error)]
 pub enum MetaError {
-    /// A member looked at the request and said no. Asking again is pointless before something
-    /// changes.
+    /// A member refused the request. A retry is pointless until something changes.
     #[error("{}", .0.message())]
     Refused(Status),
     /// The leader carried out an admin request, but this process cannot decode the answer.
     #[error("{}", .0.message())]
     Undecodable(Status),
-    /// Most members and this process do not trust each other's certificates: asking again is
-    /// pointless before certificates or settings change. With `unsure` an earlier attempt broke off
-    /// in another way and may have taken effect; a refusal can be lost with its connection.
+    /// This process and most members reject each other's certificates. `members` describes each
+    /// failure. If `unsure` is true, an earlier attempt may have taken effect.
     #[error("no metad member that trusts us and is trusted by us: {members}")]
     Untrusted { members: String, unsure: bool },
-    /// No leader answered in time. Making the request again is safe; with `unsure` it may have
-    /// taken effect.
+    /// No leader answered `call` in time, and a retry is safe. `last` describes each member's last
+    /// failure. If `unsure` is true, an attempt may have taken effect.
     #[error(
-        "no answer from the metadata cluster to {call} within {timeout_ms} ms ({last}); check that a majority of metad members is up and reachable"
+        "no answer from the metadata cluster to {call} within {timeout_ms} ms ({last}); check that \
+         a majority of metad members is up and reachable"
     )]
     Deadline {
         call: &'static str,
@@ -32,7 +31,7 @@ pub enum MetaError {
 }
 
 impl MetaError {
-    /// The member's code, where one spoke.
+    /// Returns the gRPC code of a refusal, and `None` for the other errors.
     pub fn code(&self) -> Option<Code> {
         match self {
             MetaError::Refused(status) => Some(status.code()),
@@ -40,7 +39,8 @@ impl MetaError {
         }
     }
 
-    /// A member refused this caller or what it says, for a reason that does not pass by itself.
+    /// Returns true if a member refused the caller or its request for good: as invalid, as existing
+    /// already or as not permitted, and without [`RETRY_KEY`].
     pub fn is_final(&self) -> bool {
         let MetaError::Refused(status) = self else {
             return false;
@@ -53,26 +53,26 @@ impl MetaError {
     }
 }
 
-/// Metadata key of a refusal that may pass by itself, e.g. while nodes register. The client tries
-/// again for `settle_ms`, then hands the refusal on.
+/// The gRPC metadata key that marks a refusal as temporary, for example while nodes register. The
+/// client retries for `settle_ms` and then returns the refusal.
 pub const RETRY_KEY: &str = "seam-retry";
 
 /// What to do after a failed attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Next {
-    /// The request itself is at fault.
+pub(super) enum AfterFailure {
+    /// Return the error: the request itself is at fault.
     GiveUp,
-    /// This member cannot; another may.
+    /// Ask another member.
     Elsewhere,
-    /// The cluster is busy; the same member is right.
+    /// Ask the same member again after a pause: it is busy.
     Later,
-    /// A refusal that may pass by itself.
+    /// Ask the same member again until `settle_ms` has passed: the refusal is temporary.
     Settle,
 }
 
-pub(super) fn next_after(status: &Status) -> Next {
+pub(super) fn next_after(status: &Status) -> AfterFailure {
     if status.metadata().contains_key(RETRY_KEY) {
-        return Next::Settle;
+        return AfterFailure::Settle;
     }
     match status.code() {
         Code::Unavailable
@@ -81,17 +81,9 @@ pub(super) fn next_after(status: &Status) -> Next {
         | Code::Cancelled
         | Code::Aborted
         | Code::Internal
-        | Code::DataLoss => Next::Elsewhere,
-        Code::ResourceExhausted => Next::Later,
-        Code::Ok
-        | Code::InvalidArgument
-        | Code::NotFound
-        | Code::AlreadyExists
-        | Code::PermissionDenied
-        | Code::FailedPrecondition
-        | Code::OutOfRange
-        | Code::Unimplemented
-        | Code::Unauthenticated => Next::GiveUp,
+        | Code::DataLoss => AfterFailure::Elsewhere,
+        Code::ResourceExhausted => AfterFailure::Later,
+        _ => AfterFailure::GiveUp,
     }
 }
 

@@ -1,4 +1,4 @@
-//! The members of the metadata cluster and which of them leads, as far as this process knows.
+//! The members of the metadata cluster, and which of them this process takes for the leader.
 
 use super::config::MetaMember;
 use crate::grpc::{ChannelError, GrpcConfig, channel};
@@ -8,19 +8,22 @@ use tokio::sync::watch;
 use tonic::metadata::MetadataMap;
 use tonic::transport::Channel;
 
-/// The metadata key in which a member names the leader.
+/// The gRPC metadata key under which a member sends the leader's name.
 pub const LEADER_KEY: &str = "seam-leader";
 
-pub(super) struct Member {
+/// One metad member and the channel to it.
+pub(super) struct MemberChannel {
     pub name: String,
     pub addr: String,
     pub channel: Channel,
 }
 
+/// All members. Fields and methods name a member by its index in the settings.
 pub(super) struct Members {
-    all: Vec<Member>,
+    all: Vec<MemberChannel>,
+    /// The presumed leader, or `None` if it is unknown.
     leader: watch::Sender<Option<usize>>,
-    /// The leader that has just failed, until another is known: asked last, whoever still names it.
+    /// The last leader that failed, until a new one is known. Calls ask it last.
     failed: Mutex<Option<usize>>,
 }
 
@@ -35,7 +38,7 @@ impl Members {
         }
         let dial = |member: &MetaMember| {
             let channel = channel(&member.addr, &member.name, tls, grpc)?;
-            Ok(Member {
+            Ok(MemberChannel {
                 name: member.name.clone(),
                 addr: member.addr.clone(),
                 channel,
@@ -53,7 +56,8 @@ impl Members {
         self.all.len()
     }
 
-    pub fn get(&self, at: usize) -> &Member {
+    /// Returns the member at index `at`, modulo their number.
+    pub fn get(&self, at: usize) -> &MemberChannel {
         &self.all[at % self.all.len()]
     }
 
@@ -69,19 +73,20 @@ impl Members {
         self.leader().map(|at| self.get(at).name.clone())
     }
 
+    /// Returns a receiver that signals each change of the presumed leader.
     pub fn follow_leader(&self) -> watch::Receiver<Option<usize>> {
         self.leader.subscribe()
     }
 
-    /// `at` answered as the leader.
-    pub fn is_leader(&self, at: usize) {
+    /// Records member `at` as the leader.
+    pub fn set_leader(&self, at: usize) {
         *self.failed.lock() = None;
         self.leader
             .send_if_modified(|known| known.replace(at) != Some(at));
     }
 
-    /// `at` failed: it is not the leader until it says so again.
-    pub fn is_not_leader(&self, at: usize) {
+    /// Forgets the leader if it is member `at`, and remembers that it failed.
+    pub fn forget_leader(&self, at: usize) {
         if self
             .leader
             .send_if_modified(|known| *known == Some(at) && known.take().is_some())
@@ -90,7 +95,7 @@ impl Members {
         }
     }
 
-    /// The member that an answer names as the leader.
+    /// Returns the member that an answer's metadata names as the leader.
     pub fn named_in(&self, metadata: &MetadataMap) -> Option<usize> {
         let name = metadata.get(LEADER_KEY)?.to_str().ok()?;
         self.all.iter().position(|member| member.name == name)

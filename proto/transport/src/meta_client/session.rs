@@ -1,5 +1,4 @@
-//! A node's session with the leader: the stream of its heartbeats. One at a time, each answered
-//! before the next.
+//! A node's session with metad's leader: a stream of heartbeats, each answered before the next.
 
 use super::members::Members;
 use super::metadata;
@@ -12,37 +11,37 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Response, Status, Streaming};
 
+/// The two directions of a new session.
 type Opened = (
     mpsc::Sender<rpc::HeartbeatRequest>,
     Streaming<rpc::HeartbeatResponse>,
 );
 
+/// Opens a session on `channel`, with `first` as its first heartbeat.
 pub(super) async fn open(
     channel: Channel,
     first: rpc::HeartbeatRequest,
 ) -> Result<Response<Opened>, Status> {
     let (beats, stream) = mpsc::channel(1);
-    beats
-        .try_send(first)
-        .map_err(|_| Status::internal("a queue just made has room"))?;
+    beats.try_send(first).expect("a new queue has room");
     let response = metadata(channel)
         .session(ReceiverStream::new(stream))
         .await?;
     Ok(response.map(|answers| (beats, answers)))
 }
 
-/// A standing session. Dropping it ends it, which the leader takes for the end of this process.
+/// An open session. Dropping it ends it, which the leader takes as the death of this process.
 pub struct MetaSession {
     members: Arc<Members>,
-    /// Whom it is with. Other calls of this process may know a newer leader when this one falls
-    /// silent.
-    with: Option<usize>,
-    /// For the answer to one heartbeat.
+    /// The index of the member at the other end. Other calls may learn of a newer leader meanwhile.
+    member: Option<usize>,
+    /// How long the answer to one heartbeat may take.
     patience: Duration,
     beats: mpsc::Sender<rpc::HeartbeatRequest>,
     answers: Streaming<rpc::HeartbeatResponse>,
-    /// When the heartbeat that is not answered yet left.
+    /// When the last heartbeat was sent.
     sent: Instant,
+    /// The round trip of the last answered heartbeat.
     round_trip: Duration,
 }
 
@@ -53,10 +52,10 @@ impl MetaSession {
         beats: mpsc::Sender<rpc::HeartbeatRequest>,
         answers: Streaming<rpc::HeartbeatResponse>,
     ) -> Self {
-        let with = members.leader();
+        let member = members.leader();
         MetaSession {
             members,
-            with,
+            member,
             patience,
             beats,
             answers,
@@ -65,16 +64,16 @@ impl MetaSession {
         }
     }
 
-    /// Of the last heartbeat that was answered; zero before the first.
+    /// Returns the round trip of the last answered heartbeat, or zero before the first answer.
     pub fn round_trip(&self) -> Duration {
         self.round_trip
     }
 
-    /// The answer to the heartbeat sent last.
+    /// Waits for the answer to the last heartbeat.
     ///
     /// # Errors
-    /// The session is over: the connection broke, the leader stepped down or gave no answer in
-    /// time. Open another.
+    /// The connection broke, or the leader stepped down or did not answer in time. The session has
+    /// then ended, and the caller opens a new one.
     pub async fn answer(&mut self) -> Result<rpc::HeartbeatResponse, Status> {
         match tokio::time::timeout_at(self.sent + self.patience, self.answers.message()).await {
             Ok(Ok(Some(answer))) => {
@@ -84,8 +83,8 @@ impl MetaSession {
             Ok(Ok(None)) => Err(Status::unavailable("the leader ended the session")),
             Ok(Err(status)) => Err(self.learn_from(status)),
             Err(_) => {
-                if let Some(silent) = self.with {
-                    self.members.is_not_leader(silent);
+                if let Some(silent) = self.member {
+                    self.members.forget_leader(silent);
                 }
                 Err(Status::deadline_exceeded(
                     "the leader gave no answer to a heartbeat in time",
@@ -94,32 +93,28 @@ impl MetaSession {
         }
     }
 
-    /// Sends another heartbeat.
-    ///
-    /// # Errors
-    /// The session is over.
+    /// Sends the next heartbeat. Fails if the session has ended.
     pub async fn beat(&mut self, beat: rpc::HeartbeatRequest) -> Result<(), Status> {
         self.sent = Instant::now();
         self.beats
             .send(beat)
             .await
-            .map_err(|_| Status::unavailable("the session is over"))
+            .map_err(|_| Status::unavailable("the session has ended"))
     }
 
-    /// Resolves when the session is over. Only while no answer is due.
+    /// Waits until the session ends, and returns the reason. Call it only while no answer is due.
     pub async fn over(&mut self) -> Status {
         match self.answers.message().await {
-            Ok(Some(_)) => Status::internal("an answer to no heartbeat"),
+            Ok(Some(_)) => Status::internal("the leader answered a heartbeat that was never sent"),
             Ok(None) => Status::unavailable("the leader ended the session"),
             Err(status) => self.learn_from(status),
         }
     }
 
-    /// A leader that steps down names the next one where it knows it. One whose connection broke
-    /// may still lead.
+    /// Records the new leader if `status` names one, and returns `status`.
     fn learn_from(&self, status: Status) -> Status {
         if let Some(leader) = self.members.named_in(status.metadata()) {
-            self.members.is_leader(leader);
+            self.members.set_leader(leader);
         }
         status
     }

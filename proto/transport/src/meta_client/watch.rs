@@ -1,5 +1,5 @@
-//! The watch stream, kept alive over members: resumed by version, moved to the leader, left when it
-//! stalls.
+//! Keeps metad's watch alive. It resumes by version at another member when one fails or stalls, and
+//! it prefers the leader, which has each update first.
 
 use super::config::MetaClientConfig;
 use super::members::Members;
@@ -14,13 +14,15 @@ use tokio::task::JoinHandle;
 use tokio_stream::Stream;
 use tonic::{Status, Streaming};
 
-/// Updates in order of their versions, each once. Ends only with the runtime; stops when dropped.
+/// The stream of metadata updates, each once and in version order. Dropping it stops the watch.
 pub struct MetaWatch {
     updates: mpsc::Receiver<MetaUpdate>,
+    /// The task that runs the `WatchLoop`.
     task: JoinHandle<()>,
 }
 
 impl MetaWatch {
+    /// Starts to watch for versions above `after_version`. `who` names this process in metad's log.
     pub(super) fn start(
         members: Arc<Members>,
         config: MetaClientConfig,
@@ -29,7 +31,7 @@ impl MetaWatch {
     ) -> Self {
         let (sender, updates) = mpsc::channel(config.watch_queue.max(1));
         let leader = members.follow_leader();
-        let follower = Follower {
+        let watch = WatchLoop {
             members,
             config,
             who,
@@ -39,11 +41,11 @@ impl MetaWatch {
         };
         MetaWatch {
             updates,
-            task: tokio::spawn(follower.run()),
+            task: tokio::spawn(watch.run()),
         }
     }
 
-    /// The next update. Cancel-safe. `None` only while the runtime shuts down.
+    /// Returns the next update, or `None` while the runtime shuts down. Cancel safe.
     pub async fn next(&mut self) -> Option<MetaUpdate> {
         self.updates.recv().await
     }
@@ -63,17 +65,18 @@ impl Drop for MetaWatch {
     }
 }
 
-/// An open stream at one member.
-struct Source {
+/// An open watch stream at one member.
+struct MemberStream {
+    /// The member's index.
     at: usize,
     stream: Streaming<WatchUpdate>,
-    /// Parts of a snapshot that has not come whole yet.
+    /// The items of a snapshot whose last part has not arrived.
     parts: Vec<MetaItem>,
 }
 
-impl Source {
-    /// A large snapshot comes in parts, all but the last of version 0. Nobody sees half a state: it
-    /// is handed on whole.
+impl MemberStream {
+    /// Returns the update, or `None` for a part of a snapshot that is not complete. All parts but
+    /// the last have version 0.
     fn assemble(&mut self, mut update: MetaUpdate) -> Option<MetaUpdate> {
         if !update.reset {
             return Some(update);
@@ -90,85 +93,57 @@ impl Source {
     }
 }
 
-struct Follower {
+/// The task behind a `MetaWatch`.
+struct WatchLoop {
     members: Arc<Members>,
     config: MetaClientConfig,
+    /// This process's name, for metad's log.
     who: String,
-    /// The newest version handed on.
+    /// The newest version passed to the consumer.
     version: u64,
+    /// Signals when other calls learn of a new leader.
     leader: watch::Receiver<Option<usize>>,
     sender: mpsc::Sender<MetaUpdate>,
 }
 
-/// Why a source is left.
-enum Left {
-    /// Nobody listens any more.
-    Unwatched,
-    /// The member broke off, stalled or sent nonsense.
-    Broken(String),
-    /// Another member leads; it knows first.
-    Moved(Box<Source>),
-}
-
-impl Follower {
+impl WatchLoop {
     async fn run(mut self) {
         let mut at = self.members.leader().unwrap_or(0);
         let mut tries = 0;
         loop {
-            let opened = self.open(at).await;
-            let mut source = match opened {
-                Ok(source) => Some(source),
+            match self.open(at).await {
+                Ok(mut source) => {
+                    let why = self.follow(&mut source, &mut tries).await;
+                    at = source.at;
+                    let member = &self.members.get(at).name;
+                    tracing::info!(%member, %why, "the metadata watch ended; trying another member");
+                }
                 Err(why) => {
                     let member = &self.members.get(at).name;
                     tracing::debug!(%member, %why, "cannot watch this metadata member");
-                    None
-                }
-            };
-            while let Some(open) = source.take() {
-                at = open.at;
-                match self.follow(open, &mut tries).await {
-                    Left::Unwatched => return,
-                    Left::Moved(next) => source = Some(*next),
-                    Left::Broken(why) => {
-                        let member = &self.members.get(at).name;
-                        tracing::info!(%member, %why, "the watch of a metadata member ended; going on with another");
-                    }
                 }
             }
             tries += 1;
-            at = self.next_member(at);
-            tokio::select! {
-                () = tokio::time::sleep(self.config.backoff(tries)) => {}
-                () = self.sender.closed() => return,
-            }
+            let other_leader = self.members.leader().filter(|leader| *leader != at);
+            at = other_leader.unwrap_or((at + 1) % self.members.count());
+            tokio::time::sleep(self.config.backoff(tries)).await;
         }
     }
 
-    /// The leader unless it is the one that just failed, else the next in turn.
-    fn next_member(&self, failed: usize) -> usize {
-        match self.members.leader() {
-            Some(leader) if leader != failed => leader,
-            _ => (failed + 1) % self.members.count(),
-        }
+    /// Opens a stream at member `at`, or at the leader that it names if that one answers.
+    async fn open(&self, at: usize) -> Result<MemberStream, Status> {
+        let (source, leader) = self.open_at(at).await?;
+        Ok(self.open_at_leader(leader, at).await.unwrap_or(source))
     }
 
-    /// Opens a stream at `at`; if that member names another as the leader, at that one if it can be
-    /// had.
-    async fn open(&self, at: usize) -> Result<Source, String> {
-        let (source, leader) = self
-            .open_at(at)
-            .await
-            .map_err(|why| why.message().to_owned())?;
-        match leader {
-            Some(leader) if leader != at => match self.open_at(leader).await {
-                Ok((better, _)) => Ok(better),
-                Err(_) => Ok(source),
-            },
-            _ => Ok(source),
-        }
+    /// Opens a stream at `leader`, unless that is unknown, unreachable or the `current` member.
+    async fn open_at_leader(&self, leader: Option<usize>, current: usize) -> Option<MemberStream> {
+        let leader = leader.filter(|leader| *leader != current)?;
+        Some(self.open_at(leader).await.ok()?.0)
     }
 
-    async fn open_at(&self, at: usize) -> Result<(Source, Option<usize>), Status> {
+    /// Opens a stream at member `at`. Also returns the leader that the member names.
+    async fn open_at(&self, at: usize) -> Result<(MemberStream, Option<usize>), Status> {
         let mut client = metadata(self.members.get(at).channel.clone());
         let request = WatchRequest {
             after_version: self.version,
@@ -178,55 +153,41 @@ impl Follower {
             tokio::time::timeout(self.config.attempt_timeout(), client.watch(request)).await;
         let answer = answer.map_err(|_| Status::deadline_exceeded("no answer"))??;
         let leader = self.members.named_in(answer.metadata());
-        Ok((
-            Source {
-                at,
-                stream: answer.into_inner(),
-                parts: Vec::new(),
-            },
-            leader,
-        ))
+        let (stream, parts) = (answer.into_inner(), Vec::new());
+        Ok((MemberStream { at, stream, parts }, leader))
     }
 
-    async fn follow(&mut self, mut source: Source, tries: &mut u32) -> Left {
+    /// Passes updates on until the stream fails, and returns the reason. Moves `source` to each new
+    /// leader, and resets the backoff counter `tries` with each message.
+    async fn follow(&mut self, source: &mut MemberStream, tries: &mut u32) -> String {
+        let stall = std::time::Duration::from_millis(self.config.stall_ms);
         loop {
-            tokio::select! {
-                message = tokio::time::timeout(self.config.stall(), source.stream.message()) => {
-                    let message = match message {
-                        Err(_) => return Left::Broken("no sign of life".to_owned()),
-                        Ok(Err(status)) => return Left::Broken(status.message().to_owned()),
-                        Ok(Ok(None)) => return Left::Broken("it ended the stream".to_owned()),
-                        Ok(Ok(Some(message))) => message,
-                    };
-                    *tries = 0;
-                    let update: MetaUpdate = match postcard::from_bytes(&message.update) {
-                        Ok(update) => update,
-                        Err(why) => return Left::Broken(format!("an update does not parse: {why}")),
-                    };
-                    let Some(update) = source.assemble(update) else { continue };
-                    // An update without news is a sign of life.
-                    if update.version <= self.version && !update.reset {
-                        continue;
-                    }
-                    self.version = update.version;
-                    if self.sender.send(update).await.is_err() {
-                        return Left::Unwatched;
-                    }
-                }
-                changed = self.leader.changed() => {
+            let message = tokio::select! {
+                message = tokio::time::timeout(stall, source.stream.message()) => message,
+                Ok(()) = self.leader.changed() => {
                     let leader = *self.leader.borrow_and_update();
-                    if changed.is_err() {
-                        return Left::Unwatched;
+                    if let Some(better) = self.open_at_leader(leader, source.at).await {
+                        *source = better;
                     }
-                    // The old stream serves until the new one is open: no update waits for the
-                    // move.
-                    if let Some(leader) = leader.filter(|leader| *leader != source.at)
-                        && let Ok((better, _)) = self.open_at(leader).await
-                    {
-                        return Left::Moved(Box::new(better));
-                    }
+                    continue;
                 }
-                () = self.sender.closed() => return Left::Unwatched,
+            };
+            let message = match message {
+                Err(_) => return "the member sent no keep-alive".to_owned(),
+                Ok(Err(status)) => return status.message().to_owned(),
+                Ok(Ok(None)) => return "the member ended the stream".to_owned(),
+                Ok(Ok(Some(message))) => message,
+            };
+            *tries = 0;
+            let update = match postcard::from_bytes(&message.update) {
+                Ok(update) => source.assemble(update),
+                Err(why) => return format!("an update does not parse: {why}"),
+            };
+            // An update without a newer version is a keep-alive.
+            if let Some(update) = update.filter(|new| new.reset || new.version > self.version) {
+                self.version = update.version;
+                // Dropping the receiver aborts this task.
+                let _ = self.sender.send(update).await;
             }
         }
     }

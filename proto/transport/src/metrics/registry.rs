@@ -1,156 +1,87 @@
-//! A process's metrics. Asking twice for one name gives the same metric, so that a restarted part
-//! goes on counting.
+//! The metrics of a process. Asking for a name again returns the same metric.
 
+use super::{Counter, Gauge};
 use parking_lot::Mutex;
 use prometheus_client::encoding::text::encode;
-use prometheus_client::metrics::counter::Counter;
-use prometheus_client::metrics::family::{Family, MetricConstructor};
-use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::metrics::histogram::Histogram;
+use prometheus_client::metrics::{TypedMetric, family::Family};
+use prometheus_client::registry::{self, Metric};
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 
-type Labels = Vec<(String, String)>;
+/// All metrics of one name, by their label names and values.
+type Labelled<M> = Family<Vec<(String, String)>, M>;
 type OnScrape = Box<dyn Fn() + Send + Sync>;
 
-/// A gauge for fractions and seconds.
-pub type FloatGauge = Gauge<f64, AtomicU64>;
-
-#[derive(Clone, Debug)]
-struct Buckets(Vec<f64>);
-
-impl MetricConstructor<Histogram> for Buckets {
-    fn new_metric(&self) -> Histogram {
-        Histogram::new(self.0.iter().copied())
-    }
-}
-
-enum Known {
-    Counter(Family<Labels, Counter>),
-    Gauge(Family<Labels, Gauge>),
-    FloatGauge(Family<Labels, FloatGauge>),
-    Histogram(Family<Labels, Histogram, Buckets>),
-}
-
-struct Inner {
-    registry: prometheus_client::registry::Registry,
-    known: BTreeMap<String, Known>,
-}
-
-/// The metrics of a process. Clones share one state.
-#[derive(Clone)]
+/// The metrics of a process. Clones share them.
+#[derive(Clone, Default)]
 pub struct Registry {
-    inner: Arc<Mutex<Inner>>,
+    /// Renders the metrics.
+    encoder: Arc<Mutex<registry::Registry>>,
+    /// The `Labelled` family of each registered name.
+    families: Arc<Mutex<BTreeMap<String, Box<dyn Any + Send>>>>,
+    /// The callbacks that run before each rendering.
     on_scrape: Arc<Mutex<Vec<OnScrape>>>,
 }
 
-macro_rules! metric {
-    ($(#[$doc:meta])* $name:ident, $with:ident, $kind:ident, $metric:ty) => {
-        $(#[$doc])*
-        ///
-        /// # Panics
-        /// If the name is taken by a metric of another kind: a mistake in the program.
-        pub fn $name(&self, name: &str, help: &str) -> $metric {
-            self.$with(name, help, &[])
-        }
-
-        /// The same, one per label values. Keep the values few.
-        pub fn $with(&self, name: &str, help: &str, labels: &[(&str, &str)]) -> $metric {
-            let mut inner = self.inner.lock();
-            let Inner { registry, known } = &mut *inner;
-            let known = known.entry(name.to_owned()).or_insert_with(|| {
-                let family = Family::default();
-                registry.register(name, help, Family::clone(&family));
-                Known::$kind(family)
-            });
-            let Known::$kind(family) = known else {
-                panic!("metric {name} is registered as another kind");
-            };
-            family.get_or_create_owned(&owned(labels))
-        }
-    };
-}
-
 impl Registry {
-    /// An empty registry; every name is given `prefix` and an underscore (`segd` makes
-    /// `segd_appends_total`).
+    /// Creates a registry that prefixes all names: `segd` and `appends` give `segd_appends_total`.
     pub fn new(prefix: &str) -> Registry {
-        let registry = prometheus_client::registry::Registry::with_prefix(prefix);
         Registry {
-            inner: Arc::new(Mutex::new(Inner {
-                registry,
-                known: BTreeMap::new(),
-            })),
-            on_scrape: Arc::default(),
+            encoder: Arc::new(Mutex::new(registry::Registry::with_prefix(prefix))),
+            ..Registry::default()
         }
     }
 
-    metric! {
-        /// A number that only grows. Shown as `<name>_total`.
-        counter, counter_with, Counter, Counter
-    }
-    metric! {
-        /// A whole number that goes up and down.
-        gauge, gauge_with, Gauge, Gauge
-    }
-    metric! {
-        /// A fraction that goes up and down.
-        float_gauge, float_gauge_with, FloatGauge, FloatGauge
-    }
-
-    /// A distribution over the upper bounds `buckets`, ascending. The first caller of a name fixes
-    /// its buckets.
-    pub fn histogram(&self, name: &str, help: &str, buckets: &[f64]) -> Histogram {
-        self.histogram_with(name, help, buckets, &[])
-    }
-
-    /// The same, one per label values.
-    ///
-    /// # Panics
-    /// If the name is taken by a metric of another kind: a mistake in the program.
-    pub fn histogram_with(
-        &self,
-        name: &str,
-        help: &str,
-        buckets: &[f64],
-        labels: &[(&str, &str)],
-    ) -> Histogram {
-        let mut inner = self.inner.lock();
-        let Inner { registry, known } = &mut *inner;
-        let known = known.entry(name.to_owned()).or_insert_with(|| {
-            let family = Family::new_with_constructor(Buckets(buckets.to_vec()));
-            registry.register(name, help, family.clone());
-            Known::Histogram(family)
+    /// Returns the metric `name` with the given label names and values, and creates it if needed.
+    /// Keep the values few. Panics if `name` belongs to a metric of another type.
+    pub fn metric<M>(&self, name: &str, help: &str, labels: &[(&str, &str)]) -> M
+    where
+        M: Metric + TypedMetric + Clone + Default,
+    {
+        let mut families = self.families.lock();
+        let family = families.entry(name.to_owned()).or_insert_with(|| {
+            let (family, help) = (Labelled::<M>::default(), help.trim().trim_end_matches('.'));
+            self.encoder.lock().register(name, help, family.clone());
+            Box::new(family)
         });
-        let Known::Histogram(family) = known else {
-            panic!("metric {name} is registered as another kind");
-        };
-        family.get_or_create_owned(&owned(labels))
+        let family: &Labelled<M> = family.downcast_ref().expect("a name has one metric type");
+        let owned = |(name, value): &(&str, &str)| (name.to_string(), value.to_string());
+        family.get_or_create_owned(&labels.iter().map(owned).collect())
     }
 
-    /// Runs `refresh` before each `/metrics`: the place to set gauges from state that is costly to
-    /// follow. It must not block.
+    /// Returns the counter `<name>_total`, without labels.
+    pub fn counter(&self, name: &str, help: &str) -> Counter {
+        self.metric(name, help, &[])
+    }
+
+    /// Returns the counter `<name>_total` with the given labels.
+    pub fn counter_with(&self, name: &str, help: &str, labels: &[(&str, &str)]) -> Counter {
+        self.metric(name, help, labels)
+    }
+
+    /// Returns the gauge `name`, without labels.
+    pub fn gauge(&self, name: &str, help: &str) -> Gauge {
+        self.metric(name, help, &[])
+    }
+
+    /// Returns the gauge `name` with the given labels.
+    pub fn gauge_with(&self, name: &str, help: &str, labels: &[(&str, &str)]) -> Gauge {
+        self.metric(name, help, labels)
+    }
+
+    /// Runs `refresh` before each rendering, so that it can set gauges. It must not block.
     pub fn on_scrape(&self, refresh: impl Fn() + Send + Sync + 'static) {
         self.on_scrape.lock().push(Box::new(refresh));
     }
 
-    /// All metrics in the OpenMetrics text format.
+    /// Runs the `on_scrape` callbacks and returns all metrics in the OpenMetrics text format.
     pub fn render(&self) -> String {
-        for refresh in self.on_scrape.lock().iter() {
-            refresh();
-        }
+        self.on_scrape.lock().iter().for_each(|refresh| refresh());
         let mut text = String::new();
-        encode(&mut text, &self.inner.lock().registry).expect("writing to a String does not fail");
+        encode(&mut text, &self.encoder.lock()).expect("writing to a String does not fail");
         text
     }
-}
-
-fn owned(labels: &[(&str, &str)]) -> Labels {
-    labels
-        .iter()
-        .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
-        .collect()
 }
 
 #[cfg(test)]
@@ -165,9 +96,6 @@ mod tests {
         registry
             .counter_with("errors", "Errors sent", &[("code", "fenced")])
             .inc();
-        registry
-            .histogram("roll_seconds", "Rolls", &[0.1, 1.0])
-            .observe(0.5);
         let depth = registry.gauge("depth", "Queue depth");
         registry.on_scrape(move || {
             depth.set(7);
@@ -177,7 +105,6 @@ mod tests {
             "seam_test_appends_total 3",
             "seam_test_errors_total{code=\"fenced\"} 1",
             "seam_test_depth 7",
-            "seam_test_roll_seconds_bucket{le=\"1.0\"} 1",
         ] {
             assert!(
                 text.lines().any(|have| have == line),

@@ -1,4 +1,5 @@
-//! The HTTP side: plain HTTP/1.1, read only. Bind it where only operators reach.
+//! Serves `/metrics`, `/healthz` and `/status` over plain HTTP, read-only and without
+//! authentication.
 
 use super::Registry;
 use crate::net::TcpListener;
@@ -13,7 +14,7 @@ use tokio::task::JoinHandle;
 
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-/// A running server; it ends when this is dropped.
+/// A running server. Dropping it stops the server.
 #[derive(Debug)]
 pub struct MetricsServer {
     local_addr: SocketAddr,
@@ -21,7 +22,7 @@ pub struct MetricsServer {
 }
 
 impl MetricsServer {
-    /// Where it listens: the port, where 0 was asked for.
+    /// Returns the bound address.
     pub fn local_addr(&self) -> SocketAddr {
         self.local_addr
     }
@@ -33,8 +34,8 @@ impl Drop for MetricsServer {
     }
 }
 
-/// Serves `registry` at `/metrics`, `ok` at `/healthz`, and what `status` returns at `/status`: a
-/// JSON document about the process, made anew for each request. `status` must not block.
+/// Serves `registry` at `/metrics`, `ok` at `/healthz`, and the JSON document that `status` returns
+/// at `/status`. The server calls `status` for each request, so it must not block.
 pub async fn serve_metrics(
     addr: SocketAddr,
     registry: Registry,
@@ -43,8 +44,8 @@ pub async fn serve_metrics(
     serve_health(addr, registry, || Ok("ok".to_owned()), status).await
 }
 
-/// As [`serve_metrics`], for a process that can be up and yet do no work: an error of `health` is
-/// told at `/healthz` with the code 503. It must not block either.
+/// Like [`serve_metrics`], but `/healthz` answers with the text from `health`: with status 200 for
+/// `Ok` and 503 for `Err`. `health` must not block.
 pub async fn serve_health(
     addr: SocketAddr,
     registry: Registry,

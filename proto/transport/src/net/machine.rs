@@ -1,4 +1,4 @@
-//! The machine's own sockets.
+//! The operating system's sockets.
 
 use quinn::{AsyncUdpSocket, Runtime, TokioRuntime};
 use socket2::{Domain, Protocol, Socket, Type};
@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 pub use tokio::net::{TcpListener, TcpStream};
 
-/// A UDP socket at `addr` (port 0: any) with buffers of so many bytes. Must be called inside a
-/// tokio runtime.
+/// Binds a UDP socket to `addr` with send and receive buffers of `buffer_bytes` each. Port 0 picks
+/// a free port. Must be called inside a tokio runtime.
 pub fn udp(addr: SocketAddr, buffer_bytes: usize) -> io::Result<Arc<dyn AsyncUdpSocket>> {
     let socket = Socket::new(Domain::for_address(addr), Type::DGRAM, Some(Protocol::UDP))?;
     if addr.is_ipv6() {
@@ -19,11 +19,11 @@ pub fn udp(addr: SocketAddr, buffer_bytes: usize) -> io::Result<Arc<dyn AsyncUdp
     socket.set_send_buffer_size(buffer_bytes)?;
     let got = socket.recv_buffer_size()?.min(socket.send_buffer_size()?);
     if got < buffer_bytes {
-        // The kernel clamps silently; bursts are lost then.
+        // The kernel clamps the size silently, and small buffers drop bursts of packets.
         tracing::warn!(
             asked = buffer_bytes,
             got,
-            "UDP socket buffers are smaller than quic.socket_buffer_bytes; raise net.core.rmem_max and wmem_max"
+            "UDP buffers are below quic.socket_buffer_bytes; raise net.core.rmem_max and wmem_max"
         );
     }
     socket.bind(&addr.into())?;

@@ -1,5 +1,5 @@
-//! Sockets of the simulated host that asks. Datagrams may be lost and doubled; bytes of a stream
-//! are not, but a stream that is cut off stays silent, as it would for minutes.
+//! The sockets of a simulated host. The network may lose or duplicate datagrams. It never loses
+//! bytes of a TCP stream, but a partitioned stream stays silent.
 
 use futures::FutureExt;
 use parking_lot::Mutex;
@@ -17,12 +17,12 @@ use turmoil::net::UdpSocket;
 
 pub use turmoil::net::TcpStream;
 
-/// No datagram is larger.
+/// The largest payload of a UDP datagram.
 const MAX_DATAGRAM_BYTES: usize = 65_507;
-/// Datagrams received and not yet read; more are lost, as a kernel loses them.
+/// The most unread datagrams of a socket. It drops further ones, as a kernel does.
 const RECEIVE_QUEUE: usize = 1024;
 
-/// What happens to a datagram on its way out.
+/// What the network does with one outgoing datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Luck {
     Sent,
@@ -34,17 +34,17 @@ thread_local! {
     static LUCK: RefCell<Box<dyn FnMut() -> Luck>> = RefCell::new(Box::new(|| Luck::Sent));
 }
 
-/// From now on, on this thread, `draw` is asked for each datagram.
+/// Makes `draw` decide the fate of each datagram that this thread sends from now on.
 pub fn set_luck(draw: impl FnMut() -> Luck + 'static) {
     LUCK.with_borrow_mut(|luck| *luck = Box::new(draw));
 }
 
-/// A simulated host has one address, of version 4: whatever is asked for means that one.
+/// Keeps only the port of `addr`, because a simulated host has a single IPv4 address.
 fn any(addr: SocketAddr) -> SocketAddr {
     SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), addr.port())
 }
 
-/// A listener like tokio's, that axum takes as well.
+/// A simulated listener with tokio's interface, which axum accepts too.
 pub struct TcpListener(turmoil::net::TcpListener);
 
 impl TcpListener {
@@ -79,9 +79,10 @@ impl axum::serve::Listener for TcpListener {
     }
 }
 
+/// A datagram and its sender.
 type Received = (Vec<u8>, SocketAddr);
 
-/// Between quinn, which polls, and the simulated socket, which is awaited, stands a task.
+/// Adapts a simulated socket to quinn, which polls. A task receives the datagrams into a queue.
 struct Udp {
     socket: Arc<UdpSocket>,
     received: Mutex<mpsc::Receiver<Received>>,
@@ -93,7 +94,7 @@ impl fmt::Debug for Udp {
     }
 }
 
-/// A UDP socket at `addr` (port 0: any). Must be called on a simulated host.
+/// Binds a UDP socket to the port of `addr`, or a free one for 0. Must run on a simulated host.
 pub fn udp(addr: SocketAddr, _buffer_bytes: usize) -> io::Result<Arc<dyn AsyncUdpSocket>> {
     let bound = UdpSocket::bind(any(addr)).now_or_never();
     let socket = Arc::new(bound.expect("a simulated socket is bound at once")?);
@@ -114,7 +115,7 @@ async fn receive(socket: Arc<UdpSocket>, arrived: mpsc::Sender<Received>) {
             came = socket.recv_from(&mut buffer) => came,
         };
         let Ok((bytes, from)) = came else { return };
-        // A full queue loses it.
+        // A full queue drops the datagram.
         let _ = arrived.try_send((buffer[..bytes].to_vec(), from));
     }
 }
@@ -131,7 +132,7 @@ impl AsyncUdpSocket for Udp {
             Luck::Doubled => 2,
         };
         for _ in 0..times {
-            // An unknown host or a closed port is no error of the sender's.
+            // UDP does not report an unknown host or a closed port to the sender.
             let _ = self
                 .socket
                 .try_send_to(transmit.contents, transmit.destination);

@@ -1,28 +1,27 @@
-//! Accepting: handshakes run side by side with a deadline, and only verified peers come out.
+//! Accepts QUIC connections. Handshakes run concurrently, and only verified peers come out.
 
 use super::{code, peer_identity};
 use crate::handshake::HandshakeFailures;
 use crate::identity::Identity;
 use quinn::{Connection, Endpoint, Incoming};
-use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinHandle;
 
-/// Handshakes in progress at a time; more wait in the endpoint, which refuses beyond its own limit.
+/// The most concurrent handshakes. Further ones wait in the endpoint, up to its own limit.
 const MAX_HANDSHAKES: usize = 256;
-/// Verified connections not yet taken.
+/// The most verified connections that may wait for `accept`.
 const BACKLOG: usize = 64;
 
-/// A connection and who is at its other end.
+/// An incoming connection and its verified peer.
 #[derive(Clone, Debug)]
 pub struct Accepted {
     pub connection: Connection,
     pub identity: Identity,
 }
 
-/// Accepts on an endpoint until dropped. Dropping it leaves the endpoint and its connections alone.
+/// Accepts connections on an endpoint until dropped. The endpoint and its connections outlive it.
 #[derive(Debug)]
 pub struct Acceptor {
     accepted: mpsc::Receiver<Accepted>,
@@ -31,16 +30,11 @@ pub struct Acceptor {
 }
 
 impl Acceptor {
-    /// Starts accepting; a handshake that takes longer than `handshake_timeout` fails.
-    pub fn new(endpoint: Endpoint, handshake_timeout: Duration) -> Acceptor {
+    /// Starts to accept. A handshake fails if it takes longer than `timeout`.
+    pub fn new(endpoint: Endpoint, timeout: Duration) -> Acceptor {
         let (sender, accepted) = mpsc::channel(BACKLOG);
         let failures = Arc::new(HandshakeFailures::default());
-        let task = tokio::spawn(accept_loop(
-            endpoint,
-            sender,
-            Arc::clone(&failures),
-            handshake_timeout,
-        ));
+        let task = tokio::spawn(accept_loop(endpoint, sender, failures.clone(), timeout));
         Acceptor {
             accepted,
             failures,
@@ -48,12 +42,12 @@ impl Acceptor {
         }
     }
 
-    /// The next verified connection; `None` when the endpoint is closed. Cancel safe.
+    /// Returns the next verified connection, or `None` once the endpoint is closed. Cancel safe.
     pub async fn accept(&mut self) -> Option<Accepted> {
         self.accepted.recv().await
     }
 
-    /// Handshakes that failed, for a metric.
+    /// Returns this listener's counter of failed handshakes.
     pub fn failures(&self) -> Arc<HandshakeFailures> {
         Arc::clone(&self.failures)
     }
@@ -73,10 +67,7 @@ async fn accept_loop(
 ) {
     let slots = Arc::new(Semaphore::new(MAX_HANDSHAKES));
     loop {
-        let slot = Arc::clone(&slots)
-            .acquire_owned()
-            .await
-            .expect("the semaphore is never closed");
+        let slot = slots.clone().acquire_owned().await;
         let Some(incoming) = endpoint.accept().await else {
             return;
         };
@@ -84,8 +75,6 @@ async fn accept_loop(
         tokio::spawn(async move {
             let peer = incoming.remote_address().ip();
             match handshake(incoming, handshake_timeout).await {
-                // The receiver is gone only when nobody accepts any more: the connection closes
-                // with it.
                 Ok(accepted) => drop(sender.send(accepted).await),
                 Err(error) => failures.record("quic", peer, &error),
             }
@@ -94,23 +83,14 @@ async fn accept_loop(
     }
 }
 
-async fn handshake(
-    incoming: Incoming,
-    timeout: Duration,
-) -> Result<Accepted, Box<dyn Display + Send + Sync>> {
-    let connection = match tokio::time::timeout(timeout, incoming).await {
-        Ok(Ok(connection)) => connection,
-        Ok(Err(error)) => return Err(Box::new(error)),
-        Err(_) => return Err(Box::new("the handshake timed out")),
+async fn handshake(incoming: Incoming, timeout: Duration) -> anyhow::Result<Accepted> {
+    let Ok(connection) = tokio::time::timeout(timeout, incoming).await else {
+        anyhow::bail!("the handshake timed out")
     };
-    match peer_identity(&connection) {
-        Ok(identity) => Ok(Accepted {
-            connection,
-            identity,
-        }),
-        Err(error) => {
-            super::close(&connection, code::NOT_AUTHORIZED, &error.to_string());
-            Err(Box::new(error))
-        }
-    }
+    let connection = connection?;
+    let refuse = |error: &_| super::close(&connection, code::NOT_AUTHORIZED, &format!("{error}"));
+    Ok(Accepted {
+        identity: peer_identity(&connection).inspect_err(refuse)?,
+        connection,
+    })
 }

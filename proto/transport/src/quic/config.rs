@@ -1,4 +1,4 @@
-//! QUIC settings, their defaults and bounds, and how they become quinn's.
+//! The QUIC settings, with their defaults and bounds, and their conversion for quinn.
 
 use quinn::{EndpointConfig, IdleTimeout, MtuDiscoveryConfig, TransportConfig, VarInt};
 use serde::{Deserialize, Serialize};
@@ -8,43 +8,44 @@ use thiserror::Error;
 
 const KIB: u64 = 1024;
 const MIB: u64 = 1024 * KIB;
-/// The smallest packet QUIC allows, and where every connection begins.
+/// The smallest packet size that QUIC allows. Every connection starts with it.
 const MIN_MTU: u16 = 1200;
-/// quinn hands the kernel up to ten packets in one call, and one call carries less than 64 KiB:
-/// larger packets fail, look like a black hole, and throw the connection back to 1200 bytes.
+/// quinn passes up to ten packets to the kernel in one call, which carries less than 64 KiB. Larger
+/// packets fail, and quinn then falls back to 1200 bytes.
 const MAX_MTU: u16 = 6500;
-/// More than QUIC can count: no bound of its own.
+/// The largest window that QUIC can express, which means no limit in practice.
 const NO_BOUND: u64 = (1 << 62) - 1;
 
-/// Settings of an endpoint. Both ends should agree on `max_mtu`.
+/// The `[quic]` settings of an endpoint. Both ends should agree on `max_mtu`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct QuicConfig {
-    /// Largest UDP payload that discovery may try, 1200 to 6500 bytes. 1452 suits Ethernet; 6500 is
-    /// more than twice as fast over loopback and jumbo frames.
+    /// The largest UDP payload that path discovery tries, from 1200 to 6500 bytes. 1452 suits
+    /// Ethernet. 6500 is more than twice as fast over loopback and with jumbo frames.
     pub max_mtu: u16,
-    /// Segmentation offload. Off costs more than half of the throughput: only for network cards
-    /// that get it wrong.
+    /// Whether to use UDP segmentation offload. Switching it off costs more than half of the
+    /// throughput, so do that only for network cards that get it wrong.
     pub gso: bool,
-    /// Bytes a peer may send on one stream ahead of its reader.
+    /// The most bytes that a peer may send on one stream ahead of its reader. At least 64 KiB.
     pub stream_window_bytes: u64,
-    /// Bytes a peer may send on one connection ahead of the readers; at least
-    /// `stream_window_bytes`. Streams that nobody reads use it up, and then the others stand too.
+    /// The most unread bytes on all streams of a connection; at least `stream_window_bytes`. When
+    /// unread streams use it up, the other streams stall too.
     pub connection_window_bytes: u64,
-    /// Bytes we hold for one connection until the peer has them.
+    /// The most unacknowledged bytes that this process buffers for one connection.
     pub send_window_bytes: u64,
-    /// Bidirectional streams a peer may have open. At the limit its open waits.
+    /// The most bidirectional streams that a peer may have open. Further opens wait.
     pub max_bidi_streams: u32,
-    /// Unidirectional streams a peer may have open.
+    /// The most unidirectional streams that a peer may have open.
     pub max_uni_streams: u32,
-    /// A quiet connection is pinged this often, and is lost after `idle_timeout_ms` without a sign.
+    /// How often an idle connection is pinged. At most half of `idle_timeout_ms`.
     pub keep_alive_ms: u64,
+    /// A connection counts as lost after this long without a packet from the peer.
     pub idle_timeout_ms: u64,
-    /// How long opening a stream may wait for the peer's limit.
+    /// How long opening a stream may wait while the peer is at its limit of streams.
     pub open_timeout_ms: u64,
-    /// Deadline of an incoming handshake.
+    /// The deadline of an incoming handshake.
     pub handshake_timeout_ms: u64,
-    /// Kernel buffers of the UDP socket, each way. Small ones lose packets in bursts.
+    /// The size of each of the UDP socket's two kernel buffers. Small buffers drop bursts.
     pub socket_buffer_bytes: usize,
 }
 
@@ -70,40 +71,31 @@ impl Default for QuicConfig {
 /// A setting out of its bounds.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum QuicConfigError {
-    #[error(
-        "quic.max_mtu = {0} must lie in 1200..=6500; use 1452 on Ethernet, 6500 on loopback or jumbo frames"
-    )]
+    #[error("quic.max_mtu = {0} must lie in 1200..=6500; use 1452 on Ethernet, 6500 on loopback")]
     MaxMtu(u16),
-    #[error(
-        "quic.stream_window_bytes = {stream} must lie in 65536..={connection} (quic.connection_window_bytes)"
-    )]
-    StreamWindow { stream: u64, connection: u64 },
+    #[error("quic.stream_window_bytes = {0} must lie between 65536 and connection_window_bytes")]
+    StreamWindow(u64),
     #[error("quic.{0} is too large; keep it below 2^62")]
     TooLarge(&'static str),
-    #[error(
-        "quic.keep_alive_ms = {keep_alive} must be above 0 and at most half of quic.idle_timeout_ms = {idle}, or a quiet connection dies"
-    )]
-    KeepAlive { keep_alive: u64, idle: u64 },
+    #[error("quic.keep_alive_ms = {0} must be above 0 and at most half of quic.idle_timeout_ms")]
+    KeepAlive(u64),
     #[error("quic.{0} must be above 0")]
     Zero(&'static str),
 }
 
 impl QuicConfig {
-    /// How long opening a stream may wait.
     pub fn open_timeout(&self) -> Duration {
         Duration::from_millis(self.open_timeout_ms)
     }
 
-    /// Deadline of an incoming handshake.
     pub fn handshake_timeout(&self) -> Duration {
         Duration::from_millis(self.handshake_timeout_ms)
     }
 
-    /// The same, for connections whose streams are read each at its own pace: however many of them
-    /// are not read at all, the others go on. What peers send ahead is bounded by
-    /// `stream_window_bytes` for each stream, and no more by the connection.
+    /// Returns a copy with the given stream window and no connection window. Streams that nobody
+    /// reads then cannot stall the others.
     #[must_use]
-    pub fn with_streams_apart(&self, stream_window_bytes: u64) -> QuicConfig {
+    pub fn with_independent_streams(&self, stream_window_bytes: u64) -> QuicConfig {
         QuicConfig {
             stream_window_bytes,
             connection_window_bytes: NO_BOUND,
@@ -111,18 +103,16 @@ impl QuicConfig {
         }
     }
 
-    /// Checks every bound.
+    /// Returns the first setting that is out of its bounds as an error.
     pub fn validate(&self) -> Result<(), QuicConfigError> {
         if !(MIN_MTU..=MAX_MTU).contains(&self.max_mtu) {
             return Err(QuicConfigError::MaxMtu(self.max_mtu));
         }
         if !(64 * KIB..=self.connection_window_bytes).contains(&self.stream_window_bytes) {
-            let (stream, connection) = (self.stream_window_bytes, self.connection_window_bytes);
-            return Err(QuicConfigError::StreamWindow { stream, connection });
+            return Err(QuicConfigError::StreamWindow(self.stream_window_bytes));
         }
         if self.keep_alive_ms == 0 || self.keep_alive_ms > self.idle_timeout_ms / 2 {
-            let (keep_alive, idle) = (self.keep_alive_ms, self.idle_timeout_ms);
-            return Err(QuicConfigError::KeepAlive { keep_alive, idle });
+            return Err(QuicConfigError::KeepAlive(self.keep_alive_ms));
         }
         let positive = [
             ("send_window_bytes", self.send_window_bytes),
@@ -138,6 +128,7 @@ impl QuicConfig {
         }
     }
 
+    /// Validates the settings and converts them to quinn's settings for a connection.
     pub(super) fn transport(&self) -> Result<Arc<TransportConfig>, QuicConfigError> {
         self.validate()?;
         let var =
@@ -157,9 +148,8 @@ impl QuicConfig {
             .keep_alive_interval(Some(Duration::from_millis(self.keep_alive_ms)))
             .max_idle_timeout(Some(idle))
             .enable_segmentation_offload(self.gso)
-            // Everything travels on streams.
+            // Seamlog sends no QUIC datagrams.
             .datagram_receive_buffer_size(None);
-        // The first packets stay at the minimum; discovery works up to the bound and never past it.
         let discovery = (self.max_mtu > MIN_MTU).then(|| {
             let mut discovery = MtuDiscoveryConfig::default();
             discovery.upper_bound(self.max_mtu);
@@ -169,7 +159,7 @@ impl QuicConfig {
         Ok(Arc::new(transport))
     }
 
-    /// The receiving half of the same bound: a peer probes no further than we are willing to take.
+    /// Returns quinn's settings for an endpoint that can receive packets of `max_mtu` bytes.
     pub(super) fn endpoint(&self) -> Result<EndpointConfig, QuicConfigError> {
         let mut config = EndpointConfig::default();
         config
@@ -186,51 +176,21 @@ mod tests {
     #[test]
     fn validate_names_the_setting_out_of_bounds() {
         QuicConfig::default().validate().unwrap();
-        let bad = [
-            (
-                QuicConfig {
-                    max_mtu: 8900,
-                    ..QuicConfig::default()
-                },
-                "max_mtu",
-            ),
-            (
-                QuicConfig {
-                    max_mtu: 1000,
-                    ..QuicConfig::default()
-                },
-                "max_mtu",
-            ),
-            (
-                QuicConfig {
-                    stream_window_bytes: 65 * MIB,
-                    ..QuicConfig::default()
-                },
-                "stream_window_bytes",
-            ),
-            (
-                QuicConfig {
-                    keep_alive_ms: 15_000,
-                    ..QuicConfig::default()
-                },
-                "keep_alive_ms",
-            ),
-            (
-                QuicConfig {
-                    max_uni_streams: 0,
-                    ..QuicConfig::default()
-                },
-                "max_uni_streams",
-            ),
-        ];
-        for (config, name) in bad {
+        for (name, value) in [
+            ("max_mtu", 8900),
+            ("max_mtu", 1000),
+            ("stream_window_bytes", 65 * MIB),
+            ("keep_alive_ms", 15_000),
+            ("max_uni_streams", 0),
+        ] {
+            let config: QuicConfig = toml::from_str(&format!("{name} = {value}")).unwrap();
             let error = config.validate().unwrap_err().to_string();
             assert!(error.contains(name), "{error}");
         }
     }
 
     #[test]
-    fn a_file_may_set_a_few_and_misspell_none() {
+    fn omitted_settings_get_defaults_and_misspelt_ones_fail() {
         let config: QuicConfig = toml::from_str("max_mtu = 6500").unwrap();
         assert_eq!(
             config,

@@ -1,20 +1,21 @@
-//! Endpoints: one UDP socket that dials, accepts, or does both.
+//! Creates QUIC endpoints. An endpoint is one UDP socket that dials, and may also accept.
 
 use super::config::{QuicConfig, QuicConfigError};
 use crate::net;
 use crate::tls::TlsMaterial;
 use quinn::crypto::rustls::{NoInitialCipherSuite, QuicClientConfig, QuicServerConfig};
-use quinn::{ClientConfig, Endpoint, EndpointConfig, ServerConfig, TokioRuntime, TransportConfig};
+use quinn::{ClientConfig, Endpoint, ServerConfig, TokioRuntime};
 use quinn_proto::HashedConnectionIdGenerator;
+use ring::hmac;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use thiserror::Error;
 
-/// Handshakes that may wait unanswered; more are refused.
+/// The most incoming handshakes that may wait. The endpoint refuses further ones.
 const MAX_INCOMING: usize = 1024;
 
-/// Why there is no endpoint.
+/// Why an endpoint could not be created.
 #[derive(Debug, Error)]
 pub enum EndpointError {
     #[error(
@@ -27,92 +28,49 @@ pub enum EndpointError {
     Crypto(#[from] NoInitialCipherSuite),
 }
 
-/// Accepts and dials on one socket; port 0: any. Must be called inside a tokio runtime.
+/// Creates an endpoint that accepts and dials. Port 0 picks a free port. Must be called inside a
+/// tokio runtime.
 pub fn endpoint(
     addr: SocketAddr,
     tls: &TlsMaterial,
     config: &QuicConfig,
 ) -> Result<Endpoint, EndpointError> {
-    let transport = config.transport()?;
-    let server = server_config(tls, Arc::clone(&transport))?;
-    build(
-        addr,
-        Some(server),
-        client_config(tls, transport)?,
-        recognizing_itself(tls, config)?,
-        config,
-    )
+    let crypto = QuicServerConfig::try_from(tls.quic_server())?;
+    let mut server = ServerConfig::with_crypto(Arc::new(crypto));
+    server.transport_config(config.transport()?);
+    server.max_incoming(MAX_INCOMING);
+    bind(addr, Some(server), tls, config)
 }
 
-/// Dials only, from any free port, IPv6 and IPv4 where the host has both.
+/// Creates an endpoint that only dials, from a free port. It uses IPv4 alone if the host lacks
+/// IPv6.
 pub fn client_endpoint(tls: &TlsMaterial, config: &QuicConfig) -> Result<Endpoint, EndpointError> {
-    let client = client_config(tls, config.transport()?)?;
-    let any_v6 = SocketAddr::from((std::net::Ipv6Addr::UNSPECIFIED, 0));
-    match build(any_v6, None, client.clone(), config.endpoint()?, config) {
-        Err(EndpointError::Bind { .. }) => build(
-            SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)),
-            None,
-            client,
-            config.endpoint()?,
-            config,
-        ),
-        other => other,
-    }
+    bind((Ipv6Addr::UNSPECIFIED, 0).into(), None, tls, config)
+        .or_else(|_| bind((Ipv4Addr::UNSPECIFIED, 0).into(), None, tls, config))
 }
 
-fn build(
+fn bind(
     addr: SocketAddr,
     server: Option<ServerConfig>,
-    client: ClientConfig,
-    endpoint: EndpointConfig,
+    tls: &TlsMaterial,
     config: &QuicConfig,
 ) -> Result<Endpoint, EndpointError> {
-    let socket = net::udp(addr, config.socket_buffer_bytes)
-        .map_err(|source| EndpointError::Bind { addr, source })?;
-    let mut endpoint =
-        Endpoint::new_with_abstract_socket(endpoint, server, socket, Arc::new(TokioRuntime))
-            .map_err(|source| EndpointError::Bind { addr, source })?;
+    let mut client = ClientConfig::new(Arc::new(QuicClientConfig::try_from(tls.quic_client())?));
+    client.transport_config(config.transport()?);
+    let mut settings = config.endpoint()?;
+    if server.is_some() {
+        // These keys survive a restart. The new process thus recognizes the old one's connections
+        // and resets them, and peers reconnect without waiting for their idle timeout.
+        let reset = tls.secret("seamlog quic stateless reset");
+        let ids = tls.secret("seamlog quic connection ids");
+        let id = u64::from_le_bytes(*ids.first_chunk().expect("32 bytes"));
+        settings.reset_key(Arc::new(hmac::Key::new(hmac::HMAC_SHA256, &reset)));
+        settings.cid_generator(move || Box::new(HashedConnectionIdGenerator::from_key(id)));
+    }
+    let unbound = |source| EndpointError::Bind { addr, source };
+    let socket = net::udp(addr, config.socket_buffer_bytes).map_err(unbound)?;
+    let made = Endpoint::new_with_abstract_socket(settings, server, socket, Arc::new(TokioRuntime));
+    let mut endpoint = made.map_err(unbound)?;
     endpoint.set_default_client_config(client);
     Ok(endpoint)
-}
-
-/// What a process that comes back at the same address needs to know the connections of its life
-/// before: it answers them with a stateless reset, and the peer dials again at once, not when its
-/// idle timeout is over.
-fn recognizing_itself(
-    tls: &TlsMaterial,
-    config: &QuicConfig,
-) -> Result<EndpointConfig, EndpointError> {
-    let mut endpoint = config.endpoint()?;
-    let reset = ring::hmac::Key::new(
-        ring::hmac::HMAC_SHA256,
-        &tls.secret("seamlog quic stateless reset"),
-    );
-    let ids = tls.secret("seamlog quic connection ids");
-    let id = u64::from_le_bytes(*ids.first_chunk().expect("32 bytes"));
-    endpoint.reset_key(Arc::new(reset));
-    endpoint.cid_generator(move || Box::new(HashedConnectionIdGenerator::from_key(id)));
-    Ok(endpoint)
-}
-
-fn server_config(
-    tls: &TlsMaterial,
-    transport: Arc<TransportConfig>,
-) -> Result<ServerConfig, EndpointError> {
-    let crypto = QuicServerConfig::try_from(tls.quic_server())?;
-    let mut config = ServerConfig::with_crypto(Arc::new(crypto));
-    config
-        .transport_config(transport)
-        .max_incoming(MAX_INCOMING);
-    Ok(config)
-}
-
-fn client_config(
-    tls: &TlsMaterial,
-    transport: Arc<TransportConfig>,
-) -> Result<ClientConfig, EndpointError> {
-    let crypto = QuicClientConfig::try_from(tls.quic_client())?;
-    let mut config = ClientConfig::new(Arc::new(crypto));
-    config.transport_config(transport);
-    Ok(config)
 }

@@ -1,15 +1,15 @@
-//! Many small pieces into few chunks: QUIC keeps each chunk on its own, so a thousand acks should
-//! not be a thousand chunks. Small pieces are copied together, large ones pass as they are.
+//! Joins small frames into few chunks, because quinn tracks each chunk separately. Large payloads
+//! pass without a copy.
 
 use bytes::{Bytes, BytesMut};
 use seam_wire::frame::EncodedFrame;
 
 /// Pieces up to this size are copied.
 const COPY_BYTES: usize = 2 << 10;
-/// Copied chunks are begun anew at this size.
+/// The largest chunk that joining produces.
 const CHUNK_BYTES: usize = 64 << 10;
 
-/// Appends to `chunks` what `frames` are on the wire.
+/// Appends the wire bytes of `frames` to `chunks`, in order.
 pub(super) fn coalesce(frames: impl IntoIterator<Item = EncodedFrame>, chunks: &mut Vec<Bytes>) {
     let mut small = BytesMut::new();
     for piece in frames

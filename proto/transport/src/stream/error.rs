@@ -4,12 +4,10 @@ use quinn::{ConnectionError, ReadError, WriteError};
 use seam_wire::frame::FrameError;
 use thiserror::Error;
 
-/// A stream that cannot go on. Every variant is final for its stream; only `Connection` is for the
-/// connection.
+/// Why a stream cannot continue. Only `Connection` affects the other streams of its connection.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum StreamError {
-    /// The bytes are no frame, or the message does not fit one. Other streams of the connection are
-    /// not touched.
+    /// The bytes received are not a valid frame, or the message to send does not fit into one.
     #[error("bad frame: {0}")]
     Frame(#[from] FrameError),
     #[error(
@@ -21,9 +19,10 @@ pub enum StreamError {
     #[error("writing: {0}")]
     Write(WriteError),
     #[error("the connection is lost: {0}")]
-    Connection(ConnectionError),
+    Connection(#[from] ConnectionError),
     #[error(
-        "no stream could be opened within {after_ms} ms: the peer holds its limit of open streams; raise quic.max_bidi_streams or quic.max_uni_streams there, or close some"
+        "no stream could be opened within {after_ms} ms: the peer is at its limit of open streams; \
+         raise quic.max_bidi_streams or quic.max_uni_streams there"
     )]
     OpenTimeout { after_ms: u128 },
     #[error("the stream is finished; open another")]
@@ -34,10 +33,7 @@ impl From<ReadError> for StreamError {
     fn from(error: ReadError) -> Self {
         match error {
             ReadError::ConnectionLost(lost) => StreamError::Connection(lost),
-            ReadError::Reset(_)
-            | ReadError::ClosedStream
-            | ReadError::IllegalOrderedRead
-            | ReadError::ZeroRttRejected => StreamError::Read(error),
+            other => StreamError::Read(other),
         }
     }
 }
@@ -46,25 +42,18 @@ impl From<WriteError> for StreamError {
     fn from(error: WriteError) -> Self {
         match error {
             WriteError::ConnectionLost(lost) => StreamError::Connection(lost),
-            WriteError::Stopped(_) | WriteError::ClosedStream | WriteError::ZeroRttRejected => {
-                StreamError::Write(error)
-            }
+            other => StreamError::Write(other),
         }
     }
 }
 
-impl From<ConnectionError> for StreamError {
-    fn from(error: ConnectionError) -> Self {
-        StreamError::Connection(error)
-    }
-}
-
-/// A frame that was not queued; nothing of it was or will be sent.
+/// Why `try_send` did not queue a frame. No part of the frame is sent.
 #[derive(Debug, Error)]
 pub enum TrySendError<F> {
-    /// The queue holds all the frames or bytes it may. The frame is handed back.
+    /// The queue is at its limit of frames or bytes. The caller gets the frame back.
     #[error("the stream's queue is full; wait, or shed load")]
     Full(F),
+    /// The stream has failed, or the frame does not encode.
     #[error(transparent)]
     Stream(StreamError),
 }

@@ -1,8 +1,7 @@
-//! Opening streams with a deadline: at the peer's limit, QUIC's own open waits for ever.
+//! Opens streams with a deadline. quinn would wait for ever while the peer is at its limit.
 
 use super::StreamError;
 use quinn::{Connection, ConnectionError, RecvStream, SendStream};
-use std::future::Future;
 use std::time::Duration;
 
 /// Opens a bidirectional stream. The peer learns of it with the first bytes sent.

@@ -1,5 +1,5 @@
-//! Reading frames: ahead in large steps, so that many small frames cost one poll, and never more
-//! than a checked header allows.
+//! Reads frames. The reader reads ahead, so that many small frames cost one poll. It allocates for
+//! a large frame only after it has checked the header.
 
 use super::StreamError;
 use crate::quic::code;
@@ -9,19 +9,20 @@ use seam_wire::frame::{self, Frame, FrameHeader, HEADER_LEN, Message};
 use std::io;
 use tokio::io::AsyncReadExt;
 
-/// Bytes read ahead of the frame in hand. A buffer is shared by the frames in it: their payloads
-/// are slices of it.
+/// The usual size of a new buffer. The payloads of all frames in a buffer are slices of it.
 const READ_AHEAD: usize = 64 << 10;
-/// With less room than this left, a new buffer is begun.
+/// The reader allocates a new buffer when less room than this is left.
 const MIN_ROOM: usize = 8 << 10;
 
 /// The reading end of a stream of frames. Belongs to one task.
 #[derive(Debug)]
 pub struct FrameReader {
     stream: RecvStream,
+    /// The bytes that were received and not yet returned as a frame.
     buffer: BytesMut,
-    /// The header of the frame in hand, parsed once.
+    /// The parsed and the raw header of the frame whose body is still arriving.
     header: Option<(FrameHeader, [u8; HEADER_LEN])>,
+    /// The first error, which every later read returns again.
     failed: Option<StreamError>,
 }
 
@@ -36,11 +37,11 @@ impl FrameReader {
         }
     }
 
-    /// The next frame; `None` when the sender finished the stream after a whole frame. Any error is
-    /// final: the same one comes back ever after, and after `StreamError::Frame` the peer is told
-    /// to stop sending.
+    /// Returns the next frame, or `None` if the sender finished the stream after a whole frame.
+    /// Every error is final. After `StreamError::Frame` the reader also tells the peer to stop
+    /// sending.
     ///
-    /// Cancel safe: what was read stays in the buffer.
+    /// Cancel safe: the bytes already read stay in the buffer.
     pub async fn read<M: Message>(&mut self) -> Result<Option<Frame<M>>, StreamError> {
         if let Some(error) = &self.failed {
             return Err(error.clone());
@@ -88,20 +89,15 @@ impl FrameReader {
         Ok(Some((FrameHeader::parse(&bytes)?, bytes)))
     }
 
-    /// Reads until `need` bytes are buffered; false if the stream ends before.
+    /// Reads until `need` bytes are buffered. Returns false if the stream ends first.
     async fn fill(&mut self, need: usize) -> Result<bool, StreamError> {
         while self.buffer.len() < need {
             let missing = need - self.buffer.len();
             if self.buffer.capacity() - self.buffer.len() < missing.max(MIN_ROOM) {
                 self.buffer.reserve(missing.max(READ_AHEAD));
             }
-            if self
-                .stream
-                .read_buf(&mut self.buffer)
-                .await
-                .map_err(read_error)?
-                == 0
-            {
+            let read = self.stream.read_buf(&mut self.buffer).await;
+            if read.map_err(read_error)? == 0 {
                 return Ok(false);
             }
         }
@@ -115,14 +111,14 @@ impl FrameReader {
         self.failed = Some(error);
     }
 
-    /// Tells the sender that nothing more is wanted. Dropping the reader does the same with code 0.
+    /// Tells the peer to stop sending. Dropping the reader does the same with code 0.
     pub fn stop(&mut self, code: VarInt) {
-        // It fails only if the stream is over already.
+        // This fails only if the stream has already ended.
         let _ = self.stream.stop(code);
     }
 }
 
-/// quinn speaks `io::Error` here, with its own error inside.
+/// Unwraps quinn's error from the `io::Error` of its `AsyncRead` interface.
 fn read_error(error: io::Error) -> StreamError {
     match error.downcast::<ReadError>() {
         Ok(read) => read.into(),

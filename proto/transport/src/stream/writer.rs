@@ -1,5 +1,4 @@
-//! Writing frames from the task that owns the stream. Payloads are handed to QUIC as they are,
-//! never copied.
+//! Writes frames from the task that owns the stream, without copying their payloads.
 
 use super::StreamError;
 use quinn::{SendStream, VarInt};
@@ -26,6 +25,7 @@ impl FrameWriter {
         self.write_chunks(&mut [head, payload]).await
     }
 
+    /// Writes encoded frames as they are.
     pub(super) async fn write_chunks(
         &mut self,
         chunks: &mut [bytes::Bytes],
@@ -33,19 +33,13 @@ impl FrameWriter {
         Ok(self.stream.write_all_chunks(chunks).await?)
     }
 
-    /// Says that no frame follows. The peer still gets all that was written, as long as the
-    /// connection stays open.
+    /// Ends the stream. The peer still receives all written frames, if the connection stays open.
     pub fn finish(&mut self) -> Result<(), StreamError> {
         self.stream.finish().map_err(|_| StreamError::Finished)
     }
 
-    /// Abandons the stream; the peer may not get what was written.
-    pub fn reset(&mut self, code: VarInt) {
-        // It fails only if the stream is over already.
-        let _ = self.stream.reset(code);
-    }
-
-    /// Waits until the peer has everything after `finish` (`None`), or stops the stream (its code).
+    /// Waits until the peer has received everything after `finish` and returns `None`, or until the
+    /// peer stops the stream and returns its code.
     pub async fn stopped(&self) -> Result<Option<VarInt>, StreamError> {
         self.stream.stopped().await.map_err(|error| match error {
             quinn::StoppedError::ConnectionLost(lost) => StreamError::Connection(lost),
@@ -58,7 +52,7 @@ impl FrameWriter {
         self.stream
     }
 
-    /// The stream itself, for a priority or its id.
+    /// Returns the underlying QUIC stream.
     pub fn stream(&self) -> &SendStream {
         &self.stream
     }

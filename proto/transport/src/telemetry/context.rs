@@ -1,4 +1,4 @@
-//! Trace contexts between spans, frames and gRPC metadata.
+//! Converts trace contexts between `tracing` spans, frames and gRPC metadata.
 
 use super::spans::{remote, sampled};
 use opentelemetry::trace::TraceContextExt;
@@ -10,7 +10,7 @@ use tracing_opentelemetry::OpenTelemetrySpanExt;
 /// The W3C header that carries a trace context.
 pub const TRACEPARENT: &str = "traceparent";
 
-/// The context of the current span, if it is sampled: only then does it travel.
+/// Returns the context of the current `tracing` span, or `None` if it is not sampled.
 pub fn current() -> Option<TraceContext> {
     let context = Span::current().context();
     sampled(context.span().span_context())
@@ -19,11 +19,11 @@ pub fn current() -> Option<TraceContext> {
 /// Makes `span` a child of a context that came from another process. Call it before the span is
 /// entered.
 pub fn set_parent(span: &Span, parent: &TraceContext) {
-    // It fails where traces go nowhere or the span is filtered out: nothing is lost then.
+    // This fails only if the span is not exported anyway.
     let _ = span.set_parent(remote(parent));
 }
 
-/// The W3C text form.
+/// Formats a context as a W3C `traceparent` value.
 pub fn to_traceparent(context: &TraceContext) -> String {
     format!(
         "00-{:032x}-{:016x}-{:02x}",
@@ -31,14 +31,14 @@ pub fn to_traceparent(context: &TraceContext) -> String {
     )
 }
 
-/// Reads the W3C text form; `None` for anything else, or for ids of zero.
+/// Parses a W3C `traceparent` value. Returns `None` if it is malformed or an id is zero.
 pub fn from_traceparent(text: &str) -> Option<TraceContext> {
     let mut parts = text.split('-');
     let version = hex(parts.next()?, 2)?;
     let trace_id = hex(parts.next()?, 32)?;
     let span_id = hex(parts.next()?, 16)?;
     let flags = hex(parts.next()?, 2)?;
-    // Version 0 has four parts; later ones may have more, ff is none.
+    // Version 0 has exactly four parts, later versions may have more, and 0xff is invalid.
     let sound =
         version != 0xff && trace_id != 0 && span_id != 0 && (version > 0 || parts.next().is_none());
     sound.then_some(TraceContext {
@@ -71,7 +71,7 @@ pub fn inject_context(metadata: &mut MetadataMap, context: Option<&TraceContext>
     }
 }
 
-/// The context in incoming metadata, if there is a sound one.
+/// Returns the context in incoming metadata, if there is a valid one.
 pub fn extract(metadata: &MetadataMap) -> Option<TraceContext> {
     metadata
         .get(TRACEPARENT)?
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn unsound_traceparents_are_ignored() {
+    fn malformed_traceparents_are_ignored() {
         for text in [
             "",
             "00-0af7651916cd43dd8448eb211c80319c-000000000000b7ad",

@@ -1,4 +1,4 @@
-//! Setting up logs and traces, once, at the start of a process.
+//! Sets up logs and traces, once at the start of a process.
 
 use opentelemetry::KeyValue;
 use opentelemetry::trace::TracerProvider;
@@ -9,61 +9,50 @@ use std::env;
 use std::io::IsTerminal;
 use std::time::Duration;
 use thiserror::Error;
-use tracing_subscriber::filter::ParseError;
+use tracing_subscriber::Layer;
+use tracing_subscriber::filter::{ParseError, Targets};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::{SubscriberInitExt, TryInitError};
-use tracing_subscriber::{EnvFilter, Layer};
 
 const ENDPOINT: &str = "OTEL_EXPORTER_OTLP_ENDPOINT";
-/// Of traces alone; wins.
+/// Takes precedence over `ENDPOINT`.
 const TRACES_ENDPOINT: &str = "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT";
+/// The variables that may name an export protocol.
 const PROTOCOLS: [&str; 2] = [
     "OTEL_EXPORTER_OTLP_TRACES_PROTOCOL",
     "OTEL_EXPORTER_OTLP_PROTOCOL",
 ];
-/// The network stack logs every packet it moves, and tracing it traces the export of traces without
-/// end.
-const QUIET: &str = "h2=warn,hyper=warn,hyper_util=warn,quinn=warn,quinn_proto=warn,quinn_udp=error,tonic=warn,\
-                     tower=warn,rustls=warn,openraft=error,opentelemetry=warn,opentelemetry_sdk=warn,opentelemetry_otlp=warn";
+/// The default log levels of libraries. They log every packet, and tracing them would trace the
+/// export of traces without end.
+const QUIET: &str = "h2=warn,hyper=warn,quinn=warn,quinn_proto=warn,quinn_udp=error,tonic=warn,\
+                     tower=warn,rustls=warn,openraft=error,opentelemetry=warn";
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Why logs and traces are not set up.
+/// Why logs and traces could not be set up.
 #[derive(Debug, Error)]
 pub enum TelemetryError {
-    #[error("{variable}={value:?} is no filter: {source}; write it like info,segd=debug")]
-    Filter {
-        variable: &'static str,
-        value: String,
-        source: ParseError,
-    },
-    #[error(
-        "traces cannot go to {endpoint:?}: {source}; {ENDPOINT} must be like http://host:4317, or unset"
-    )]
-    Exporter {
-        endpoint: String,
-        source: ExporterBuildError,
-    },
-    #[error("{variable}={value:?} is not spoken here; set it to grpc, or unset it")]
-    Protocol {
-        variable: &'static str,
-        value: String,
-    },
+    #[error("{0}={1:?} is not a log filter: {2}; write it like info,segd=debug")]
+    Filter(&'static str, String, #[source] ParseError),
+    #[error("cannot export traces to {0:?}: {1}; set {ENDPOINT} like http://host:4317")]
+    Exporter(String, #[source] ExporterBuildError),
+    #[error("{0}={1:?} is not supported; set it to grpc, or unset it")]
+    Protocol(&'static str, String),
     #[error("logs are set up already: {0}; call init once, first in main")]
     AlreadySet(#[from] TryInitError),
 }
 
-/// Keeps traces flowing; when dropped, sends what is left, for 3 s at most.
+/// Keeps the export of traces running. Dropping it sends the remaining spans, for at most 3 s.
 #[must_use = "traces end when this is dropped"]
 pub struct TelemetryGuard {
+    /// `None` if no collector is configured.
     provider: Option<SdkTracerProvider>,
 }
 
 impl TelemetryGuard {
-    /// Sends what is left and ends. Better than dropping inside async code, which blocks its
-    /// thread.
+    /// Sends the remaining spans. Unlike dropping the guard, this does not block the async thread.
     pub async fn shutdown(mut self) {
         if let Some(provider) = self.provider.take() {
-            // It fails only if the runtime is going down itself.
+            // This fails only if the runtime is shutting down.
             let _ = tokio::task::spawn_blocking(move || flush(&provider)).await;
         }
     }
@@ -83,24 +72,23 @@ fn flush(provider: &SdkTracerProvider) {
     }
 }
 
-/// Starts logging, and tracing where a collector is named. `service` is the program (`segd`),
-/// `instance` its name in the cluster (`segd-3`). Call it inside the runtime.
+/// Starts logging, and the export of traces if the environment names a collector. `service` is the
+/// program (`segd`), and `instance` its name in the cluster (`segd-3`). Needs a tokio runtime.
 pub fn init(service: &'static str, instance: &str) -> Result<TelemetryGuard, TelemetryError> {
     init_with(service, instance, collector()?)
 }
 
-/// Whether the environment names a place for spans.
+/// Returns true if the environment names a collector.
 pub fn has_collector() -> bool {
-    [TRACES_ENDPOINT, ENDPOINT]
-        .iter()
-        .any(|variable| set(variable).is_some())
+    set(TRACES_ENDPOINT).or_else(|| set(ENDPOINT)).is_some()
 }
 
+/// Returns the value of an environment variable, unless it is unset or empty.
 fn set(variable: &str) -> Option<String> {
     env::var(variable).ok().filter(|value| !value.is_empty())
 }
 
-/// Where spans go by the environment; `None`: nowhere.
+/// Returns the collector's address from the environment, or `None` if the export is off.
 fn collector() -> Result<Option<String>, TelemetryError> {
     let off = set("OTEL_SDK_DISABLED").is_some_and(|value| value.eq_ignore_ascii_case("true"))
         || set("OTEL_TRACES_EXPORTER").is_some_and(|value| value == "none");
@@ -112,13 +100,13 @@ fn collector() -> Result<Option<String>, TelemetryError> {
     };
     for variable in PROTOCOLS {
         if let Some(value) = set(variable).filter(|value| value != "grpc") {
-            return Err(TelemetryError::Protocol { variable, value });
+            return Err(TelemetryError::Protocol(variable, value));
         }
     }
     Ok(Some(endpoint))
 }
 
-/// `init` with the collector given by the caller instead of the environment; `None`: no traces.
+/// Like `init`, with the collector's address from the caller. `None` exports no traces.
 pub fn init_with(
     service: &'static str,
     instance: &str,
@@ -127,25 +115,16 @@ pub fn init_with(
     let provider = collector
         .map(|endpoint| provider(service, instance, endpoint))
         .transpose()?;
-    let traces = match &provider {
-        Some(provider) => Some(
-            tracing_opentelemetry::layer()
-                .with_tracer(provider.tracer(service))
-                .with_filter(filter()?),
-        ),
-        None => None,
-    };
-    if let Some(provider) = &provider {
+    let traces = provider.as_ref().map(|provider| {
         opentelemetry::global::set_tracer_provider(provider.clone());
-    }
+        tracing_opentelemetry::layer().with_tracer(provider.tracer(service))
+    });
     let stderr = std::io::stderr();
     let logs = tracing_subscriber::fmt::layer()
         .with_ansi(stderr.is_terminal())
         .with_writer(std::io::stderr);
-    tracing_subscriber::registry()
-        .with(logs.with_filter(filter()?))
-        .with(traces)
-        .try_init()?;
+    let layers = logs.and_then(traces).with_filter(filter()?);
+    tracing_subscriber::registry().with(layers).try_init()?;
     Ok(TelemetryGuard { provider })
 }
 
@@ -159,40 +138,32 @@ fn provider(
         .with_endpoint(endpoint.clone())
         .with_timeout(FLUSH_TIMEOUT)
         .build()
-        .map_err(|source| TelemetryError::Exporter { endpoint, source })?;
+        .map_err(|source| TelemetryError::Exporter(endpoint, source))?;
     let resource = Resource::builder()
         .with_service_name(set("OTEL_SERVICE_NAME").unwrap_or_else(|| service.to_owned()))
         .with_attribute(KeyValue::new("service.instance.id", instance.to_owned()))
         .build();
-    // The sampler stays the SDK's: it follows the parent, and the environment for new traces.
+    // The default sampler follows a span's parent, and the environment for new traces.
     Ok(SdkTracerProvider::builder()
         .with_resource(resource)
         .with_batch_exporter(exporter)
         .build())
 }
 
-/// The user's filter, over a quiet network stack.
-fn filter() -> Result<EnvFilter, TelemetryError> {
-    let given = ["SEAM_LOG", "RUST_LOG"].into_iter().find_map(|variable| {
-        env::var(variable)
-            .ok()
-            .filter(|value| !value.is_empty())
-            .map(|value| (variable, value))
-    });
+/// Returns the user's log filter, laid over `QUIET`.
+fn filter() -> Result<Targets, TelemetryError> {
+    let given = |variable| Some((variable, set(variable)?));
+    let given = given("SEAM_LOG").or_else(|| given("RUST_LOG"));
     let (variable, value) = given.unwrap_or(("SEAM_LOG", "info".to_owned()));
     parse_filter(variable, value)
 }
 
-fn parse_filter(variable: &'static str, value: String) -> Result<EnvFilter, TelemetryError> {
-    EnvFilter::try_new(format!("{QUIET},{value}")).map_err(|source| TelemetryError::Filter {
-        variable,
-        value,
-        source,
-    })
+fn parse_filter(variable: &'static str, value: String) -> Result<Targets, TelemetryError> {
+    let parsed = format!("{QUIET},{value}").parse();
+    parsed.map_err(|source| TelemetryError::Filter(variable, value, source))
 }
 
-/// A panic anywhere ends the process, after the usual message: a service whose owner task is gone
-/// but whose heartbeats go on would be worse than one that is down. For `main` of services only.
+/// Makes any panic abort the process, after the usual message.
 pub fn abort_on_panic() {
     let tell = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |info| {
@@ -206,7 +177,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_filter_that_does_not_parse_is_told() {
+    fn an_invalid_filter_is_an_error() {
         parse_filter("SEAM_LOG", "info,segd=debug".to_owned()).unwrap();
         let error = parse_filter("SEAM_LOG", "segd=loud".to_owned())
             .unwrap_err()
@@ -218,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_user_asks_of_the_network_stack_wins() {
+    fn the_users_level_overrides_a_librarys_default() {
         let filter = parse_filter("SEAM_LOG", "info,quinn=debug".to_owned())
             .unwrap()
             .to_string();

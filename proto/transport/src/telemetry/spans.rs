@@ -1,6 +1,5 @@
-//! Spans with times of their own: of steps that are known when they are over, and of those that are
-//! begun by one task and ended by another. They are made whatever the logs show. Each is timed on
-//! one process's clock.
+//! Spans with explicit start and end times, for steps that are recorded afterwards or that cross
+//! tasks. The log filter does not affect them. Each is timed on one process's clock.
 
 use opentelemetry::global::{self, BoxedSpan};
 use opentelemetry::trace::{
@@ -11,22 +10,22 @@ use seam_wire::TraceContext;
 use std::sync::OnceLock;
 use std::time::{Instant, SystemTime};
 
-/// Name of the instrumentation, in every span.
+/// The instrumentation scope of every span.
 const SCOPE: &str = "seamlog";
 
-/// A sampled span under way. Dropping it ends it now.
+/// A sampled span that has started. Dropping it ends it at that moment.
 pub struct OpenSpan {
     span: BoxedSpan,
     context: TraceContext,
 }
 
 impl OpenSpan {
-    /// Begins a trace; `None` where traces go nowhere or the sampler leaves this one out.
+    /// Starts a new trace at `from`. Returns `None` if the export is off or the sampler skips it.
     pub fn root(name: &'static str, from: Instant) -> Option<OpenSpan> {
         Self::start(name, &Context::new(), from)
     }
 
-    /// A step below `parent`; `None` where traces go nowhere or the parent was not sampled.
+    /// Starts a child of `parent` at `from`. Returns `None` if the span is not sampled.
     pub fn child(name: &'static str, parent: &TraceContext, from: Instant) -> Option<OpenSpan> {
         Self::start(name, &remote(parent), from)
     }
@@ -39,7 +38,7 @@ impl OpenSpan {
         Some(OpenSpan { span, context })
     }
 
-    /// What travels, so that others can hang their spans below this one.
+    /// Returns the context with which other processes attach child spans.
     pub fn context(&self) -> TraceContext {
         self.context
     }
@@ -58,7 +57,7 @@ impl OpenSpan {
     }
 }
 
-/// A step that is over.
+/// A finished step that ran from `from` to `to`, to be recorded as a child span of `parent`.
 pub struct Step<'a> {
     pub name: &'static str,
     pub parent: &'a TraceContext,
@@ -67,7 +66,7 @@ pub struct Step<'a> {
 }
 
 impl Step<'_> {
-    /// Records it; the context of its span, if it is sampled.
+    /// Records the span with the given attributes. Returns its context if it is sampled.
     pub fn record(&self, attributes: &[(&'static str, &dyn ToString)]) -> Option<TraceContext> {
         let mut span = OpenSpan::child(self.name, self.parent, self.from)?;
         let context = span.context();
@@ -79,8 +78,8 @@ impl Step<'_> {
     }
 }
 
-/// The wall clock's word for a moment of this process. The two clocks are compared once: moments in
-/// order stay in order, however long the process waits between two looks at a clock.
+/// Converts an instant to wall-clock time. The offset between the clocks is measured only once, so
+/// instants keep their order and distance.
 fn wall(at: Instant) -> SystemTime {
     static COMPARED: OnceLock<(Instant, SystemTime)> = OnceLock::new();
     let (here, there) = *COMPARED.get_or_init(|| (Instant::now(), SystemTime::now()));
@@ -90,7 +89,7 @@ fn wall(at: Instant) -> SystemTime {
     }
 }
 
-/// A context as it travels, if its span is sampled: only then does it.
+/// Converts a span's context to its wire form. Returns `None` unless the span is sampled.
 pub(super) fn sampled(span: &SpanContext) -> Option<TraceContext> {
     (span.is_valid() && span.is_sampled()).then(|| TraceContext {
         trace_id: u128::from_be_bytes(span.trace_id().to_bytes()),
@@ -99,7 +98,7 @@ pub(super) fn sampled(span: &SpanContext) -> Option<TraceContext> {
     })
 }
 
-/// The context of a span in another process.
+/// Converts the wire form of another process's span to an OpenTelemetry parent context.
 pub(super) fn remote(parent: &TraceContext) -> Context {
     let remote = SpanContext::new(
         TraceId::from_bytes(parent.trace_id.to_be_bytes()),
@@ -116,7 +115,7 @@ mod tests {
     use super::*;
     use std::time::Duration;
 
-    /// A step of no length ended before it began, by what passed between two looks at two clocks.
+    /// Reading both clocks for each instant once made an empty span end before its start.
     #[test]
     fn moments_keep_their_order_and_distance_on_the_wall_clock() {
         let first = Instant::now();

@@ -1,7 +1,6 @@
-//! What rustls asks at every handshake, answered from what was loaded last: which certificate to
-//! show, whom to trust.
+//! Gives rustls the current certificate and trust roots at every handshake.
 
-use super::Loaded;
+use super::Credentials;
 use arc_swap::ArcSwap;
 use rustls::client::ResolvesClientCert;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -13,7 +12,8 @@ use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 use std::fmt;
 use std::sync::Arc;
 
-pub(super) struct Current(pub Arc<ArcSwap<Loaded>>);
+/// Implements rustls's resolvers and verifiers by delegating to the credentials loaded last.
+pub(super) struct Current(pub Arc<ArcSwap<Credentials>>);
 
 impl fmt::Debug for Current {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -40,7 +40,7 @@ impl ResolvesClientCert for Current {
 }
 
 impl ClientCertVerifier for Current {
-    /// None: peers of ours have one certificate and need no hint which to show.
+    /// Gives no hints: each of our peers has only one certificate to choose from.
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }
@@ -60,10 +60,8 @@ impl ClientCertVerifier for Current {
         leaf: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.0
-            .load()
-            .clients
-            .verify_tls12_signature(message, leaf, signed)
+        let verifier = &self.0.load().clients;
+        verifier.verify_tls12_signature(message, leaf, signed)
     }
 
     fn verify_tls13_signature(
@@ -72,10 +70,8 @@ impl ClientCertVerifier for Current {
         leaf: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.0
-            .load()
-            .clients
-            .verify_tls13_signature(message, leaf, signed)
+        let verifier = &self.0.load().clients;
+        verifier.verify_tls13_signature(message, leaf, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -92,10 +88,8 @@ impl ServerCertVerifier for Current {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.0
-            .load()
-            .servers
-            .verify_server_cert(leaf, rest, name, ocsp, now)
+        let verifier = &self.0.load().servers;
+        verifier.verify_server_cert(leaf, rest, name, ocsp, now)
     }
 
     fn verify_tls12_signature(
@@ -104,10 +98,8 @@ impl ServerCertVerifier for Current {
         leaf: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.0
-            .load()
-            .servers
-            .verify_tls12_signature(message, leaf, signed)
+        let verifier = &self.0.load().servers;
+        verifier.verify_tls12_signature(message, leaf, signed)
     }
 
     fn verify_tls13_signature(
@@ -116,10 +108,8 @@ impl ServerCertVerifier for Current {
         leaf: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.0
-            .load()
-            .servers
-            .verify_tls13_signature(message, leaf, signed)
+        let verifier = &self.0.load().servers;
+        verifier.verify_tls13_signature(message, leaf, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

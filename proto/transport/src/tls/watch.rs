@@ -1,191 +1,111 @@
-//! Notices new certificate, key and CA files and takes them, with no restart. Old ones stay when
-//! the new ones are no good: loudly, and counted.
+//! Reloads the certificate, key and CA files when they change. If the new files are invalid, the
+//! process keeps the old ones, logs an error and counts it.
 //!
-//! Whoever replaces the files need not do it at once: they are taken when they were the same at two
-//! looks in a row.
+//! An operator need not replace the files atomically: they are loaded only when two polls in a row
+//! find the same contents.
 
-use super::{Check, Files, Loaded, TlsError, TlsMaterial, TlsPaths};
+use super::{Credentials, PemFiles, TlsMaterial, TlsPaths};
 use crate::Role;
-use crate::metrics::Registry;
+use crate::metrics::{Counter, Registry};
 use arc_swap::ArcSwap;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
-/// How often the files are looked at. New ones hold after two looks.
-pub const LOOK_EVERY: Duration = Duration::from_secs(1);
-
-#[derive(Debug, Default)]
-struct Counts {
-    reloads: AtomicU64,
-    failures: AtomicU64,
-}
-
-/// A look-out for new certificates. It ends with the last configuration, endpoint or channel made
-/// of the material.
+/// A handle to the task that polls the files. The task ends when nothing uses the certificates any
+/// more, not when this handle is dropped.
 #[derive(Clone)]
 pub struct CertWatch {
-    tls: TlsMaterial,
-    counts: Arc<Counts>,
+    /// The credentials that handshakes use.
+    current: Weak<ArcSwap<Credentials>>,
+    /// Counts successful reloads.
+    pub reloads: Counter,
+    /// Counts refused reloads, once for each new content of the files.
+    pub failures: Counter,
 }
 
 impl CertWatch {
-    /// Begins to look at `paths`, from which `tls` was loaded, every [`LOOK_EVERY`]. Must be called
-    /// inside a tokio runtime.
+    /// Starts to poll `paths`, from which `tls` was loaded, once a second. Needs a tokio runtime.
     pub fn start(tls: &TlsMaterial, paths: &TlsPaths) -> CertWatch {
-        CertWatch::start_at(tls, paths, LOOK_EVERY)
+        CertWatch::start_at(tls, paths, Duration::from_secs(1))
     }
 
-    /// The same, at another pace.
-    pub fn start_at(tls: &TlsMaterial, paths: &TlsPaths, every: Duration) -> CertWatch {
-        let counts = Arc::new(Counts::default());
-        let watcher = Watcher {
-            loaded: Arc::downgrade(&tls.loaded),
-            paths: paths.clone(),
-            counts: Arc::clone(&counts),
-            last: None,
-            complained: None,
+    /// Like `start`, with `interval` between two polls.
+    pub fn start_at(tls: &TlsMaterial, paths: &TlsPaths, interval: Duration) -> CertWatch {
+        let watch = CertWatch {
+            current: Arc::downgrade(&tls.loaded),
+            reloads: Counter::default(),
+            failures: Counter::default(),
         };
-        tokio::spawn(watcher.run(every));
-        CertWatch {
-            tls: tls.clone(),
-            counts,
-        }
+        tokio::spawn(watch.clone().poll(paths.clone(), interval));
+        watch
     }
 
-    /// Times that new files were taken.
-    pub fn reloads(&self) -> u64 {
-        self.counts.reloads.load(Ordering::Relaxed)
-    }
-
-    /// Times that new files were no good; once for each content.
-    pub fn failures(&self) -> u64 {
-        self.counts.failures.load(Ordering::Relaxed)
-    }
-
-    /// Shows `tls_reloads`, `tls_reload_failures` and `tls_certificate_expires_in_seconds`. Once
-    /// per registry.
+    /// Exports both counters and the certificate's remaining lifetime. Call it once per registry.
     pub fn show(&self, registry: &Registry) {
-        let reloads =
-            registry.counter("tls_reloads", "Times that new certificate files were taken");
-        let failures = registry.counter(
-            "tls_reload_failures",
-            "Times that new certificate files were no good",
-        );
-        let left = registry.gauge(
-            "tls_certificate_expires_in_seconds",
-            "Until this process's certificate expires",
-        );
-        let (tls, counts) = (self.tls.clone(), Arc::clone(&self.counts));
+        let (metrics, watch) = (TlsMetrics::new(registry), self.clone());
+        let catch_up = |shown: &Counter, real: &Counter| shown.inc_by(real.get() - shown.get());
         registry.on_scrape(move || {
-            reloads.inc_by(
-                counts
-                    .reloads
-                    .load(Ordering::Relaxed)
-                    .saturating_sub(reloads.get()),
-            );
-            failures.inc_by(
-                counts
-                    .failures
-                    .load(Ordering::Relaxed)
-                    .saturating_sub(failures.get()),
-            );
-            left.set(tls.expires_at() - unix_seconds());
+            catch_up(&metrics.tls_reloads, &watch.reloads);
+            catch_up(&metrics.tls_reload_failures, &watch.failures);
+            if let Some(current) = watch.current.upgrade() {
+                let left = current.load().seconds_left();
+                metrics.tls_certificate_expires_in_seconds.set(left);
+            }
         });
     }
-}
 
-fn unix_seconds() -> i64 {
-    let since = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    i64::try_from(since.as_secs()).unwrap_or(i64::MAX)
-}
-
-/// What a look found: the files, or why they cannot be read.
-type Found = Result<Files, String>;
-
-struct Watcher {
-    loaded: Weak<ArcSwap<Loaded>>,
-    paths: TlsPaths,
-    counts: Arc<Counts>,
-    last: Option<Found>,
-    /// What was complained about: said once.
-    complained: Option<Found>,
-}
-
-impl Watcher {
-    async fn run(mut self, every: Duration) {
-        let mut looks = tokio::time::interval(every);
-        looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    async fn poll(self, paths: TlsPaths, interval: Duration) -> Option<()> {
+        let (mut previous, mut refused) = (None, None);
+        let mut polls = tokio::time::interval(interval);
+        polls.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
-            looks.tick().await;
-            if self.loaded.strong_count() == 0 {
-                return;
+            polls.tick().await;
+            let (current, to_read) = (self.current.upgrade()?, paths.clone());
+            let read = seam_work::blocking(move || PemFiles::read(&to_read));
+            let files = read.await.ok()?.map_err(|error| error.to_string());
+            if files.as_ref() == Ok(&current.load().files) {
+                (previous, refused) = (None, None);
+            } else if previous.replace(files.clone()) == previous {
+                // Refused files are tried at each poll, because a certificate can become valid.
+                let result = files.and_then(|files| reload(&current, &paths, files));
+                let days_left = current.load().seconds_left() / 86_400;
+                match result {
+                    Ok(()) => {
+                        self.reloads.inc();
+                        tracing::info!(days_left, "new connections use the new certificates");
+                    }
+                    Err(why) if refused != previous => {
+                        refused = previous.clone();
+                        self.failures.inc();
+                        tracing::error!(%why, days_left, "the new certificates are not taken");
+                    }
+                    Err(_) => {}
+                }
             }
-            let paths = self.paths.clone();
-            // The files are small, and may lie on a slow disk all the same.
-            let read = seam_work::blocking(move || Files::read(&paths)).await;
-            match read {
-                Ok(found) => self.look(found),
-                Err(stopping) if stopping.is_cancelled() => return,
-                Err(panic) => std::panic::resume_unwind(panic.into_panic()),
-            }
-        }
-    }
-
-    fn look(&mut self, found: Result<Files, TlsError>) {
-        let found: Found = found.map_err(|error| error.to_string());
-        let Some(loaded) = self.loaded.upgrade() else {
-            return;
-        };
-        if found
-            .as_ref()
-            .is_ok_and(|files| *files == loaded.load().files)
-        {
-            self.last = None;
-            self.complained = None;
-            return;
-        }
-        // Still being written, perhaps.
-        let settled = self.last.as_ref() == Some(&found);
-        self.last = Some(found.clone());
-        if !settled {
-            return;
-        }
-        let taken = match &found {
-            Ok(files) => Loaded::make(&self.paths, files.clone(), Check::Trust)
-                .map_err(|error| error.to_string())
-                .and_then(|fresh| {
-                    same_holder(&loaded.load(), &fresh).map(|()| loaded.store(Arc::new(fresh)))
-                }),
-            Err(why) => Err(why.clone()),
-        };
-        let days = (loaded.load().expires_at - unix_seconds()) / 86_400;
-        match taken {
-            Ok(()) => {
-                self.counts.reloads.fetch_add(1, Ordering::Relaxed);
-                tracing::info!(cert = %self.paths.cert.display(), days, "new certificates hold for new connections");
-            }
-            // Tried at each look, since what is not valid yet may become it; told once.
-            Err(why) if self.complained.as_ref() != Some(&found) => {
-                self.complained = Some(found);
-                self.counts.failures.fetch_add(1, Ordering::Relaxed);
-                tracing::error!(%why, days, "the new certificates are not taken; the old ones stay, for so many days at most");
-            }
-            Err(_) => {}
         }
     }
 }
 
-/// A service is known by its name: under another one it would be refused by all, and by itself at
-/// its next start.
-fn same_holder(old: &Loaded, new: &Loaded) -> Result<(), String> {
-    let (was, is) = (&old.identity, &new.identity);
-    if was.role != Role::Client && was != is {
-        return Err(format!(
-            "the new certificate is that of {is}, and this is {was}"
-        ));
+crate::metric_struct! {
+    struct TlsMetrics {
+        /// Successful reloads of the certificate files.
+        tls_reloads: Counter,
+        /// Changes of the certificate files that were refused as invalid.
+        tls_reload_failures: Counter,
+        /// Seconds until this process's certificate expires.
+        tls_certificate_expires_in_seconds: Gauge,
     }
+}
+
+/// Replaces `current` if `files` are valid. A service must keep its name and role, because its
+/// peers know it by them.
+fn reload(current: &ArcSwap<Credentials>, paths: &TlsPaths, files: PemFiles) -> Result<(), String> {
+    let new = Credentials::parse(paths, files).and_then(|new| new.trusted(paths));
+    let new = new.map_err(|error| error.to_string())?;
+    let (us, holder) = (&current.load().identity, &new.identity);
+    if us.role != Role::Client && us != holder {
+        return Err(format!("the certificate names {holder}, but this is {us}"));
+    }
+    current.store(Arc::new(new));
     Ok(())
 }

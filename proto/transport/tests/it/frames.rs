@@ -1,8 +1,7 @@
-//! Frames over real streams: whole ones, broken ones, and many at once.
+//! Tests whole, damaged and truncated frames on real QUIC streams.
 
-use crate::world::{PATIENCE, Pair, eventually, pair, soon};
+use crate::world::{PATIENCE, Pair, eventually, expect_append, pair, read, soon};
 use bytes::Bytes;
-use quinn::RecvStream;
 use seam_transport::quic::{QuicConfig, code};
 use seam_transport::stream::{FrameReader, FrameWriter, StreamError, open_bi, open_uni};
 use seam_wire::frame::{Frame, FrameError, HEADER_LEN, MAX_PAYLOAD_BYTES};
@@ -25,13 +24,11 @@ fn pattern(len: usize, seed: u64) -> Vec<u8> {
         .collect()
 }
 
-async fn uni(pair: &Pair, first: &[u8]) -> (quinn::SendStream, RecvStream) {
+/// Opens a stream that starts with the bytes `first`, and returns both ends.
+async fn uni(pair: &Pair, first: &[u8]) -> (quinn::SendStream, FrameReader) {
     let mut send = open_uni(&pair.client, PATIENCE).await.unwrap();
     send.write_all(first).await.unwrap();
-    let receive = soon("the stream arrives", pair.server.accept_uni())
-        .await
-        .unwrap();
-    (send, receive)
+    (send, pair.accept().await)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -101,18 +98,14 @@ async fn frames_round_trip_in_order_both_ways() {
 async fn a_bad_frame_ends_its_stream_and_no_other() {
     let pair = pair(&QuicConfig::default()).await;
     let good = append(1, pattern(100, 1)).encode().unwrap().to_bytes();
-    let (mut healthy, healthy_end) = uni(&pair, &good).await;
-    let mut healthy_end = FrameReader::new(healthy_end);
-    soon("a frame", healthy_end.read::<ToSegd>())
-        .await
-        .unwrap()
-        .unwrap();
+    let (mut healthy, mut healthy_end) = uni(&pair, &good).await;
+    expect_append(&mut healthy_end, 1).await;
 
     let mut flipped = good.to_vec();
     *flipped.last_mut().unwrap() ^= 1;
     let mut no_magic = good.to_vec();
     no_magic[0] ^= 0xff;
-    // The header alone: it must be refused before its body is waited for.
+    // The reader must refuse this header without waiting for a body.
     let mut huge = good[..HEADER_LEN].to_vec();
     huge[8..12].copy_from_slice(&(MAX_PAYLOAD_BYTES as u32 + 1).to_le_bytes());
     let other_family = Frame::new(FromSegd::AppendOpened)
@@ -131,39 +124,23 @@ async fn a_bad_frame_ends_its_stream_and_no_other() {
         }),
     ];
     for (number, (bytes, expected)) in cases.into_iter().enumerate() {
-        // A good frame before the bad one still counts.
-        let (mut send, receive) = uni(&pair, &good).await;
+        // The reader still returns the good frame before the bad one.
+        let (mut send, mut reader) = uni(&pair, &good).await;
         send.write_all(&bytes).await.unwrap();
-        let mut reader = FrameReader::new(receive);
-        assert!(
-            soon("the good frame", reader.read::<ToSegd>())
-                .await
-                .unwrap()
-                .is_some()
-        );
-        let error = soon("the bad frame", reader.read::<ToSegd>())
-            .await
-            .unwrap_err();
+        expect_append(&mut reader, 1).await;
+        let error = read(&mut reader).await.unwrap_err();
         assert!(
             matches!(&error, StreamError::Frame(frame) if expected(frame)),
             "case {number}: {error}"
         );
-        assert_eq!(
-            reader.read::<ToSegd>().await.unwrap_err(),
-            error,
-            "the error is final"
-        );
+        assert_eq!(read(&mut reader).await, Err(error), "the error is final");
         assert_eq!(
             soon("the sender is told", send.stopped()).await.unwrap(),
             Some(code::BAD_FRAME)
         );
 
         healthy.write_all(&good).await.unwrap();
-        let frame = soon("the healthy stream goes on", healthy_end.read::<ToSegd>())
-            .await
-            .unwrap()
-            .unwrap();
-        assert_eq!(frame.payload, pattern(100, 1));
+        assert_eq!(expect_append(&mut healthy_end, 1).await, pattern(100, 1));
     }
     assert!(pair.server.close_reason().is_none());
 }
@@ -173,25 +150,18 @@ async fn an_end_inside_a_frame_is_no_clean_end() {
     let pair = pair(&QuicConfig::default()).await;
     let bytes = append(1, pattern(1000, 1)).encode().unwrap().to_bytes();
     for cut in [1, HEADER_LEN - 1, HEADER_LEN, bytes.len() - 1] {
-        let (mut send, receive) = uni(&pair, &bytes[..cut]).await;
+        let (mut send, mut reader) = uni(&pair, &bytes[..cut]).await;
         send.finish().unwrap();
-        let error = soon("the end", FrameReader::new(receive).read::<ToSegd>())
-            .await
-            .unwrap_err();
+        let error = read(&mut reader).await.unwrap_err();
         assert!(
             matches!(error, StreamError::Truncated { .. }),
             "cut at {cut}: {error}"
         );
     }
-    let (mut send, receive) = uni(&pair, &bytes[..100]).await;
+    let (mut send, mut reader) = uni(&pair, &bytes[..100]).await;
     send.reset(code::CANCELLED).unwrap();
-    let error = soon("the reset", FrameReader::new(receive).read::<ToSegd>())
-        .await
-        .unwrap_err();
-    assert_eq!(
-        error,
-        StreamError::Read(quinn::ReadError::Reset(code::CANCELLED))
-    );
+    let reset = StreamError::Read(quinn::ReadError::Reset(code::CANCELLED));
+    assert_eq!(read(&mut reader).await, Err(reset));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -204,10 +174,9 @@ async fn a_dropped_read_loses_nothing() {
         .iter()
         .flat_map(|frame| frame.encode().unwrap().to_bytes())
         .collect();
-    let (mut send, receive) = uni(&pair, &wire[..10]).await;
+    let (mut send, mut reader) = uni(&pair, &wire[..10]).await;
     let pieces = wire[10..].chunks(701).count();
-    // A piece is sent for each read that was dropped, so that reads are dropped all through the
-    // frames.
+    // The sender waits for a cancelled read before each piece, so reads are cancelled mid-frame.
     let drops = Arc::new(Semaphore::new(0));
     let allowed = Arc::clone(&drops);
     let sent = tokio::spawn(async move {
@@ -218,7 +187,6 @@ async fn a_dropped_read_loses_nothing() {
         send.finish().unwrap();
         send.stopped().await
     });
-    let mut reader = FrameReader::new(receive);
     let (mut got, mut dropped) = (Vec::new(), 0);
     loop {
         let read = tokio::select! {
@@ -244,8 +212,7 @@ async fn a_dropped_read_loses_nothing() {
     sent.await.unwrap().unwrap();
 }
 
-/// Regression for a receive-side limit in older QUIC stacks: a large window and a reader that does
-/// not read must not cost the connection.
+/// Older QUIC stacks closed the connection when a large window filled with unread data.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_slow_reader_blocks_only_its_own_stream() {
     let config = QuicConfig {
@@ -255,8 +222,8 @@ async fn a_slow_reader_blocks_only_its_own_stream() {
     let pair = pair(&config).await;
     const FRAMES: u64 = 40;
     const BYTES: usize = 1 << 20;
-    let (slow, receive) = uni(&pair, &append(0, Bytes::new()).encode().unwrap().to_bytes()).await;
-    let mut slow_reader = FrameReader::new(receive);
+    let first = append(0, Bytes::new()).encode().unwrap().to_bytes();
+    let (slow, mut slow_reader) = uni(&pair, &first).await;
     let sending = tokio::spawn(async move {
         let mut writer = FrameWriter::new(slow);
         for seq in 1..=FRAMES {
@@ -275,42 +242,21 @@ async fn a_slow_reader_blocks_only_its_own_stream() {
     .await;
     assert!(!sending.is_finished());
 
-    let (send, receive) = uni(&pair, &append(0, Bytes::new()).encode().unwrap().to_bytes()).await;
-    let (mut writer, mut reader) = (FrameWriter::new(send), FrameReader::new(receive));
-    soon("the first", reader.read::<ToSegd>())
-        .await
-        .unwrap()
-        .unwrap();
+    let (send, mut reader) = uni(&pair, &first).await;
+    let mut writer = FrameWriter::new(send);
+    expect_append(&mut reader, 0).await;
     for seq in 1..=200 {
         writer
             .write(&append(seq, pattern(2_000, seq)))
             .await
             .unwrap();
-        let frame = soon("the other stream flows", reader.read::<ToSegd>())
-            .await
-            .unwrap()
-            .unwrap();
-        assert_eq!(frame.msg, ToSegd::Append { seq });
+        expect_append(&mut reader, seq).await;
     }
-    assert!(
-        !sending.is_finished(),
-        "the slow stream was never blocked: the test shows nothing"
-    );
+    assert!(!sending.is_finished(), "the slow stream was never blocked");
 
-    for seq in 0..=FRAMES {
-        let frame = soon("the slow stream catches up", slow_reader.read::<ToSegd>())
-            .await
-            .unwrap()
-            .unwrap();
-        assert_eq!(frame.msg, ToSegd::Append { seq });
-        assert_eq!(
-            frame.payload,
-            if seq == 0 {
-                Vec::new()
-            } else {
-                pattern(BYTES, seq)
-            }
-        );
+    assert!(expect_append(&mut slow_reader, 0).await.is_empty());
+    for seq in 1..=FRAMES {
+        assert!(expect_append(&mut slow_reader, seq).await == pattern(BYTES, seq));
     }
     assert_eq!(slow_reader.read::<ToSegd>().await.unwrap(), None);
     sending.await.unwrap().unwrap();

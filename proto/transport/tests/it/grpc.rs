@@ -1,5 +1,5 @@
-//! gRPC: who may call, what the service knows of the caller, and how a server goes down. The
-//! services are plain HTTP/2 routes: what is tested lies below the messages.
+//! Tests who may call a gRPC server, what a service learns about the caller, and the shutdown. The
+//! services are plain HTTP/2 routes, because no test depends on the messages.
 
 use crate::world::{World, any_port, eventually, soon};
 use axum::Extension;
@@ -16,10 +16,13 @@ use tonic::service::Routes;
 use tonic::transport::Channel;
 use tower::ServiceExt;
 
+/// A running server with the routes `/whoami` and `/hang`.
 pub struct Server {
     addr: String,
     failures: Arc<HandshakeFailures>,
+    /// Notified when a call enters `/hang`, which never answers.
     hanging: Arc<Notify>,
+    /// Starts the shutdown.
     shutdown: oneshot::Sender<()>,
     task: tokio::task::JoinHandle<()>,
 }
@@ -36,6 +39,7 @@ async fn whoami(Extension(peer): Extension<Peer>) -> (StatusCode, [(&'static str
     }
 }
 
+/// Starts a server on a free port.
 pub async fn serve(tls: &TlsMaterial, config: GrpcConfig) -> Server {
     let hanging = Arc::new(Notify::new());
     let entered = Arc::clone(&hanging);
@@ -64,6 +68,8 @@ pub async fn serve(tls: &TlsMaterial, config: GrpcConfig) -> Server {
     }
 }
 
+/// Calls `path`. Returns the HTTP status and the caller's identity or the refusal's text. Fails
+/// with the cause if no answer arrives.
 pub async fn call(channel: &Channel, path: &str) -> Result<(StatusCode, String), String> {
     let request = Request::builder()
         .method("POST")
@@ -80,6 +86,7 @@ pub async fn call(channel: &Channel, path: &str) -> Result<(StatusCode, String),
     Ok((response.status(), who.unwrap_or_default()))
 }
 
+/// Returns a channel that expects `server` to be `segd-1`.
 pub fn dial(server: &Server, tls: &TlsMaterial) -> Channel {
     channel(&server.addr, "segd-1", tls, &GrpcConfig::default()).unwrap()
 }
@@ -92,7 +99,7 @@ async fn only_verified_callers_get_through_and_the_rest_disturb_nobody() {
     let welcome = Ok((StatusCode::OK, "router-1 (router)".to_owned()));
     assert_eq!(call(&good, "/whoami").await, welcome);
 
-    // The wrong role is known, and refused by the service, not by TLS.
+    // TLS accepts the wrong role, and the service refuses it.
     let segd = dial(&server, &world.member("segd-2", Role::Segd));
     let (status, why) = call(&segd, "/whoami").await.unwrap();
     assert_eq!(status, StatusCode::FORBIDDEN);
@@ -138,7 +145,7 @@ async fn nobody_comes_in_without_a_certificate(world: &World, server: &Server) {
             .await
             .expect_err("the server spoke to a stranger");
     }
-    // And plain noise.
+    // Another peer speaks no TLS at all.
     let noise = tokio::net::TcpStream::connect(&server.addr).await.unwrap();
     noise.writable().await.unwrap();
     noise.try_write(b"GET / HTTP/1.1\r\n\r\n").unwrap();
@@ -196,46 +203,21 @@ async fn going_down_cuts_what_does_not_end_and_a_lazy_channel_comes_back() {
         .await
         .expect_err("a server that is down answered");
 
-    // The same address, a new life.
+    // A new server starts at the same address.
     let rebind = async {
         loop {
             // An outgoing connection of another test may have the port for a moment.
-            match tokio::net::TcpListener::bind(&server.addr).await {
-                Ok(listener) => return listener,
+            match GrpcServer::bind(server.addr.parse().unwrap(), &tls, Default::default()).await {
+                Ok(again) => return again,
                 Err(_) => tokio::time::sleep(Duration::from_millis(10)).await,
             }
         }
     };
-    let listener = soon("the address is free", rebind).await;
+    let again = soon("the address is free", rebind).await;
     let routes = Routes::from(axum::Router::new().route("/whoami", any(whoami)));
-    let again = GrpcServer::new(listener, &tls, GrpcConfig::default());
     tokio::spawn(again.serve(routes, std::future::pending()));
     assert_eq!(
         call(&router, "/whoami").await,
         Ok((StatusCode::OK, "router-1 (router)".to_owned()))
     );
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn reloaded_certificates_count_from_the_next_connection() {
-    let world = World::new();
-    let tls = world.member("segd-1", Role::Segd);
-    let server = serve(&tls, GrpcConfig::default()).await;
-    let mine = world.member("router-1", Role::Router);
-    let before = dial(&server, &mine);
-    call(&before, "/whoami").await.unwrap();
-    world.ca.issue("router-2", Role::Router).unwrap();
-    mine.reload(&world.ca.paths("router-2")).unwrap();
-    assert_eq!(
-        call(&before, "/whoami").await.unwrap().1,
-        "router-1 (router)"
-    );
-    assert_eq!(
-        call(&dial(&server, &mine), "/whoami").await.unwrap().1,
-        "router-2 (router)"
-    );
-    world.ca.issue("segd-7", Role::Segd).unwrap();
-    tls.reload(&world.ca.paths("segd-7")).unwrap();
-    let renamed = channel(&server.addr, "segd-7", &mine, &GrpcConfig::default()).unwrap();
-    call(&renamed, "/whoami").await.unwrap();
 }

@@ -1,4 +1,4 @@
-//! `/metrics`, `/healthz`, `/status` over plain HTTP.
+//! Tests `/metrics`, `/healthz` and `/status` over plain HTTP.
 
 use crate::world::{any_port, soon};
 use seam_transport::metrics::{Registry, serve_health, serve_metrics};

@@ -1,4 +1,4 @@
-//! Over real sockets on loopback: certificates, frames, flow control, gRPC, metrics.
+//! Tests the transport over real sockets on loopback.
 
 #![allow(clippy::unwrap_used)]
 
@@ -7,5 +7,6 @@ mod grpc;
 mod http;
 mod quic;
 mod rotation;
+mod runner;
 mod sender;
 mod world;

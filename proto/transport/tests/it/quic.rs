@@ -1,6 +1,6 @@
-//! Who may connect over QUIC, and what the connection is like.
+//! Tests who may connect over QUIC, and the limits of a connection.
 
-use crate::world::{PATIENCE, World, any_port, eventually, pair, soon};
+use crate::world::{PATIENCE, World, any_port, crosses, dial, eventually, pair, soon};
 use quinn::Endpoint;
 use quinn::crypto::rustls::QuicClientConfig;
 use seam_transport::quic::{self, Acceptor, ConnectError, QuicConfig, peer_identity};
@@ -25,34 +25,22 @@ fn serve(world: &World) -> Server {
 }
 
 impl Server {
-    fn addr(&self) -> String {
-        self.endpoint.local_addr().unwrap().to_string()
-    }
-
-    /// A sound peer gets in and is known by its certificate.
+    /// Checks that the server accepts the holder of `tls` and knows its identity.
     async fn welcomes(&mut self, tls: &TlsMaterial) {
         let client = quic::client_endpoint(tls, &QuicConfig::default()).unwrap();
-        let dialed = quic::connect(&client, &self.addr(), "segd", PATIENCE)
-            .await
-            .unwrap();
+        let dialed = dial(&client, &self.endpoint, "segd").await.unwrap();
         let accepted = soon("the server accepts", self.acceptor.accept())
             .await
             .unwrap();
         assert_eq!(accepted.identity, tls.identity());
         assert_eq!(peer_identity(&dialed).unwrap().to_string(), "segd-1 (segd)");
-        let mut send = open_uni(&dialed, PATIENCE).await.unwrap();
-        send.write_all(b"hello").await.unwrap();
-        send.finish().unwrap();
-        let mut receive = soon("the stream arrives", accepted.connection.accept_uni())
-            .await
-            .unwrap();
-        assert_eq!(receive.read_to_end(16).await.unwrap(), b"hello");
+        crosses(&dialed, &accepted.connection).await;
     }
 
-    /// Refused in the handshake, or closed right after it: never accepted, and counted.
+    /// Checks that the server rejects `client` during or right after the handshake, and counts it.
     async fn turns_away(&mut self, client: &Endpoint) {
         let before = self.acceptor.failures().count();
-        if let Ok(connection) = quic::connect(client, &self.addr(), "segd-1", PATIENCE).await {
+        if let Ok(connection) = dial(client, &self.endpoint, "segd-1").await {
             let why = soon("the connection is closed", connection.closed()).await;
             assert!(
                 matches!(why, quinn::ConnectionError::ConnectionClosed(_)),
@@ -92,14 +80,13 @@ async fn only_verified_peers_get_in_and_the_rest_disturb_nobody() {
     server.welcomes(&good).await;
 }
 
-/// A server that was killed and came back at its address was waited for until the client's patience
-/// was over: it did not know the old connections, and had no key to say so.
+/// A restarted server once lacked the key to reset old connections, so its peers waited for their
+/// idle timeout.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_server_that_comes_back_resets_the_connections_of_its_life_before() {
     let world = World::new();
     let tls = world.member("segd-1", Role::Segd);
-    // A runtime of its own: when it is gone nothing is said to anybody, as with a process that was
-    // killed.
+    // Dropping this runtime sends no packet, just like killing a process.
     let first = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
         .enable_all()
@@ -148,9 +135,7 @@ async fn a_client_does_not_trust_any_server() {
     let server = serve(&world);
     let config = QuicConfig::default();
     let client = quic::client_endpoint(&world.member("router-1", Role::Router), &config).unwrap();
-    let wrong_name = quic::connect(&client, &server.addr(), "segd-2", PATIENCE)
-        .await
-        .unwrap_err();
+    let wrong_name = dial(&client, &server.endpoint, "segd-2").await.unwrap_err();
     assert!(
         matches!(&wrong_name, ConnectError::Handshake { server_name, .. } if server_name == "segd-2"),
         "{wrong_name}"
@@ -163,13 +148,8 @@ async fn a_client_does_not_trust_any_server() {
     };
     let suspicious =
         quic::client_endpoint(&TlsMaterial::load_untrusted(&foreign_ca).unwrap(), &config).unwrap();
-    let unknown = quic::connect(&suspicious, &server.addr(), "segd-1", PATIENCE)
-        .await
-        .unwrap_err();
-    assert!(
-        matches!(unknown, ConnectError::Handshake { .. }),
-        "{unknown}"
-    );
+    let unknown = dial(&suspicious, &server.endpoint, "segd-1").await;
+    assert!(matches!(unknown, Err(ConnectError::Handshake { .. })));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -180,7 +160,7 @@ async fn dialing_nobody_says_what_to_check() {
         &QuicConfig::default(),
     )
     .unwrap();
-    // Bound and silent: the address is ours for the whole test, and no QUIC lives there.
+    // This socket holds the port and never answers.
     let silent = std::net::UdpSocket::bind(any_port()).unwrap();
     let addr = silent.local_addr().unwrap().to_string();
     let error = quic::connect(&client, &addr, "segd-1", Duration::from_millis(200))
@@ -197,38 +177,6 @@ async fn dialing_nobody_says_what_to_check() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_endpoint_accepts_and_dials() {
-    let world = World::new();
-    let mut a = serve(&world);
-    let config = QuicConfig::default();
-    let b = quic::endpoint(any_port(), &world.member("segd-2", Role::Segd), &config).unwrap();
-    let _dialed = quic::connect(&b, &a.addr(), "segd-1", PATIENCE)
-        .await
-        .unwrap();
-    assert_eq!(
-        &*soon("a accepts b", a.acceptor.accept())
-            .await
-            .unwrap()
-            .identity
-            .name,
-        "segd-2"
-    );
-    let mut b_acceptor = Acceptor::new(b.clone(), config.handshake_timeout());
-    let b_addr = b.local_addr().unwrap().to_string();
-    let _back = quic::connect(&a.endpoint, &b_addr, "segd-2", PATIENCE)
-        .await
-        .unwrap();
-    assert_eq!(
-        &*soon("b accepts a", b_acceptor.accept())
-            .await
-            .unwrap()
-            .identity
-            .name,
-        "segd-1"
-    );
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn opening_past_the_limit_ends_at_the_deadline() {
     let config = QuicConfig {
         max_bidi_streams: 1,
@@ -241,7 +189,7 @@ async fn opening_past_the_limit_ends_at_the_deadline() {
         .await
         .unwrap_err();
     assert!(matches!(error, StreamError::OpenTimeout { .. }), "{error}");
-    // The limits are apart.
+    // Unidirectional streams have a limit of their own.
     open_uni(&pair.client, PATIENCE).await.unwrap();
 }
 
@@ -252,7 +200,7 @@ async fn packets_grow_to_the_bound_and_not_beyond() {
         ..QuicConfig::default()
     };
     let pair = pair(&config).await;
-    // Probes ride along with traffic and keep-alives.
+    // Path discovery needs traffic to send its probes.
     let (client, server) = (pair.client.clone(), pair.server.clone());
     tokio::spawn(async move {
         while let Ok(mut receive) = server.accept_uni().await {

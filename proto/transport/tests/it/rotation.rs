@@ -1,26 +1,24 @@
-//! New certificates while everything runs: on QUIC and gRPC, as server and as client, a new CA
-//! included. What is no good is not taken, loudly, and the old ones stay.
+//! Tests the reload of certificates and of the CA while connections are open, on QUIC and gRPC.
 
 use crate::grpc;
-use crate::world::{PATIENCE, any_port, eventually, soon};
-use quinn::{Connection, Endpoint};
+use crate::world::{any_port, crosses, dial, eventually, soon, yesterday};
+use quinn::Endpoint;
 use seam_transport::grpc::GrpcConfig;
 use seam_transport::metrics::Registry;
-use seam_transport::pki::{DevCa, IssueOptions};
+use seam_transport::pki::DevCa;
 use seam_transport::quic::{self, Acceptor, QuicConfig};
-use seam_transport::stream::open_uni;
 use seam_transport::{CertWatch, Role, TlsMaterial, TlsPaths};
 use std::fs;
 use std::path::Path;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 use tempfile::TempDir;
 
-const LOOK_EVERY: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const CA: &str = "ca.pem";
 const CERT: &str = "cert.pem";
 const KEY: &str = "key.pem";
 
-/// A process with files of its own, and what it noticed of them.
+/// The certificate files of one process, and the watch that reloads them.
 struct Process {
     name: &'static str,
     role: Role,
@@ -43,7 +41,7 @@ impl Process {
             [ca.ca_cert(), issued.cert, issued.key].map(|path| fs::read(path).unwrap()),
         );
         let tls = TlsMaterial::load(&paths).unwrap();
-        let watch = CertWatch::start_at(&tls, &paths, LOOK_EVERY);
+        let watch = CertWatch::start_at(&tls, &paths, POLL_INTERVAL);
         Process {
             name,
             role,
@@ -53,16 +51,21 @@ impl Process {
         }
     }
 
+    /// Waits for reload number `times`, and checks that none has failed.
     async fn taken(&self, times: u64) {
-        eventually("the new files are taken", || self.watch.reloads() >= times).await;
+        eventually("the new files are taken", || {
+            self.watch.reloads.get() >= times
+        })
+        .await;
         assert_eq!(
-            (self.watch.reloads(), self.watch.failures()),
+            (self.watch.reloads.get(), self.watch.failures.get()),
             (times, 0),
             "{}",
             self.name
         );
     }
 
+    /// Replaces the certificate and the key with new ones from `ca`.
     fn show(&self, ca: &DevCa) {
         let issued = ca.issue(self.name, self.role).unwrap();
         replace(
@@ -71,6 +74,7 @@ impl Process {
         );
     }
 
+    /// Replaces the CA file with the certificates of `cas`.
     fn trust(&self, cas: &[&DevCa]) {
         let bundle: Vec<u8> = cas
             .iter()
@@ -85,8 +89,8 @@ impl Process {
     }
 }
 
-/// Has `link` lead to a new folder with these files. All change at once: a busy machine may take
-/// longer between two of them than the watch waits for the rest.
+/// Points `link` to a new folder with the CA, certificate and key in `files`. All three change at
+/// once, because a busy machine could pause between them for longer than a poll.
 fn replace(link: &Path, files: [Vec<u8>; 3]) {
     let fresh = tempfile::tempdir_in(link.parent().unwrap()).unwrap().keep();
     for (name, content) in [CA, CERT, KEY].into_iter().zip(files) {
@@ -97,22 +101,11 @@ fn replace(link: &Path, files: [Vec<u8>; 3]) {
     fs::rename(beside, link).unwrap();
 }
 
-async fn crosses(from: &Connection, to: &Connection) {
-    let mut send = open_uni(from, PATIENCE).await.unwrap();
-    send.write_all(b"still here").await.unwrap();
-    send.finish().unwrap();
-    let mut receive = soon("the stream arrives", to.accept_uni()).await.unwrap();
-    assert_eq!(receive.read_to_end(16).await.unwrap(), b"still here");
-}
-
-/// A new connection in each direction between two endpoints that accept and dial.
-async fn meet(a: (&Endpoint, &mut Acceptor, &str), b: (&Endpoint, &mut Acceptor, &str)) {
-    for (from, to, acceptor, name) in [(a.0, b.0, b.1, b.2), (b.0, a.0, a.1, a.2)] {
-        let addr = to.local_addr().unwrap().to_string();
-        let dialed = quic::connect(from, &addr, name, PATIENCE).await.unwrap();
-        let accepted = soon("it is accepted", acceptor.accept()).await.unwrap();
-        crosses(&dialed, &accepted.connection).await;
-    }
+/// Checks a new connection from `from` to `to`, whose certificate carries `name`.
+async fn connects(from: &Endpoint, to: &Endpoint, acceptor: &mut Acceptor, name: &str) {
+    let dialed = dial(from, to, name).await.unwrap();
+    let accepted = soon("it is accepted", acceptor.accept()).await.unwrap();
+    crosses(&dialed, &accepted.connection).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -126,23 +119,20 @@ async fn a_new_authority_takes_over_with_no_connection_lost() {
     let config = QuicConfig::default();
     let segd_end = quic::endpoint(any_port(), &segd.tls, &config).unwrap();
     let router_end = quic::endpoint(any_port(), &router.tls, &config).unwrap();
-    let mut segd_door = Acceptor::new(segd_end.clone(), config.handshake_timeout());
-    let mut router_door = Acceptor::new(router_end.clone(), config.handshake_timeout());
+    let mut segd_acceptor = Acceptor::new(segd_end.clone(), config.handshake_timeout());
+    let mut router_acceptor = Acceptor::new(router_end.clone(), config.handshake_timeout());
     let server = grpc::serve(&segd.tls, GrpcConfig::default()).await;
 
-    // Connections made before any change, and a channel that stays.
-    let addr = segd_end.local_addr().unwrap().to_string();
-    let dialed = quic::connect(&router_end, &addr, "segd-1", PATIENCE)
-        .await
-        .unwrap();
-    let accepted = soon("it is accepted", segd_door.accept())
+    // These connections open before the first change and must survive all steps.
+    let dialed = dial(&router_end, &segd_end, "segd-1").await.unwrap();
+    let accepted = soon("it is accepted", segd_acceptor.accept())
         .await
         .unwrap()
         .connection;
     let channel = grpc::dial(&server, &router.tls);
     grpc::call(&channel, "/whoami").await.unwrap();
 
-    // Both are trusted, then the new one is shown, then it alone is trusted.
+    // Each process trusts both CAs, then takes a new certificate, then trusts only the new CA.
     for step in 1..=3u64 {
         for process in [&segd, &router] {
             match step {
@@ -151,9 +141,9 @@ async fn a_new_authority_takes_over_with_no_connection_lost() {
                 _ => process.trust(&[&new]),
             }
             process.taken(step).await;
-            // In between the two are at different steps: that must do no harm.
-            let a = (&segd_end, &mut segd_door, "segd-1");
-            meet(a, (&router_end, &mut router_door, "router-1")).await;
+            // New connections must work even while the two are at different steps.
+            connects(&segd_end, &router_end, &mut router_acceptor, "router-1").await;
+            connects(&router_end, &segd_end, &mut segd_acceptor, "segd-1").await;
             grpc::call(&grpc::dial(&server, &router.tls), "/whoami")
                 .await
                 .unwrap();
@@ -162,27 +152,25 @@ async fn a_new_authority_takes_over_with_no_connection_lost() {
         grpc::call(&channel, "/whoami").await.unwrap();
     }
 
-    // Who has only the old authority gets nowhere, whoever dials.
+    // A process with only the old CA can neither dial nor be dialed.
     let left_end = quic::endpoint(any_port(), &left_behind.tls, &config).unwrap();
-    quic::connect(&left_end, &addr, "segd-1", PATIENCE)
-        .await
-        .expect_err("it does not trust the new one");
-    let left_addr = left_end.local_addr().unwrap().to_string();
+    dial(&left_end, &segd_end, "segd-1").await.unwrap_err();
     let _refuses = Acceptor::new(left_end.clone(), config.handshake_timeout());
-    quic::connect(&router_end, &left_addr, "router-7", PATIENCE)
-        .await
-        .expect_err("nobody trusts the old one");
+    dial(&router_end, &left_end, "router-7").await.unwrap_err();
     grpc::call(&grpc::dial(&server, &left_behind.tls), "/whoami")
         .await
         .expect_err("nor on gRPC");
-    // Nor who trusts the new one and is vouched for by the old.
+    // Trusting the new CA does not help while its own certificate is from the old one.
     left_behind.trust(&[&old, &new]);
     left_behind.taken(1).await;
-    let before = segd_door.failures().count();
-    if let Ok(connection) = quic::connect(&left_end, &addr, "segd-1", PATIENCE).await {
+    let before = segd_acceptor.failures().count();
+    if let Ok(connection) = dial(&left_end, &segd_end, "segd-1").await {
         soon("it is turned away", connection.closed()).await;
     }
-    eventually("that is counted", || segd_door.failures().count() > before).await;
+    eventually("that is counted", || {
+        segd_acceptor.failures().count() > before
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -194,14 +182,7 @@ async fn what_is_no_good_is_counted_and_the_old_certificate_stays() {
     let router = Process::new(dir.path(), "router-1", Role::Router, &ca);
     let server = grpc::serve(&segd.tls, GrpcConfig::default()).await;
     let first = segd.tls.chain();
-    let day = Duration::from_secs(86_400);
-    let expired = IssueOptions {
-        valid_from: Some(SystemTime::now() - 3 * day),
-        valid_until: Some(SystemTime::now() - day),
-        ..IssueOptions::default()
-    };
-
-    let put = |issued: seam_transport::pki::Issued| {
+    let put = |issued: TlsPaths| {
         fs::copy(issued.key, &segd.paths.key).unwrap();
         fs::copy(issued.cert, &segd.paths.cert).unwrap();
     };
@@ -227,20 +208,20 @@ async fn what_is_no_good_is_counted_and_the_old_certificate_stays() {
             }
             "another authority" => put(other.issue("segd-1", Role::Segd).unwrap()),
             "another name" => put(ca.issue("segd-2", Role::Segd).unwrap()),
-            _ => put(ca.issue_with("segd-1", Role::Segd, &expired).unwrap()),
+            _ => put(ca.issue_until("segd-1", Role::Segd, yesterday()).unwrap()),
         }
         bad += 1;
-        eventually("it is noticed", || segd.watch.failures() >= bad).await;
-        // Told once, however often it is looked at.
-        tokio::time::sleep(LOOK_EVERY * 10).await;
+        eventually("it is noticed", || segd.watch.failures.get() >= bad).await;
+        // Further polls of the same files must not count again.
+        tokio::time::sleep(POLL_INTERVAL * 10).await;
         assert!(
-            segd.watch.reloads() == 0 && segd.tls.chain() == first,
+            segd.watch.reloads.get() == 0 && segd.tls.chain() == first,
             "{case} was taken"
         );
         grpc::call(&grpc::dial(&server, &router.tls), "/whoami")
             .await
             .unwrap_or_else(|why| panic!("{case}: {why}"));
-        bad = segd.watch.failures();
+        bad = segd.watch.failures.get();
     }
     assert!(
         (5..=10).contains(&bad),
@@ -248,7 +229,7 @@ async fn what_is_no_good_is_counted_and_the_old_certificate_stays() {
     );
 
     segd.show(&ca);
-    eventually("a good one is taken", || segd.watch.reloads() == 1).await;
+    eventually("a good one is taken", || segd.watch.reloads.get() == 1).await;
     assert_ne!(segd.tls.chain(), first);
     grpc::call(&grpc::dial(&server, &router.tls), "/whoami")
         .await

@@ -1,13 +1,16 @@
-//! Two authorities, the certificates the tests need, and waiting on conditions.
+//! Certificates, connections and bounded waits for the tests.
 
 use quinn::{Connection, Endpoint};
-use seam_transport::pki::{DevCa, IssueOptions};
+use seam_transport::pki::DevCa;
 use seam_transport::quic::{self, Acceptor, QuicConfig};
+use seam_transport::stream::{FrameReader, StreamError};
 use seam_transport::{Role, TlsMaterial, TlsPaths, provider};
+use seam_wire::{frame::Frame, msg::ToSegd};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::{Duration, Instant, SystemTime};
 use tempfile::TempDir;
 
+/// How long a test waits for anything.
 pub const PATIENCE: Duration = Duration::from_secs(20);
 
 /// Any free port on loopback.
@@ -15,8 +18,11 @@ pub fn any_port() -> SocketAddr {
     SocketAddr::from((Ipv4Addr::LOCALHOST, 0))
 }
 
+/// Two certificate authorities.
 pub struct World {
+    /// The cluster's CA.
     pub ca: DevCa,
+    /// A CA that the cluster does not trust.
     pub other: DevCa,
     _dir: TempDir,
 }
@@ -33,13 +39,12 @@ impl World {
         }
     }
 
-    /// A sound member of the cluster.
+    /// Issues and loads a valid certificate of the cluster's CA.
     pub fn member(&self, name: &str, role: Role) -> TlsMaterial {
-        self.ca.issue(name, role).unwrap();
-        TlsMaterial::load(&self.ca.paths(name)).unwrap()
+        TlsMaterial::load(&self.ca.issue(name, role).unwrap()).unwrap()
     }
 
-    /// Trusts our authority, but is vouched for by another.
+    /// Returns a router that trusts the cluster's CA but has a certificate of the other one.
     pub fn foreigner(&self) -> TlsMaterial {
         self.other.issue("router-9", Role::Router).unwrap();
         let paths = TlsPaths {
@@ -49,21 +54,13 @@ impl World {
         TlsMaterial::load_untrusted(&paths).unwrap()
     }
 
-    /// Ours, but no longer valid.
+    /// Returns a router whose certificate of the cluster's CA has expired.
     pub fn expired(&self) -> TlsMaterial {
-        let day = Duration::from_secs(86_400);
-        let options = IssueOptions {
-            valid_from: Some(SystemTime::now() - 3 * day),
-            valid_until: Some(SystemTime::now() - day),
-            ..IssueOptions::default()
-        };
-        self.ca
-            .issue_with("router-8", Role::Router, &options)
-            .unwrap();
-        TlsMaterial::load_untrusted(&self.ca.paths("router-8")).unwrap()
+        let expired = self.ca.issue_until("router-8", Role::Router, yesterday());
+        TlsMaterial::load_untrusted(&expired.unwrap()).unwrap()
     }
 
-    /// A client that shows no certificate at all.
+    /// Returns the TLS configuration of a client without a certificate.
     pub fn nameless(&self, alpn: &[u8]) -> rustls::ClientConfig {
         use rustls_pki_types::pem::PemObject;
         let mut roots = rustls::RootCertStore::empty();
@@ -80,7 +77,7 @@ impl World {
     }
 }
 
-/// A client and a server endpoint with one connection between them.
+/// The two ends of one QUIC connection.
 pub struct Pair {
     pub client: Connection,
     pub server: Connection,
@@ -88,15 +85,13 @@ pub struct Pair {
     _acceptor: Acceptor,
 }
 
+/// Connects a router to a segd node, both with the settings `config`.
 pub async fn pair(config: &QuicConfig) -> Pair {
     let world = World::new();
     let server = quic::endpoint(any_port(), &world.member("segd-1", Role::Segd), config).unwrap();
     let client = quic::client_endpoint(&world.member("router-1", Role::Router), config).unwrap();
     let mut acceptor = Acceptor::new(server.clone(), config.handshake_timeout());
-    let addr = server.local_addr().unwrap().to_string();
-    let dialed = quic::connect(&client, &addr, "segd-1", PATIENCE)
-        .await
-        .unwrap();
+    let dialed = dial(&client, &server, "segd-1").await.unwrap();
     let accepted = acceptor.accept().await.unwrap();
     Pair {
         client: dialed,
@@ -106,7 +101,48 @@ pub async fn pair(config: &QuicConfig) -> Pair {
     }
 }
 
-/// Waits until `condition` holds; fails the test if it never does.
+impl Pair {
+    /// Waits for the next unidirectional stream at the server.
+    pub async fn accept(&self) -> FrameReader {
+        FrameReader::new(soon("a stream", self.server.accept_uni()).await.unwrap())
+    }
+}
+
+/// Connects `from` to `to`, whose certificate must carry `name`.
+pub async fn dial(
+    from: &Endpoint,
+    to: &Endpoint,
+    name: &str,
+) -> Result<Connection, quic::ConnectError> {
+    quic::connect(from, &to.local_addr().unwrap().to_string(), name, PATIENCE).await
+}
+
+/// Checks that a stream from `from` arrives at `to`, the connection's other end.
+pub async fn crosses(from: &Connection, to: &Connection) {
+    let mut send = from.open_uni().await.unwrap();
+    send.write_all(b"hello").await.unwrap();
+    send.finish().unwrap();
+    let mut receive = soon("the stream arrives", to.accept_uni()).await.unwrap();
+    assert_eq!(receive.read_to_end(16).await.unwrap(), b"hello");
+}
+
+/// Reads the next frame within `PATIENCE`. `None` is the end of the stream.
+pub async fn read(reader: &mut FrameReader) -> Result<Option<Frame<ToSegd>>, StreamError> {
+    soon("a frame", reader.read()).await
+}
+
+/// Reads a frame that must be append number `seq`, and returns its payload.
+pub async fn expect_append(reader: &mut FrameReader, seq: u64) -> bytes::Bytes {
+    let frame = read(reader).await.unwrap().unwrap();
+    assert_eq!(frame.msg, ToSegd::Append { seq });
+    frame.payload
+}
+
+pub fn yesterday() -> SystemTime {
+    SystemTime::now() - Duration::from_secs(86_400)
+}
+
+/// Polls until `condition` holds. Panics with `what` after `PATIENCE`.
 pub async fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
     let start = Instant::now();
     while !condition() {
@@ -115,7 +151,7 @@ pub async fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
     }
 }
 
-/// The result of `future`; fails the test if it never comes.
+/// Awaits `future`. Panics with `what` after `PATIENCE`.
 pub async fn soon<T>(what: &str, future: impl Future<Output = T>) -> T {
     tokio::time::timeout(PATIENCE, future)
         .await

@@ -1,332 +1,198 @@
-//! Questions to the picture. All are pure and cheap: a few map lookups each.
+//! Read-only queries on the router's copy of the metadata.
 
 use super::Chains;
-use seam_wire::error::{ErrorCode, WireError};
-use seam_wire::meta::{NodeState, NodeView, SegmentState, SegmentView, TopicView};
-use seam_wire::{NodeId, Offset, RangeId, SegmentId, TraceContext};
+use seam_wire::meta::{NodeState, NodeView, SegmentView};
+use seam_wire::msg::Decision;
+use seam_wire::{ErrorCode, NodeId, Offset, RangeId, SegmentId, TraceContext, WireError};
 
 impl Chains {
-    /// The range at `index` of the topic called `topic`. Errors: `UnknownTopic`, `UnknownRange`, or
-    /// `Unavailable` while nothing at all is known yet.
+    /// Returns the id of range number `index` of `topic`.
+    ///
+    /// # Errors
+    /// `UnknownTopic`, `UnknownRange`, or `Unavailable` before the first update from metad.
     pub fn resolve(&self, topic: &str, index: u32) -> Result<RangeId, WireError> {
         if self.version == 0 {
             let detail = "this router has not heard from metad yet; try again shortly";
             return Err(WireError::retry(ErrorCode::Unavailable, detail));
         }
-        let view = self.topic(topic).ok_or_else(|| unknown_topic(topic))?;
+        let Some(view) = self.by_name.get(topic).and_then(|id| self.topics.get(id)) else {
+            let detail = format!("no topic {topic:?}; create it first with `seam topic create`");
+            return Err(WireError::refused(ErrorCode::UnknownTopic, detail));
+        };
         view.ranges.get(index as usize).copied().ok_or_else(|| {
-            let detail = format!(
-                "topic {topic:?} has {} ranges, no index {index}",
-                view.ranges.len()
-            );
+            let ranges = view.ranges.len();
+            let detail = format!("topic {topic:?} has {ranges} ranges, no index {index}");
             WireError::refused(ErrorCode::UnknownRange, detail)
         })
     }
 
-    /// The topic called `name`, unless it is deleted.
-    pub fn topic(&self, name: &str) -> Option<&TopicView> {
-        self.by_name.get(name).and_then(|id| self.topics.get(id))
-    }
-
-    pub fn topics(&self) -> impl Iterator<Item = &TopicView> {
-        self.topics.values().filter(|topic| !topic.deleted)
-    }
-
-    /// Whether the range's topic was deleted, or metad no longer knows the range.
+    /// Returns true if the range's topic is deleted or unknown. False before the first update.
     pub fn deleted(&self, range: RangeId) -> bool {
-        let topic = self.ranges.get(&range).and_then(|index| index.topic);
-        match topic.and_then(|id| self.topics.get(&id)) {
-            Some(topic) => topic.deleted,
-            None => self.version > 0,
-        }
+        let topic = || self.topics.get(&self.ranges.get(&range)?.topic?);
+        topic().map_or(self.version > 0, |topic| topic.deleted)
     }
 
     pub fn segment(&self, segment: SegmentId) -> Option<&SegmentView> {
         self.segments.get(&segment)
     }
 
-    /// The trace of the roll that `segment` is to follow, while that roll is under way.
-    pub fn trace_into(&self, segment: SegmentId) -> Option<TraceContext> {
-        let prior = self.segments.get(&segment)?.spec.prior?;
-        self.segments
-            .get(&prior)?
-            .trace
-            .filter(|_| self.sealed(prior).is_none())
+    /// Returns the trace of the roll for which `candidate` was prepared, while that roll runs.
+    pub fn roll_trace(&self, candidate: SegmentId) -> Option<TraceContext> {
+        let old = self.segment(self.segment(candidate)?.spec.prior?)?;
+        old.trace.filter(|_| old.state.decision().is_none())
     }
 
-    /// The only writer of `segment`, if its placement is known.
+    /// Returns the node of the segment's primary, or `None` for an unknown segment.
     pub fn primary(&self, segment: SegmentId) -> Option<NodeId> {
-        self.segments.get(&segment).map(|view| view.spec.primary())
+        self.segment(segment).map(|view| view.spec.primary())
     }
 
-    pub fn node(&self, node: NodeId) -> Option<&NodeView> {
-        self.nodes.get(&node)
+    /// Returns true if `node` is known, and live or draining.
+    pub fn is_alive(&self, node: NodeId) -> bool {
+        let view = self.nodes.get(&node);
+        view.is_some_and(|view| view.state != NodeState::Dead)
     }
 
-    /// Whether the node is not known dead.
-    pub fn lives(&self, node: NodeId) -> bool {
-        self.nodes.get(&node).is_some_and(alive)
+    /// Returns true if the segment's primary has died or restarted, so it sends no more answers.
+    pub fn primary_is_lost(&self, segment: SegmentId) -> bool {
+        let node = self.primary(segment).and_then(|id| self.nodes.get(&id));
+        node.zip(self.segment(segment)).is_some_and(|(node, view)| {
+            let appointed = view.primary_incarnation.unwrap_or(node.incarnation);
+            node.state == NodeState::Dead || appointed != node.incarnation
+        })
     }
 
-    /// The process that wrote this segment is over: its node is dead, or lives in another life.
-    /// What it was sent and did not answer, it never will.
-    pub fn writer_is_over(&self, segment: SegmentId) -> bool {
-        let Some(view) = self.segments.get(&segment) else {
-            return false;
-        };
-        let Some(node) = self.nodes.get(&view.spec.primary()) else {
-            return false;
-        };
-        !alive(node)
-            || view
-                .primary_incarnation
-                .is_some_and(|life| life != node.incarnation)
-    }
-
-    /// Nodes that are not known dead: those worth a warm connection.
+    /// Returns the live and the draining nodes.
     pub fn live_nodes(&self) -> impl Iterator<Item = &NodeView> {
-        self.nodes.values().filter(|node| alive(node))
+        self.nodes.values().filter(|node| self.is_alive(node.id))
     }
 
-    /// The write head of `range` as far as metad told: the open segment; if none is known, what the
-    /// last sealed one names as next; else the last of the chain. `None`: the range has no chain
-    /// yet.
+    /// Returns the head of `range` according to metad: its open segment, else the successor of its
+    /// last sealed segment if that is known, else the last sealed one. `None` if it has no segment.
     pub fn head(&self, range: RangeId) -> Option<SegmentId> {
         let index = self.ranges.get(&range)?;
         if let Some((_, open)) = index.open.last() {
             return Some(*open);
         }
-        // Of empty segments that share a start, the last is the one whose next is not in the chain.
-        let in_chain = |id: SegmentId| self.start(id).is_some();
-        let (_, last) = index
-            .chain
-            .iter()
-            .rev()
-            .find(|(_, id)| self.sealed(*id).is_none_or(|(_, next)| !in_chain(next)))?;
-        match self.sealed(*last) {
-            Some((_, next)) if self.segments.contains_key(&next) => Some(next),
-            Some(_) | None => Some(*last),
-        }
+        // Empty segments share a start. The last of them has its successor outside the chain.
+        let next = |id| self.decision(id).map(|decision| decision.next);
+        let mut chain = index.chain.iter().map(|(_, id)| *id);
+        let last = chain.rfind(|id| next(*id).and_then(|next| self.start(next)).is_none())?;
+        let known_next = next(last).filter(|next| self.segments.contains_key(next));
+        known_next.or(Some(last))
     }
 
-    /// Below this everything in `range` is committed by metad's word, whatever its head says: it
-    /// may not have been told yet where it starts.
+    /// Returns the offset at which the head of `range` starts, or 0 if that is unknown. All records
+    /// below it are committed, even if the head's primary has not learnt its start yet.
     pub fn decided_end(&self, range: RangeId) -> Offset {
-        let Some(head) = self.head(range) else {
-            return Offset(0);
-        };
-        let prior = || self.sealed(self.segments.get(&head)?.spec.prior?);
-        self.start(head)
-            .or_else(|| prior().map(|(end, _)| end))
-            .unwrap_or(Offset(0))
+        let prior_end = |head| Some(self.decision(self.segment(head)?.spec.prior?)?.end);
+        let start = |head| self.start(head).or_else(|| prior_end(head));
+        self.head(range).and_then(start).unwrap_or(Offset(0))
     }
 
-    /// Where the log of `range` starts: the earliest offset there is.
+    /// Returns the log start of `range`, or `None` if the range has no segment.
     pub fn earliest(&self, range: RangeId) -> Option<Offset> {
-        self.ranges
-            .get(&range)?
-            .chain
-            .first()
-            .map(|(start, _)| *start)
+        Some(self.ranges.get(&range)?.chain.first()?.0)
     }
 
-    /// The segment of the chain that holds, or will hold, `offset`. `None`: below the chain, or
-    /// nothing is known of it. An offset at or past the last known end is in the head.
+    /// Returns the segment that holds `offset`, or the head for an offset beyond all sealed
+    /// segments. `None` if the offset is below the log start or the range has no segment.
     pub fn locate(&self, range: RangeId, offset: Offset) -> Option<SegmentId> {
-        let index = self.ranges.get(&range)?;
-        let below = index.chain.range(..=(offset, SegmentId(u64::MAX))).rev();
-        for (start, id) in below {
-            match self.sealed(*id) {
+        let chain = &self.ranges.get(&range)?.chain;
+        for (start, id) in chain.range(..=(offset, SegmentId(u64::MAX))).rev() {
+            match self.decision(*id) {
                 None => return Some(*id),
-                Some((end, _)) if offset < end => return Some(*id),
-                Some((end, _)) if end > *start => break,
+                Some(sealed) if offset < sealed.end => return Some(*id),
+                Some(sealed) if sealed.end > *start => break,
                 Some(_) => {}
             }
         }
-        let (first, _) = index.chain.first()?;
-        if offset < *first {
-            None
-        } else {
-            self.head(range)
-        }
+        let retained = offset >= self.earliest(range)?;
+        self.head(range).filter(|_| retained)
     }
 
-    /// Start of a segment in the chain.
-    pub fn start(&self, segment: SegmentId) -> Option<Offset> {
-        match self.segments.get(&segment)?.state {
-            SegmentState::Open { start } | SegmentState::Sealed { start, .. } => Some(start),
-            SegmentState::Planned
-            | SegmentState::Ready { .. }
-            | SegmentState::Trimmed { .. }
-            | SegmentState::Reclaiming
-            | SegmentState::Reclaimed => None,
-        }
+    /// Returns the start of an open or sealed segment.
+    fn start(&self, segment: SegmentId) -> Option<Offset> {
+        self.segment(segment)?.state.retained_start()
     }
 
-    /// End and next of a segment that metad knows to be decided, still in the chain or trimmed.
-    pub fn sealed(&self, segment: SegmentId) -> Option<(Offset, SegmentId)> {
-        match self.segments.get(&segment)?.state {
-            SegmentState::Sealed { end, next, .. } | SegmentState::Trimmed { end, next, .. } => {
-                Some((end, next))
-            }
-            SegmentState::Planned
-            | SegmentState::Ready { .. }
-            | SegmentState::Open { .. }
-            | SegmentState::Reclaiming
-            | SegmentState::Reclaimed => None,
-        }
+    /// Returns the end and the successor of a sealed or trimmed segment.
+    pub fn decision(&self, segment: SegmentId) -> Option<Decision> {
+        self.segment(segment)?.state.decision()
     }
 
-    /// Ready successors of `segment`: to be dialed, and their tails opened, now. Oldest first.
-    pub fn candidates(&self, segment: SegmentId) -> impl Iterator<Item = &SegmentView> {
-        let range = self.segments.get(&segment).map(|view| view.spec.range);
-        let ready = range.and_then(|range| self.ranges.get(&range)?.ready.get(&Some(segment)));
-        ready
-            .into_iter()
-            .flatten()
-            .filter_map(|id| self.segments.get(id))
+    /// Returns the ready candidates to succeed `prior`, oldest first. With `None` it returns those
+    /// for the first segment of `range`.
+    pub fn candidates(
+        &self,
+        range: RangeId,
+        prior: Option<SegmentId>,
+    ) -> impl Iterator<Item = SegmentId> {
+        let known = prior.is_none_or(|prior| self.segments.contains_key(&prior));
+        let index = self.ranges.get(&range).filter(|_| known);
+        let ready = index.into_iter().flat_map(|index| &index.ready);
+        ready.filter_map(move |(id, follows)| (*follows == prior).then_some(*id))
     }
 
-    /// Ready first segments of a range that has no chain yet.
-    pub fn root_candidates(&self, range: RangeId) -> impl Iterator<Item = &SegmentView> {
-        let ready = self
-            .ranges
-            .get(&range)
-            .and_then(|index| index.ready.get(&None));
-        ready
-            .into_iter()
-            .flatten()
-            .filter_map(|id| self.segments.get(id))
-    }
-
-    /// Whether `segment` can no longer become, or be, part of the chain: it is being reclaimed, or
-    /// what it was to follow is decided to go on elsewhere. Nothing sent to it has been or will be
-    /// committed there.
+    /// Returns true for a candidate that is being reclaimed or whose predecessor got another
+    /// successor. Nothing that was sent to it can ever commit.
     pub fn never_chosen(&self, segment: SegmentId) -> bool {
-        let Some(view) = self.segments.get(&segment) else {
+        let Some(view) = self.segment(segment) else {
             return self.unchosen.contains(&segment);
         };
-        match view.state {
-            SegmentState::Reclaiming | SegmentState::Reclaimed => true,
-            SegmentState::Open { .. }
-            | SegmentState::Sealed { .. }
-            | SegmentState::Trimmed { .. } => false,
-            SegmentState::Planned | SegmentState::Ready { .. } => {
-                let decided = view.spec.prior.and_then(|prior| self.sealed(prior));
-                decided.is_some_and(|(_, next)| next != segment)
-            }
-        }
+        let decision = view.spec.prior.and_then(|prior| self.decision(prior));
+        let passed_over = decision.is_some_and(|decision| decision.next != segment);
+        view.state.is_abandoned() || (view.state.is_candidate() && passed_over)
     }
 
-    /// Whether `segment` is to be looked for nowhere any more: being deleted, or gone for good. It
-    /// may have been in the chain. False for one that is not known yet.
-    pub fn gone(&self, segment: SegmentId) -> bool {
-        match self.segments.get(&segment).map(|view| &view.state) {
+    /// Returns true if the segment is deleted or being deleted, whether or not it was in the chain.
+    /// False for an id that metad has not announced yet.
+    pub fn discarded(&self, segment: SegmentId) -> bool {
+        match self.segment(segment) {
+            Some(view) => view.state.is_discarded(),
             None => segment < self.next_segment,
-            Some(
-                SegmentState::Trimmed { .. } | SegmentState::Reclaiming | SegmentState::Reclaimed,
-            ) => true,
-            Some(
-                SegmentState::Planned
-                | SegmentState::Ready { .. }
-                | SegmentState::Open { .. }
-                | SegmentState::Sealed { .. },
-            ) => false,
         }
     }
 
-    /// The nodes to read `segment` from, best first. Sealed: every replica not known dead, rotated
-    /// by `hint` so that many readers spread. Else only the primary.
-    pub fn readers(&self, segment: SegmentId, hint: u64) -> Vec<NodeId> {
-        let Some(view) = self.segments.get(&segment).filter(|_| !self.gone(segment)) else {
+    /// Returns true if the segment is discarded or can never be chosen.
+    pub fn unusable(&self, segment: SegmentId) -> bool {
+        self.never_chosen(segment) || self.discarded(segment)
+    }
+
+    /// Returns the nodes that can serve `segment`: all live replicas once it is sealed, only its
+    /// primary before that, and none once it is discarded.
+    pub fn readable_replicas(&self, segment: SegmentId) -> Vec<NodeId> {
+        let Some(view) = self.segment(segment).filter(|_| !self.discarded(segment)) else {
             return Vec::new();
         };
-        let known = |id: &NodeId| self.nodes.contains_key(id);
-        if self.sealed(segment).is_none() {
-            return Some(view.spec.primary())
-                .filter(known)
-                .into_iter()
-                .collect();
-        }
-        let mut live: Vec<NodeId> = view.spec.replicas.clone();
-        live.retain(|id| self.nodes.get(id).is_some_and(alive));
-        if !live.is_empty() {
-            let by = (hint % live.len() as u64) as usize;
-            live.rotate_left(by);
-        }
-        live
+        let mut nodes = view.spec.replicas.clone();
+        nodes.retain(|id| match view.state.decision() {
+            Some(_) => self.is_alive(*id),
+            None => *id == view.spec.primary() && self.nodes.contains_key(id),
+        });
+        nodes
     }
 
-    /// End of the sealed segments at the beginning of `range`, as far as metad told: what lies
-    /// below it is decided, and can be read without the head. `None`: not even the first one is
-    /// sealed.
+    /// Returns the end of the run of sealed segments at the start of `range`, or `None` if its
+    /// first segment is not sealed. Reads below that end do not need the head.
     pub fn sealed_end(&self, range: RangeId) -> Option<Offset> {
-        let sealed = self
-            .chain(range)
-            .map_while(|view| self.sealed(view.spec.id));
-        sealed.last().map(|(end, _)| end)
+        let chain = self.ranges.get(&range)?.chain.iter();
+        Some(chain.map_while(|(_, id)| self.decision(*id)).last()?.end)
     }
 
-    /// For people: a segment, its state, and its nodes with theirs, the primary first.
-    pub fn whereabouts(&self, segment: SegmentId) -> String {
-        let Some(view) = self.segments.get(&segment) else {
+    /// Describes a segment for an error message: `seg-4 (sealed) is on segd-1 (dead), ...`.
+    pub fn describe(&self, segment: SegmentId) -> String {
+        let Some(view) = self.segment(segment) else {
             return format!("{segment} is not known here");
         };
-        let state = match view.state {
-            SegmentState::Planned => "planned",
-            SegmentState::Ready { .. } => "ready",
-            SegmentState::Open { .. } => "open",
-            SegmentState::Sealed { .. } => "sealed",
-            SegmentState::Trimmed { .. } => "trimmed",
-            SegmentState::Reclaiming => "being reclaimed",
-            SegmentState::Reclaimed => "reclaimed",
+        let describe_node = |id| match self.nodes.get(id).map(|node| (&node.name, node.state)) {
+            Some((name, NodeState::Live)) => format!("{name} (live)"),
+            Some((name, NodeState::Draining)) => format!("{name} (draining)"),
+            Some((name, NodeState::Dead)) => format!("{name} (dead)"),
+            None => format!("{id} (unknown)"),
         };
-        let replicas = view
-            .spec
-            .replicas
-            .iter()
-            .map(|id| match self.nodes.get(id) {
-                Some(NodeView {
-                    name,
-                    state: NodeState::Live,
-                    ..
-                }) => format!("{name} (live)"),
-                Some(NodeView {
-                    name,
-                    state: NodeState::Draining,
-                    ..
-                }) => format!("{name} (draining)"),
-                Some(NodeView {
-                    name,
-                    state: NodeState::Dead,
-                    ..
-                }) => format!("{name} (dead)"),
-                None => format!("{id} (unknown)"),
-            });
-        format!(
-            "{segment} ({state}) is on {}",
-            replicas.collect::<Vec<_>>().join(", ")
-        )
+        let nodes: Vec<String> = view.spec.replicas.iter().map(describe_node).collect();
+        let state = view.state.name();
+        format!("{segment} ({state}) is on {}", nodes.join(", "))
     }
-
-    /// The chain of `range`, first segment first.
-    pub fn chain(&self, range: RangeId) -> impl Iterator<Item = &SegmentView> {
-        let chain = self.ranges.get(&range).map(|index| &index.chain);
-        chain
-            .into_iter()
-            .flatten()
-            .filter_map(|(_, id)| self.segments.get(id))
-    }
-}
-
-fn alive(node: &NodeView) -> bool {
-    match node.state {
-        NodeState::Live | NodeState::Draining => true,
-        NodeState::Dead => false,
-    }
-}
-
-fn unknown_topic(topic: &str) -> WireError {
-    let detail = format!("no topic {topic:?}; create it first with `seam topic create`");
-    WireError::refused(ErrorCode::UnknownTopic, detail)
 }

@@ -1,53 +1,56 @@
-//! The newest picture of topics, chains, candidates and nodes, built from metad's watch. Not a
-//! place for what segd says: a `Moved` or an `End` runs ahead of this picture, and producers and
-//! tails keep those to themselves.
+//! The router's copy of the metadata, built from metad's watch alone.
+//!
+//! segd announces a roll with `Moved` and `End` before metad records it. Forwarders and tails keep
+//! that newer knowledge to themselves.
 
 mod lookup;
 mod range;
 
 use range::RangeIndex;
 use seam_wire::meta::{MetaItem, MetaUpdate, NodeView, SegmentState, SegmentView, TopicView};
-use seam_wire::{NodeId, RangeId, SegmentId, TopicId};
+use seam_wire::{ErrorCode, NodeId, RangeId, SegmentId, TopicId, WireError};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What an update touched: whom to wake.
+/// What one update changed, so that the shell wakes only the affected tasks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Changes {
     /// Ranges whose chain, candidates or topic changed.
     pub ranges: BTreeSet<RangeId>,
-    /// A node came, went or changed.
+    /// True if any node was added or changed.
     pub nodes: bool,
-    /// The update was not newer than what is known (a lagging member sent it); nothing changed.
+    /// True if the update was ignored because a lagging metad member sent an old version.
     pub stale: bool,
 }
 
-/// Topics, ranges, segments and nodes as metad last told them.
+/// The topics, ranges, segments and nodes as of the newest update from metad.
 #[derive(Clone, Debug, Default)]
 pub struct Chains {
+    /// The version of metad's state that the newest update carried. 0 before the first.
     version: u64,
     nodes: BTreeMap<NodeId, NodeView>,
+    /// All topics, deleted ones included.
     topics: BTreeMap<TopicId, TopicView>,
+    /// The ids of the topics that are not deleted.
     by_name: BTreeMap<String, TopicId>,
+    /// All segments but those that metad reported as reclaimed.
     segments: BTreeMap<SegmentId, SegmentView>,
     ranges: BTreeMap<RangeId, RangeIndex>,
-    /// Every id below was given out: one that is not among the segments is gone for good.
+    /// metad has assigned all ids below this one. Such an id that `segments` lacks is deleted.
     next_segment: SegmentId,
-    /// The newest ids of candidates that were not chosen and are gone: nothing of them is in any
-    /// chain. Of older ones it is not remembered which they were.
+    /// The newest ids of reclaimed segments that were never part of a chain.
     unchosen: BTreeSet<SegmentId>,
 }
 
-/// Ids of candidates remembered beyond their end: more than are ever on their way in one router.
+/// The bound of `Chains::unchosen`. A router never has appends on the way to that many segments.
 const MAX_UNCHOSEN: usize = 4096;
 
 impl Chains {
-    /// The version of metad's state this picture shows; 0: nothing known yet.
+    /// Returns the version of metad's state that this copy shows, or 0 before the first update.
     pub fn version(&self) -> u64 {
         self.version
     }
 
-    /// Takes one update of the watch. Updates that are not newer than the picture are left out and
-    /// told as `stale`: views are levels, so nothing is lost by it.
+    /// Applies one update of the watch. Ignores an update that is not newer than this copy.
     pub fn apply(&mut self, update: MetaUpdate) -> Changes {
         let mut changes = Changes::default();
         if update.version <= self.version {
@@ -77,13 +80,11 @@ impl Chains {
     }
 
     fn upsert_topic(&mut self, topic: TopicView, changes: &mut Changes) {
-        for (index, range) in topic.ranges.iter().enumerate() {
-            let entry = self.ranges.entry(*range).or_default();
-            entry.topic = Some(topic.id);
-            entry.index = index as u32;
+        for range in &topic.ranges {
+            self.ranges.entry(*range).or_default().topic = Some(topic.id);
             changes.ranges.insert(*range);
         }
-        // A deleted topic may have left its name to a newer one.
+        // A newer topic may already use the name of a deleted one.
         if !topic.deleted {
             self.by_name.insert(topic.name.clone(), topic.id);
         } else if self.by_name.get(&topic.name) == Some(&topic.id) {
@@ -102,8 +103,8 @@ impl Chains {
             index.remove(old);
         }
         if view.state == SegmentState::Reclaimed {
-            // Where its last state was missed nothing is known of it.
-            if old.is_some_and(|old| !was_in_chain(&old.state)) {
+            // Without its previous state we cannot tell whether the segment was in the chain.
+            if old.is_some_and(|old| old.state.start().is_none()) {
                 self.unchosen.insert(id);
                 if self.unchosen.len() > MAX_UNCHOSEN {
                     self.unchosen.pop_first();
@@ -117,14 +118,7 @@ impl Chains {
     }
 }
 
-fn was_in_chain(state: &SegmentState) -> bool {
-    match state {
-        SegmentState::Open { .. } | SegmentState::Sealed { .. } | SegmentState::Trimmed { .. } => {
-            true
-        }
-        SegmentState::Planned
-        | SegmentState::Ready { .. }
-        | SegmentState::Reclaiming
-        | SegmentState::Reclaimed => false,
-    }
+/// Returns the error for a client whose topic was deleted while it wrote or read.
+pub(crate) fn topic_deleted() -> WireError {
+    WireError::refused(ErrorCode::UnknownTopic, "the topic was deleted")
 }

@@ -1,4 +1,4 @@
-//! Indexes of one range: its chain by start, its head, its candidates by the segment they follow.
+//! Indexes the segments of one range by start offset and by state.
 
 use seam_wire::meta::{SegmentState, SegmentView};
 use seam_wire::{Offset, SegmentId, TopicId};
@@ -6,60 +6,38 @@ use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct RangeIndex {
+    /// The range's topic. `None` until the topic's view arrives.
     pub topic: Option<TopicId>,
-    /// Position among the topic's ranges.
-    pub index: u32,
-    /// Open and sealed segments by start. Empty ones share their start with the next.
+    /// The open and sealed segments with their starts. An empty one shares its successor's start.
     pub chain: BTreeSet<(Offset, SegmentId)>,
-    /// Of those, the open ones; one at most, but for an instant while updates come in.
+    /// The open segments with their starts. There are two only while a roll's updates arrive.
     pub open: BTreeSet<(Offset, SegmentId)>,
-    /// Ready candidates by the segment they were prepared to follow; `None`: first of the range.
-    pub ready: BTreeMap<Option<SegmentId>, BTreeSet<SegmentId>>,
+    /// Maps each ready candidate to the segment that it would succeed, or to `None` if it would be
+    /// the range's first.
+    pub ready: BTreeMap<SegmentId, Option<SegmentId>>,
 }
 
 impl RangeIndex {
+    /// Adds a segment to the indexes that its state belongs to.
     pub fn insert(&mut self, view: &SegmentView) {
         let id = view.spec.id;
-        match &view.state {
-            SegmentState::Open { start } => {
-                self.chain.insert((*start, id));
-                self.open.insert((*start, id));
-            }
-            SegmentState::Sealed { start, .. } => {
-                self.chain.insert((*start, id));
-            }
-            SegmentState::Ready { .. } => {
-                self.ready.entry(view.spec.prior).or_default().insert(id);
-            }
-            SegmentState::Planned
-            | SegmentState::Trimmed { .. }
-            | SegmentState::Reclaiming
-            | SegmentState::Reclaimed => {}
+        if let Some(start) = view.state.retained_start() {
+            self.chain.insert((start, id));
+        }
+        if let SegmentState::Open { start } = view.state {
+            self.open.insert((start, id));
+        } else if let SegmentState::Ready { .. } = view.state {
+            self.ready.insert(id, view.spec.prior);
         }
     }
 
+    /// Undoes the `insert` of `view`.
     pub fn remove(&mut self, view: &SegmentView) {
         let id = view.spec.id;
-        match &view.state {
-            SegmentState::Open { start } => {
-                self.chain.remove(&(*start, id));
-                self.open.remove(&(*start, id));
-            }
-            SegmentState::Sealed { start, .. } => {
-                self.chain.remove(&(*start, id));
-            }
-            SegmentState::Ready { .. } => {
-                if let Some(ready) = self.ready.get_mut(&view.spec.prior) {
-                    ready.remove(&id);
-                    if ready.is_empty() {
-                        self.ready.remove(&view.spec.prior);
-                    }
-                }
-            }
-            SegmentState::Planned
-            | SegmentState::Trimmed { .. }
-            | SegmentState::Reclaiming
-            | SegmentState::Reclaimed => {}
+        if let Some(start) = view.state.retained_start() {
+            self.chain.remove(&(start, id));
+            self.open.remove(&(start, id));
         }
+        self.ready.remove(&id);
     }
 }

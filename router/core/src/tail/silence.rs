@@ -1,107 +1,105 @@
-//! A tail of an open segment that hears nothing: is there nothing, or does it hear nothing of what
-//! there is? It asks for the committed end, ever less often while nothing waits; when records wait
-//! and still none comes, it leaves its stream.
+//! Detects a stream that stays silent although records are due.
+//!
+//! A replica of a sealed segment always has records or `End` to send. On an open segment silence is
+//! normal, so the relay first asks the primary whether more is committed.
 
-use super::{Effect, State, Tail, TailSettings};
-use crate::Tick;
-use crate::chain::Chains;
-use seam_wire::error::{ErrorCode, WireError};
-use seam_wire::{Offset, SegmentId};
+use super::{Context, Effect, RelaySettings, RelayState, TailRelay};
+use seam_wire::{ErrorCode, Offset, SegmentId, Tick, WireError};
 
-/// What a tail knows of its stream's silence.
+/// What the relay knows about the silence on the stream that it reads.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Silence {
-    /// The last word, or the last answer that there is nothing.
-    since: Tick,
-    wait_us: u64,
-    asked: bool,
-    /// Since when it is known that more is committed than came.
-    waiting: Option<Tick>,
+pub(super) enum SilenceTimer {
+    /// The segment is open. The relay asks for the committed end `wait_us` after `since`.
+    Idle { since: Tick, wait_us: u64 },
+    /// The relay asked after waiting `wait_us`, and the answer is outstanding.
+    Asking { wait_us: u64 },
+    /// At this time the primary answered that records or the segment's end are due.
+    Behind(Tick),
+    /// The segment is sealed. The time is that of the last message or of learning about the seal.
+    Sealed(Tick),
 }
 
-impl Silence {
-    pub(super) fn new(now: Tick, settings: &TailSettings) -> Self {
-        Silence {
-            since: now,
-            wait_us: settings.silence_us,
-            asked: false,
-            waiting: None,
+impl SilenceTimer {
+    /// Returns the timer of an open segment whose stream was last active at `since`.
+    pub fn start(since: Tick, settings: &RelaySettings) -> Self {
+        let wait_us = settings.silence_us;
+        Self::Idle { since, wait_us }
+    }
+
+    pub fn is_sealed(&self) -> bool {
+        matches!(self, Self::Sealed(_))
+    }
+
+    /// Returns when the relay must ask or leave the replica, or `None` while it awaits an answer.
+    pub fn due(&self, settings: &RelaySettings) -> Option<Tick> {
+        match *self {
+            Self::Idle { since, wait_us } => Some(since.after_us(wait_us)),
+            Self::Asking { .. } => None,
+            Self::Behind(since) | Self::Sealed(since) => Some(since.after_us(settings.stall_us)),
+        }
+    }
+}
+
+impl TailRelay {
+    /// Notes that the current stream was active at `now`.
+    pub(super) fn restart_silence_timer(&mut self, now: Tick) {
+        if let RelayState::Reading(source) = &mut self.state {
+            source.silence = if source.silence.is_sealed() {
+                SilenceTimer::Sealed(now)
+            } else {
+                SilenceTimer::start(now, &self.settings)
+            };
         }
     }
 
-    /// When something is to be done about it.
-    pub(super) fn due(&self, settings: &TailSettings) -> Option<Tick> {
-        match self.waiting {
-            Some(since) => Some(since.after_us(settings.stall_us)),
-            None if self.asked => None,
-            None => Some(self.since.after_us(self.wait_us)),
-        }
-    }
-}
-
-impl Tail {
-    /// Time passed: asks, or leaves a stream on which nothing came though records wait.
-    pub(super) fn mind_silence(&mut self, now: Tick, chains: &Chains, out: &mut Vec<Effect>) {
-        let State::Reading {
-            segment,
-            owed: false,
-            ..
-        } = self.state
-        else {
-            return; // Of a sealed segment more is owed: that is watched anyway.
+    /// If the timer is due, asks the primary for the committed end or leaves the silent replica.
+    pub(super) fn check_silence(&mut self, cx: &mut Context<'_>) {
+        let RelayState::Reading(source) = &mut self.state else {
+            return;
         };
-        if self.silence.due(&self.settings).is_none_or(|due| now < due) {
+        let (segment, due) = (source.segment, source.silence.due(&self.settings));
+        if due.is_none_or(|due| cx.now < due) {
             return;
         }
-        if self.silence.waiting.is_some() {
+        if let SilenceTimer::Idle { wait_us, .. } = source.silence {
+            source.silence = SilenceTimer::Asking { wait_us };
+            return match cx.chains.primary(segment) {
+                Some(node) => cx.out.push(Effect::AskEnd { segment, node }),
+                None => self.on_committed(cx.now, segment, None),
+            };
+        }
+        let detail = if source.silence.is_sealed() {
+            self.counters.stalls += 1;
+            format!("a replica of sealed {segment} brought nothing though there is more")
+        } else {
             self.counters.stuck += 1;
-            let detail = format!(
-                "nothing came of {segment} though more than {} is committed",
-                self.wanted
-            );
-            return self.leave(
-                now,
-                segment,
-                Some(WireError::retry(ErrorCode::Unavailable, detail)),
-                out,
-            );
-        }
-        match chains.primary(segment) {
-            Some(node) => {
-                self.silence.asked = true;
-                out.push(Effect::AskEnd { segment, node });
-            }
-            None => self.nothing_waits(now),
-        }
+            let from = self.next_offset;
+            format!("nothing came of {segment} though more than {from} is committed")
+        };
+        self.leave_replica(cx, Some(WireError::retry(ErrorCode::Unavailable, detail)));
     }
 
-    /// The answer; `None`: nobody gave one.
+    /// Takes the primary's answer: its committed end and, if decided, the segment's final end.
+    /// `None` means that the query failed. Ignores the answer if a message has arrived meanwhile.
     pub(super) fn on_committed(
         &mut self,
         now: Tick,
-        of: SegmentId,
+        segment: SegmentId,
         bounds: Option<(Offset, Option<Offset>)>,
     ) {
-        match &self.state {
-            State::Reading { segment, .. } if *segment == of && self.silence.asked => {}
-            State::Reading { .. } | State::Searching { .. } | State::Over => return, // Overtaken by word of its own.
+        if let RelayState::Reading(source) = &mut self.state
+            && let SilenceTimer::Asking { wait_us } = source.silence
+            && source.segment == segment
+        {
+            source.silence = match bounds {
+                Some((committed, end)) if committed > self.next_offset || end.is_some() => {
+                    SilenceTimer::Behind(now)
+                }
+                Some(_) | None => SilenceTimer::Idle {
+                    since: now,
+                    wait_us: wait_us.saturating_mul(2).min(self.settings.silence_max_us),
+                },
+            };
         }
-        self.silence.asked = false;
-        match bounds {
-            // What is on its way gets the time that any word gets.
-            Some((committed, end)) if committed > self.wanted || end.is_some() => {
-                self.silence.waiting = Some(now)
-            }
-            Some(_) | None => self.nothing_waits(now),
-        }
-    }
-
-    fn nothing_waits(&mut self, now: Tick) {
-        self.silence.since = now;
-        self.silence.wait_us = self
-            .silence
-            .wait_us
-            .saturating_mul(2)
-            .min(self.settings.silence_max_us);
     }
 }

@@ -1,0 +1,137 @@
+//! Reads, parses and checks the three PEM files of a process.
+
+use crate::crypto::provider;
+use crate::identity::{Identity, IdentityError};
+use rustls::RootCertStore;
+use rustls::client::WebPkiServerVerifier;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use rustls::server::WebPkiClientVerifier;
+use rustls::server::danger::ClientCertVerifier;
+use rustls::sign::CertifiedKey;
+use rustls_pki_types::pem::PemObject;
+use serde::{Deserialize, Serialize};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use x509_parser::prelude::{FromDer, X509Certificate};
+
+/// The `[tls]` settings: the paths of three PEM files.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct TlsPaths {
+    /// The PEM file with the certificates of all trusted CAs.
+    pub ca: PathBuf,
+    /// The PEM file with this process's certificate, followed by any intermediates.
+    pub cert: PathBuf,
+    /// The PEM file with this process's private key.
+    pub key: PathBuf,
+}
+
+/// Why the certificate files cannot be used. Each text names the file and the remedy.
+#[derive(Debug, thiserror::Error)]
+pub enum TlsError {
+    #[error("cannot read {0}: {1}; issue it, or correct the path in the [tls] section")]
+    Read(PathBuf, String),
+    #[error("{0} is not usable: {1}; it must hold PEM certificates")]
+    BadCertificate(PathBuf, String),
+    /// The certificate (first path) does not belong to the key (second path).
+    #[error("{0} and {1} do not make a pair: {2}; issue both again together")]
+    Mismatch(PathBuf, PathBuf, rustls::Error),
+    #[error("{0} is not accepted under the CA {1}: {2}; issue it again, and check the clock")]
+    NotTrusted(PathBuf, PathBuf, rustls::Error),
+    #[error("{0}: {1}; issue it again with a role")]
+    NoIdentity(PathBuf, IdentityError),
+    #[error("cannot build a TLS configuration from these certificates: {0}")]
+    Config(#[from] rustls::Error),
+    #[error("cannot build a verifier from the CA certificates: {0}")]
+    Verifier(#[from] rustls::server::VerifierBuilderError),
+}
+
+/// The raw contents of the three files.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct PemFiles {
+    ca: Vec<u8>,
+    cert: Vec<u8>,
+    pub key: Vec<u8>,
+}
+
+impl PemFiles {
+    pub fn read(paths: &TlsPaths) -> Result<PemFiles, TlsError> {
+        let read = |path: &Path| {
+            std::fs::read(path).map_err(|error| TlsError::Read(path.to_owned(), error.to_string()))
+        };
+        Ok(PemFiles {
+            ca: read(&paths.ca)?,
+            cert: read(&paths.cert)?,
+            key: read(&paths.key)?,
+        })
+    }
+}
+
+/// What a handshake needs: this process's certificate, and the verifiers for those of peers.
+pub(super) struct Credentials {
+    /// The contents that the other fields were parsed from.
+    pub files: PemFiles,
+    /// The name and role in this process's certificate.
+    pub identity: Identity,
+    /// This process's certificate chain with its private key.
+    pub key: Arc<CertifiedKey>,
+    /// Verifies the peers that connect to this process.
+    pub clients: Arc<dyn ClientCertVerifier>,
+    /// Verifies the peers that this process dials.
+    pub servers: Arc<WebPkiServerVerifier>,
+    /// When this process's certificate expires, in seconds since 1970.
+    expires_at: i64,
+}
+
+impl Credentials {
+    /// Parses `files`, and checks that the key fits the certificate and that this names a role.
+    /// `paths` serves only for error messages.
+    pub fn parse(paths: &TlsPaths, files: PemFiles) -> Result<Credentials, TlsError> {
+        let TlsPaths { ca, cert, key } = paths.clone();
+        let mut roots = RootCertStore::empty();
+        for root in certificates(&ca, &files.ca)? {
+            roots.add(root).map_err(|error| unusable(&ca, error))?;
+        }
+        let roots = Arc::new(roots);
+        let chain = certificates(&cert, &files.cert)?;
+        let leaf = X509Certificate::from_der(&chain[0]).map_err(|error| unusable(&cert, error))?;
+        let private = PrivateKeyDer::from_pem_slice(&files.key)
+            .map_err(|error| TlsError::Read(key.clone(), format!("no private key ({error})")))?;
+        let pair = CertifiedKey::from_der(chain.clone(), private, &provider());
+        let identity = Identity::from_certificate(&chain[0]);
+        let clients = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider());
+        Ok(Credentials {
+            files,
+            key: Arc::new(pair.map_err(|error| TlsError::Mismatch(cert.clone(), key, error))?),
+            identity: identity.map_err(|error| TlsError::NoIdentity(cert, error))?,
+            clients: clients.build()?,
+            servers: WebPkiServerVerifier::builder_with_provider(roots, provider()).build()?,
+            expires_at: leaf.1.validity().not_after.timestamp(),
+        })
+    }
+
+    /// Returns `self` if our own CA accepts our own certificate now, else `NotTrusted`.
+    pub fn trusted(self, paths: &TlsPaths) -> Result<Credentials, TlsError> {
+        let (leaf, rest) = (&self.key.cert[0], &self.key.cert[1..]);
+        let verdict = self.clients.verify_client_cert(leaf, rest, UnixTime::now());
+        verdict.map_err(|why| TlsError::NotTrusted(paths.cert.clone(), paths.ca.clone(), why))?;
+        Ok(self)
+    }
+
+    /// Returns the seconds until this process's certificate expires; negative once it has.
+    pub fn seconds_left(&self) -> i64 {
+        self.expires_at - (crate::clock::unix_ms() / 1000) as i64
+    }
+}
+
+/// Parses a PEM file that must hold at least one certificate.
+fn certificates(path: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    match CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>() {
+        Ok(chain) if chain.is_empty() => Err(unusable(path, "it holds no certificate")),
+        parsed => parsed.map_err(|error| unusable(path, error)),
+    }
+}
+
+fn unusable(path: &Path, why: impl ToString) -> TlsError {
+    TlsError::BadCertificate(path.to_owned(), why.to_string())
+}

@@ -1,0 +1,75 @@
+//! Decides whether the forwarder queues a client's append or refuses it.
+
+use super::{ClientAppend, Context, ProducerSeq, RangeForwarder};
+use crate::chain::topic_deleted;
+use seam_wire::{ErrorCode, WireError};
+
+/// Remembers that a client's batch was refused as `Overloaded`.
+///
+/// The forwarder also refuses the batches that the client had already sent behind it, because segd
+/// would reject them as out of sequence. This ends when the client starts to resend.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Refusal {
+    /// The batch that found the range full.
+    first: ProducerSeq,
+    /// The base sequence of the newest refused batch.
+    last_sequence: i32,
+}
+
+impl RangeForwarder {
+    /// Returns true if a batch of `bytes` bytes fits within the in-flight limits.
+    pub fn has_room(&self, bytes: usize) -> bool {
+        self.inflight.len() == 0
+            || (self.inflight.len() < self.settings.max_inflight_batches
+                && self.inflight.bytes() + bytes <= self.settings.max_inflight_bytes)
+    }
+
+    /// Returns true if the client sent `append` behind a refused batch. The forwarder then refuses
+    /// it even if there is room.
+    pub fn follows_refused(&self, append: &ClientAppend) -> bool {
+        let both = self.refused.get(&append.client).zip(append.producer);
+        both.is_some_and(|(refusal, this)| {
+            (refusal.first.id, refusal.first.epoch) == (this.id, this.epoch)
+                && is_after(this.base_sequence, refusal.last_sequence)
+        })
+    }
+
+    /// Queues `append`, or fails it because the topic is deleted or the range is overloaded.
+    pub(super) fn admit(&mut self, cx: &mut Context<'_>, append: ClientAppend) {
+        self.counters.appends += 1;
+        if cx.chains.deleted(self.range) {
+            return self.fail(cx, &append, topic_deleted());
+        }
+        let (first, detail) = if self.follows_refused(&append) {
+            let first = self.refused[&append.client].first;
+            let number = first.base_sequence;
+            let detail =
+                format!("sequence {number} was refused before this one; send that one first");
+            (Some(first), detail)
+        } else if !self.has_room(append.payload.len()) {
+            let (range, batches, bytes) = (self.range, self.inflight.len(), self.inflight.bytes());
+            let detail = format!(
+                "{range} has {batches} batches of {bytes} bytes in flight; try again later"
+            );
+            (append.producer, detail)
+        } else {
+            self.refused.remove(&append.client);
+            return self.inflight.push(append);
+        };
+        if let Some((first, this)) = first.zip(append.producer) {
+            let refusal = Refusal {
+                first,
+                last_sequence: this.base_sequence,
+            };
+            self.refused.insert(append.client, refusal);
+        }
+        self.counters.overloaded += 1;
+        self.fail(cx, &append, WireError::retry(ErrorCode::Overloaded, detail));
+    }
+}
+
+/// Returns true if sequence `a` comes after `b`. Sequences wrap from `i32::MAX` to 0.
+fn is_after(a: i32, b: i32) -> bool {
+    let ahead = a.wrapping_sub(b) & i32::MAX;
+    ahead != 0 && ahead < 1 << 30
+}

@@ -1,0 +1,96 @@
+//! Handles the messages that a primary sends on an upstream.
+
+use super::stream::UpstreamState;
+use super::{Context, Effect, RangeForwarder, UpstreamId};
+use seam_wire::Certainty;
+use seam_wire::msg::FromSegd;
+
+impl RangeForwarder {
+    /// Acks, fails or requeues batches as `msg` says. Ignores messages from closed upstreams.
+    pub(super) fn on_message(&mut self, cx: &mut Context<'_>, up: UpstreamId, msg: FromSegd) {
+        let Some(stream) = self.streams.get_mut(&up) else {
+            return;
+        };
+        let (segment, opening) = (stream.segment, stream.state == UpstreamState::Opening);
+        match msg {
+            FromSegd::AppendOpened if opening => stream.state = UpstreamState::Open,
+            FromSegd::AppendAck { seq, base_offset } => {
+                if let Some(id) = stream.remove(seq) {
+                    let append = self.inflight.remove(id).append;
+                    self.counters.acks += 1;
+                    cx.out.push(Effect::AckClient {
+                        client: append.client,
+                        seq: append.seq,
+                        base_offset,
+                    });
+                }
+                self.retries.remove(&segment);
+                self.close_if_drained(cx, up);
+            }
+            FromSegd::AppendError { seq, error } => {
+                match stream.remove(seq) {
+                    // This segment cannot take the batch, but the next head may.
+                    Some(id) if error.code.refers_to_segment() => {
+                        if stream.usable() {
+                            let wait_us = self.settings.moved_patience_us;
+                            stream.state = UpstreamState::Refusing;
+                            stream.give_up_at = Some(cx.now.after_us(wait_us));
+                        }
+                        let drained = stream.sent.is_empty();
+                        self.retry(cx, id, &error);
+                        if drained {
+                            self.delay_reopen(cx.now, segment);
+                            self.close_stream(cx, up);
+                            self.follow_head(cx);
+                        }
+                    }
+                    Some(id) => self.fail_batch(cx, id, error),
+                    None => {}
+                }
+                self.close_if_drained(cx, up);
+            }
+            FromSegd::Moved { next, .. } if stream.moved() => {
+                self.counters.anomalies += u64::from(stream.state != UpstreamState::Moved(next));
+                self.follow_head(cx);
+            }
+            FromSegd::Moved {
+                next,
+                accepted_through,
+                ..
+            } => {
+                let accepted = |(seq, _): &(u64, _)| Some(*seq) <= accepted_through;
+                for (_, id) in stream.sent.split_off(stream.sent.partition_point(accepted)) {
+                    self.counters.moved_batches += 1;
+                    self.inflight.requeue(id, false);
+                }
+                stream.state = UpstreamState::Moved(next);
+                stream.give_up_at = None;
+                self.counters.moved += 1;
+                self.counters.warm_moves += u64::from(self.usable_stream(next).is_some());
+                self.moved_to.insert(segment, next);
+                // Avoid a tight loop if the old segment looks like the head again.
+                self.delay_reopen(cx.now, segment);
+                self.follow_head(cx);
+            }
+            FromSegd::Error { error } => {
+                // A primary that refuses to open the stream has taken none of its batches.
+                let loss = if opening {
+                    error.certainty
+                } else {
+                    Certainty::Indeterminate
+                };
+                self.break_stream(cx, up, loss);
+                self.follow_head(cx);
+            }
+            _unexpected => self.counters.anomalies += 1,
+        }
+    }
+
+    /// Closes `up` if it takes no more appends and has answered all that it took.
+    fn close_if_drained(&mut self, cx: &mut Context<'_>, up: UpstreamId) {
+        let stream = self.streams.get(&up);
+        if stream.is_some_and(|stream| !stream.usable() && stream.sent.is_empty()) {
+            self.close_stream(cx, up);
+        }
+    }
+}

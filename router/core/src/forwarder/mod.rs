@@ -1,0 +1,200 @@
+//! Forwards the appends of one range to its head. segd assigns the offsets, and the shell owns the
+//! connections. The forwarder keeps these rules:
+//!
+//! - It sends appends only to the head, in the order of their arrival, and answers each once.
+//! - On `Moved` it resends the batches that the old primary did not accept, before any newer ones.
+//! - When an upstream breaks, it resends the unanswered batches in their original order. A batch
+//!   without a producer id fails as indeterminate instead, because it could be stored twice.
+//! - If metad announces a new head before the old primary sends `Moved`, it holds newer appends
+//!   back for a bounded time. They would otherwise overtake older ones.
+
+mod admit;
+mod answer;
+mod head;
+mod inflight;
+mod io;
+mod stream;
+
+pub use io::*;
+
+use crate::Chains;
+use admit::Refusal;
+use inflight::{BatchId, Inflight};
+use seam_wire::traps::{self, Trap};
+use seam_wire::{Certainty, ErrorCode, Machine, RangeId, SegmentId, Tick, WireError};
+use std::collections::BTreeMap;
+use stream::{ReopenBackoff, Upstream};
+
+type Context<'a> = crate::Context<'a, Effect>;
+
+/// The write side of one range at one router.
+#[derive(Clone, Debug)]
+pub struct RangeForwarder {
+    range: RangeId,
+    settings: ForwarderSettings,
+    /// The batches that no answer has been sent for.
+    inflight: Inflight,
+    /// The append streams to the head, to its candidates, and to old segments that owe acks.
+    streams: BTreeMap<UpstreamId, Upstream>,
+    /// The number of the next `UpstreamId`.
+    next_up: u64,
+    /// Maps an old segment to the successor that `Moved` named, until metad records that roll.
+    moved_to: BTreeMap<SegmentId, SegmentId>,
+    /// The backoff of each segment whose last upstream failed or moved.
+    retries: BTreeMap<SegmentId, ReopenBackoff>,
+    /// The earliest end of a backoff that keeps a needed upstream from opening.
+    reopen_at: Option<Tick>,
+    /// The clients whose last append was refused as `Overloaded`.
+    refused: BTreeMap<ClientStream, Refusal>,
+    /// The segment that gets appends. `None` while the range has no segment.
+    head: Option<SegmentId>,
+    counters: ForwarderCounters,
+}
+
+impl Machine for RangeForwarder {
+    type Input = Input;
+    type Effect = Effect;
+    type Shared = Chains;
+
+    fn take(&mut self, now: Tick, input: Input, chains: &Chains, out: &mut Vec<Effect>) {
+        let cx = &mut Context { now, chains, out };
+        match input {
+            Input::Append(append) => {
+                self.admit(cx, append);
+                if self.head.is_none() {
+                    self.follow_head(cx);
+                }
+            }
+            Input::ClientGone { client } => {
+                self.refused.remove(&client);
+                self.inflight.abandon(client);
+            }
+            Input::UpstreamBroken { up } => {
+                if self.streams.contains_key(&up) {
+                    self.break_stream(cx, up, Certainty::Indeterminate);
+                    self.follow_head(cx);
+                }
+            }
+            Input::FromSegd { up, msg } => self.on_message(cx, up, msg),
+            Input::ChainChanged => self.follow_head(cx),
+            Input::Tick => {
+                self.expire(cx);
+                self.follow_head(cx);
+            }
+        }
+    }
+
+    fn settle(&mut self, _: Tick, _: &Chains, out: &mut Vec<Effect>) {
+        self.send_queued(out);
+        #[cfg(debug_assertions)]
+        self.assert_invariants();
+    }
+
+    fn next_deadline(&self) -> Option<Tick> {
+        let streams = self.streams.values().filter_map(|stream| stream.give_up_at);
+        streams
+            .chain(self.inflight.next_deadline())
+            .chain(self.reopen_at)
+            .min()
+    }
+}
+
+impl RangeForwarder {
+    pub fn new(range: RangeId, settings: ForwarderSettings) -> Self {
+        RangeForwarder {
+            range,
+            settings,
+            inflight: Inflight::default(),
+            streams: BTreeMap::new(),
+            next_up: 0,
+            moved_to: BTreeMap::new(),
+            retries: BTreeMap::new(),
+            reopen_at: None,
+            refused: BTreeMap::new(),
+            head: None,
+            counters: ForwarderCounters::default(),
+        }
+    }
+
+    /// Returns the segment that appends go to, if the range has one.
+    pub fn head(&self) -> Option<SegmentId> {
+        self.head
+    }
+
+    pub fn counters(&self) -> ForwarderCounters {
+        self.counters
+    }
+
+    /// Returns the number of unanswered batches, queued or sent.
+    pub fn inflight_batches(&self) -> usize {
+        self.inflight.len()
+    }
+
+    /// Returns the bytes of all unanswered batches.
+    pub fn inflight_bytes(&self) -> usize {
+        self.inflight.bytes()
+    }
+
+    /// Counts the usable upstreams to segments other than the head, that is, to candidates.
+    pub fn warm_streams(&self) -> usize {
+        let usable = self.streams.values().filter(|stream| stream.usable());
+        usable.filter(|up| Some(up.segment) != self.head).count()
+    }
+
+    /// Panics unless every append is answered, dropped, queued or on exactly one upstream.
+    pub fn assert_invariants(&self) {
+        self.inflight.assert_invariants();
+        let mut sent = 0;
+        for (up, stream) in &self.streams {
+            assert!(stream.sent.iter().is_sorted_by(|a, b| a.0 < b.0));
+            for (seq, id) in &stream.sent {
+                assert_eq!(self.inflight.get(*id).sent_on, Some((*up, *seq)));
+            }
+            sent += stream.sent.len();
+        }
+        assert_eq!(sent, self.inflight.sent(), "a batch is lost: {self:?}");
+        let answered = self.counters.acks + self.counters.failed + self.inflight.dropped();
+        assert_eq!(
+            self.counters.appends,
+            answered + self.inflight.len() as u64,
+            "an append was answered twice or never"
+        );
+    }
+
+    /// Fails the batches that have reached their deadline.
+    fn expire(&mut self, cx: &mut Context<'_>) {
+        while let Some(id) = self.inflight.first_expired(cx.now) {
+            self.counters.expired += 1;
+            let error = if let Some((up, seq)) = self.inflight.get(id).sent_on {
+                let stream = self.streams.get_mut(&up);
+                stream.expect("a sent batch is on a stream").remove(seq);
+                let detail =
+                    "no answer from the range's head within the router's time for an append";
+                WireError::unknown(ErrorCode::DeadlineExceeded, detail)
+            } else {
+                let detail = "the range had no reachable head within the router's time for an append; try again";
+                WireError::retry(ErrorCode::DeadlineExceeded, detail)
+            };
+            self.fail_batch(cx, id, error);
+        }
+    }
+
+    /// Removes a batch and answers it with `error`. The error becomes indeterminate if an earlier
+    /// copy of the batch may be in the log.
+    fn fail_batch(&mut self, cx: &mut Context<'_>, id: BatchId, mut error: WireError) {
+        let batch = self.inflight.remove(id);
+        if batch.may_exist {
+            error.certainty = Certainty::Indeterminate;
+        }
+        if traps::active(Trap::DoubtSaidDefinite) {
+            error.certainty = Certainty::Definite;
+        }
+        self.fail(cx, &batch.append, error);
+    }
+
+    fn fail(&mut self, cx: &mut Context<'_>, append: &ClientAppend, error: WireError) {
+        self.counters.failed += 1;
+        let ClientAppend { client, seq, .. } = *append;
+        cx.out.push(Effect::FailClient { client, seq, error });
+    }
+}

@@ -1,0 +1,134 @@
+//! Chooses the replica that a tail reads, and leaves a replica that fails.
+
+use super::{Context, Effect, RelayState, SilenceTimer, Source, TailRelay, TailStream};
+use crate::chain::{Chains, topic_deleted};
+use seam_wire::{Certainty, ErrorCode, NodeId, Offset, SegmentId, WireError};
+
+/// The relay believes `OffsetOutOfRange` after this many rounds over all replicas.
+const OUT_OF_RANGE_ROUNDS: u32 = 2;
+
+impl TailRelay {
+    /// Handles the failure of the current stream or of a candidate's. `error` is the cause, if
+    /// known.
+    pub(super) fn on_broken(
+        &mut self,
+        cx: &mut Context<'_>,
+        stream: TailStream,
+        error: Option<WireError>,
+    ) {
+        if self.source().is_some_and(|source| source.stream == stream) {
+            self.counters.breaks += 1;
+            self.leave_replica(cx, error);
+        } else {
+            self.on_successor_broken(cx, stream);
+        }
+    }
+
+    /// Closes the current stream and schedules a try at the next replica: at once after the first
+    /// failure, and with a backoff after further ones.
+    pub(super) fn leave_replica(&mut self, cx: &mut Context<'_>, error: Option<WireError>) {
+        let earlier = self.failures.checked_sub(1);
+        let wait_us = earlier.map_or(0, |earlier| self.settings.backoff_us(earlier));
+        let (segment, retry_at) = (self.segment(), Some(cx.now.after_us(wait_us)));
+        self.stop_reading(cx, RelayState::Searching { segment, retry_at });
+        self.failures = self.failures.saturating_add(1);
+        self.rotation = self.rotation.wrapping_add(1);
+        self.unserved_since.get_or_insert(cx.now);
+        self.last_error = error.or(self.last_error.take());
+    }
+
+    /// Reacts once metad shows the current segment as sealed, when any replica can serve it: leaves
+    /// a dead node at once, and starts the stall timer for a live one.
+    pub(super) fn notice_seal(&mut self, cx: &mut Context<'_>) {
+        if let RelayState::Reading(source) = &mut self.state
+            && cx.chains.decision(source.segment).is_some()
+        {
+            let Source { node, stream, .. } = *source;
+            if !cx.chains.is_alive(node) {
+                let error = WireError::retry(ErrorCode::Unavailable, format!("{node} is dead"));
+                self.on_broken(cx, stream, Some(error));
+            } else if !source.silence.is_sealed() {
+                source.silence = SilenceTimer::Sealed(cx.now);
+            }
+        }
+    }
+
+    /// Opens a stream at the next offset if the relay has none and no backoff runs. Fails the tail
+    /// if the topic is deleted, the offset is trimmed or out of range, or `patience_us` has passed.
+    pub(super) fn find_replica(&mut self, cx: &mut Context<'_>) {
+        let RelayState::Searching { segment, retry_at } = self.state else {
+            return;
+        };
+        let (chains, from) = (cx.chains, self.next_offset);
+        if chains.deleted(self.range) {
+            return self.fail(cx, topic_deleted());
+        }
+        if let Some(start) = chains.earliest(self.range).filter(|start| from < *start) {
+            return self.fail(cx, WireError::trimmed(from, start));
+        }
+        if cx.now.since(*self.unserved_since.get_or_insert(cx.now)) >= self.settings.patience_us {
+            return self.fail(cx, self.unserved_error(chains, segment));
+        }
+        if retry_at.is_some_and(|at| at > cx.now) {
+            return;
+        }
+        // Continue in the known segment. Look the offset up in the chain instead if that segment
+        // was trimmed, or if it is sealed at our offset and so holds no records for us.
+        let exhausted = |id| chains.decision(id).is_some_and(|sealed| sealed.end <= from);
+        let segment = segment.filter(|id| !chains.discarded(*id) && !exhausted(*id));
+        let segment = segment.or_else(|| chains.locate(self.range, from));
+        let nodes = segment.map_or_else(Vec::new, |id| chains.readable_replicas(id));
+        if let Some(error) = &self.last_error
+            && (error.code, error.certainty) == (ErrorCode::OffsetOutOfRange, Certainty::Definite)
+            && self.failures / nodes.len().max(1) as u32 >= OUT_OF_RANGE_ROUNDS
+        {
+            return self.fail(cx, error.clone());
+        }
+        // Without a replica the relay waits for the next change of the metadata.
+        self.state = RelayState::searching(segment);
+        if let Some(segment) = segment.filter(|_| !nodes.is_empty()) {
+            let node = nodes[(self.rotation % nodes.len() as u64) as usize];
+            let source = self.open(cx, segment, node, Some(from));
+            self.state = RelayState::Reading(source);
+            self.notice_seal(cx);
+        }
+    }
+
+    /// Describes the segment that no replica serves, with its nodes and the last error.
+    fn unserved_error(&self, chains: &Chains, segment: Option<SegmentId>) -> WireError {
+        let place = match segment.or_else(|| chains.locate(self.range, self.next_offset)) {
+            Some(segment) => chains.describe(segment),
+            None => format!("{} has no segment for it yet", self.range),
+        };
+        let mut detail = format!("no replica serves offset {}: {place}", self.next_offset);
+        if let Some(error) = &self.last_error {
+            detail += &format!("; the last word was: {error}");
+        }
+        WireError::retry(ErrorCode::Unavailable, detail)
+    }
+
+    /// Has the shell open a stream from offset `from`, or from the segment's start with `None`.
+    /// Does not make it the current stream.
+    pub(super) fn open(
+        &mut self,
+        cx: &mut Context<'_>,
+        segment: SegmentId,
+        node: NodeId,
+        from: Option<Offset>,
+    ) -> Source {
+        let stream = TailStream(self.next_stream);
+        self.next_stream += 1;
+        cx.out.push(Effect::Open {
+            stream,
+            segment,
+            node,
+            from,
+        });
+        Source {
+            segment,
+            node,
+            stream,
+            silence: SilenceTimer::start(cx.now, &self.settings),
+        }
+    }
+}

@@ -1,0 +1,169 @@
+//! Tests the forwarder with random histories and with chosen ones.
+
+use crate::forwarder_model::World;
+use proptest::{collection::vec, prelude::*};
+use router_core::forwarder::{ClientStream, Input, UpstreamId};
+use seam_wire::msg::FromSegd;
+use seam_wire::{Certainty, ErrorCode, SegmentId};
+
+const HOUR_US: u64 = 3_600_000_000;
+/// The upstream to the first segment.
+const OLD: UpstreamId = UpstreamId(0);
+/// The upstream to the first candidate.
+const NEW: UpstreamId = UpstreamId(1);
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(12_000))]
+
+    #[test]
+    fn every_append_is_answered_once_and_truly(moves in vec(any::<(u8, u8, u8)>(), 1..200)) {
+        World::after(HOUR_US, &moves).check_idempotent_appends_succeed();
+    }
+
+    #[test]
+    fn short_deadlines_keep_answers_true(moves in vec(any::<(u8, u8, u8)>(), 1..200)) {
+        World::after(300_000, &moves);
+    }
+}
+
+impl World {
+    /// Plays `moves`, lets the cluster heal, and checks all answers.
+    fn after(deadline_us: u64, moves: &[(u8, u8, u8)]) -> World {
+        let mut world = World::new(deadline_us);
+        moves.iter().for_each(|&(op, a, b)| world.step(op, a, b));
+        world.finish();
+        world
+    }
+
+    /// Sends one append for each entry of `clients`.
+    fn with_appends(clients: &[u64]) -> World {
+        let mut world = World::new(HOUR_US);
+        for client in clients {
+            world.append(*client);
+        }
+        world
+    }
+
+    /// The old primary accepts two appends and switches, and the router receives `Moved`.
+    fn roll_after_two_appends(&mut self) {
+        self.prepare();
+        self.publish();
+        assert_eq!(self.core.warm_streams(), 1);
+        self.serve(OLD);
+        self.serve(OLD);
+        self.switch();
+        self.hear_moved(OLD);
+    }
+
+    fn hear_moved(&mut self, up: UpstreamId) {
+        assert_eq!(self.hear(up), Some(FromSegd::AppendOpened));
+        assert!(matches!(self.hear(up), Some(FromSegd::Moved { .. })));
+    }
+
+    /// The first primary commits `appends` appends, and the router receives their acks.
+    fn ack(&mut self, appends: usize) {
+        (0..appends).for_each(|_| self.serve(OLD));
+        self.commit(appends);
+        while self.hear(OLD).is_some() {}
+    }
+
+    /// Sends `sequence` of client 1's first producer. Returns true if it is refused as overloaded.
+    fn refuses(&mut self, sequence: i32) -> bool {
+        self.sessions[1] = (101, sequence);
+        let seq = self.append(1);
+        let answer = self.answers.get(&(1, seq)).cloned().map(Result::unwrap_err);
+        answer
+            .inspect(|error| assert!(error.code == ErrorCode::Overloaded && error.retryable))
+            .is_some()
+    }
+
+    /// Ends a client's stream, and returns the number of batches that remain in flight.
+    fn leave(&mut self, client: u64) -> usize {
+        let client = ClientStream(client);
+        self.feed(Input::ClientGone { client });
+        self.core.inflight_batches()
+    }
+}
+
+#[test]
+fn a_planned_move_goes_on_at_once() {
+    let mut world = World::with_appends(&[0, 0, 0]);
+    world.roll_after_two_appends();
+    // The third batch goes to the new segment without further input, and so does a fourth.
+    assert_eq!(world.core.head(), Some(SegmentId(2)));
+    assert_eq!(world.ups[&NEW].to.len(), 1);
+    world.append(0);
+    assert_eq!(world.ups[&NEW].to.len(), 2);
+    world.finish();
+    let count = world.core.counters();
+    assert_eq!([count.moved, count.warm_moves, count.moved_batches], [1; 3]);
+    assert_eq!((count.resends, count.failed), (0, 0));
+}
+
+#[test]
+fn a_break_after_the_move_resends_only_idempotent_batches() {
+    let mut world = World::with_appends(&[0, 2]);
+    world.roll_after_two_appends();
+    world.break_one(OLD);
+    let without_id = world.answers[&(2, 0)].clone().unwrap_err();
+    assert_eq!(without_id.certainty, Certainty::Indeterminate);
+    world.finish();
+    assert_eq!(world.answers[&(0, 0)], Ok(0));
+    assert_eq!(world.core.counters().resends, 1);
+}
+
+#[test]
+fn an_overruled_move_keeps_the_order_of_what_the_old_head_had_accepted() {
+    let mut world = World::with_appends(&[0, 0]);
+    world.roll_after_two_appends();
+    // The client continues as another producer, so only the router can keep the order.
+    world.sessions[0] = (500, 0);
+    world.append(0);
+    world.serve(NEW);
+    // A recovery chooses another successor. The overruled one tells the router first.
+    world.recover(0, false, 1);
+    world.publish();
+    world.hear_moved(NEW);
+    assert!(world.ups.values().map(|up| up.segment).eq([world.head]));
+    world.finish();
+    world.check_idempotent_appends_succeed();
+}
+
+#[test]
+fn a_full_range_refuses_in_order() {
+    let mut world = World::with_appends(&[1; 12]);
+    assert!(world.refuses(12));
+    world.ack(1);
+    // There is room again, but 12 must come first.
+    assert!(world.refuses(13));
+    assert!(!world.refuses(12));
+}
+
+/// A refused batch may expire at the client. The router once refused all batches behind it until
+/// they had expired too.
+#[test]
+fn behind_a_refused_batch_that_never_comes_again_segd_judges() {
+    let mut world = World::with_appends(&[1; 12]);
+    assert!(world.refuses(12));
+    world.ack(3);
+    assert!(world.refuses(13) && world.refuses(14));
+    // The client resends, without 12.
+    assert!(!world.refuses(13) && !world.refuses(14));
+}
+
+#[test]
+fn a_client_that_left_leaves_nothing_waiting() {
+    let mut world = World::with_appends(&[0, 1]);
+    world.serve(OLD);
+    world.break_one(OLD);
+    assert_eq!(world.core.inflight_batches(), 2);
+    assert_eq!([world.leave(0), world.leave(1)], [1, 0]);
+}
+
+#[test]
+fn a_client_that_left_leaves_nothing_to_a_stream_that_breaks_afterwards() {
+    let mut world = World::with_appends(&[0, 1]);
+    assert_eq!(world.leave(0), 2, "sent batches stay in flight");
+    world.break_one(OLD);
+    assert_eq!(world.core.inflight_batches(), 1);
+}

@@ -1,0 +1,11 @@
+//! Tests the router's core against small models of the cluster.
+
+#![allow(clippy::unwrap_used)]
+
+mod chain;
+mod forwarder;
+mod forwarder_model;
+mod support;
+mod tail;
+mod tail_model;
+mod tail_stuck;

@@ -1,0 +1,55 @@
+//! Shares the router's copy of the metadata among its tasks, and wakes them when it changes.
+//! While metad is unreachable, the router keeps working from the last copy.
+
+use crate::metrics::RouterMetrics;
+use parking_lot::{Mutex, RwLock, RwLockReadGuard};
+use router_core::{Chains, Changes};
+use seam_wire::RangeId;
+use seam_wire::meta::MetaUpdate;
+use std::collections::BTreeMap;
+use tokio::sync::watch;
+
+#[derive(Default)]
+pub struct MetadataCache {
+    chains: RwLock<Chains>,
+    /// Wakes the tasks that have subscribed to a range.
+    subscribers: Mutex<BTreeMap<RangeId, watch::Sender<()>>>,
+}
+
+impl MetadataCache {
+    /// Locks the copy for reading. Updates wait for the guard, so hold it briefly.
+    pub fn read(&self) -> RwLockReadGuard<'_, Chains> {
+        self.chains.read()
+    }
+
+    /// Returns a receiver that signals each change of `range` or of any node.
+    pub fn subscribe(&self, range: RangeId) -> watch::Receiver<()> {
+        let mut subscribers = self.subscribers.lock();
+        subscribers.entry(range).or_default().subscribe()
+    }
+
+    /// Applies an update from metad, or counts it as stale. The caller then calls `notify`.
+    pub fn apply(&self, update: MetaUpdate, metrics: &RouterMetrics) -> Changes {
+        let (version, is_snapshot) = (update.version, update.reset);
+        let changes = self.chains.write().apply(update);
+        if changes.stale {
+            metrics.stale_updates.inc();
+            if is_snapshot {
+                tracing::warn!(version, "ignored an outdated metadata snapshot");
+            }
+        } else {
+            metrics.meta_version.set(version as i64);
+        }
+        changes
+    }
+
+    /// Wakes the subscribers that `changes` affects.
+    pub fn notify(&self, changes: &Changes) {
+        self.subscribers.lock().retain(|range, wake| {
+            if changes.nodes || changes.ranges.contains(range) {
+                wake.send_replace(());
+            }
+            wake.receiver_count() > 0
+        });
+    }
+}

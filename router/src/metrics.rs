@@ -1,0 +1,175 @@
+//! The router's metrics.
+
+use parking_lot::Mutex;
+use router_core::forwarder::ForwarderCounters;
+use router_core::tail::RelayCounters;
+use seam_transport::metrics::{Counter, Registry};
+use seam_wire::ErrorCode;
+use std::collections::BTreeSet;
+
+/// The router logs the first bad frame of at most this many peers. It counts all of them.
+const MAX_LOGGED_PEERS: usize = 1024;
+
+seam_transport::metric_struct! {
+    /// The metrics without labels.
+    pub struct RouterMetrics {
+        /// Open produce streams of clients.
+        pub produce_streams: Gauge,
+        /// Open tails of clients.
+        pub tails: Gauge,
+        /// Ranges that this router forwards appends to.
+        pub ranges: Gauge,
+        /// Established connections to segd nodes.
+        pub segd_connections: Gauge,
+        /// The version of this router's copy of the metadata.
+        pub meta_version: Gauge,
+        /// Open append streams to candidates.
+        pub warm_streams: Gauge,
+        /// Open append streams to segd nodes.
+        pub upstreams: Gauge,
+        /// Unanswered appends.
+        pub inflight_batches: Gauge,
+        /// Bytes of unanswered appends.
+        pub inflight_bytes: Gauge,
+        /// Bytes of valid batches received from clients.
+        pub append_bytes: Counter,
+        /// Bytes of batches sent to tails.
+        pub tail_bytes: Counter,
+        /// Tails that clients asked for.
+        pub tails_opened: Counter,
+        /// Tails that ended with an error other than Trimmed.
+        pub tails_failed: Counter,
+        /// Tails that ended because retention had deleted their next offset.
+        pub tails_trimmed: Counter,
+        /// Connections refused because the peer is not a client.
+        pub not_authorized: Counter,
+        /// Produce streams closed because the client did not read its answers.
+        pub slow_clients: Counter,
+        /// Metadata updates ignored because they were out of date.
+        pub stale_updates: Counter,
+        /// Attempts to connect to a segd node.
+        pub segd_dials: Counter,
+        /// Failed attempts to connect to a segd node.
+        pub segd_dial_failures: Counter,
+        /// Appends that waited for room in their range.
+        pub waits_for_room: Counter,
+        /// Append streams that segd stopped without giving a reason.
+        pub stopped_without_moved: Counter,
+        /// Valid appends received from clients.
+        appends: Counter,
+        /// Appends acknowledged to clients.
+        acks: Counter,
+        /// Appends answered with an error.
+        append_failures: Counter,
+        /// Appends refused because their range was full.
+        overloaded: Counter,
+        /// Appends that reached their deadline unanswered.
+        expired: Counter,
+        /// Rolls that a primary announced on an append stream.
+        moved: Counter,
+        /// Batches that reached the old primary after its switch and went to the new segment.
+        moved_batches: Counter,
+        /// Rolls at which the append stream to the new segment already existed.
+        warm_moves: Counter,
+        /// Batches sent again after a stream broke.
+        resends: Counter,
+        /// Append streams to segd nodes that broke.
+        upstream_breaks: Counter,
+        /// Append streams opened to candidates, ahead of a switch.
+        upstreams_warmed: Counter,
+        /// Messages on append streams that violate the protocol.
+        anomalies: Counter,
+        /// Moves of a tail from one segment to the next.
+        tail_handovers: Counter,
+        /// Moves of a tail at which the stream to the next segment already existed.
+        tail_warm_handovers: Counter,
+        /// Replicas of sealed segments that a tail left because they sent nothing.
+        tail_stalls: Counter,
+        /// Streams of open segments that a tail left because committed records did not arrive.
+        tail_stuck: Counter,
+        /// Tail streams from segd nodes that broke.
+        tail_breaks: Counter,
+        /// Messages discarded because they did not continue a tail at its offset.
+        tail_order_faults: Counter,
+    }
+}
+
+impl RouterMetrics {
+    /// Adds what a forwarder has counted between two readings of its totals.
+    pub fn add_forwarder(&self, before: &ForwarderCounters, now: &ForwarderCounters) {
+        add(&self.appends, now.appends - before.appends);
+        add(&self.acks, now.acks - before.acks);
+        add(&self.append_failures, now.failed - before.failed);
+        add(&self.overloaded, now.overloaded - before.overloaded);
+        add(&self.expired, now.expired - before.expired);
+        add(&self.moved, now.moved - before.moved);
+        add(
+            &self.moved_batches,
+            now.moved_batches - before.moved_batches,
+        );
+        add(&self.warm_moves, now.warm_moves - before.warm_moves);
+        add(&self.resends, now.resends - before.resends);
+        add(&self.upstream_breaks, now.breaks - before.breaks);
+        add(&self.upstreams_warmed, now.warmed - before.warmed);
+        add(&self.anomalies, now.anomalies - before.anomalies);
+    }
+
+    /// Adds what a tail relay has counted between two readings of its totals.
+    pub fn add_relay(&self, before: &RelayCounters, now: &RelayCounters) {
+        add(&self.tail_handovers, now.handovers - before.handovers);
+        add(
+            &self.tail_warm_handovers,
+            now.warm_handovers - before.warm_handovers,
+        );
+        add(&self.tail_stalls, now.stalls - before.stalls);
+        add(&self.tail_stuck, now.stuck - before.stuck);
+        add(&self.tail_breaks, now.breaks - before.breaks);
+        add(
+            &self.tail_order_faults,
+            now.order_faults - before.order_faults,
+        );
+        add(&self.tails_trimmed, now.trimmed - before.trimmed);
+    }
+}
+
+/// Skips the atomic write for the usual amount, zero.
+fn add(counter: &Counter, amount: u64) {
+    if amount > 0 {
+        counter.inc_by(amount);
+    }
+}
+
+/// The counters of errors, labelled by cause.
+pub struct ErrorMetrics {
+    pub registry: Registry,
+    /// The names of the peers whose first bad frame has been logged.
+    pub logged_peers: Mutex<BTreeSet<String>>,
+}
+
+impl ErrorMetrics {
+    /// Counts a client's batch that failed verification.
+    pub fn bad_batch(&self, code: ErrorCode) {
+        let help = "Batches that failed verification";
+        self.count("bad_batches", help, &[("reason", code.name())]);
+    }
+
+    /// Counts a frame that ended its stream, with `reason` as the label. Logs a peer's first one.
+    pub fn bad_frame(&self, peer: &str, reason: &'static str, detail: &dyn std::fmt::Display) {
+        let help = "Invalid frames that ended their stream";
+        self.count("bad_frames", help, &[("reason", reason)]);
+        let mut logged = self.logged_peers.lock();
+        if logged.len() < MAX_LOGGED_PEERS && logged.insert(peer.to_owned()) {
+            tracing::warn!(%peer, reason, %detail, "a bad frame ended a stream; logged only once");
+        }
+    }
+
+    /// Counts a client stream that the router refused or ended with an error.
+    pub fn stream_error(&self, code: ErrorCode) {
+        let help = "Client streams refused or ended with an error";
+        self.count("stream_errors", help, &[("code", code.name())]);
+    }
+
+    fn count(&self, name: &str, help: &str, labels: &[(&str, &str)]) {
+        self.registry.counter_with(name, help, labels).inc();
+    }
+}

@@ -1,0 +1,29 @@
+//! The command line of `router`.
+
+use crate::{RouterConfig, Server};
+use anyhow::Context;
+use clap::Parser;
+
+/// A Seamlog router. It connects producers and consumers to the segd nodes that hold their data.
+///
+/// It stops cleanly on SIGTERM and SIGINT, and serves /metrics on its metrics_listen address.
+#[derive(Parser)]
+#[command(version)]
+struct Args {
+    /// The router's settings, in TOML. docs/settings.md explains them.
+    #[arg(long, value_name = "FILE")]
+    config: std::path::PathBuf,
+}
+
+/// Parses the command line and runs a router until SIGTERM or SIGINT.
+#[tokio::main]
+pub async fn main() -> anyhow::Result<()> {
+    let config: RouterConfig = seam_transport::config::load_toml(Args::parse().config)?;
+    let (telemetry, stop) = seam_transport::service::init("router", &config.name)?;
+    let failure = format!("{} cannot start", config.name);
+    let server = Server::start(config).await.context(failure)?;
+    stop.await;
+    server.shutdown().await;
+    telemetry.shutdown().await;
+    Ok(())
+}

@@ -1,0 +1,38 @@
+//! The state that all tasks of a router share.
+
+use crate::config::RouterLimits;
+use crate::metadata::MetadataCache;
+use crate::metrics::{ErrorMetrics, RouterMetrics};
+use crate::nodes::NodeConnections;
+use crate::ranges::ActiveRanges;
+use seam_transport::clock::Clock;
+use seam_wire::{ErrorCode, WireError};
+use tokio::sync::Semaphore;
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
+
+pub struct Router {
+    /// The name in this router's certificate.
+    pub name: String,
+    pub limits: RouterLimits,
+    pub clock: Clock,
+    pub metadata: MetadataCache,
+    /// The ranges that clients produce to.
+    pub ranges: ActiveRanges,
+    /// The connections to segd nodes that carry appends and queries.
+    pub nodes: NodeConnections,
+    /// The connections to segd nodes that carry tails.
+    pub tail_nodes: NodeConnections,
+    /// Holds one permit for each further tail that clients may open.
+    pub tail_permits: Semaphore,
+    pub metrics: RouterMetrics,
+    pub errors: ErrorMetrics,
+    /// Cancelled when the router shuts down.
+    pub stop: CancellationToken,
+    /// The tasks of all client streams. A shutdown waits for them to send their last answers.
+    pub streams: TaskTracker,
+}
+
+/// Returns a retryable `Unavailable` error with `cause` as its text.
+pub fn unavailable(cause: impl ToString) -> WireError {
+    WireError::retry(ErrorCode::Unavailable, cause.to_string())
+}

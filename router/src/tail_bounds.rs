@@ -1,0 +1,82 @@
+//! Turns a client's `earliest`, `latest` or offset into the offsets where its tail starts and ends.
+
+use crate::offsets;
+use crate::router::Router;
+use router_core::Chains;
+use seam_wire::msg::TailFrom;
+use seam_wire::{ErrorCode, Offset, RangeId, WireError};
+
+/// The offsets that a tail delivers.
+pub struct TailBounds {
+    pub start: Offset,
+    /// The exclusive end. `None` if the tail follows the range for ever.
+    pub until: Option<Offset>,
+    /// True if `until` is only the end of the sealed segments. The caller delivers them while it
+    /// asks the head for the real end, so that an unreachable head does not hold them up.
+    pub sealed_only: bool,
+}
+
+impl TailBounds {
+    /// Finds the bounds in the metadata if possible, else asks the head. A tail that does not
+    /// `follow` ends at the present committed end.
+    ///
+    /// # Errors
+    /// `Trimmed` below the log start, `OffsetOutOfRange` above the committed end, or the failure to
+    /// reach the head.
+    pub async fn find(
+        router: &Router,
+        range: RangeId,
+        from: TailFrom,
+        follow: bool,
+    ) -> Result<Self, WireError> {
+        if let Some(bounds) = Self::from_metadata(&router.metadata.read(), range, from, follow) {
+            return Ok(bounds);
+        }
+        let log = offsets::readable(router, range).await?;
+        let start = match from {
+            TailFrom::Earliest => log.start,
+            TailFrom::Latest => log.end,
+            TailFrom::Offset(offset) => offset,
+        };
+        if start < log.start {
+            router.metrics.tails_trimmed.inc();
+            return Err(WireError::trimmed(start, log.start));
+        }
+        if start > log.end {
+            let detail = format!("offset {start} is outside of {}..={}", log.start, log.end);
+            return Err(WireError::refused(ErrorCode::OffsetOutOfRange, detail));
+        }
+        Ok(TailBounds {
+            start,
+            until: (!follow).then_some(log.end),
+            sealed_only: false,
+        })
+    }
+
+    /// Returns the bounds of a tail that starts in a sealed segment, or follows from the log start.
+    fn from_metadata(
+        chains: &Chains,
+        range: RangeId,
+        from: TailFrom,
+        follow: bool,
+    ) -> Option<Self> {
+        let start = match from {
+            TailFrom::Earliest => chains.earliest(range)?,
+            TailFrom::Latest => return None,
+            TailFrom::Offset(offset) => {
+                let sealed = chains.decision(chains.locate(range, offset)?)?;
+                (offset <= sealed.end).then_some(offset)?
+            }
+        };
+        let until = if follow {
+            None
+        } else {
+            Some(chains.sealed_end(range).filter(|end| start < *end)?)
+        };
+        Some(TailBounds {
+            start,
+            until,
+            sealed_only: !follow,
+        })
+    }
+}

@@ -1,0 +1,60 @@
+//! Tests that readers who stop reading cost other clients nothing.
+
+use crate::client::{TestStream, batch};
+use crate::world::{World, wait_for};
+use seam_transport::Role;
+use seam_transport::quic::QuicConfig;
+use seam_wire::ErrorCode;
+use seam_wire::msg::{FromRouter, TailFrom};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_slow_reader_stops_only_its_own_stream() {
+    let world = World::start(|_| {}).await;
+    let (mut slow, mut quick) = (world.follower().await, world.follower().await);
+    let mut producer = world.producer().await;
+    // The range gets more than a stream's window holds.
+    for seq in 0..48 {
+        producer.commit(seq, batch(1, 500_000, None)).await;
+    }
+    quick.expect_records(0..48).await;
+    assert!(world.metric("tail_bytes").await < 2 * 48 * 500_000);
+    slow.expect_records(0..48).await;
+    assert_eq!(world.metric("tail_stalls").await, 0);
+}
+
+/// Tails and appends once shared a connection to the node. Eight paused readers used up its window,
+/// and no more acks arrived.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn any_number_of_paused_readers_holds_up_neither_acks_nor_other_tails() {
+    let world = World::start(|_| {}).await;
+    let mut producer = world.producer().await;
+    // With 1 MiB each at the router, 72 readers would use up a connection window of 64 MiB.
+    let narrow = QuicConfig::default().with_independent_streams(64 << 10);
+    let connection = world.dial(Role::Client, &narrow).await;
+    let mut paused = Vec::new();
+    for _ in 0..72 {
+        let tail = TestStream::tail(&connection, TailFrom::Earliest, true).await;
+        paused.push(tail.expect_start(0).await);
+    }
+    let mut quick = world.follower().await;
+    for seq in 0..23 {
+        producer.commit(seq, batch(1, 900_000, Some(seq))).await;
+        quick.expect_records(seq..seq + 1).await;
+    }
+    paused[71].expect_records(0..23).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn more_tails_than_allowed_are_sent_elsewhere() {
+    let world = World::start(|limits| limits.tails = 1).await;
+    let first = world.follower().await;
+    let mut second = world.tail(TailFrom::Earliest, true).await;
+    let error = second.expect_error().await;
+    assert!(error.code == ErrorCode::Overloaded && error.retryable);
+    drop(first);
+    wait_for("a free permit", async || {
+        let mut third = world.tail(TailFrom::Earliest, true).await;
+        matches!(third.next().await.msg, FromRouter::TailOpened { .. })
+    })
+    .await;
+}
