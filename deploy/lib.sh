@@ -1,4 +1,4 @@
-# Shared by the commands of this folder: finding tools, naming remedies. Sourced, not run.
+# The scripts in this folder source these helpers to find and install their tools.
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 target=${CARGO_TARGET_DIR:-$root/target}
@@ -7,13 +7,16 @@ bin=$target/release
 say() { printf '%s\n' "$*"; }
 die() { printf '%s: %s\n' "${0##*/}" "$*" >&2; exit 1; }
 has() { command -v "$1" >/dev/null 2>&1; }
+# Prints the comment at the top of the running script, and exits.
+usage() { sed -n '2,/^set/{/^set/d;s/^# \{0,1\}//;p}' "$root/deploy/${0##*/}"; exit 0; }
 
-# need COMMAND PACKAGE: as root, installs the Debian package that brings the command; else says how.
+# need COMMAND PACKAGE: installs the Debian package if the command is missing. That needs root.
 need() {
     if has "$1"; then return 0; fi
     if [ "$(id -u)" = 0 ] && has apt-get; then
         say "installing $2 (it brings $1)"
-        { apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -o DPkg::Lock::Timeout=300 -y --no-install-recommends "$2"; } >/dev/null ||
+        { apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install \
+            -o DPkg::Lock::Timeout=300 -y --no-install-recommends "$2"; } >/dev/null ||
             die "cannot install $2: run 'apt-get install $2' and see why"
         has "$1" || die "$2 was installed but brought no $1"
     else
@@ -21,7 +24,7 @@ need() {
     fi
 }
 
-# etcd, for the tests of metad's log in it. Unpacked beside the programs: installing Debian's package would start a server.
+# Unpacks etcd for the tests. Installing Debian's package would start a server.
 need_etcd() {
     if has etcd; then return 0; fi
     local tools=$target/tools/etcd
@@ -32,16 +35,17 @@ need_etcd() {
         (
             cd "$tools" || exit 1
             [ "$(id -u)" != 0 ] || apt-get update >/dev/null
-            apt-get download etcd-server >/dev/null && dpkg-deb -x etcd-server_*.deb . && rm etcd-server_*.deb
-        ) || die "cannot get the package etcd-server: run 'apt-get update && apt-get download etcd-server' as root and see why"
+            apt-get download etcd-server >/dev/null &&
+                dpkg-deb -x etcd-server_*.deb . && rm etcd-server_*.deb
+        ) || die "cannot get etcd: run 'apt-get update && apt-get download etcd-server' as root"
     fi
     PATH=$tools/usr/bin:$PATH
 }
 
-# The Rust toolchain: from rustup's usual place too, if the shell's PATH does not have it yet.
+# Finds cargo, also in rustup's usual folder, and checks its version.
 need_cargo() {
     if ! has cargo && [ -x "$HOME/.cargo/bin/cargo" ]; then PATH=$HOME/.cargo/bin:$PATH; fi
-    has cargo || die "cargo is missing: install Rust from https://rustup.rs, open a new shell, and start again"
+    has cargo || die "cargo is missing: install Rust from https://rustup.rs and open a new shell"
     local wanted have
     wanted=$(sed -n 's/^rust-version = "\(.*\)"$/\1/p' "$root/Cargo.toml" | head -n 1)
     have=$(cd "$root" && cargo --version | cut -d ' ' -f 2)
