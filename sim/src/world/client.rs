@@ -1,37 +1,55 @@
-//! A producing application around a real client-core producer: sends numbered records, notes every
-//! outcome.
+//! A simulated application that sends numbered records through the SDK's real producer core and
+//! reports each outcome to the oracle. `n` is the producer's index.
 
 use super::World;
+use super::cores::Core;
 use super::event::{Ask, Proc, What};
 use super::net::{Frame, PipeId};
 use super::oracle::Value;
 use super::plan::Plan;
 use super::trace::trace;
 use bytes::Bytes;
+use client_core::SendError;
 use client_core::accumulate::ClosedBatch;
 use client_core::producer::{Effect, Input, ProducerSettings, RangeProducer, StreamId};
 use metad_core::{Admin, Answer};
 use seam_wire::batch::{BatchBuilder, Compression};
 use seam_wire::msg::{FromRouter, ToRouter};
-use seam_wire::{Certainty, Machine, ProducerId};
+use seam_wire::{Certainty, Offset, ProducerId};
 use std::collections::VecDeque;
 
+/// The name of the only topic in a run.
 pub const TOPIC: &str = "t";
+/// Probe batches may queue behind an earlier overload, so they get a long deadline.
 const PROBE_DEADLINE_US: u64 = 30_000_000;
 
+/// An application that writes to one range.
 pub struct Producer {
+    /// Each record's waiter is the record's number.
     core: RangeProducer<u32>,
     pub range_index: u32,
-    /// Closed, and waiting for room.
+    /// Batches that wait for room in the core's window.
     backlog: VecDeque<ClosedBatch<u32>>,
-    next_order: u64,
+    /// The number of the next record, from 0.
     next_record: u32,
+    /// The number of batches created so far.
     batches: u32,
+    /// The total number of batches to create.
     pub quota: u32,
+    /// Whether new batches are probes: sent after the faults ended, and required to succeed.
     probes_begun: bool,
+    /// The index of the router in use.
     router: u8,
+    /// The open stream to the router, with the core's id for it.
     pipe: Option<(PipeId, StreamId)>,
+    /// The id of the pending request that creates the topic.
     admin: Option<u64>,
+}
+
+impl Core for RangeProducer<u32> {
+    fn check(&self) {
+        self.assert_invariants();
+    }
 }
 
 impl Producer {
@@ -48,7 +66,6 @@ impl Producer {
             core: RangeProducer::new(ProducerId(u64::from(n) + 1000), settings),
             range_index: u32::from(n) % plan.topic.ranges,
             backlog: VecDeque::new(),
-            next_order: 0,
             next_record: 0,
             batches: 0,
             quota: plan.load.batches,
@@ -59,7 +76,7 @@ impl Producer {
         }
     }
 
-    /// Every record has its outcome, and no more are to come.
+    /// Returns whether all batches have been sent and have an outcome.
     pub fn is_done(&self) -> bool {
         self.batches >= self.quota && self.backlog.is_empty() && self.core.is_idle()
     }
@@ -70,13 +87,12 @@ impl World {
         &mut self.producers[usize::from(n)]
     }
 
+    /// Schedules the producer's first action, late enough for the nodes to have registered.
     pub(super) fn start_producer(&mut self, n: u8) {
-        // The first of them makes the topic, once nodes are there.
-        let at = self.now + 120_000;
-        self.at(at, Proc::Client(n), What::Load);
+        self.at(self.now + 120_000, Proc::Client(n), What::Load);
     }
 
-    /// After faults have ended: more to send, and all of it must get through.
+    /// Makes every producer send its probe batches, all of which must succeed.
     pub(super) fn begin_probes(&mut self) {
         for n in 0..self.plan.sizes.producers {
             let more = self.plan.load.probe_batches;
@@ -87,40 +103,9 @@ impl World {
         }
     }
 
-    pub(super) fn at_producer(&mut self, n: u8, what: What) {
-        let me = Proc::Client(n);
-        match what {
-            What::Wake => {
-                self.state_mut(me).wake_at = None;
-                self.producer_input(n, Input::Tick);
-            }
-            What::Load => self.load(n),
-            What::Frame {
-                pipe,
-                number,
-                frame,
-            } => {
-                if let Some(frame) = self.arrived(pipe, me, number, frame) {
-                    self.producer_frame(n, pipe, frame);
-                }
-            }
-            What::Broken { pipe } => self.producer_pipe_gone(n, pipe),
-            What::Answer { call, answer } => self.admin_answer(n, call, answer),
-            What::Peer { .. }
-            | What::PeerUp(_)
-            | What::Founded(_)
-            | What::Synced { .. }
-            | What::Received
-            | What::JournalFailed
-            | What::TailStep { .. }
-            | What::ReadDone { .. }
-            | What::Ask { .. }
-            | What::Beat
-            | What::Watch => unreachable!("not for a client"),
-        }
-    }
-
-    fn load(&mut self, n: u8) {
+    /// Sends one batch and schedules the next. While the topic does not exist, producer 0 asks
+    /// metad to create it and the others wait.
+    pub(super) fn load(&mut self, n: u8) {
         if n == 0 && self.metad.meta.topic_named(TOPIC).is_none() {
             let request = Admin::CreateTopic {
                 name: TOPIC.to_owned(),
@@ -142,7 +127,8 @@ impl World {
         }
     }
 
-    fn admin_answer(&mut self, n: u8, call: u64, answer: Option<Answer>) {
+    /// Writes metad's answer to the trace, if it answers the request to create the topic.
+    pub(super) fn admin_answer(&mut self, n: u8, call: u64, answer: Option<Answer>) {
         if self.producer(n).admin == Some(call) {
             trace!(self, "topic: {answer:?}");
             self.producer(n).admin = None;
@@ -156,8 +142,6 @@ impl World {
             (plan.max_records, plan.value_bytes, plan.deadline_us);
         let count = u32::try_from(self.dice(me).between(1, u64::from(max_records))).expect("small");
         let now = self.now;
-        // What is sent after the healing may wait for what overload left behind, but must get
-        // through.
         let deadline_us = if self.producer(n).probes_begun {
             PROBE_DEADLINE_US
         } else {
@@ -180,13 +164,11 @@ impl World {
             builder
                 .push(0, None, Some(&value.encode(value_bytes)), &[])
                 .expect("within the limits");
-            self.oracle
-                .sent(value, producer.range_index, now, producer.probes_begun);
+            let (range, is_probe) = (producer.range_index, producer.probes_begun);
+            self.oracle.records.sent(value, range, now, is_probe);
         }
-        let order = producer.next_order;
-        producer.next_order += 1;
         producer.backlog.push_back(ClosedBatch {
-            order,
+            order: u64::from(producer.batches - 1),
             builder,
             cost: waiters.len(),
             waiters,
@@ -204,139 +186,114 @@ impl World {
         }
     }
 
-    fn producer_input(&mut self, n: u8, input: Input<u32>) {
-        let me = Proc::Client(n);
-        let clock = self.clock(me);
-        let mut effects = Vec::new();
-        let producer = self.producer(n);
-        producer.core.step(clock, input, &(), &mut effects);
-        producer.core.assert_invariants();
-        let deadline = producer.core.next_deadline();
-        let mut room = false;
-        for effect in effects {
-            match effect {
-                Effect::Open { stream, elsewhere } => {
-                    let routers = self.plan.sizes.routers;
-                    let producer = self.producer(n);
-                    if elsewhere {
-                        producer.router = (producer.router + 1) % routers;
-                    }
-                    let (router, range_index) = (producer.router, producer.range_index);
-                    let pipe = self.open_pipe(me, Proc::Router(router));
-                    self.producer(n).pipe = Some((pipe, stream));
-                    let open = ToRouter::ProduceOpen {
-                        topic: TOPIC.to_owned(),
-                        range_index,
-                    };
-                    self.send(pipe, me, Frame::ToRouter(open, Bytes::new()));
-                }
-                Effect::Send {
-                    stream,
-                    seq,
-                    payload,
-                } => {
-                    if let Some((pipe, _)) = self.producer(n).pipe.filter(|(_, of)| *of == stream) {
-                        self.send(pipe, me, Frame::ToRouter(ToRouter::Append { seq }, payload));
-                    }
-                }
-                Effect::Close { stream } => {
-                    if let Some((pipe, _)) = self.producer(n).pipe.filter(|(_, of)| *of == stream) {
-                        self.producer(n).pipe = None;
-                        self.close(pipe, me);
-                    }
-                }
-                Effect::Done {
-                    waiters,
-                    cost: _,
-                    result,
-                } => {
-                    room = true;
-                    for (index, record) in waiters.into_iter().enumerate() {
-                        let value = Value {
-                            producer: n,
-                            record,
-                        };
-                        match &result {
-                            Ok(base) => {
-                                self.stats.acks += 1;
-                                trace!(
-                                    self,
-                                    "{me:?} {record} acked at {}",
-                                    base.plus(index as u64)
-                                );
-                                self.oracle.acked(self.now, value, base.plus(index as u64));
-                            }
-                            Err(error) => {
-                                trace!(self, "{me:?} {record} failed: {error}");
-                                self.stats.failed_appends += 1;
-                                let definite = error.certainty == Certainty::Definite;
-                                self.stats.indeterminate += u64::from(!definite);
-                                self.oracle.failed(value, definite, &error.to_string());
-                            }
-                        }
-                    }
-                }
-            }
-        }
-        self.wake_at(me, deadline);
-        if room {
+    /// Steps the producer's core, and refills its window if a batch has finished.
+    pub(super) fn producer_input(&mut self, n: u8, input: Input<u32>) {
+        let mut has_room = false;
+        self.step_core(
+            Proc::Client(n),
+            input,
+            |world| Some((&mut world.producer(n).core, &())),
+            |world, effect| {
+                has_room |= matches!(effect, Effect::Done { .. });
+                world.producer_effect(n, effect);
+            },
+        );
+        if has_room {
             self.feed(n);
         }
     }
 
-    fn producer_frame(&mut self, n: u8, pipe: PipeId, frame: Frame) {
-        let Some((_, stream)) = self.producer(n).pipe.filter(|(of, _)| *of == pipe) else {
-            return;
-        };
-        match frame {
-            Frame::FromRouter(FromRouter::ProduceOpened { .. }, _) => {
-                self.producer_input(n, Input::Opened { stream })
+    fn producer_effect(&mut self, n: u8, effect: Effect<u32>) {
+        let me = Proc::Client(n);
+        match effect {
+            Effect::Open { stream, elsewhere } => {
+                let routers = self.plan.sizes.routers;
+                let producer = self.producer(n);
+                if elsewhere {
+                    producer.router = (producer.router + 1) % routers;
+                }
+                let (router, range_index) = (producer.router, producer.range_index);
+                let pipe = self.open_pipe(me, Proc::Router(router));
+                self.producer(n).pipe = Some((pipe, stream));
+                let open = ToRouter::ProduceOpen {
+                    topic: TOPIC.to_owned(),
+                    range_index,
+                };
+                self.send(pipe, me, Frame::ToRouter(open, Bytes::new()));
             }
-            Frame::FromRouter(FromRouter::AppendAck { seq, base_offset }, _) => {
-                self.producer_input(
-                    n,
-                    Input::Ack {
-                        stream,
-                        seq,
-                        base_offset,
-                    },
-                );
+            Effect::Send {
+                stream,
+                seq,
+                payload,
+            } => {
+                if let Some((pipe, _)) = self.producer(n).pipe.filter(|(_, of)| *of == stream) {
+                    self.send(pipe, me, Frame::ToRouter(ToRouter::Append { seq }, payload));
+                }
             }
-            Frame::FromRouter(FromRouter::AppendError { seq, error }, _) => {
-                trace!(self, "client-{} seq {seq}: {error}", n + 1);
-                self.producer_input(n, Input::Failed { stream, seq, error });
+            Effect::Close { stream } => {
+                if let Some((pipe, _)) = self.producer(n).pipe.take_if(|(_, of)| *of == stream) {
+                    self.close(pipe, me);
+                }
             }
-            Frame::FromRouter(FromRouter::Error { error }, _) => {
-                trace!(self, "client-{} refused: {error}", n + 1);
-                self.producer(n).pipe = None;
-                self.producer_input(n, Input::Refused { stream, error });
+            Effect::Done {
+                waiters, result, ..
+            } => {
+                for (index, record) in (0..).zip(waiters) {
+                    self.record_done(n, record, result.as_ref().map(|base| base.plus(index)));
+                }
             }
-            Frame::Fin => self.producer_pipe_gone(n, pipe),
-            Frame::FromRouter(
-                FromRouter::TailOpened { .. }
-                | FromRouter::Records { .. }
-                | FromRouter::TailEnd { .. }
-                | FromRouter::Offsets { .. },
-                _,
-            )
-            | Frame::ToRouter(..)
-            | Frame::ToSegd(..)
-            | Frame::FromSegd(..)
-            | Frame::Watch { .. }
-            | Frame::Update(_) => unreachable!("not for a producer"),
         }
     }
 
-    fn producer_pipe_gone(&mut self, n: u8, pipe: PipeId) {
-        if let Some((_, stream)) = self.producer(n).pipe.filter(|(of, _)| *of == pipe) {
-            self.producer(n).pipe = None;
-            self.producer_input(
-                n,
-                Input::Broken {
-                    stream,
-                    detail: "the stream broke".to_owned(),
-                },
-            );
+    fn record_done(&mut self, producer: u8, record: u32, result: Result<Offset, &SendError>) {
+        let (me, value) = (Proc::Client(producer), Value { producer, record });
+        match result {
+            Ok(offset) => {
+                trace!(self, "{me:?} {record} acked at {offset}");
+                self.stats.acks += 1;
+                self.oracle.records.acked(self.now, value, offset);
+            }
+            Err(error) => {
+                trace!(self, "{me:?} {record} failed: {error}");
+                let (definite, why) = (error.certainty == Certainty::Definite, error.to_string());
+                self.stats.failed_appends += 1;
+                self.stats.indeterminate += u64::from(!definite);
+                self.oracle.records.failed(value, definite, &why);
+            }
+        }
+    }
+
+    /// Passes a router's message to the core, unless the producer has left that pipe.
+    pub(super) fn producer_frame(&mut self, n: u8, pipe: PipeId, msg: FromRouter) {
+        let Some((_, stream)) = self.producer(n).pipe.filter(|(of, _)| *of == pipe) else {
+            return;
+        };
+        let input = match msg {
+            FromRouter::ProduceOpened { .. } => Input::Opened { stream },
+            FromRouter::AppendAck { seq, base_offset } => Input::Ack {
+                stream,
+                seq,
+                base_offset,
+            },
+            FromRouter::AppendError { seq, error } => {
+                trace!(self, "client-{} seq {seq}: {error}", n + 1);
+                Input::Failed { stream, seq, error }
+            }
+            FromRouter::Error { error } => {
+                trace!(self, "client-{} refused: {error}", n + 1);
+                self.producer(n).pipe = None;
+                Input::Refused { stream, error }
+            }
+            other => unreachable!("a producer received {other:?}"),
+        };
+        self.producer_input(n, input);
+    }
+
+    /// Tells the core that its stream broke, if `pipe` carried that stream.
+    pub(super) fn producer_pipe_gone(&mut self, n: u8, pipe: PipeId) {
+        if let Some((_, stream)) = self.producer(n).pipe.take_if(|(of, _)| *of == pipe) {
+            let detail = "the stream broke".to_owned();
+            self.producer_input(n, Input::Broken { stream, detail });
         }
     }
 }

@@ -1,8 +1,9 @@
-//! A consuming application around a real client-core tail: opens, follows, and shows the oracle
-//! what it got.
+//! A simulated application that reads through the SDK's real tail core and reports each delivery to
+//! the oracle. `n` is the consumer's index.
 
 use super::World;
 use super::client::TOPIC;
+use super::cores::Core;
 use super::event::{Proc, What};
 use super::net::{Frame, PipeId};
 use super::oracle::Value;
@@ -11,24 +12,31 @@ use super::sometimes::Sometimes;
 use super::trace::trace;
 use bytes::Bytes;
 use client_core::tail::{Tail, TailEffect, TailInput, TailSettings};
-use seam_wire::Machine;
 use seam_wire::Offset;
 use seam_wire::batch::{self, BatchHeader};
 use seam_wire::msg::{FromRouter, TailFrom, ToRouter};
 
+/// An application that reads one range.
 pub struct Consumer {
     core: Tail,
+    /// The position at which the consumer asked to start.
     from: TailFrom,
-    /// The first offset it was given.
+    /// The first offset delivered, or `None` before any delivery.
     pub first: Option<Offset>,
     pub range_index: u32,
-    /// Ends at the end found when it opens.
-    bounded: bool,
+    /// Whether this is the final read, which stops at the end that the range had when it opened.
+    pub is_full_read: bool,
+    /// Whether the final read has reached that end.
     pub finished: bool,
+    /// The index of the router in use.
     router: u8,
+    /// The open stream to the router.
     pipe: Option<PipeId>,
+    /// The batch that the core is processing. The core itself sees only its offsets.
     payload: Bytes,
 }
+
+impl Core for Tail {}
 
 fn settings() -> TailSettings {
     TailSettings {
@@ -40,32 +48,24 @@ fn settings() -> TailSettings {
 }
 
 impl Consumer {
+    /// Creates consumer `n`. The index determines its range, its router and where it starts.
     pub fn new(n: u8, plan: &Plan) -> Self {
         let from = match n % 3 {
             0 => TailFrom::Earliest,
             1 => TailFrom::Latest,
             _ => TailFrom::Offset(Offset(0)),
         };
-        Consumer::made(
-            from,
-            u32::from(n) % plan.topic.ranges,
-            n % plan.sizes.routers,
-            false,
-        )
+        let range_index = u32::from(n) % plan.topic.ranges;
+        Consumer::reading(from, range_index, n % plan.sizes.routers)
     }
 
-    /// Reads all there is, once.
-    pub fn full_read(range_index: u32) -> Self {
-        Consumer::made(TailFrom::Earliest, range_index, 0, true)
-    }
-
-    fn made(from: TailFrom, range_index: u32, router: u8, bounded: bool) -> Self {
+    fn reading(from: TailFrom, range_index: u32, router: u8) -> Self {
         Consumer {
             core: Tail::new(from, settings()),
             from,
             first: None,
             range_index,
-            bounded,
+            is_full_read: false,
             finished: false,
             router,
             pipe: None,
@@ -73,15 +73,12 @@ impl Consumer {
         }
     }
 
-    pub fn is_full_read(&self) -> bool {
-        self.bounded
-    }
-
-    /// It reads by this router now.
+    /// Returns whether the consumer has an open stream to the router with this index.
     pub fn is_at(&self, router: u8) -> bool {
         self.pipe.is_some() && self.router == router
     }
 
+    /// Returns the next offset to deliver, or `None` while the start is unknown.
     pub fn next_offset(&self) -> Option<Offset> {
         self.core.next_offset()
     }
@@ -96,112 +93,85 @@ impl World {
         Proc::Client(self.plan.sizes.producers + n)
     }
 
+    /// Schedules the moment at which the consumer opens its tail.
     pub(super) fn start_consumer(&mut self, n: u8) {
         let me = self.consumer_proc(n);
-        let at = self.now
-            + if n == 0 {
-                130_000
-            } else {
-                self.dice(me).between(130_000, 600_000)
-            };
-        self.at(at, me, What::Load);
+        let delay = match n {
+            0 => 130_000,
+            _ => self.dice(me).between(130_000, 600_000),
+        };
+        self.at(self.now + delay, me, What::Load);
     }
 
-    /// Takes the place of consumer `n` to read everything once, from the earliest offset to the
-    /// end.
+    /// Replaces consumer `n` by one that reads the range once, from the log start to the end.
     pub(super) fn begin_full_read(&mut self, n: u8, range_index: u32) {
         let me = self.consumer_proc(n);
         if let Some(pipe) = self.consumer(n).pipe.take() {
             self.close(pipe, me);
         }
-        *self.consumer(n) = Consumer::full_read(range_index);
+        *self.consumer(n) = Consumer::reading(TailFrom::Earliest, range_index, 0);
+        self.consumer(n).is_full_read = true;
         self.at(self.now + 1, me, What::Load);
     }
 
-    pub(super) fn at_consumer(&mut self, n: u8, what: What) {
-        let me = self.consumer_proc(n);
-        match what {
-            What::Wake => {
-                self.state_mut(me).wake_at = None;
-                self.consumer_input(n, TailInput::Tick);
-            }
-            What::Load => self.consumer_input(n, TailInput::Start),
-            What::Frame {
-                pipe,
-                number,
-                frame,
-            } => {
-                if let Some(frame) = self.arrived(pipe, me, number, frame) {
-                    self.consumer_frame(n, pipe, frame);
-                }
-            }
-            What::Broken { pipe } => self.consumer_pipe_gone(n, pipe),
-            What::Peer { .. }
-            | What::PeerUp(_)
-            | What::Founded(_)
-            | What::Synced { .. }
-            | What::Received
-            | What::JournalFailed
-            | What::TailStep { .. }
-            | What::ReadDone { .. }
-            | What::Ask { .. }
-            | What::Answer { .. }
-            | What::Beat
-            | What::Watch => unreachable!("not for a consumer"),
+    /// Steps the consumer's core and carries out its effects.
+    pub(super) fn consumer_input(&mut self, n: u8, input: TailInput) {
+        let mut asks_for_end = false;
+        self.step_core(
+            self.consumer_proc(n),
+            input,
+            |world| Some((&mut world.consumer(n).core, &())),
+            |world, effect| {
+                asks_for_end |= matches!(effect, TailEffect::AskEnd);
+                world.consumer_effect(n, effect);
+            },
+        );
+        // The query always fails here, so that it cannot hide a stuck tail in the router.
+        if asks_for_end {
+            self.consumer_input(n, TailInput::EndKnown { end: None });
         }
     }
 
-    fn consumer_input(&mut self, n: u8, input: TailInput) {
+    fn consumer_effect(&mut self, n: u8, effect: TailEffect) {
         let me = self.consumer_proc(n);
-        let clock = self.clock(me);
-        let mut effects = Vec::new();
-        self.consumer(n).core.step(clock, input, &(), &mut effects);
-        let deadline = self.consumer(n).core.next_deadline();
-        let mut asks = false;
-        for effect in effects {
-            match effect {
-                // Nobody answers it here: what the router's tail asks for itself has to be enough.
-                TailEffect::AskEnd => asks = true,
-                TailEffect::Open { from, elsewhere } => {
-                    if let Some(pipe) = self.consumer(n).pipe.take() {
-                        self.close(pipe, me);
-                    }
-                    let routers = self.plan.sizes.routers;
-                    let consumer = self.consumer(n);
-                    if elsewhere {
-                        consumer.router = (consumer.router + 1) % routers;
-                    }
-                    let (router, range_index, follow) =
-                        (consumer.router, consumer.range_index, !consumer.bounded);
-                    let pipe = self.open_pipe(me, Proc::Router(router));
-                    self.consumer(n).pipe = Some(pipe);
-                    let open = ToRouter::TailOpen {
-                        topic: TOPIC.to_owned(),
-                        range_index,
-                        from,
-                        follow,
-                    };
-                    self.send(pipe, me, Frame::ToRouter(open, Bytes::new()));
+        match effect {
+            TailEffect::AskEnd => {}
+            TailEffect::Open { from, elsewhere } => {
+                if let Some(pipe) = self.consumer(n).pipe.take() {
+                    self.close(pipe, me);
                 }
-                TailEffect::Deliver { first, next } => self.deliver(n, first, next),
-                TailEffect::Trimmed { from, start } => {
-                    trace!(self, "consumer {n} misses {from} to {start}");
-                    self.stats.reached.hit(Sometimes::Missed);
-                    let range = self.consumer(n).range_index;
-                    self.oracle.missed(n, range, from, start);
+                let routers = self.plan.sizes.routers;
+                let consumer = self.consumer(n);
+                if elsewhere {
+                    consumer.router = (consumer.router + 1) % routers;
                 }
-                TailEffect::Finish => self.consumer(n).finished = true,
-                TailEffect::Fail(failure) => {
-                    panic!(
-                        "R6: {me:?} from {:?} cannot go on: {failure:?}",
-                        self.consumer(n).from
-                    )
-                }
+                let (router, range_index, follow) = (
+                    consumer.router,
+                    consumer.range_index,
+                    !consumer.is_full_read,
+                );
+                let pipe = self.open_pipe(me, Proc::Router(router));
+                self.consumer(n).pipe = Some(pipe);
+                let open = ToRouter::TailOpen {
+                    topic: TOPIC.to_owned(),
+                    range_index,
+                    from,
+                    follow,
+                };
+                self.send(pipe, me, Frame::ToRouter(open, Bytes::new()));
             }
-        }
-        self.wake_at(me, deadline);
-        if asks {
-            self.consumer_input(n, TailInput::EndKnown { end: None });
+            TailEffect::Deliver { first, next } => self.deliver(n, first, next),
+            TailEffect::Trimmed { from, start } => {
+                trace!(self, "consumer {n} misses {from} to {start}");
+                self.stats.reached.hit(Sometimes::Missed);
+                let range = self.consumer(n).range_index;
+                self.oracle.readers.missed(n, range, from..start);
+            }
+            TailEffect::Finish => self.consumer(n).finished = true,
+            TailEffect::Fail(failure) => {
+                let from = self.consumer(n).from;
+                panic!("R6: {me:?}, reading from {from:?}, failed: {failure:?}")
+            }
         }
     }
 
@@ -214,9 +184,8 @@ impl World {
         if header.gap.is_some() {
             trace!(self, "consumer {n} is told that {first} to {next} is lost");
             self.stats.reached.hit(Sometimes::LossRead);
-            return self
-                .oracle
-                .lost(n, range, first, (header.base_offset, next));
+            let gap = header.base_offset..next;
+            return self.oracle.readers.lost(n, range, first, gap);
         }
         for record in batch::records(&payload).expect("what was delivered is a whole batch") {
             if record.offset >= first && record.offset < next {
@@ -227,15 +196,16 @@ impl World {
         }
     }
 
-    fn consumer_frame(&mut self, n: u8, pipe: PipeId, frame: Frame) {
+    /// Passes a router's message to the core, unless the consumer has left that pipe.
+    pub(super) fn consumer_frame(&mut self, n: u8, pipe: PipeId, msg: FromRouter, payload: Bytes) {
         if self.consumer(n).pipe != Some(pipe) {
             return;
         }
-        match frame {
-            Frame::FromRouter(FromRouter::TailOpened { start, .. }, _) => {
-                self.consumer_input(n, TailInput::Opened { start });
+        match msg {
+            FromRouter::TailOpened { start, .. } => {
+                self.consumer_input(n, TailInput::Opened { start })
             }
-            Frame::FromRouter(FromRouter::Records { .. }, payload) => {
+            FromRouter::Records { .. } => {
                 for batch in batch::split(payload) {
                     let batch = batch.expect("whole batches");
                     let header = BatchHeader::parse(&batch).expect("split parsed it");
@@ -244,39 +214,21 @@ impl World {
                     self.consumer_input(n, TailInput::Batch { base, next });
                 }
             }
-            Frame::FromRouter(FromRouter::TailEnd { end }, _) => {
-                self.consumer_input(n, TailInput::Ended { end })
-            }
-            Frame::FromRouter(FromRouter::Error { error }, _) => {
+            FromRouter::TailEnd { end } => self.consumer_input(n, TailInput::Ended { end }),
+            FromRouter::Error { error } => {
                 trace!(self, "consumer {n}: {error}");
                 self.consumer(n).pipe = None;
                 self.consumer_input(n, TailInput::Refused { error });
             }
-            Frame::Fin => self.consumer_pipe_gone(n, pipe),
-            Frame::FromRouter(
-                FromRouter::ProduceOpened { .. }
-                | FromRouter::AppendAck { .. }
-                | FromRouter::AppendError { .. }
-                | FromRouter::Offsets { .. },
-                _,
-            )
-            | Frame::ToRouter(..)
-            | Frame::ToSegd(..)
-            | Frame::FromSegd(..)
-            | Frame::Watch { .. }
-            | Frame::Update(_) => unreachable!("not for a consumer"),
+            other => unreachable!("a consumer received {other:?}"),
         }
     }
 
-    fn consumer_pipe_gone(&mut self, n: u8, pipe: PipeId) {
-        if self.consumer(n).pipe == Some(pipe) {
-            self.consumer(n).pipe = None;
-            self.consumer_input(
-                n,
-                TailInput::Broken {
-                    detail: "the stream broke".to_owned(),
-                },
-            );
+    /// Tells the core that its stream broke, if `pipe` carried that stream.
+    pub(super) fn consumer_pipe_gone(&mut self, n: u8, pipe: PipeId) {
+        if self.consumer(n).pipe.take_if(|own| *own == pipe).is_some() {
+            let detail = "the stream broke".to_owned();
+            self.consumer_input(n, TailInput::Broken { detail });
         }
     }
 }

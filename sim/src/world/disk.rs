@@ -1,9 +1,10 @@
-//! A node's disk, at the level of journal entries: group commit, completion in order, and at a
-//! crash a prefix of what was not synced. What was said to be durable is never lost. In some seeds
-//! the entries lie in a real journal (`sectors`), and what survives is what that finds on torn
-//! sectors.
+//! A node's disk, simulated as a list of journal entries with group commit.
+//!
+//! Writes complete in order. A crash keeps all synced entries and a prefix of the others. In some
+//! seeds the entries also go through the real journal (`sectors`), which then decides what
+//! survives.
 
-use super::sectors::{Failed, Found as Reopened, Sectors, Stop};
+use super::sectors::{Failed, Sectors, Stop, Unusable};
 use bytes::{Bytes, BytesMut};
 use seam_wire::batch::{self, BatchHeader};
 use seam_wire::meta::SegmentSpec;
@@ -18,70 +19,90 @@ use segd_core::table::ProducerTable;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The content of a journal entry.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 enum Piece {
+    /// The replica was created.
     Header(Box<SegmentSpec>),
+    /// The segment's first offset, and the producer table at that offset.
     Start {
         start: Offset,
         table: TableSnapshot,
     },
+    /// One record batch with the offsets `base..next`.
     Batch {
         base: Offset,
         next: Offset,
         bytes: Bytes,
     },
     Seal(SealEntry),
+    /// The replica refuses lower epochs from now on.
     Promise(Epoch),
     Decided(Decision),
+    /// The replica was deleted. Earlier entries of the segment no longer count.
     Reclaimed,
 }
 
+/// One journal entry.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Entry {
     segment: SegmentId,
     piece: Piece,
-    /// The last piece of a `Persist` completes it.
+    /// The token of the `Persist` effect that this entry completes. Only its last entry has one.
     #[serde(skip)]
     token: Option<u64>,
+    /// Whether the write completes only after a sync.
     #[serde(skip)]
     needs_sync: bool,
 }
 
 impl Entry {
-    #[cfg(test)]
-    pub fn promise(epoch: u64) -> Entry {
-        let piece = Piece::Promise(Epoch(epoch));
+    fn new(segment: SegmentId, piece: Piece, needs_sync: bool) -> Entry {
         Entry {
-            segment: SegmentId(1),
+            segment,
             piece,
             token: None,
-            needs_sync: true,
+            needs_sync,
         }
     }
 
-    /// Says the same. Tokens are of one life.
+    /// Returns a small entry for tests.
+    #[cfg(test)]
+    pub fn promise(epoch: u64) -> Entry {
+        Entry::new(SegmentId(1), Piece::Promise(Epoch(epoch)), true)
+    }
+
+    /// Compares the fields that are stored on disk.
     pub fn is_same(&self, other: &Entry) -> bool {
         self.segment == other.segment && self.piece == other.piece
     }
 }
 
-/// What of a segment's records is here.
+/// The records of one segment on this disk.
 #[derive(Clone, Debug, Default)]
 pub struct Held {
+    /// (first offset, offset after the last record, bytes) of each batch, in order.
     batches: Vec<(Offset, Offset, Bytes)>,
+    /// The offset after the last synced record.
     synced_end: Offset,
 }
 
 #[derive(Default)]
 pub struct Disk {
+    /// All entries written to this disk, oldest first.
     entries: Vec<Entry>,
+    /// The number of entries that are synced.
     synced: usize,
+    /// Whether a sync is in progress.
     syncing: bool,
-    /// Entries whose completion was told.
+    /// The number of entries whose completion has been reported to the node.
     told: usize,
+    /// An index of the batches in `entries`.
     held: BTreeMap<SegmentId, Held>,
-    /// The disk's mark: the first segment that an earlier disk cannot have held.
+    /// The lowest segment id that an earlier disk of this node cannot have held. `None` until the
+    /// node has marked the disk.
     pub founded: Option<SegmentId>,
+    /// The real journal under the entries, in seeds that use it.
     pub sectors: Option<Box<Sectors>>,
 }
 
@@ -93,7 +114,7 @@ impl Disk {
         }
     }
 
-    /// Takes the writes of one `Persist`. True if a sync is to be started now.
+    /// Appends the writes of one `Persist` effect. Returns `true` if the caller must start a sync.
     pub fn write(
         &mut self,
         token: Token,
@@ -112,18 +133,10 @@ impl Disk {
                         let header =
                             BatchHeader::parse(&bytes).expect("R2: split parsed this header");
                         let (base, next) = (header.base_offset, header.next_offset());
-                        self.held.entry(segment).or_default().batches.push((
-                            base,
-                            next,
-                            bytes.clone(),
-                        ));
+                        let held = self.held.entry(segment).or_default();
+                        held.batches.push((base, next, bytes.clone()));
                         let piece = Piece::Batch { base, next, bytes };
-                        self.entries.push(Entry {
-                            segment,
-                            piece,
-                            token: None,
-                            needs_sync,
-                        });
+                        self.entries.push(Entry::new(segment, piece, needs_sync));
                     }
                     continue;
                 }
@@ -131,28 +144,18 @@ impl Disk {
                 Write::Promise(epoch) => Piece::Promise(epoch),
                 Write::Decided(decision) => Piece::Decided(decision),
             };
-            self.entries.push(Entry {
-                segment,
-                piece,
-                token: None,
-                needs_sync,
-            });
+            self.entries.push(Entry::new(segment, piece, needs_sync));
         }
-        self.entries
-            .last_mut()
-            .expect("a persist writes something")
-            .token = Some(token.0);
+        let last = self.entries.last_mut().expect("a persist writes something");
+        last.token = Some(token.0);
         self.start_sync()
     }
 
+    /// Deletes the replica of `segment`. Returns `true` if the caller must start a sync.
     pub fn forget(&mut self, segment: SegmentId) -> bool {
         self.held.remove(&segment);
-        self.entries.push(Entry {
-            segment,
-            piece: Piece::Reclaimed,
-            token: None,
-            needs_sync: false,
-        });
+        self.entries
+            .push(Entry::new(segment, Piece::Reclaimed, false));
         self.start_sync()
     }
 
@@ -162,7 +165,8 @@ impl Disk {
         starts
     }
 
-    /// What waits is written. How many entries a sync that starts now covers.
+    /// Writes out the pending entries. Returns the total number of entries that the sync will
+    /// cover.
     pub fn begin_sync(&mut self) -> Result<usize, Failed> {
         if let Some(sectors) = &mut self.sectors {
             sectors.write(&self.entries)?;
@@ -170,7 +174,8 @@ impl Disk {
         Ok(self.entries.len())
     }
 
-    /// The sync that covered `entries` is done. True if the next one is to be started now.
+    /// Marks the first `entries` entries as synced. Returns `true` if the caller must start another
+    /// sync.
     pub fn sync_done(&mut self, entries: usize) -> Result<bool, Failed> {
         if let Some(sectors) = &mut self.sectors {
             sectors.sync(entries)?;
@@ -187,8 +192,8 @@ impl Disk {
         Ok(self.start_sync())
     }
 
-    /// The newest token all of whose writes, and all before them, are as durable as was asked; told
-    /// once.
+    /// Returns the newest token up to which all writes are as durable as requested, or `None` if
+    /// there is no new one since the last call.
     pub fn completed(&mut self) -> Option<Token> {
         let mut newest = None;
         while let Some(entry) = self.entries.get(self.told) {
@@ -201,7 +206,9 @@ impl Disk {
         newest
     }
 
-    /// Whole batches from the one that holds `from`, below `end`, up to `max_bytes` (at least one).
+    /// Reads whole batches, from the one that contains `from` up to `end` (exclusive). Only the
+    /// first batch may exceed `max_bytes`. Returns (first offset, offset after the last record,
+    /// bytes).
     pub fn read(
         &self,
         segment: SegmentId,
@@ -227,20 +234,20 @@ impl Disk {
         (base, next, payload.freeze())
     }
 
-    /// Everything of `segment` below this is synced here.
+    /// Returns the offset after the segment's last synced record, or 0 if there is none.
     pub fn synced_end(&self, segment: SegmentId) -> Offset {
         self.held
             .get(&segment)
             .map_or(Offset(0), |held| held.synced_end)
     }
 
-    /// Everything of `segment` below this was handed to the journal here.
+    /// Returns the offset after the segment's last record, synced or not, or 0 if there is none.
     pub fn written_end(&self, segment: SegmentId) -> Offset {
         let last = self.held.get(&segment).and_then(|held| held.batches.last());
         last.map_or(Offset(0), |(_, next, _)| *next)
     }
 
-    /// The highest epoch promised of `segment` that a power cut leaves here.
+    /// Returns the highest epoch for which a promise is synced, or epoch 0 if there is none.
     pub fn promised(&self, segment: SegmentId) -> Epoch {
         let of_segment = self.entries[..self.synced]
             .iter()
@@ -248,15 +255,11 @@ impl Disk {
         of_segment.fold(Epoch::PRIMARY, |known, entry| match &entry.piece {
             Piece::Promise(epoch) => known.max(*epoch),
             Piece::Reclaimed => Epoch::PRIMARY,
-            Piece::Header(_)
-            | Piece::Start { .. }
-            | Piece::Batch { .. }
-            | Piece::Seal(_)
-            | Piece::Decided(_) => known,
+            _ => known,
         })
     }
 
-    /// Whether a batch that holds `offset` was written here.
+    /// Returns whether the record at `offset` was written here, synced or not.
     pub fn holds(&self, segment: SegmentId, offset: Offset) -> bool {
         let Some(held) = self.held.get(&segment) else {
             return false;
@@ -267,51 +270,38 @@ impl Disk {
             .is_some_and(|(base, _, _)| *base <= offset)
     }
 
-    /// (base, batch) of every batch of `segment`.
+    /// Returns each batch of `segment` with its first offset.
     pub fn batches(&self, segment: SegmentId) -> impl Iterator<Item = (Offset, &Bytes)> {
-        let held = self
-            .held
-            .get(&segment)
-            .map(|held| held.batches.as_slice())
-            .unwrap_or_default();
-        held.iter().map(|(base, _, bytes)| (*base, bytes))
+        let held = self.held.get(&segment).into_iter();
+        held.flat_map(|held| held.batches.iter().map(|(base, _, bytes)| (*base, bytes)))
     }
 
-    /// Segments that a new process would find here.
+    /// Returns the segments that have entries here and are not deleted.
     pub fn segments(&self) -> BTreeSet<SegmentId> {
         let mut found = BTreeSet::new();
         for entry in &self.entries {
             match &entry.piece {
                 Piece::Reclaimed => found.remove(&entry.segment),
-                Piece::Header(_)
-                | Piece::Start { .. }
-                | Piece::Batch { .. }
-                | Piece::Seal(_)
-                | Piece::Promise(_)
-                | Piece::Decided(_) => found.insert(entry.segment),
+                _ => found.insert(entry.segment),
             };
         }
         found
     }
 
+    /// Returns the number of entries that are not synced.
     pub fn unsynced(&self) -> usize {
         self.entries.len() - self.synced
     }
 
-    /// The process ends: of what was not synced the first `kept` entries survive, or what the
-    /// journal finds of them. `Some`: the disk is of no use any more; true: the journal said so.
-    pub fn crash(&mut self, stop: Stop, kept: usize) -> Option<bool> {
+    /// Applies a crash. The first `kept` unsynced entries survive; with a real journal, `stop` and
+    /// the journal's recovery decide instead.
+    pub fn crash(&mut self, stop: Stop, kept: usize) -> Result<(), Unusable> {
         match &mut self.sectors {
             None => self.entries.truncate(self.synced + kept),
-            Some(sectors) => {
-                match sectors.reopen(stop, std::mem::take(&mut self.entries), self.synced) {
-                    Reopened::Entries(entries) => self.entries = entries,
-                    Reopened::Unusable { refused } => return Some(refused),
-                }
-            }
+            Some(sectors) => sectors.reopen(stop, &mut self.entries, self.synced)?,
         }
         self.rebuild();
-        None
+        Ok(())
     }
 
     fn rebuild(&mut self) {
@@ -329,16 +319,12 @@ impl Disk {
                     held.batches.push((*base, *next, bytes.clone()));
                     held.synced_end = *next;
                 }
-                Piece::Header(_)
-                | Piece::Start { .. }
-                | Piece::Seal(_)
-                | Piece::Promise(_)
-                | Piece::Decided(_) => {}
+                _ => {}
             }
         }
     }
 
-    /// What a new process finds.
+    /// Returns the replicas that a starting node recovers from this disk.
     pub fn restore(&self) -> Vec<RestoredReplica> {
         let mut found: BTreeMap<SegmentId, Found> = BTreeMap::new();
         for entry in &self.entries {
@@ -353,15 +339,20 @@ impl Disk {
     }
 }
 
+/// A replica being rebuilt from its journal entries.
 #[derive(Default)]
 struct Found {
     spec: Option<SegmentSpec>,
+    /// The first offset, and the producer table at that offset.
     start: Option<(Offset, TableSnapshot)>,
+    /// The offset after the last record so far.
     end: Offset,
+    /// The producer table at `end`.
     table: ProducerTable,
     seal: Option<SealEntry>,
     promised: Epoch,
     decision: Option<Decision>,
+    /// The total size of the batches.
     bytes: u64,
 }
 
@@ -393,8 +384,7 @@ impl Found {
 
     fn replica(self) -> Option<RestoredReplica> {
         let spec = self.spec?;
-        // Without a sync before the ack, the end found after an unclean stop is not the end that
-        // was acked.
+        // A replica that acks before it syncs may have lost acked records in the crash.
         let tail_known = spec.config.ack == AckMode::Durable || self.decision.is_some();
         let state = RestoredState {
             start: self.start.as_ref().map(|(start, _)| *start),

@@ -1,5 +1,4 @@
-//! What happens to the disks under segd processes: syncs and their ends, errors, and disks that are
-//! lost and replaced.
+//! Schedules the syncs of segd nodes' disks, and applies disk failures. `n` is the node's index.
 
 use super::World;
 use super::disk::Disk;
@@ -10,11 +9,11 @@ use super::sometimes::Sometimes;
 use seam_wire::SegmentId;
 use segd_core::io::Input;
 
-/// However slow a disk is, a sync ends: what lasts longer is a failed disk, and another fault.
+/// The longest that a slow sync takes. A sync that never ends is a different fault.
 const SYNC_AT_MOST_US: u64 = 1_500_000;
 
 impl World {
-    /// An empty disk takes the place of the one that was there. Its process is down.
+    /// Replaces the disk of a stopped node by an empty one.
     pub(super) fn lose_disk(&mut self, n: u8) {
         self.stats.disks_lost += 1;
         let youngest = self.youngest();
@@ -25,11 +24,12 @@ impl World {
         segd.lost_through = Some(youngest);
     }
 
-    /// The youngest segment that was planned so far.
+    /// Returns the highest segment id that metad has assigned.
     pub(super) fn youngest(&self) -> SegmentId {
         SegmentId(self.metad.meta.next_segment().0.saturating_sub(1))
     }
 
+    /// Creates an empty disk, with a real journal if the plan says so. Does not install it.
     pub(super) fn new_disk(&mut self, n: u8) -> Disk {
         self.disks_made += 1;
         let lane = 1_000 + 256 * self.disks_made + u64::from(n);
@@ -41,8 +41,7 @@ impl World {
         Disk::new(sectors)
     }
 
-    /// The journal failed, for this life of the process. Somebody starts it anew, and the disk is
-    /// as good as ever.
+    /// Tells the node that its journal has failed, and schedules a restart, which repairs it.
     pub(super) fn journal_fails(&mut self, n: u8) {
         if !self.segd(n).journal_failed && !self.segd(n).disk_failed {
             self.segd(n).journal_failed = true;
@@ -54,7 +53,7 @@ impl World {
         }
     }
 
-    /// A sync failed. The process lives on and says so; its disk acks nothing any more.
+    /// Makes a running node's disk fail for good. The node is told and keeps running.
     pub(super) fn fail_disk(&mut self, n: u8) {
         if self.runs(Proc::Segd(n)) && !self.segd(n).disk_failed {
             self.segd(n).disk_failed = true;
@@ -62,12 +61,14 @@ impl World {
         }
     }
 
+    /// Tells the node which writes have completed since the last call, if any.
     pub(super) fn tell_completed(&mut self, n: u8) {
         if let Some(token) = self.segd(n).disk.completed() {
             self.segd_input(n, Input::Persisted { token });
         }
     }
 
+    /// Starts a sync and schedules its completion or its failure.
     pub(super) fn start_sync(&mut self, n: u8) {
         let plan = self.plan.disk.clone();
         let dice = self.dice(Proc::Segd(n));
@@ -76,7 +77,7 @@ impl World {
             latency += dice.between(0, plan.slow_us);
         }
         let segd = self.segd(n);
-        let (begun, slow) = (segd.disk.begin_sync(), segd.slow);
+        let (begun, slow) = (segd.disk.begin_sync(), segd.slow.unwrap_or(1));
         let Ok(entries) = begun else {
             return self.at(self.now + 1, Proc::Segd(n), What::JournalFailed);
         };

@@ -1,9 +1,7 @@
-//! Losses beyond what a quorum survives, and an operator who accepts them (ADR 13): disks of an
-//! open segment are lost until no answer can decide its end, or nodes are away for longer than his
-//! patience. What he gave up may be gone; nothing else may.
+//! Data loss beyond what a quorum survives, and a simulated operator who accepts it (ADR 13).
 //!
-//! Segments that were sealed are spared: nothing repairs them yet, so a loss there would stop a
-//! reader for good.
+//! Only the records that the operator gave up may be missing afterwards. Sealed segments are
+//! spared: Seamlog cannot repair them yet, so losing one would block readers forever.
 
 use super::World;
 use super::event::{Act, Ask, Proc};
@@ -21,28 +19,20 @@ use seam_wire::{NodeId, RangeId, SegmentId};
 use segd_core::primary::Phase;
 
 const MS: u64 = 1_000;
-/// How often the operator looks.
+/// The interval at which the operator checks for stuck ranges.
 const ROUND_US: u64 = 50 * MS;
-/// Once all is healed he waits so long at least: living nodes that are still taken for dead come
-/// back in time.
+/// The operator's minimum wait after the faults have ended, so that live nodes can rejoin first.
 const HEALED_PATIENCE_US: u64 = 3_000 * MS;
 
-/// Some seeds have an operator, and most of those a ruin for him. No other disk is lost there: the
-/// two together might take a sealed segment.
+/// May add an operator to the plan, usually with a `Fault::Ruin`. Removes all other disk losses
+/// then, because together they could destroy a sealed segment.
 pub fn draw(plan: &mut Plan, rng: &mut Rng) {
     if plan.topic.ack != AckMode::Durable || !rng.percent(8) {
         return;
     }
     plan.operator_us = Some(rng.pick(&[50 * MS, 300 * MS, 1_500 * MS]));
-    plan.faults.retain(|(_, fault)| {
-        !matches!(
-            fault,
-            Fault::LoseDisk { .. }
-                | Fault::FailDisk { .. }
-                | Fault::Rot { .. }
-                | Fault::Misdirect { .. }
-        )
-    });
+    plan.faults
+        .retain(|(_, fault)| fault.destroyed_disk().is_none());
     if rng.percent(80) {
         for _ in 0..rng.between(1, 2) {
             let range = u32::try_from(rng.below(u64::from(plan.topic.ranges))).expect("small");
@@ -58,7 +48,8 @@ pub fn draw(plan: &mut Plan, rng: &mut Rng) {
 }
 
 impl World {
-    /// Takes A disks of the range's head, if nothing but the head is lost with them.
+    /// Destroys an ack quorum of the head's disks in the range with index `range`. Does nothing if
+    /// the head is not being written, or if another segment would be lost.
     pub(super) fn ruin(&mut self, range: u32, down_us: u64) {
         let Some(victims) = self.victims(range) else {
             return;
@@ -72,9 +63,10 @@ impl World {
     }
 
     fn victims(&mut self, range: u32) -> Option<Vec<NodeId>> {
-        let id = self.range_id(range)?;
+        let id = *self.all_ranges().get(range as usize)?;
         let view = self.metad.meta.segment(self.metad.meta.range(id)?.head?)?;
-        // Else it may be decided already, and metad only hear of it later: then it is a sealed one.
+        // A head that is no longer open may be decided already, and must be spared like a sealed
+        // one.
         let is_open = self
             .primary_of(&view)
             .is_some_and(|primary| primary.phase() == Phase::Open);
@@ -93,8 +85,7 @@ impl World {
         is_spared.then_some(victims)
     }
 
-    /// Whether all of a sealed segment is on some disk that is not among these. Another range's
-    /// head must not be touched.
+    /// Returns whether a sealed segment is complete on another disk, or an open one is untouched.
     fn survives(&self, id: SegmentId, victims: &[NodeId]) -> bool {
         let view = self.metad.meta.segment(id).expect("the chain exists");
         let mut others = view
@@ -103,15 +94,16 @@ impl World {
             .iter()
             .filter(|node| !victims.contains(node));
         match view.state {
-            SegmentState::Sealed { start, end, .. } => others.any(|node| {
-                start == end || self.segds[usize::from(index_of(*node))].disk.synced_end(id) >= end
-            }),
+            SegmentState::Sealed { start, end, .. } => {
+                others.any(|node| start == end || self.segd_of(*node).disk.synced_end(id) >= end)
+            }
             SegmentState::Trimmed { .. } => true,
             _ => others.count() == view.spec.replicas.len(),
         }
     }
 
-    /// He looks at every range, and gives up what one has waited for as long as his patience.
+    /// Accepts the loss in each range that has been stuck long enough, and schedules the next
+    /// check.
     pub(super) fn operate(&mut self) {
         let Some(mut patience_us) = self.plan.operator_us else {
             return;
@@ -147,38 +139,25 @@ impl World {
         }
     }
 
-    fn all_ranges(&self) -> Vec<RangeId> {
-        self.metad
-            .meta
-            .topic_named(super::client::TOPIC)
-            .map(|topic| topic.ranges)
-            .unwrap_or_default()
+    /// Returns the topic's ranges in index order. Empty until the topic exists.
+    pub(super) fn all_ranges(&self) -> Vec<RangeId> {
+        let topic = self.metad.meta.topic_named(super::client::TOPIC);
+        topic.map(|topic| topic.ranges).unwrap_or_default()
     }
 
-    fn range_id(&self, index: u32) -> Option<RangeId> {
-        self.all_ranges().get(index as usize).copied()
-    }
-
-    /// metad's word on a segment that an operator gave up.
+    /// Tells the oracle if `view` shows a segment that was sealed with an accepted loss.
     pub(super) fn see_loss(&mut self, view: &SegmentView) {
         if let (true, SegmentState::Sealed { end, next, .. }) = (view.lost(), &view.state) {
-            let range = self
-                .metad
-                .meta
-                .range(view.spec.range)
-                .expect("ranges stay")
-                .index;
+            let range = self.metad.meta.range(view.spec.range);
+            let index = range.expect("ranges are never deleted").index;
             let decision = Decision {
                 end: *end,
                 next: *next,
             };
-            let Some(overruled) = self.oracle.given_up(range, view.spec.id, decision) else {
-                return;
-            };
-            self.stats.reached.hit(Sometimes::LossAccepted);
-            self.stats
-                .reached
-                .hit_if(Sometimes::LossOverrules, overruled);
+            if let Some(overruled) = self.oracle.given_up(index, view.spec.id, decision) {
+                self.reached(Sometimes::LossAccepted, true);
+                self.reached(Sometimes::LossOverrules, overruled);
+            }
         }
     }
 }

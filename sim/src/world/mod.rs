@@ -1,14 +1,19 @@
-//! The world simulator: the real cores of metad, segd, router and client on one heap of events
-//! under a virtual clock.
+//! Simulates a whole cluster: the real cores of metad, segd, router and client, driven by one event
+//! queue and a virtual clock.
 //!
-//! It carries effects and draws fates (delays, losses, crashes); it holds no roll, quorum or
-//! recovery code of its own. The `oracle`s look from outside, at what was acked, shown, decided and
-//! kept on disks. A broken rule panics; the campaign catches that and names the seed.
+//! The world carries out the cores' effects and draws delays, losses and crashes. It contains no
+//! protocol logic. The `oracle` checks from outside what clients saw and what disks hold. A
+//! violation panics, and the campaign reports the seed.
+//!
+//! In these modules `n` is the index of a process among those of its kind, from 0. Times are
+//! microseconds since the start of the run.
 
 mod client;
 mod consumer;
+mod cores;
 mod disk;
 mod disks;
+mod draw_faults;
 pub mod event;
 pub mod fault;
 mod faults;
@@ -16,6 +21,7 @@ mod links;
 mod losses;
 mod metad;
 mod net;
+mod observe;
 mod oracle;
 pub mod plan;
 mod procs;
@@ -35,27 +41,31 @@ use client::Producer;
 use consumer::Consumer;
 use event::{Act, Event, Heap, Proc, What};
 use metad::Metad;
-use net::Net;
+use net::{Frame, Net, PipeId};
 use oracle::Oracle;
-use plan::{Drift, Plan};
+use plan::Plan;
 use procs::ProcState;
 use rng::{Rng, lane};
 use router::Router;
-use seam_wire::Tick;
+use seam_wire::{RangeId, SegmentId};
 use segd::Segd;
 use stats::Stats;
+use std::collections::BTreeMap;
 use trace::{Trace, TraceMode, trace};
 
-/// Events after which a run is taken for a storm that never ends.
+/// A run that takes this number of events fails as a livelock.
 const MAX_EVENTS: u64 = 3_000_000;
-/// A full sweep of all invariants every so many events.
+/// The number of events between two checks of every node's invariants.
 const SWEEP_EVERY: u64 = 64;
 
+/// One simulated cluster with its clients.
 pub struct World {
+    /// The true simulated time, in microseconds.
     now: u64,
     plan: Plan,
     heap: Heap,
     net: Net,
+    /// The run state of every process, indexed by `Sizes::index`.
     procs: Vec<ProcState>,
     segds: Vec<Segd>,
     metad: Metad,
@@ -65,38 +75,39 @@ pub struct World {
     oracle: Oracle,
     stats: Stats,
     trace: Trace,
+    /// Draws the times of manual rolls and the victims of `Fault::Ruin`.
     rng: Rng,
-    /// Of metad's log: commits, lags, elections.
+    /// Draws metad's commit delays, follower lags and elections.
     log_rng: Rng,
-    /// Of each process, for what it does and what befalls it: one that is taken out leaves the
-    /// others' luck alone.
+    /// One generator per process, so that removing a process does not change the others' draws.
     dice: Vec<Rng>,
+    /// The id of the next request to metad.
     next_call: u64,
+    /// The number of disks created so far. It gives each new disk its own random numbers.
     disks_made: u64,
-    /// All segd nodes lose power now.
+    /// Set during a power loss, so that each crash also loses the page cache.
     power_is_off: bool,
-    outbox: Vec<segd_core::io::Effect>,
-    settle: settle::Settle,
-    /// The segment at which an operator sees a range stuck, and since when.
-    stuck_since: std::collections::BTreeMap<seam_wire::RangeId, (seam_wire::SegmentId, u64)>,
-    /// Faults that wait for their moment, by their place in the plan.
+    stage: settle::Stage,
+    /// For each stuck range, its head and the time at which the operator first saw it stuck.
+    stuck_since: BTreeMap<RangeId, (SegmentId, u64)>,
+    /// The indexes in `plan.faults` of the `Fault::At` faults that wait for their trigger.
     armed: Vec<usize>,
-    over: bool,
 }
 
-/// What a run that broke nothing leaves.
+/// The result of a run without a violation.
 #[derive(Clone, Debug)]
 pub struct Outcome {
     pub stats: Stats,
-    /// Of the trace; the same seed gives the same, in any process. 0 without a trace.
+    /// The hash of the trace, or 0 if tracing was off.
     pub trace_hash: u64,
-    /// The moment of each ack, and microseconds since its record was sent by the application.
+    /// For each acked record, (time of the ack, time since it was sent), in microseconds.
     pub ack_latencies: Vec<(u64, u64)>,
-    /// The same of each delivery at the first consumer.
+    /// The same for each record's first delivery to the first consumer.
     pub delivery_latencies: Vec<(u64, u64)>,
 }
 
 impl World {
+    /// Starts all processes and schedules the plan's faults.
     pub fn new(plan: Plan, mode: TraceMode) -> World {
         segd_core::traps::begin_run();
         let sizes = plan.sizes;
@@ -105,7 +116,7 @@ impl World {
             heap: Heap::default(),
             net: Net::new(plan.net.clone(), sizes, plan.seed),
             procs: (0..sizes.all()).map(|_| ProcState::default()).collect(),
-            segds: (0..sizes.segds).map(Segd::new).collect(),
+            segds: (0..sizes.segds).map(|_| Segd::default()).collect(),
             metad: Metad::new(sizes.metads, plan.timing, plan.candidates),
             routers: (0..sizes.routers).map(|_| Router::default()).collect(),
             producers: (0..sizes.producers)
@@ -119,19 +130,13 @@ impl World {
             trace: Trace::new(mode),
             rng: Rng::new(plan.seed, 4),
             log_rng: Rng::new(plan.seed, 5),
-            dice: sizes
-                .procs()
-                .into_iter()
-                .map(|who| Rng::new(plan.seed, lane(who)))
-                .collect(),
+            dice: Vec::from_iter(sizes.procs().map(|who| Rng::new(plan.seed, lane(who)))),
             next_call: 0,
             disks_made: 0,
             power_is_off: false,
-            outbox: Vec::new(),
-            settle: settle::Settle::default(),
+            stage: settle::Stage::Faults,
             stuck_since: Default::default(),
             armed: Vec::new(),
-            over: false,
             plan,
         };
         world.begin();
@@ -160,24 +165,21 @@ impl World {
         }
     }
 
-    /// Runs to the end.
+    /// Runs until the cluster has settled and the final checks have passed.
     ///
     /// # Panics
-    /// At the first broken rule.
+    /// At the first violation.
     pub fn run(mut self) -> Outcome {
-        while !self.over {
-            let Some((at, _, event)) = self.heap.pop() else {
-                panic!(
-                    "liveness: nothing is scheduled any more: {}",
-                    self.what_is_missing()
-                );
+        while self.stage != settle::Stage::Finished {
+            let Some((at, event)) = self.heap.pop() else {
+                panic!("liveness: no event is left: {}", self.what_is_missing());
             };
-            assert!(at >= self.now, "time goes on");
+            assert!(at >= self.now, "an event was scheduled in the past");
             self.now = at;
             self.stats.events += 1;
             assert!(
                 self.stats.events < MAX_EVENTS,
-                "liveness: a storm of events, now {event:?}: {}",
+                "liveness: too many events, now {event:?}: {}",
                 self.what_is_missing()
             );
             self.take(event);
@@ -187,16 +189,11 @@ impl World {
         }
         self.stats.simulated_us = self.now;
         self.finish_stats();
-        let (ack_latencies, delivery_latencies) = self.oracle.take_latencies();
         Outcome {
             stats: self.stats,
-            trace_hash: if self.trace.on() {
-                self.trace.hash()
-            } else {
-                0
-            },
-            ack_latencies,
-            delivery_latencies,
+            trace_hash: self.trace.hash(),
+            ack_latencies: self.oracle.records.ack_latencies,
+            delivery_latencies: self.oracle.records.delivery_latencies,
         }
     }
 
@@ -216,17 +213,74 @@ impl World {
                     return;
                 }
                 self.dispatch(to, what);
+                if let Proc::Router(n) = to {
+                    self.rewake_router(n);
+                }
             }
         }
     }
 
     fn dispatch(&mut self, to: Proc, what: What) {
-        match to {
-            Proc::Metad(n) => self.at_metad(n, what),
-            Proc::Segd(n) => self.at_segd(n, what),
-            Proc::Router(n) => self.at_router(n, what),
-            Proc::Client(n) if n < self.plan.sizes.producers => self.at_producer(n, what),
-            Proc::Client(n) => self.at_consumer(n - self.plan.sizes.producers, what),
+        match (what, to) {
+            (What::Frame(sent), _) => match (sent.pipe, self.arrived(to, sent)) {
+                (pipe, Some(Frame::Fin)) => self.on_pipe_end(to, pipe, false),
+                (pipe, Some(frame)) => self.on_frame(to, pipe, frame),
+                (_, None) => {}
+            },
+            (What::Broken { pipe }, _) => self.on_pipe_end(to, pipe, true),
+            (What::Wake, _) => self.on_timer(to),
+            (What::Watch, _) => self.open_watch(to),
+            (What::Ask(caller, ask), Proc::Metad(n)) => self.metad_request(n, caller, *ask),
+            (What::Answer(call, answer), Proc::Client(n)) => self.admin_answer(n, call, answer),
+            (What::Load, Proc::Client(n)) => match self.as_consumer(n) {
+                Some(n) => self.consumer_input(n, client_core::tail::TailInput::Start),
+                None => self.load(n),
+            },
+            (what, Proc::Segd(n)) => self.at_segd(n, what),
+            (what, _) => unreachable!("{to:?} received {what:?}"),
+        }
+    }
+
+    /// Converts a client's index to a consumer's index. Returns `None` for a producer.
+    fn as_consumer(&self, client: u8) -> Option<u8> {
+        client.checked_sub(self.plan.sizes.producers)
+    }
+
+    fn on_timer(&mut self, who: Proc) {
+        self.state_mut(who).wake_at = None;
+        match who {
+            Proc::Metad(n) => self.metad_timer(n),
+            Proc::Segd(n) => self.segd_timer(n),
+            Proc::Router(n) => self.router_timer(n),
+            Proc::Client(n) => match self.as_consumer(n) {
+                Some(n) => self.consumer_input(n, client_core::tail::TailInput::Tick),
+                None => self.producer_input(n, client_core::producer::Input::Tick),
+            },
+        }
+    }
+
+    fn on_frame(&mut self, who: Proc, pipe: PipeId, frame: Frame) {
+        match (who, frame) {
+            (Proc::Metad(n), Frame::Watch { after }) => self.serve_watch(n, pipe, after),
+            (Proc::Segd(n), frame) => self.segd_frame(n, pipe, frame),
+            (Proc::Router(n), frame) => self.router_frame(n, pipe, frame),
+            (Proc::Client(n), Frame::FromRouter(msg, payload)) => match self.as_consumer(n) {
+                Some(n) => self.consumer_frame(n, pipe, msg, payload),
+                None => self.producer_frame(n, pipe, msg),
+            },
+            (_, frame) => unreachable!("{who:?} received {frame:?}"),
+        }
+    }
+
+    fn on_pipe_end(&mut self, who: Proc, pipe: PipeId, broke: bool) {
+        match who {
+            Proc::Metad(n) => self.metad_pipe_gone(n, pipe),
+            Proc::Segd(n) => self.segd_pipe_gone(n, pipe),
+            Proc::Router(n) => self.router_pipe_gone(n, pipe, broke),
+            Proc::Client(n) => match self.as_consumer(n) {
+                Some(n) => self.consumer_pipe_gone(n, pipe),
+                None => self.producer_pipe_gone(n, pipe),
+            },
         }
     }
 
@@ -259,7 +313,7 @@ impl World {
                 }
             }
             Act::Stop { node, down_us } => self.crash(Proc::Segd(node), down_us),
-            Act::SlowDiskEnds { node } => self.segds[usize::from(node)].slow = 1,
+            Act::SlowDiskEnds { node } => self.segd(node).slow = None,
             Act::MetadNormal => self.metad.slow_by_us = 0,
             Act::Operate => self.operate(),
             Act::AskRoll => self.ask_roll(),
@@ -269,10 +323,8 @@ impl World {
     }
 
     fn sweep(&mut self) {
-        for segd in &self.segds {
-            if let Some(node) = &segd.node {
-                node.assert_invariants();
-            }
+        for node in self.segds.iter().filter_map(|segd| segd.node.as_ref()) {
+            node.assert_invariants();
         }
     }
 
@@ -281,8 +333,7 @@ impl World {
         &mut self.dice[index]
     }
 
-    // -- scheduling
-
+    /// Schedules an event for the current incarnation of process `to`.
     fn at(&mut self, at: u64, to: Proc, what: What) {
         let life = self.state(to).life;
         self.heap.push(at, Event::At { to, life, what });
@@ -294,34 +345,5 @@ impl World {
 
     fn act_at(&mut self, at: u64, act: Act) {
         self.heap.push(at, Event::Do(act));
-    }
-
-    /// A process's own monotonic clock: it starts at 0 with the process.
-    fn clock(&self, who: Proc) -> Tick {
-        Tick(self.drift(who).local_us(self.now - self.state(who).started))
-    }
-
-    fn drift(&self, who: Proc) -> Drift {
-        self.plan
-            .drift
-            .get(self.plan.sizes.index(who))
-            .copied()
-            .unwrap_or_default()
-    }
-
-    /// Sees to it that the process is woken at its core's next deadline.
-    fn wake_at(&mut self, who: Proc, deadline: Option<Tick>) {
-        let Some(deadline) = deadline else { return };
-        let now = self.now;
-        let after = self.drift(who).true_us(deadline.0);
-        let state = self.state_mut(who);
-        let at = state.started.saturating_add(after).max(now + 1);
-        if state
-            .wake_at
-            .is_none_or(|earlier| at < earlier || earlier <= now)
-        {
-            state.wake_at = Some(at);
-            self.at(at, who, What::Wake);
-        }
     }
 }

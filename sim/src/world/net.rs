@@ -1,10 +1,8 @@
-//! The network: how long things take, what is cut off, and ordered pipes that can break. Decides
-//! nothing about content.
+//! The state of the simulated network: delays, cuts, pipes and links. Times are in microseconds.
 //!
-//! Two kinds of traffic. A *pipe* is an ordered stream between two processes (append, tail, produce
-//! and watch streams): all arrives in order until it breaks. *Peer messages* between segd nodes
-//! travel on links that break and are made again, in order per segment or in any order, as the plan
-//! says.
+//! A *pipe* is a stream between two processes that delivers every frame in order until it breaks. A
+//! *link* carries messages from one segd node to another. Depending on the plan, a link keeps their
+//! order per segment, or reorders, loses and duplicates them.
 
 use super::event::Proc;
 use super::plan::{NetPlan, Sizes};
@@ -15,53 +13,70 @@ use seam_wire::meta::MetaUpdate;
 use seam_wire::msg::{FromRouter, FromSegd, ToRouter, ToSegd};
 use std::collections::BTreeMap;
 
-/// A pipe; never reused in a run.
+/// Identifies a pipe. Ids are never reused in a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PipeId(pub u64);
 
+/// One message on a pipe. `Bytes` is the payload: record batches, or empty.
 #[derive(Clone, Debug)]
 pub enum Frame {
     ToRouter(ToRouter, Bytes),
     FromRouter(FromRouter, Bytes),
     ToSegd(SegmentId, ToSegd, Bytes),
     FromSegd(FromSegd, Bytes),
+    /// Asks a metad member for all metadata changes after version `after`.
     Watch {
         after: u64,
     },
     Update(MetaUpdate),
-    /// Nothing comes any more from this side.
+    /// The sender closes the pipe.
     Fin,
 }
 
 pub struct Pipe {
-    /// Who opened it, and who was dialed; with their lives.
+    /// The process that opened the pipe, then the one that it dialed, each with its incarnation.
     pub ends: [(Proc, u32); 2],
-    /// When the last frame of each direction arrives.
-    last: [u64; 2],
-    /// Frames sent, and frames taken, in each direction: a stream gives them in order, whatever
-    /// became of single ones.
-    sent: [u64; 2],
-    taken: [u64; 2],
-    /// Frames by number that wait for a cut to heal, or for those before them.
-    stalled: [BTreeMap<u64, Frame>; 2],
+    /// The traffic sent by each of `ends`.
+    pub flows: [Flow; 2],
+}
+
+/// One direction of a pipe.
+#[derive(Default)]
+pub struct Flow {
+    /// The latest arrival time scheduled so far.
+    pub last_arrival: u64,
+    /// The number of frames sent.
+    pub sent: u64,
+    /// The number of frames handed to the receiver.
+    pub received: u64,
+    /// The frames that wait for a cut to end or for an earlier frame, by number.
+    pub stalled: BTreeMap<u64, SentFrame>,
+}
+
+impl Flow {
+    /// Holds a frame back in `stalled`.
+    pub fn stall(&mut self, sent: SentFrame) {
+        self.stalled.insert(sent.number, sent);
+    }
 }
 
 impl Pipe {
-    pub fn side(&self, who: Proc) -> usize {
+    fn side(&self, who: Proc) -> usize {
         usize::from(self.ends[0].0 != who)
     }
 
+    /// Returns the process at the other end from `who`, with its incarnation.
     pub fn peer(&self, who: Proc) -> (Proc, u32) {
         self.ends[1 - self.side(who)]
     }
 }
 
-/// A frame on its way.
-pub struct Sending {
-    pub at: u64,
-    pub to: Proc,
-    /// The life of `to` that the pipe leads to.
-    pub life: u32,
+/// A frame in transit.
+#[derive(Clone, Debug)]
+pub struct SentFrame {
+    pub pipe: PipeId,
+    pub from: Proc,
+    /// The frame's position in its direction of the pipe, from 0.
     pub number: u64,
     pub frame: Frame,
 }
@@ -70,45 +85,46 @@ pub struct Sending {
 #[derive(Clone, Copy, Default)]
 pub struct Link {
     pub up: bool,
-    /// Rises at each break: what was under way is lost.
+    /// The number of times that the link has broken. Messages from an earlier epoch are dropped.
     pub epoch: u32,
 }
 
 pub struct Net {
     pub plan: NetPlan,
     sizes: Sizes,
-    /// Of each directed pair: a message more on one leaves the others' luck alone.
+    /// A generator for each (sender, receiver) pair, so that traffic on one does not affect
+    /// another.
     dice: Vec<Rng>,
+    /// The fixed part of each pair's delay.
     base: Vec<u64>,
-    /// How many cuts lie on each directed pair.
+    /// The number of active cuts on each pair.
     cuts: Vec<u8>,
     pub pipes: BTreeMap<PipeId, Pipe>,
     next_pipe: u64,
+    /// The link of each (sender, receiver) pair of nodes.
     pub links: Vec<Link>,
+    /// The latest arrival time for each (sending node, receiving node, segment), to keep order.
     last_peer: BTreeMap<(u8, u8, SegmentId), u64>,
 }
 
-/// What becomes of a peer message.
+/// The outcome of sending a message on a link.
 pub enum Sent {
-    /// There is no link.
+    /// The link is down, so the message is dropped.
     Nowhere,
+    /// The message is lost at random, and the link stays up.
     Lost,
-    /// It arrives then, and perhaps once more.
-    Arrives {
-        at: u64,
-        again: Option<u64>,
-    },
-    /// The link broke under it.
+    /// The message arrives at time `at`. A duplicate arrives at `again`, if that is set.
+    Arrives { at: u64, again: Option<u64> },
+    /// The message is lost, and the caller must break the link.
     Broke,
 }
 
 impl Net {
     pub fn new(plan: NetPlan, sizes: Sizes, seed: u64) -> Self {
         let n = sizes.all();
-        let procs = sizes.procs();
-        let pairs = procs
-            .iter()
-            .flat_map(|from| procs.iter().map(move |to| (*from, *to)));
+        let pairs = sizes
+            .procs()
+            .flat_map(|from| sizes.procs().map(move |to| (from, to)));
         let mut dice: Vec<Rng> = pairs
             .map(|(from, to)| Rng::new(seed, lane_between(from, to)))
             .collect();
@@ -133,6 +149,7 @@ impl Net {
         self.sizes.index(from) * self.sizes.all() + self.sizes.index(to)
     }
 
+    /// Draws the one-way delay of one message.
     pub fn delay(&mut self, from: Proc, to: Proc) -> u64 {
         let pair = self.pair(from, to);
         let (base, dice) = (self.base[pair], &mut self.dice[pair]);
@@ -145,6 +162,7 @@ impl Net {
         (base + jitter + slow).max(1)
     }
 
+    /// Blocks traffic in one direction. Cuts can overlap, and each needs its own `uncut`.
     pub fn cut(&mut self, from: Proc, to: Proc) {
         let pair = self.pair(from, to);
         self.cuts[pair] += 1;
@@ -159,6 +177,7 @@ impl Net {
         self.cuts[self.pair(from, to)] > 0
     }
 
+    /// Ends all cuts, and stops random losses, duplicates, breaks and delay spikes.
     pub fn heal(&mut self) {
         self.cuts.fill(0);
         self.plan.loss_ppm = 0;
@@ -167,138 +186,33 @@ impl Net {
         self.plan.slow_ppm = 0;
     }
 
-    // -- pipes
-
-    pub fn open(&mut self, from: (Proc, u32), to: (Proc, u32)) -> PipeId {
-        let id = PipeId(self.next_pipe);
+    /// Creates a pipe between `ends`, which are as in [`Pipe::ends`].
+    pub fn open(&mut self, ends: [(Proc, u32); 2]) -> PipeId {
+        let (id, flows) = (PipeId(self.next_pipe), Default::default());
         self.next_pipe += 1;
-        self.pipes.insert(
-            id,
-            Pipe {
-                ends: [from, to],
-                last: [0; 2],
-                sent: [0; 2],
-                taken: [0; 2],
-                stalled: Default::default(),
-            },
-        );
+        self.pipes.insert(id, Pipe { ends, flows });
         id
     }
 
-    /// Numbers the frame. When it arrives, and where; `None` if it waits for a cut to heal, or the
-    /// pipe is broken.
-    pub fn send(&mut self, now: u64, pipe: PipeId, from: Proc, frame: Frame) -> Option<Sending> {
-        let side = self.pipes.get(&pipe)?.side(from);
-        let found = self.pipes.get_mut(&pipe).expect("looked up above");
-        let number = found.sent[side];
-        found.sent[side] += 1;
-        if found.stalled[side].is_empty() {
-            return self.forward(now, pipe, from, number, frame);
-        }
-        self.stall(pipe, from, number, frame);
-        None
-    }
-
-    /// As `send`, for a frame that has its number.
-    pub fn forward(
-        &mut self,
-        now: u64,
-        pipe: PipeId,
-        from: Proc,
-        number: u64,
-        frame: Frame,
-    ) -> Option<Sending> {
-        let ends = self.pipes.get(&pipe)?;
-        let side = ends.side(from);
-        let (to, life) = ends.ends[1 - side];
-        if self.is_cut(from, to) {
-            self.stall(pipe, from, number, frame);
-            return None;
-        }
-        let at = now + self.delay(from, to);
-        let pipe = self.pipes.get_mut(&pipe).expect("looked up above");
-        // In order, and never two at one instant.
-        let at = at.max(pipe.last[side] + 1);
-        pipe.last[side] = at;
-        Some(Sending {
-            at,
-            to,
-            life,
-            number,
-            frame,
-        })
-    }
-
-    pub fn stall(&mut self, pipe: PipeId, from: Proc, number: u64, frame: Frame) {
-        if let Some(pipe) = self.pipes.get_mut(&pipe) {
-            let side = pipe.side(from);
-            pipe.stalled[side].insert(number, frame);
-        }
-    }
-
-    /// Takes a frame that arrived, if it is the next of its direction; says too whether the one
-    /// after it waits here.
-    pub fn take(&mut self, pipe: PipeId, from: Proc, number: u64) -> Option<bool> {
+    /// Returns the direction of `pipe` in which `from` sends, or `None` if the pipe has ended.
+    pub fn flow(&mut self, pipe: PipeId, from: Proc) -> Option<&mut Flow> {
         let pipe = self.pipes.get_mut(&pipe)?;
-        let side = pipe.side(from);
-        if pipe.taken[side] != number {
-            return None;
-        }
-        pipe.taken[side] += 1;
-        Some(pipe.stalled[side].contains_key(&(number + 1)))
+        Some(&mut pipe.flows[pipe.side(from)])
     }
 
-    /// Frames that waited on pipes whose way is free again, in order.
-    pub fn take_stalled(&mut self) -> Vec<(PipeId, Proc, u64, Frame)> {
-        let mut free = Vec::new();
-        let ids: Vec<PipeId> = self.pipes.keys().copied().collect();
-        for id in ids {
-            for side in 0..2 {
-                let (from, to) = (
-                    self.pipes[&id].ends[side].0,
-                    self.pipes[&id].ends[1 - side].0,
-                );
-                if self.is_cut(from, to) {
-                    continue;
-                }
-                let pipe = self.pipes.get_mut(&id).expect("just listed");
-                let stalled = std::mem::take(&mut pipe.stalled[side]);
-                free.extend(
-                    stalled
-                        .into_iter()
-                        .map(|(number, frame)| (id, from, number, frame)),
-                );
-            }
-        }
-        free
-    }
-
+    /// Returns the pipes that have `who` at either end.
     pub fn pipes_of(&self, who: Proc) -> Vec<PipeId> {
-        let ends = |pipe: &Pipe| pipe.ends.iter().any(|(end, _)| *end == who);
-        self.pipes
-            .iter()
-            .filter(|(_, pipe)| ends(pipe))
-            .map(|(id, _)| *id)
-            .collect()
+        let pipes = self.pipes.iter();
+        let own = pipes.filter(|(_, pipe)| pipe.ends.iter().any(|(end, _)| *end == who));
+        own.map(|(id, _)| *id).collect()
     }
 
-    pub fn pipes_between(&self, a: Proc, b: Proc) -> Vec<PipeId> {
-        let joins = |pipe: &Pipe| {
-            (pipe.ends[0].0, pipe.ends[1].0) == (a, b) || (pipe.ends[1].0, pipe.ends[0].0) == (a, b)
-        };
-        self.pipes
-            .iter()
-            .filter(|(_, pipe)| joins(pipe))
-            .map(|(id, _)| *id)
-            .collect()
-    }
-
-    // -- links between segd nodes
-
+    /// Returns the link between the nodes with these indexes.
     pub fn link(&mut self, from: u8, to: u8) -> &mut Link {
         &mut self.links[usize::from(from) * usize::from(self.sizes.segds) + usize::from(to)]
     }
 
+    /// Draws what happens to one message between the nodes with these indexes.
     pub fn send_peer(&mut self, now: u64, from: u8, to: u8, segment: SegmentId) -> Sent {
         if !self.link(from, to).up {
             return Sent::Nowhere;

@@ -1,7 +1,9 @@
-//! What a seed means: sizes, timing, load, and the faults, class by class (swarm: a seed has some
-//! classes and not others, so that each meets the others' absence too). Everything is drawn here;
-//! the run itself draws only delays and fates.
+//! The plan of a run: cluster size, topic, load, delays and faults, all drawn from one seed.
+//!
+//! Each seed enables only some kinds of faults (swarm testing). Fields that end in `_us` are
+//! microseconds, and those that end in `_ppm` are chances per million.
 
+use super::draw_faults;
 use super::event::Proc;
 use super::fault::Fault;
 use super::rng::Rng;
@@ -11,7 +13,7 @@ use seam_wire::topic::{AckMode, Anticipation, Placement, TopicConfig};
 use segd_core::node::NodeSettings;
 use serde::{Deserialize, Serialize};
 
-/// How many processes of each kind. Clients: producers first, then consumers.
+/// The number of processes of each kind.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Sizes {
     pub metads: u8,
@@ -26,13 +28,12 @@ impl Sizes {
         self.producers + self.consumers
     }
 
+    /// Returns the total number of processes.
     pub fn all(&self) -> usize {
-        usize::from(self.metads)
-            + usize::from(self.segds)
-            + usize::from(self.routers)
-            + usize::from(self.clients())
+        usize::from(self.metads + self.segds + self.routers + self.clients())
     }
 
+    /// Returns the position of `who` in [`Sizes::procs`].
     pub fn index(&self, who: Proc) -> usize {
         let metads = usize::from(self.metads);
         let servers = metads + usize::from(self.segds);
@@ -44,35 +45,48 @@ impl Sizes {
         }
     }
 
-    pub fn procs(&self) -> Vec<Proc> {
+    /// Returns all processes except the clients.
+    pub fn servers(&self) -> Vec<Proc> {
+        self.procs().take(self.index(Proc::Client(0))).collect()
+    }
+
+    /// Returns all processes: metad members, nodes, routers, producers, consumers.
+    pub fn procs(&self) -> impl Iterator<Item = Proc> + use<> {
         let metads = (0..self.metads).map(Proc::Metad);
         let segds = (0..self.segds).map(Proc::Segd);
         let routers = (0..self.routers).map(Proc::Router);
         let clients = (0..self.clients()).map(Proc::Client);
-        metads.chain(segds).chain(routers).chain(clients).collect()
+        metads.chain(segds).chain(routers).chain(clients)
     }
 }
 
-/// Times in microseconds, chances in millionths.
+/// The behavior of the network.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct NetPlan {
+    /// Each (sender, receiver) pair gets a fixed one-way delay between this and `base_max_us`.
     pub base_min_us: u64,
     pub base_max_us: u64,
+    /// The most random delay that is added to every message.
     pub jitter_us: u64,
+    /// The chance that a message meets a delay spike.
     pub slow_ppm: u32,
+    /// The most delay that a spike adds.
     pub slow_us: u64,
-    /// Peer messages of one segment keep their order on a link.
+    /// Whether messages between two nodes keep their order per segment.
     pub ordered: bool,
+    /// The chance that a message between nodes is lost. Ignored if `ordered`.
     pub loss_ppm: u32,
+    /// The chance that a message between nodes arrives twice. Ignored if `ordered`.
     pub dup_ppm: u32,
-    /// A peer message breaks its link, and what was under way on it is lost.
+    /// The chance that a message between nodes breaks its link.
     pub break_ppm: u32,
+    /// The longest wait before a node reconnects a broken link.
     pub reconnect_us: u64,
-    /// How long a pipe survives a cut, or a peer that does not answer.
+    /// How long a connection survives a cut or a paused peer.
     pub idle_us: u64,
 }
 
-/// How much too fast a process's clock runs, in millionths; negative: too slow.
+/// The rate error of a process's clock, in parts per million. A positive value runs fast.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct Drift(pub i32);
 
@@ -81,12 +95,12 @@ impl Drift {
         u128::try_from(1_000_000 + i64::from(self.0)).expect("a clock never runs backwards")
     }
 
-    /// What the clock shows after so many true microseconds.
+    /// Converts true elapsed time to the time that this clock shows.
     pub fn local_us(self, true_us: u64) -> u64 {
         u64::try_from(u128::from(true_us) * self.rate() / 1_000_000).expect("a run is short")
     }
 
-    /// The first true moment at which the clock shows at least so many microseconds.
+    /// Returns the first true time at which this clock shows at least `local_us`.
     pub fn true_us(self, local_us: u64) -> u64 {
         let after = (u128::from(local_us) * 1_000_000).div_ceil(self.rate());
         u64::try_from(after).unwrap_or(u64::MAX)
@@ -95,55 +109,72 @@ impl Drift {
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct DiskPlan {
-    /// Under each node a real journal on simulated sectors.
+    /// Whether each node runs the real journal on simulated sectors.
     pub sectors: bool,
+    /// Each sync takes between this and `sync_max_us`.
     pub sync_min_us: u64,
     pub sync_max_us: u64,
+    /// The chance that a sync meets a delay spike.
     pub slow_ppm: u32,
+    /// The most delay that a spike adds.
     pub slow_us: u64,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct MetadPlan {
+    /// Each proposal takes between this and `commit_max_us` to commit.
     pub commit_min_us: u64,
     pub commit_max_us: u64,
+    /// The longest delay until a follower applies a committed command.
     pub follower_lag_us: u64,
+    /// How long metad has no leader after the leader fails.
     pub election_us: u64,
-    /// Versions a member can still send one by one; a watcher that is further behind gets a
-    /// snapshot.
+    /// A watcher that is behind by more than this number of versions gets a snapshot.
     pub retained: usize,
-    /// Several versions may go in one update.
+    /// Whether a member merges several versions into one watch update.
     pub coalesce: bool,
 }
 
+/// What the clients do.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Load {
+    /// The number of batches that each producer sends before the probes.
     pub batches: u32,
-    /// Batches each producer sends after all is healed; every one must be written.
+    /// The number of batches that each producer sends after the faults. All must succeed.
     pub probe_batches: u32,
+    /// The interval between two batches of a producer.
     pub gap_us: u64,
+    /// The most records in a batch.
     pub max_records: u32,
+    /// The size of each record's value.
     pub value_bytes: usize,
+    /// The most unanswered batches per producer.
     pub in_flight: usize,
+    /// How long a producer keeps trying a batch.
     pub deadline_us: u64,
-    /// Rolls asked for by hand.
+    /// The number of rolls that an operator requests, at random times.
     pub rolls_by_hand: u32,
-    /// How long a router tries to place an append.
+    /// How long a router keeps trying an append.
     #[serde(default = "long_patience_us")]
     pub append_patience_us: u64,
-    /// What a reader's stream waits between two reads; 0: it takes all there is at once.
+    /// A node's pause between two chunks of a tail, to simulate slow readers. 0 means no pause.
     pub tail_step_us: u64,
 }
 
+/// Whether seeds draw faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub enum FaultMode {
+    /// No faults.
     None,
+    /// Each seed draws from all kinds of faults.
     All,
 }
 
+/// Everything that determines a run. Saved plans leave out the settings of the cores.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Plan {
+    /// Seeds the random choices during the run, such as each message's delay.
     pub seed: u64,
     pub sizes: Sizes,
     pub topic: TopicConfig,
@@ -151,32 +182,37 @@ pub struct Plan {
     pub net: NetPlan,
     pub disk: DiskPlan,
     pub metad: MetadPlan,
+    /// The timeouts of metad's planner.
     #[serde(skip, default = "fast_timing")]
     pub timing: Timing,
-    /// Candidates of one segment that metad keeps at once.
+    /// The most candidates that metad allows per segment.
     pub candidates: u32,
     #[serde(skip, default = "fast_settings")]
     pub segd: NodeSettings,
+    /// The router's settings for appends.
     #[serde(skip, default = "fast_producer")]
     pub producer: ForwarderSettings,
+    /// The router's settings for tails.
     #[serde(skip, default = "fast_tail")]
     pub tail: RelaySettings,
-    /// When, and what. In order of time.
+    /// Each fault with its start time in microseconds, sorted by time.
     pub faults: Vec<(u64, Fault)>,
-    /// When faults end and everything is made whole.
+    /// The time at which all faults end and stopped processes restart.
     pub heal_at_us: u64,
-    /// How long after that everything must have settled.
+    /// The run fails if it has not finished this long after `heal_at_us`.
     pub settle_us: u64,
-    /// An operator gives up what a range has waited for so long; `None`: nobody does.
+    /// How long a range stays stuck before an operator accepts the loss. `None`: there is no
+    /// operator.
     #[serde(default)]
     pub operator_us: Option<u64>,
-    /// By process, as `Sizes::index` numbers them; empty: all clocks are right.
+    /// The drift of each process, indexed by [`Sizes::index`]. Empty if all clocks are exact.
     pub drift: Vec<Drift>,
 }
 
 const MS: u64 = 1_000;
 
 impl Plan {
+    /// Derives the plan of `seed`.
     pub fn draw(seed: u64, mode: FaultMode) -> Plan {
         let mut rng = Rng::new(seed, 1);
         let sizes = Sizes {
@@ -222,25 +258,17 @@ impl Plan {
         };
         draw_retention(&mut plan.topic, &mut Rng::new(seed, 3));
         plan.load.tail_step_us = Rng::new(seed, 9).pick(&[0, 0, 0, MS, 20 * MS, 100 * MS]);
-        let patience = Rng::new(seed, 14).pick(&[
-            long_patience_us(),
-            long_patience_us(),
-            long_patience_us(),
-            300 * MS,
-        ]);
-        plan.load.append_patience_us = patience;
-        match mode {
-            FaultMode::None => {}
-            FaultMode::All => {
-                super::faults::draw(&mut plan, &mut Rng::new(seed, 2));
-                super::faults::draw_drift(&mut plan, &mut Rng::new(seed, 6));
-                super::faults::draw_damage(&mut plan, &mut Rng::new(seed, 7));
-                super::faults::draw_moments(&mut plan, &mut Rng::new(seed, 10));
-                super::faults::draw_ways(&mut plan, &mut Rng::new(seed, 12));
-                plan.faults.sort_by_key(|(at, _)| *at);
-                super::faults::draw_replicated(&mut plan, &mut Rng::new(seed, 13));
-                super::losses::draw(&mut plan, &mut Rng::new(seed, 15));
-            }
+        let long = long_patience_us();
+        plan.load.append_patience_us = Rng::new(seed, 14).pick(&[long, long, long, 300 * MS]);
+        if mode == FaultMode::All {
+            draw_faults::draw(&mut plan, &mut Rng::new(seed, 2));
+            draw_faults::draw_drift(&mut plan, &mut Rng::new(seed, 6));
+            draw_faults::draw_damage(&mut plan, &mut Rng::new(seed, 7));
+            draw_faults::draw_moments(&mut plan, &mut Rng::new(seed, 10));
+            draw_faults::draw_ways(&mut plan, &mut Rng::new(seed, 12));
+            plan.faults.sort_by_key(|(at, _)| *at);
+            draw_faults::draw_replicated(&mut plan, &mut Rng::new(seed, 13));
+            super::losses::draw(&mut plan, &mut Rng::new(seed, 15));
         }
         plan
     }
@@ -272,8 +300,7 @@ fn draw_load(rng: &mut Rng) -> Load {
 fn draw_topic(rng: &mut Rng, load: &Load, mode: FaultMode) -> TopicConfig {
     let (replicas, ack_quorum) = match mode {
         FaultMode::None => rng.pick(&[(3, 2), (3, 2), (3, 2), (3, 3), (2, 2), (4, 3), (1, 1)]),
-        // Where R - A + 1 < A a recovery may leave fewer than A copies, which only a repair could
-        // mend: no disk is lost there.
+        // `draw_damage` destroys no disk where the recovery quorum is smaller than the ack quorum.
         FaultMode::All => rng.pick(&[
             (3, 2),
             (3, 2),
@@ -313,12 +340,12 @@ fn draw_topic(rng: &mut Rng, load: &Load, mode: FaultMode) -> TopicConfig {
         } else {
             0
         },
-        retention_bytes: 0,
         retention_ms: 0,
+        ..TopicConfig::default()
     }
 }
 
-/// Drawn apart, so that a seed without it means what it always did.
+/// Has its own generator, so that adding retention did not change the rest of older seeds.
 fn draw_retention(topic: &mut TopicConfig, rng: &mut Rng) {
     if rng.percent(25) {
         topic.retention_bytes = rng.pick(&[0, 1, 1_000, 5_000]);
@@ -343,8 +370,8 @@ fn draw_net(rng: &mut Rng) -> NetPlan {
     }
 }
 
-/// The default patience, shortened so that a short run sees all of it.
-pub fn fast_timing() -> Timing {
+/// Returns timeouts that are short enough to expire within a short run.
+fn fast_timing() -> Timing {
     Timing {
         node_heartbeat_ms: 100,
         node_suspect_ms: 500,
@@ -357,7 +384,7 @@ pub fn fast_timing() -> Timing {
     }
 }
 
-pub fn fast_settings() -> NodeSettings {
+fn fast_settings() -> NodeSettings {
     NodeSettings {
         report_retry_us: 150 * MS,
         report_later_us: 20 * MS,
@@ -368,14 +395,14 @@ pub fn fast_settings() -> NodeSettings {
         resend_us: 80 * MS,
         full_patience_us: 150 * MS,
         stall_patience_us: 300 * MS,
-        // Small, so that reading back from the store happens too.
+        // Small buffers force the node to read records back from its disk.
         recent_bytes: 2_000,
         chunk_bytes: 1_000,
         ..NodeSettings::default()
     }
 }
 
-pub fn fast_producer() -> ForwarderSettings {
+fn fast_producer() -> ForwarderSettings {
     ForwarderSettings {
         reopen_min_us: 5 * MS,
         reopen_max_us: 100 * MS,
@@ -384,7 +411,7 @@ pub fn fast_producer() -> ForwarderSettings {
     }
 }
 
-pub fn fast_tail() -> RelaySettings {
+fn fast_tail() -> RelaySettings {
     RelaySettings {
         stall_us: 200 * MS,
         silence_us: 500 * MS,

@@ -1,21 +1,22 @@
-//! Lives of processes: started, crashed, paused, resumed. What a process had in memory ends with
-//! its life.
+//! Starts, crashes, pauses and resumes simulated processes.
 
 use super::World;
-use super::event::{Act, Event, Proc, What};
+use super::event::{Act, Proc, What};
 use super::trace::trace;
 use std::collections::VecDeque;
 
 #[derive(Default)]
 pub struct ProcState {
+    /// Whether the process has started and not crashed. A paused process is up.
     pub up: bool,
     pub paused: bool,
-    /// Rises at each start; 1 in the first life.
+    /// The number of times that the process has started.
     pub life: u32,
+    /// The true time of the latest start, in microseconds.
     pub started: u64,
-    /// What came while it was paused.
+    /// The events that arrived during the current pause.
     pub held: VecDeque<What>,
-    /// When it is woken next.
+    /// The true time for which the process's timer is set.
     pub wake_at: Option<u64>,
 }
 
@@ -28,11 +29,13 @@ impl World {
         &mut self.procs[self.plan.sizes.index(who)]
     }
 
+    /// Returns whether the process is up and not paused.
     pub(super) fn runs(&self, who: Proc) -> bool {
         let state = self.state(who);
         state.up && !state.paused
     }
 
+    /// Starts a new incarnation of the process.
     pub(super) fn start(&mut self, who: Proc) {
         trace!(self, "start {who:?}");
         let now = self.now;
@@ -52,6 +55,7 @@ impl World {
         }
     }
 
+    /// Kills the process if it is up, breaks its pipes, and schedules its restart in `down_us`.
     pub(super) fn crash(&mut self, who: Proc, down_us: u64) {
         if !self.state(who).up {
             return;
@@ -75,6 +79,7 @@ impl World {
         self.act_at(self.now + down_us.max(1), Act::Restart { who, life });
     }
 
+    /// Freezes a running process for `for_us`. Its connections may time out meanwhile.
     pub(super) fn pause(&mut self, who: Proc, for_us: u64) {
         if !self.runs(who) {
             return;
@@ -84,37 +89,24 @@ impl World {
         state.paused = true;
         let life = state.life;
         self.act_at(self.now + for_us, Act::Resume { who, life });
-        let peers = self.plan.sizes.procs();
-        for peer in peers.into_iter().filter(|peer| *peer != who) {
-            self.act_at(
-                self.now + self.net.plan.idle_us,
-                Act::Idle { a: who, b: peer },
-            );
+        let timeout = self.now + self.net.plan.idle_us;
+        for peer in self.plan.sizes.procs().filter(|peer| *peer != who) {
+            self.act_at(timeout, Act::Idle { a: who, b: peer });
         }
         if let Proc::Metad(n) = who {
             self.metad_pauses(n);
         }
     }
 
+    /// Continues a paused process and delivers the events that it missed, in order.
     pub(super) fn resume(&mut self, who: Proc) {
         let state = self.state_mut(who);
         if !state.paused {
             return;
         }
         state.paused = false;
-        let held = std::mem::take(&mut state.held);
-        let life = state.life;
-        let now = self.now;
-        // In order, before anything that comes later.
-        for what in held {
-            self.heap.push(
-                now,
-                Event::At {
-                    to: who,
-                    life,
-                    what,
-                },
-            );
+        for what in std::mem::take(&mut state.held) {
+            self.at(self.now, who, what);
         }
         if let Proc::Metad(n) = who {
             self.catch_up(n);

@@ -1,14 +1,15 @@
-//! Numbers from the seed, and from nothing else. One lane a concern, so that a change in one leaves
-//! the others' draws alone.
+//! Random numbers derived from the seed. A *lane* is an independent sequence for one purpose, so an
+//! extra draw in one lane does not change any other.
 
 use super::event::Proc;
+use seam_wire::mix::SplitMix64;
 
-/// The lane of what a process does and what befalls it; the same whatever others there are.
+/// Returns the lane of a process. It does not depend on the size of the cluster.
 pub fn lane(who: Proc) -> u64 {
     (1 << 20) + code(who)
 }
 
-/// The lane of what happens on the way from one process to another.
+/// Returns the lane for traffic from one process to another.
 pub fn lane_between(from: Proc, to: Proc) -> u64 {
     (1 << 30) + (code(from) << 10) + code(to)
 }
@@ -23,47 +24,44 @@ fn code(who: Proc) -> u64 {
     kind * 256 + u64::from(n)
 }
 
-/// SplitMix64: small, and good enough for drawing faults.
+/// The generator of one lane.
 #[derive(Clone, Debug)]
-pub struct Rng(u64);
+pub struct Rng(SplitMix64);
 
 impl Rng {
     pub fn new(seed: u64, lane: u64) -> Self {
-        // Mixed, or one lane would be its neighbour a step later.
-        let mut salt = Rng(lane);
-        let mut rng = Rng(seed ^ salt.next());
+        // Mixing the lane number keeps neighboring lanes from sharing a sequence.
+        let mut rng = Rng(SplitMix64(seed ^ SplitMix64(lane).next_u64()));
         rng.next();
         rng
     }
 
     pub fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
+        self.0.next_u64()
     }
 
-    /// 0 up to, not including, `n`; 0 for `n == 0`.
+    /// Draws from `0..n`. Returns 0 if `n` is 0.
     pub fn below(&mut self, n: u64) -> u64 {
         let wide = u128::from(self.next()) * u128::from(n);
         u64::try_from(wide >> 64).expect("below n, which fits")
     }
 
-    /// `low` to `high`, both included.
+    /// Draws from `low..=high`.
     pub fn between(&mut self, low: u64, high: u64) -> u64 {
         low + self.below(high.saturating_sub(low) + 1)
     }
 
-    /// True in `ppm` of a million.
+    /// Returns `true` with a chance of `ppm` per million. Draws nothing if `ppm` is 0.
     pub fn chance(&mut self, ppm: u32) -> bool {
         ppm > 0 && self.below(1_000_000) < u64::from(ppm)
     }
 
-    /// True in `percent` of a hundred.
+    /// Returns `true` with a chance of `percent` per hundred.
     pub fn percent(&mut self, percent: u32) -> bool {
         self.below(100) < u64::from(percent)
     }
 
+    /// Draws from `0..len`.
     pub fn index(&mut self, len: usize) -> usize {
         usize::try_from(self.below(len as u64)).expect("below a length")
     }

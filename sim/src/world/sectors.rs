@@ -1,9 +1,7 @@
-//! The real journal under a node's disk, on simulated sectors: what it wrote is torn at a power
-//! cut, and what lies there rots.
+//! Runs the real journal, without its threads, on a disk of simulated sectors.
 //!
-//! Its groups, files, recycling and recovery are the shipped code, without its threads; the
-//! simulated disk keeps any subset of the unsynced sectors. An entry's number is its place in the
-//! node's list of entries, counted from 1.
+//! A power cut keeps any subset of the unsynced sectors, and faults can corrupt synced ones. An
+//! entry's sequence number is its position in the node's list of entries, from 1.
 
 use super::disk::Entry;
 use super::rng::Rng;
@@ -13,42 +11,43 @@ use seam_journal::sim::{Fault, SimDisk};
 use seam_journal::{JournalConfig, Lsn, OpenError};
 use std::sync::Arc;
 
-/// A journal file: small, so that a run goes through several.
+/// The size of a journal file. It is small so that a run uses several files.
 const FILE_BYTES: u64 = 16 * 4096;
 
+/// One node's real journal and the simulated disk under it.
 pub struct Sectors {
     disk: SimDisk,
     config: JournalConfig,
+    /// The open journal, or `None` after it has failed.
     engine: Option<Engine>,
     rng: Rng,
-    /// Entries given to the journal.
+    /// The number of entries handed to the journal.
     written: usize,
-    /// Entries that segment files have, synced: the journal was told that it may let go of them.
+    /// The number of entries that the journal may drop, as if segment files held them.
     filed: usize,
-    /// Something that was at rest was damaged since it was last read.
+    /// Whether a fault may have corrupted this disk. Only then may the journal lose synced entries.
     damaged: bool,
 }
 
-/// How a disk is left when its process ends.
+/// How a process ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stop {
-    /// The process alone: what it wrote is in the page cache.
+    /// Only the process dies, and its unsynced writes survive in the page cache.
     Kill,
-    /// The machine: any part of what was not synced is gone.
+    /// The machine loses power, and any of the unsynced writes may be lost.
     PowerCut,
 }
 
-/// What a new process found.
+/// Why a corrupted disk must be replaced.
 #[derive(Debug)]
-pub enum Found {
-    /// All entries there are now.
-    Entries(Vec<Entry>),
-    /// The journal refuses the disk, or lost what nothing vouched for: another one must take its
-    /// place.
-    Unusable { refused: bool },
+pub enum Unusable {
+    /// The journal detected the damage and refused to open.
+    Refused,
+    /// The journal opened without some synced entries, because the damage looked like a torn write.
+    Truncated,
 }
 
-/// The journal failed: it takes nothing any more in this life of the process.
+/// The journal has failed and accepts no writes until it is reopened.
 #[derive(Debug)]
 pub struct Failed;
 
@@ -78,15 +77,15 @@ impl Sectors {
         }
     }
 
-    /// Gives the journal what it has not got yet of `entries`.
+    /// Writes the new entries at the end of `entries`, which is the node's whole list.
     pub fn write(&mut self, entries: &[Entry]) -> Result<(), Failed> {
         let fresh: Vec<seam_journal::Entry> = entries[self.written..].iter().map(encode).collect();
         self.written = entries.len();
         self.engine()?.write(&fresh).or_else(|_| self.fail())
     }
 
-    /// A sync is done. Now and then segment files have caught up meanwhile, and the journal lets go
-    /// of what they hold.
+    /// Syncs the journal, which then holds `synced` durable entries. Sometimes also releases old
+    /// entries, so that files are recycled.
     pub fn sync(&mut self, synced: usize) -> Result<(), Failed> {
         self.engine()?.sync().or_else(|_| self.fail())?;
         if self.rng.percent(10) {
@@ -107,20 +106,20 @@ impl Sectors {
         Err(Failed)
     }
 
-    /// After so many more operations on the disk, one meets `fault`.
+    /// Makes the disk operation after the next `operations` ones meet `fault`.
     pub fn fault_after(&mut self, operations: u64, fault: Fault) {
         self.damaged |= fault == Fault::Misdirect;
         self.disk.fault_after(operations, fault);
     }
 
-    /// A bit turns over somewhere.
+    /// Flips one random bit in one journal file.
     pub fn flip_bit(&mut self) {
         let names = self.disk.list().expect("the machine is up");
         let name = &names[self.rng.index(names.len())];
         let bytes = self.disk.contents(name).expect("just listed").len();
         if bytes > 0 {
             self.damaged = true;
-            // Anywhere, or where something is likely to be.
+            // Half of the flips hit the start of the file, which most likely holds entries.
             let within = if self.rng.percent(50) {
                 bytes
             } else {
@@ -131,18 +130,23 @@ impl Sectors {
         }
     }
 
-    /// The process ended; a new one opens what is there. `entries` are those of the old one, of
-    /// which `synced` were durable.
+    /// Applies a crash, recovers the journal and cuts `entries` down to those that survived. The
+    /// first `synced` entries were durable.
     ///
     /// # Panics
-    /// If the journal loses, invents or refuses anything without damage.
-    pub fn reopen(&mut self, stop: Stop, mut entries: Vec<Entry>, synced: usize) -> Found {
+    /// If the journal invents or changes an entry, or loses a synced one on an undamaged disk.
+    pub fn reopen(
+        &mut self,
+        stop: Stop,
+        entries: &mut Vec<Entry>,
+        synced: usize,
+    ) -> Result<(), Unusable> {
         let failed = self.engine.take().is_none();
         self.halt(stop);
         let mut in_cache = stop == Stop::Kill && !failed && !self.damaged;
         if self.rng.percent(20) {
             in_cache = false;
-            // It ends again before it has opened.
+            // The power fails again during the recovery.
             self.disk.fault_after(self.rng.below(8), Fault::Crash);
             drop(self.open());
             self.halt(Stop::PowerCut);
@@ -154,7 +158,7 @@ impl Sectors {
                     self.damaged,
                     "R1: the journal refuses a disk that nothing damaged: {error}"
                 );
-                return Found::Unusable { refused: true };
+                return Err(Unusable::Refused);
             }
         };
         let end = first + replayed.len();
@@ -163,7 +167,7 @@ impl Sectors {
                 self.damaged,
                 "R1: the journal lost synced entries: {first}..{end} of {synced} are left"
             );
-            return Found::Unusable { refused: false };
+            return Err(Unusable::Truncated);
         }
         assert!(
             !in_cache || end >= self.written,
@@ -186,7 +190,7 @@ impl Sectors {
         }
         self.engine = Some(engine);
         self.written = end;
-        Found::Entries(entries)
+        Ok(())
     }
 
     fn halt(&mut self, stop: Stop) {
@@ -196,7 +200,7 @@ impl Sectors {
         }
     }
 
-    /// The engine, how many entries lie before the first replayed, and those.
+    /// Returns the engine, the number of entries that it has dropped, and the entries after those.
     fn open(&self) -> Result<(Engine, usize, Vec<bytes::Bytes>), OpenError> {
         let mut replayed = Vec::new();
         let disk = Arc::new(self.disk.clone());
@@ -216,24 +220,22 @@ fn encode(entry: &Entry) -> seam_journal::Entry {
 mod tests {
     use super::*;
 
-    /// So many entries, of which `synced` were synced before the journal was cut off.
+    /// Writes `written` entries, syncs the first `synced`, crashes, and returns the survivors.
     fn cut_off(seed: u64, written: usize, synced: usize, stop: Stop) -> (Sectors, Vec<Entry>) {
         let mut sectors = Sectors::new(Rng::new(seed, 0));
-        let entries: Vec<Entry> = (1..=written as u64).map(Entry::promise).collect();
+        let mut entries: Vec<Entry> = (1..=written as u64).map(Entry::promise).collect();
         for end in 1..=written {
             sectors.write(&entries[..end]).expect("no fault is planned");
             if end <= synced {
                 sectors.sync(end).expect("no fault is planned");
             }
         }
-        let Found::Entries(found) = sectors.reopen(stop, entries, synced) else {
-            panic!("R1: nothing was damaged")
-        };
-        (sectors, found)
+        assert!(sectors.reopen(stop, &mut entries, synced).is_ok());
+        (sectors, entries)
     }
 
     #[test]
-    fn what_was_synced_is_found_and_of_the_rest_any_beginning() {
+    fn a_power_cut_keeps_the_synced_entries_and_a_prefix_of_the_rest() {
         let ends = (0..200).map(|seed| cut_off(seed, 60, 50, Stop::PowerCut).1.len());
         let ends: std::collections::BTreeSet<usize> = ends.collect();
         assert!(
@@ -247,9 +249,9 @@ mod tests {
     fn an_entry_that_was_called_synced_and_was_not_is_seen() {
         for seed in 0..50 {
             let mut sectors = Sectors::new(Rng::new(seed, 0));
-            let entries: Vec<Entry> = (1..=9).map(Entry::promise).collect();
+            let mut entries: Vec<Entry> = (1..=9).map(Entry::promise).collect();
             sectors.write(&entries).expect("no fault is planned");
-            sectors.reopen(Stop::PowerCut, entries, 9);
+            let _ = sectors.reopen(Stop::PowerCut, &mut entries, 9);
         }
     }
 
@@ -257,11 +259,11 @@ mod tests {
     fn a_flipped_bit_is_refused_or_does_no_harm() {
         let mut refused = 0;
         for seed in 0..100 {
-            let (mut sectors, found) = cut_off(seed, 60, 60, Stop::Kill);
+            let (mut sectors, mut found) = cut_off(seed, 60, 60, Stop::Kill);
             (0..50).for_each(|_| sectors.flip_bit());
-            match sectors.reopen(Stop::Kill, found, 60) {
-                Found::Entries(found) => assert_eq!(found.len(), 60),
-                Found::Unusable { .. } => refused += 1,
+            match sectors.reopen(Stop::Kill, &mut found, 60) {
+                Ok(()) => assert_eq!(found.len(), 60),
+                Err(_) => refused += 1,
             }
         }
         assert!(refused > 10, "{refused} of 100");
@@ -280,15 +282,9 @@ mod tests {
                 }
                 synced = entries.len();
             }
-            assert!(synced < 99, "the planned fault struck");
-            assert!(
-                sectors.write(&entries).is_err(),
-                "and nothing is taken after it"
-            );
-            assert!(matches!(
-                sectors.reopen(Stop::PowerCut, entries, synced),
-                Found::Entries(_)
-            ));
+            assert!(synced < 99, "the fault never happened");
+            assert!(sectors.write(&entries).is_err(), "wrote after a failure");
+            assert!(sectors.reopen(Stop::PowerCut, &mut entries, synced).is_ok());
         }
     }
 }

@@ -1,99 +1,94 @@
-//! A segd process around a real `Node`: carries its effects and keeps what the real shell keeps.
-//! Decides nothing.
+//! A simulated segd process: the real `Node` and a stand-in for its shell. `n` is the node's index.
+
+mod effects;
 
 use super::World;
+use super::cores::Core;
 use super::disk::Disk;
 use super::event::{Act, Ask, Proc, What};
 use super::links::{index_of, node_id};
 use super::net::{Frame, PipeId};
-use super::sectors::Stop;
+use super::sectors::{Stop, Unusable};
 use super::sometimes::Sometimes;
 use super::tails::TailServe;
 use super::trace::trace;
 use super::watch::Watcher;
 use metad_core::Answer;
 use seam_wire::batch::BatchHeader;
-use seam_wire::meta::SegmentState;
-use seam_wire::msg::{Decision, FromSegd, Peer, ToSegd};
+use seam_wire::msg::{Decision, ToSegd};
 use seam_wire::topic::AckMode;
-use seam_wire::{Machine, Incarnation, NodeId, Offset, SegmentId};
-use segd_core::io::{Durability, Effect, Input, ReportId, StreamId};
+use seam_wire::{Incarnation, Machine, NodeId, Offset, SegmentId};
+use segd_core::io::{Input, ReportId, StreamId};
 use segd_core::node::Node;
 use std::collections::BTreeMap;
 
-/// What tails may see of a segment. Bounds only rise.
+/// What the node has published to readers about one segment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Shown {
+    /// The first offset, or `None` until the segment is begun.
     pub start: Option<Offset>,
+    /// The offset after the last record that readers may get from this replica.
     pub committed: Offset,
     pub decision: Option<Decision>,
+    /// Whether this replica may serve reads.
     pub serves: bool,
 }
 
+/// A request to metad that waits for its answer.
 #[derive(Clone, Debug)]
 #[expect(clippy::large_enum_variant, reason = "few calls are under way at once")]
 pub enum Call {
     Register,
     Heartbeat,
-    Report { id: ReportId, ask: Ask, tries: u8 },
+    /// `ask` is kept for resending, and `tries` counts the resends so far.
+    Report {
+        id: ReportId,
+        ask: Ask,
+        tries: u8,
+    },
 }
 
+#[derive(Default)]
 pub struct Segd {
-    pub id: NodeId,
+    /// The core, or `None` while the process is down.
     pub node: Option<Node>,
     pub disk: Disk,
-    /// Its disk is so many times slower than planned.
-    pub slow: u64,
-    /// A sync failed: nothing more is written, until the disk is replaced by an empty one.
+    /// The factor by which a fault currently slows the disk's syncs.
+    pub slow: Option<u64>,
+    /// Whether the disk has failed for good. Only a replacement clears this.
     pub disk_failed: bool,
-    /// A write or a sync failed, of a disk that is good again when the process is started anew.
+    /// Whether the journal has stopped after an I/O error. A restart clears this.
     pub journal_failed: bool,
-    /// Its disk was lost when this was the youngest segment: what it held of it and of older ones
-    /// is gone.
+    /// The highest segment id that existed when this node last lost data. The oracle excuses
+    /// missing records in segments up to this id.
     pub lost_through: Option<SegmentId>,
-    /// It ends after so many more effects.
+    /// A planned crash: (effects to carry out first, microseconds until the restart).
     pub dies_after: Option<(usize, u64)>,
     pub shown: BTreeMap<SegmentId, Shown>,
-    /// Where the log starts since each of these was trimmed.
+    /// For each segment that retention deleted here, the range's log start at that time.
     pub trimmed: BTreeMap<SegmentId, Offset>,
     pub tails: BTreeMap<PipeId, TailServe>,
+    /// The core's stream id and the segment for each append pipe.
     appends: BTreeMap<PipeId, (StreamId, SegmentId)>,
+    /// The pipe of each append stream.
     pipes: BTreeMap<StreamId, PipeId>,
     next_stream: u64,
+    /// The unanswered requests to metad, by request id.
     calls: BTreeMap<u64, Call>,
+    /// The index of the metad member that this node takes for the leader.
     pub member: u8,
+    /// Whether metad has accepted this incarnation's registration.
     pub registered: bool,
-    /// The stream its heartbeats go on, and to which member.
+    /// The pipe of the heartbeat session, and the index of the member at its other end.
     pub session: Option<(PipeId, u8)>,
-    /// No heartbeat before this moment.
+    /// The time of the next heartbeat. Heartbeat events before it are stale.
     pub beat_due: u64,
     pub watcher: Watcher,
 }
 
-impl Segd {
-    pub fn new(n: u8) -> Self {
-        Segd {
-            id: node_id(n),
-            node: None,
-            disk: Disk::default(),
-            slow: 1,
-            disk_failed: false,
-            journal_failed: false,
-            lost_through: None,
-            dies_after: None,
-            shown: BTreeMap::new(),
-            trimmed: BTreeMap::new(),
-            tails: BTreeMap::new(),
-            appends: BTreeMap::new(),
-            pipes: BTreeMap::new(),
-            next_stream: 0,
-            calls: BTreeMap::new(),
-            member: 0,
-            registered: false,
-            session: None,
-            beat_due: 0,
-            watcher: Watcher::default(),
-        }
+impl Core for Node {
+    fn check(&self) {
+        self.assert_invariants();
     }
 }
 
@@ -102,35 +97,30 @@ impl World {
         &mut self.segds[usize::from(n)]
     }
 
+    pub(super) fn segd_of(&self, node: NodeId) -> &Segd {
+        &self.segds[usize::from(index_of(node))]
+    }
+
     pub(super) fn incarnation(&self, n: u8) -> Incarnation {
         Incarnation(u64::from(self.state(Proc::Segd(n)).life))
     }
 
+    /// Restores the node from its disk, and schedules its registration, its watch and its links.
     pub(super) fn start_segd(&mut self, n: u8) {
         let incarnation = self.incarnation(n);
         let settings = self.plan.segd.clone();
         let segd = self.segd(n);
         let restored = segd.disk.restore();
         let segments: Vec<SegmentId> = restored.iter().map(|replica| replica.spec.id).collect();
-        segd.node = Some(Node::new(
-            segd.id,
-            incarnation,
-            settings,
-            segd.disk.founded,
-            restored,
-        ));
+        let mark = segd.disk.founded;
+        let node = Node::new(node_id(n), incarnation, settings, mark, restored);
         for segment in segments {
-            let epoch = self.segds[usize::from(n)]
-                .node
-                .as_ref()
-                .and_then(|node| node.replica(segment))
-                .map(|r| r.epoch());
+            let epoch = node.replica(segment).map(|replica| replica.epoch());
             self.oracle
                 .promises
                 .restored(n, segment, epoch.unwrap_or_default());
         }
-        // A replica that holds the decided end is served once metad's word, or the replica's own,
-        // is published.
+        self.segd(n).node = Some(node);
         let me = Proc::Segd(n);
         self.at(self.now + 1, me, What::Beat);
         self.at(self.now + 1, me, What::Watch);
@@ -140,6 +130,8 @@ impl World {
         }
     }
 
+    /// Drops the node's memory, its links and some unsynced writes. Replaces the disk if the
+    /// journal cannot recover from it.
     pub(super) fn crash_segd(&mut self, n: u8) {
         self.see_segd_crash(n);
         for peer in (0..self.plan.sizes.segds).filter(|peer| *peer != n) {
@@ -161,41 +153,37 @@ impl World {
         let replicated = self.plan.topic.ack == AckMode::Replicated;
         let segd = self.segd(n);
         if replicated {
-            segd.lost_through = Some(youngest); // It does not know any more what it had acked.
+            segd.lost_through = Some(youngest); // Acked records may have been unsynced.
         }
-        let unusable = segd.disk.crash(stop, kept);
-        let (id, slow, disk_failed, lost_through) =
-            (segd.id, segd.slow, segd.disk_failed, segd.lost_through);
-        let disk = std::mem::take(&mut segd.disk);
+        let recovered = segd.disk.crash(stop, kept);
         *segd = Segd {
-            disk,
-            slow,
-            disk_failed,
-            lost_through,
-            ..Segd::new(index_of(id))
+            disk: std::mem::take(&mut segd.disk),
+            slow: segd.slow,
+            disk_failed: segd.disk_failed,
+            lost_through: segd.lost_through,
+            ..Segd::default()
         };
-        if let Some(refused) = unusable {
-            self.stats.reached.hit(if refused {
-                Sometimes::JournalRefuses
-            } else {
-                Sometimes::UnvouchedCut
+        if let Err(why) = recovered {
+            self.stats.reached.hit(match why {
+                Unusable::Refused => Sometimes::JournalRefuses,
+                Unusable::Truncated => Sometimes::UnvouchedCut,
             });
             self.lose_disk(n);
         }
     }
 
+    /// Ticks the node if its deadline has passed.
+    pub(super) fn segd_timer(&mut self, n: u8) {
+        let deadline = self.segd(n).node.as_ref().and_then(Node::next_deadline);
+        if self.is_due_or_rearm(Proc::Segd(n), deadline) {
+            self.segd_input(n, Input::Tick);
+        }
+    }
+
+    /// Handles the events that only nodes receive: from peers, from the disk and for heartbeats.
     pub(super) fn at_segd(&mut self, n: u8, what: What) {
         let me = Proc::Segd(n);
         match what {
-            What::Wake => {
-                self.state_mut(me).wake_at = None;
-                let clock = self.clock(me);
-                let due = self.segd(n).node.as_ref().and_then(Node::next_deadline);
-                match due {
-                    Some(at) if at <= clock => self.segd_input(n, Input::Tick),
-                    Some(_) | None => self.wake_at(me, due),
-                }
-            }
             What::Peer {
                 from,
                 link,
@@ -205,21 +193,16 @@ impl World {
             } => {
                 if self.peer_arrives(from, n, link) {
                     self.see_peer(n, segment, &msg);
-                    trace!(
-                        self,
-                        "{me:?} <- {from} {segment} {msg:?} +{}",
-                        payload.len()
-                    );
-                    self.segd_input(
-                        n,
-                        Input::Peer {
-                            from,
-                            segment,
-                            msg,
-                            payload,
-                            trace: None,
-                        },
-                    );
+                    let bytes = payload.len();
+                    trace!(self, "{me:?} <- {from} {segment} {msg:?} +{bytes}");
+                    let input = Input::Peer {
+                        from,
+                        segment,
+                        msg,
+                        payload,
+                        trace: None,
+                    };
+                    self.segd_input(n, input);
                 }
             }
             What::Founded(first) => {
@@ -242,262 +225,26 @@ impl World {
                 self.tell_completed(n);
             }
             What::Received => self.tell_completed(n),
-            What::ReadDone {
-                token,
-                base,
-                next,
-                payload,
-            } => {
-                self.segd_input(
-                    n,
-                    Input::ReadDone {
-                        token,
-                        base,
-                        next,
-                        payload,
-                    },
-                );
-            }
-            What::Frame {
-                pipe,
-                number,
-                frame,
-            } => {
-                if let Some(frame) = self.arrived(pipe, me, number, frame) {
-                    self.segd_frame(n, pipe, frame);
-                }
-            }
-            What::Broken { pipe } => self.segd_pipe_gone(n, pipe),
-            What::Answer { call, answer } => self.segd_answer(n, call, answer),
+            What::ReadDone(input) => self.segd_input(n, *input),
+            What::Answer(call, answer) => self.segd_answer(n, call, answer),
             What::TailStep { pipe } => self.step_tail(n, pipe),
             What::Beat => self.beat(n),
-            What::Watch => self.open_watch(me),
-            What::Ask { .. } | What::Load => unreachable!("not for segd"),
+            other => unreachable!("{me:?} received {other:?}"),
         }
     }
 
-    // -- the node
-
+    /// Steps the node, if it is up, and carries out its effects.
     pub(super) fn segd_input(&mut self, n: u8, input: Input) {
-        let me = Proc::Segd(n);
-        let clock = self.clock(me);
-        let mut effects = std::mem::take(&mut self.outbox);
-        let Some(node) = self.segds[usize::from(n)].node.as_mut() else {
-            return;
-        };
-        node.step(clock, input, &(), &mut effects);
-        node.assert_invariants();
-        let deadline = node.next_deadline();
-        for effect in effects.drain(..) {
-            if let Some((left, down_us)) = &mut self.segds[usize::from(n)].dies_after {
-                if *left == 0 {
-                    let down_us = *down_us;
-                    self.crash(me, down_us);
-                    break;
-                }
-                *left -= 1;
-            }
-            self.carry_out(n, effect);
-        }
-        self.outbox = effects;
-        if self.state(me).up {
-            self.wake_at(me, deadline);
-        }
+        self.step_core(
+            Proc::Segd(n),
+            input,
+            |world| Some((world.segd(n).node.as_mut()?, &())),
+            |world, effect| world.carry_out(n, effect),
+        );
     }
 
-    fn carry_out(&mut self, n: u8, effect: Effect) {
-        let me = Proc::Segd(n);
-        match effect {
-            Effect::Persist {
-                token,
-                segment,
-                writes,
-                durability,
-            } => {
-                trace!(self, "{me:?} persists {token:?} {segment}");
-                let segd = self.segd(n);
-                segd.shown.entry(segment).or_default();
-                if segd.disk.write(token, segment, writes, durability) {
-                    self.start_sync(n);
-                }
-                if durability == Durability::Received {
-                    self.at(self.now + 20, me, What::Received);
-                }
-            }
-            Effect::MarkDisk { first } => {
-                let (least, most) = (self.plan.disk.sync_min_us, self.plan.disk.sync_max_us);
-                let latency = self.dice(me).between(least, most);
-                self.at(self.now + latency, me, What::Founded(first));
-            }
-            Effect::Read {
-                token,
-                segment,
-                from,
-                max_bytes,
-            } => {
-                let (base, next, payload) =
-                    self.segd(n)
-                        .disk
-                        .read(segment, from, None, max_bytes as usize);
-                let at = self.now + self.dice(me).between(10, 2_000);
-                self.at(
-                    at,
-                    me,
-                    What::ReadDone {
-                        token,
-                        base,
-                        next,
-                        payload,
-                    },
-                );
-            }
-            Effect::Send {
-                to,
-                segment,
-                msg,
-                payload,
-                trace: _,
-            } => {
-                self.check_promises(n, segment, &msg);
-                self.send_peer(n, to, segment, msg, payload);
-            }
-            Effect::Reply {
-                stream,
-                reply,
-                trace: _,
-            } => self.reply(n, stream, reply),
-            Effect::CloseStream { stream } => {
-                if let Some(pipe) = self.segd(n).pipes.remove(&stream) {
-                    self.segd(n).appends.remove(&pipe);
-                    self.close(pipe, me);
-                }
-            }
-            Effect::Publish {
-                segment,
-                start,
-                committed,
-                decision,
-                serves,
-            } => {
-                trace!(
-                    self,
-                    "{me:?} publishes {segment} {start:?}..{committed} {decision:?} serves {serves}"
-                );
-                self.oracle.published(segment, start, decision);
-                let shown = self.segd(n).shown.entry(segment).or_default();
-                shown.start = shown.start.or(start);
-                shown.committed = shown
-                    .committed
-                    .max(if serves { committed } else { Offset(0) });
-                shown.decision = shown.decision.or(decision);
-                shown.serves = serves;
-                self.pump_tails(n, segment);
-            }
-            // Here nobody asks one node for the end of a range.
-            Effect::Moving { segment: _ } => {}
-            Effect::LogStart { range, start } => {
-                let index = self.metad.meta.range(range).expect("ranges stay").index;
-                self.oracle.told_log_start(index, start);
-            }
-            Effect::Forget { segment, log_start } => {
-                trace!(
-                    self,
-                    "{me:?} forgets {segment}, the log starts at {log_start:?}"
-                );
-                self.stats.trimmed_replicas += u64::from(log_start.is_some());
-                let read = self
-                    .segd(n)
-                    .tails
-                    .values()
-                    .any(|tail| tail.segment == segment);
-                self.stats
-                    .reached
-                    .hit_if(Sometimes::TrimUnderReader, read && log_start.is_some());
-                let segd = self.segd(n);
-                segd.shown.remove(&segment);
-                segd.trimmed.extend(log_start.map(|start| (segment, start)));
-                if segd.disk.forget(segment) {
-                    self.start_sync(n);
-                }
-                self.pump_tails(n, segment);
-            }
-            Effect::Fresh { .. } | Effect::Step(_) => {}
-            Effect::Report {
-                id,
-                report,
-                trace: _,
-            } => {
-                trace!(self, "{me:?} reports {report:?}");
-                let ask = Ask::Report {
-                    node: node_id(n),
-                    incarnation: self.incarnation(n),
-                    report,
-                };
-                self.segd_call(
-                    n,
-                    Call::Report {
-                        id,
-                        ask: ask.clone(),
-                        tries: 0,
-                    },
-                    ask,
-                );
-            }
-            Effect::Count(counter) => {
-                self.stats.count(counter);
-                self.see_counter(counter);
-                self.look_for_moment(n, counter);
-            }
-            Effect::Note { segment, error } => trace!(self, "{me:?} notes {segment}: {error}"),
-        }
-    }
-
-    fn check_promises(&mut self, n: u8, segment: SegmentId, msg: &Peer) {
-        match msg {
-            Peer::Promised { epoch, tail } => {
-                let durable = self.segd(n).disk.promised(segment);
-                // An agent knows the start, though a replica that stored no record may have
-                // forgotten it. Of what is no segment of the chain any more its answer means
-                // nothing.
-                let start = match self.metad.meta.segment(segment).map(|view| view.state) {
-                    Some(SegmentState::Open { start } | SegmentState::Sealed { start, .. }) => {
-                        start
-                    }
-                    Some(_) | None => Offset(u64::MAX),
-                };
-                let end = tail.durable_end.max(start);
-                self.oracle
-                    .promises
-                    .promised(n, segment, (*epoch, end), durable);
-            }
-            Peer::Stored {
-                epoch, durable_end, ..
-            } => {
-                self.oracle
-                    .promises
-                    .stored(n, segment, *epoch, *durable_end);
-            }
-            _ => {}
-        }
-    }
-
-    fn reply(&mut self, n: u8, stream: StreamId, reply: FromSegd) {
-        let me = Proc::Segd(n);
-        let Some(pipe) = self.segd(n).pipes.get(&stream).copied() else {
-            return;
-        };
-        let segment = self.segd(n).appends[&pipe].1;
-        trace!(self, "{me:?} {segment} answers {reply:?}");
-        if let FromSegd::AppendAck { base_offset, .. } = &reply {
-            self.check_ack(n, segment, *base_offset);
-            self.see_ack(n, segment, *base_offset);
-        }
-        self.send(pipe, me, Frame::FromSegd(reply, bytes::Bytes::new()));
-    }
-
-    // -- streams
-
-    fn segd_frame(&mut self, n: u8, pipe: PipeId, frame: Frame) {
+    /// Handles a frame from a router or from metad.
+    pub(super) fn segd_frame(&mut self, n: u8, pipe: PipeId, frame: Frame) {
         let me = Proc::Segd(n);
         match frame {
             Frame::ToSegd(segment, ToSegd::AppendOpen, _) => {
@@ -514,16 +261,14 @@ impl World {
                 };
                 trace!(self, "{me:?} {segment} append {seq}");
                 let header = BatchHeader::parse(&batch).expect("the client built it");
-                self.segd_input(
-                    n,
-                    Input::Append {
-                        stream,
-                        seq,
-                        header,
-                        batch,
-                        trace: None,
-                    },
-                );
+                let append = Input::Append {
+                    stream,
+                    seq,
+                    header,
+                    batch,
+                    trace: None,
+                };
+                self.segd_input(n, append);
             }
             Frame::ToSegd(segment, ToSegd::TailOpen { from, until }, _) => {
                 self.serve_tail(n, pipe, segment, from, until)
@@ -535,17 +280,12 @@ impl World {
                     self.segd_input(n, Input::Meta(update));
                 }
             }
-            Frame::Fin => self.segd_pipe_gone(n, pipe),
-            Frame::ToRouter(..)
-            | Frame::FromRouter(..)
-            | Frame::FromSegd(..)
-            | Frame::Watch { .. } => {
-                unreachable!("not for segd")
-            }
+            other => unreachable!("{me:?} received {other:?}"),
         }
     }
 
-    fn segd_pipe_gone(&mut self, n: u8, pipe: PipeId) {
+    /// Cleans up after a pipe. Opens a new session or watch if the pipe carried one.
+    pub(super) fn segd_pipe_gone(&mut self, n: u8, pipe: PipeId) {
         let segd = self.segd(n);
         segd.tails.remove(&pipe);
         if let Some((stream, _)) = segd.appends.remove(&pipe) {
@@ -556,8 +296,12 @@ impl World {
         self.watch_gone(Proc::Segd(n), pipe);
     }
 
-    // -- metad
+    fn send_report(&mut self, n: u8, id: ReportId, ask: Ask, tries: u8) {
+        let request = ask.clone();
+        self.segd_call(n, Call::Report { id, ask, tries }, request);
+    }
 
+    /// Sends `ask` to the presumed leader, and keeps `call` until the answer or the timeout.
     pub(super) fn segd_call(&mut self, n: u8, call: Call, ask: Ask) {
         let member = self.segd(n).member;
         let id = self.ask(Proc::Segd(n), member, ask);
@@ -573,7 +317,7 @@ impl World {
         };
         let missed = matches!(answer, None | Some(Answer::NotLeader));
         if missed {
-            // A member that does not lead names the one that does; one that is silent names nobody.
+            // A follower redirects to the leader. After a timeout the node tries the next member.
             let next = (segd.member + 1) % metads;
             segd.member = if answer.is_some() {
                 leader.unwrap_or(next)
@@ -593,15 +337,7 @@ impl World {
                 self.segd_input(n, Input::ReportAnswered { id, done });
             }
             (Call::Report { id, ask, tries }, None | Some(Answer::NotLeader)) if tries < metads => {
-                self.segd_call(
-                    n,
-                    Call::Report {
-                        id,
-                        ask: ask.clone(),
-                        tries: tries + 1,
-                    },
-                    ask,
-                );
+                self.send_report(n, id, ask, tries + 1);
             }
             (Call::Report { id, .. }, _) => {
                 self.segd_input(n, Input::ReportAnswered { id, done: false })

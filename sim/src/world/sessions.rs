@@ -1,5 +1,5 @@
-//! Sessions of segd nodes with metad's leader: a pipe that a node's heartbeats belong to, and what
-//! its end tells both sides.
+//! The heartbeat sessions between nodes and metad's leader. A session is a pipe, and both sides
+//! react when it ends.
 
 use super::World;
 use super::event::{Ask, Proc, What};
@@ -8,54 +8,45 @@ use super::segd::Call;
 use metad_core::{Input, SessionId};
 
 impl World {
-    // -- at metad
-
+    /// Removes a watch or a session of member `n`, and tells its planner if a session broke.
     pub(super) fn metad_pipe_gone(&mut self, n: u8, pipe: PipeId) {
         self.member(n).watchers.remove(&pipe);
         if self.member(n).sessions.remove(&pipe) {
-            self.metad_input(
-                n,
-                Input::SessionBroken {
-                    session: SessionId(pipe.0),
-                },
-            );
+            let session = SessionId(pipe.0);
+            self.metad_input(n, Input::SessionBroken { session });
         }
     }
 
-    /// A member that steps down ends the sessions it has.
+    /// Closes all sessions of member `n`.
     pub(super) fn end_sessions(&mut self, n: u8) {
         for pipe in std::mem::take(&mut self.member(n).sessions) {
             self.close(pipe, Proc::Metad(n));
         }
     }
 
-    // -- at segd
-
-    /// If it was this node's session that broke, another is opened at once.
+    /// If `pipe` was the session of node `n`, schedules a heartbeat now, which opens a new session.
     pub(super) fn own_session_gone(&mut self, n: u8, pipe: PipeId) {
-        if self
-            .segd(n)
-            .session
-            .is_some_and(|(session, _)| session == pipe)
-        {
-            self.segd(n).session = None;
+        let session = &mut self.segd(n).session;
+        if session.take_if(|(own, _)| *own == pipe).is_some() {
             self.beat_at(n, self.now + 1);
         }
     }
 
+    /// Moves the next heartbeat of node `n` to the time `at`.
     pub(super) fn beat_at(&mut self, n: u8, at: u64) {
         self.segd(n).beat_due = at;
         self.at(at, Proc::Segd(n), What::Beat);
     }
 
+    /// Sends a heartbeat of node `n`, or its registration if it has none, and schedules the next.
     pub(super) fn beat(&mut self, n: u8) {
         if self.now < self.segd(n).beat_due {
-            return; // It was put off, or has been sent before its time.
+            return; // The heartbeat was rescheduled.
         }
         let clock = self.clock(Proc::Segd(n));
         let incarnation = self.incarnation(n);
         let segd = self.segd(n);
-        let node = segd.id;
+        let node = super::links::node_id(n);
         let load = segd
             .node
             .as_ref()
@@ -81,7 +72,7 @@ impl World {
         self.beat_at(n, self.now + period_us);
     }
 
-    /// The session with the member asked now; one with another member ends.
+    /// Returns the session with the presumed leader. Replaces a session with any other member.
     fn session(&mut self, n: u8) -> PipeId {
         let me = Proc::Segd(n);
         let member = self.segd(n).member;

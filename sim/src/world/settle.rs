@@ -1,30 +1,39 @@
-//! The end of a run: faults stop, everything is made whole, and then everything must come to rest:
-//! every append resolved, every tail at the end, every roll finished, no candidate left over. Last,
-//! all is read once more and compared.
+//! The end of a run. All faults stop, and the cluster must then settle: every append has an
+//! outcome, every tail is at the end, every roll is finished, and no stray candidate is left.
+//! Finally the log is read once more and checked.
 
 use super::World;
 use super::event::{Act, Proc};
 use super::trace::trace;
 use seam_wire::meta::SegmentState;
-use seam_wire::{Offset, SegmentId};
+use seam_wire::{NodeId, Offset, RangeId, SegmentId};
 use segd_core::primary::Phase;
 
-/// Messages that a run may take for each record told to a client, and for each simulated
-/// millisecond. A quarter of it is what the busiest runs take; a storm of retries takes a hundred
-/// times that.
+/// A run's message budget for each ack and each delivery. The busiest runs use a quarter of the
+/// budget, and a retry storm exceeds it many times.
 const MESSAGES_A_RECORD: u64 = 50;
+/// The additional message budget for each simulated millisecond.
 const MESSAGES_A_MS: u64 = 20;
-/// How often the world is looked at after the healing.
+/// The interval between checks of whether the cluster has settled.
 const LOOK_EVERY_US: u64 = 50_000;
 
-#[derive(Default)]
-pub struct Settle {
-    healed_at: Option<u64>,
-    probing: bool,
-    reading: bool,
+/// The stages of a run, in order. After the faults, each stage lasts until the cluster has settled.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Stage {
+    /// The clients work while the plan's faults happen.
+    Faults,
+    /// The faults have ended, and the cluster catches up.
+    Recovering,
+    /// The producers send a few more batches, which must all succeed.
+    Probing,
+    /// Consumers read the log from its start.
+    FinalRead,
+    /// The final checks have passed.
+    Finished,
 }
 
 impl World {
+    /// Ends all faults, restarts stopped processes, replaces failed disks and starts the checks.
     pub(super) fn heal(&mut self) {
         trace!(self, "heal");
         self.net.heal();
@@ -32,9 +41,7 @@ impl World {
         self.metad.slow_by_us = 0;
         self.armed.clear();
         for who in self.plan.sizes.procs() {
-            if self.state(who).paused {
-                self.resume(who);
-            }
+            self.resume(who);
             if !self.state(who).up {
                 self.start(who);
             }
@@ -47,7 +54,7 @@ impl World {
                     self.crash(who, 1);
                 }
                 let segd = self.segd(n);
-                segd.slow = 1;
+                segd.slow = None;
                 segd.dies_after = None;
             }
         }
@@ -56,36 +63,33 @@ impl World {
             self.act_at(self.now + 1, Act::Elect { term });
         }
         self.see_clocks();
-        self.settle.healed_at = Some(self.now);
+        self.stage = Stage::Recovering;
         self.act_at(self.now + LOOK_EVERY_US, Act::Look);
     }
 
+    /// Returns whether the faults have ended.
     pub(super) fn is_healed(&self) -> bool {
-        self.settle.healed_at.is_some()
+        self.stage != Stage::Faults
     }
 
+    /// Moves to the next stage if the cluster has settled, and schedules the next check. Panics if
+    /// the plan's time for settling has run out.
     pub(super) fn look(&mut self) {
-        let healed_at = self.settle.healed_at.unwrap_or(self.now);
         let missing = self.what_is_missing();
-        if missing.is_empty() && self.settle.reading {
+        if missing.is_empty() && self.stage == Stage::FinalRead {
             return self.finish();
         }
-        assert!(
-            self.now - healed_at < self.plan.settle_us,
-            "liveness: {missing}"
-        );
-        // A while for what was broken to be noticed: the probes are to be sent into a cluster that
-        // has settled.
-        let appended = self.producers.iter().all(|producer| producer.is_done());
-        if !self.settle.probing && missing.is_empty() && appended {
-            self.settle.probing = true;
+        let deadline = self.plan.heal_at_us + self.plan.settle_us;
+        assert!(self.now < deadline, "liveness: {missing}");
+        if missing.is_empty() && self.stage == Stage::Recovering {
+            self.stage = Stage::Probing;
             self.begin_probes();
-        } else if self.settle.probing && !self.settle.reading && missing.is_empty() {
-            self.settle.reading = true;
+        } else if missing.is_empty() && self.stage == Stage::Probing {
+            self.stage = Stage::FinalRead;
             self.see_readers();
             for range in 0..self.plan.topic.ranges {
                 if let Some(consumer) = self.consumer_for(range) {
-                    self.oracle.begins_anew(consumer);
+                    self.oracle.readers.begins_anew(consumer);
                     self.begin_full_read(consumer, range);
                 }
             }
@@ -93,7 +97,7 @@ impl World {
         self.act_at(self.now + LOOK_EVERY_US, Act::Look);
     }
 
-    /// A range's own reader for the full read.
+    /// Returns the consumer that does the final read of the range, if the range has a consumer.
     fn consumer_for(&self, range: u32) -> Option<u8> {
         let index = self
             .consumers
@@ -102,22 +106,16 @@ impl World {
         u8::try_from(index).ok()
     }
 
-    /// What has not come to rest, in words; empty when all has.
+    /// Describes everything that has not settled. Returns an empty string if the cluster has
+    /// settled.
     pub(super) fn what_is_missing(&self) -> String {
         let mut missing = Vec::new();
         let Some(topic) = self.metad.meta.topic_named(super::client::TOPIC) else {
             return "the topic".to_owned();
         };
-        let done = self
-            .producers
-            .iter()
-            .filter(|producer| producer.is_done())
-            .count();
-        if done < self.producers.len() {
-            missing.push(format!(
-                "{done} of {} producers have all outcomes",
-                self.producers.len()
-            ));
+        let busy = self.producers.iter().filter(|it| !it.is_done()).count();
+        if busy > 0 {
+            missing.push(format!("{busy} producers wait for outcomes"));
         }
         for (index, range) in topic.ranges.iter().enumerate() {
             let head = self.metad.meta.range(*range).and_then(|range| range.head);
@@ -126,19 +124,11 @@ impl World {
                 missing.push(format!("{range} has no head that writes: {head:?}"));
                 continue;
             };
-            for (n, consumer) in self
-                .consumers
-                .iter()
-                .enumerate()
-                .filter(|(_, c)| c.range_index as usize == index)
-            {
-                let reached = consumer.next_offset().is_some_and(|next| next >= end);
-                let read = consumer.finished || !self.settle.reading || !consumer.is_full_read();
-                if !reached || !read {
-                    missing.push(format!(
-                        "consumer {n} is at {:?} of {end} in {range}",
-                        consumer.next_offset()
-                    ));
+            for (n, consumer) in self.consumers.iter().enumerate() {
+                let next = consumer.next_offset();
+                let is_done = next >= Some(end) && (consumer.finished || !consumer.is_full_read);
+                if consumer.range_index as usize == index && !is_done {
+                    missing.push(format!("consumer {n} is at {next:?} of {end} in {range}"));
                 }
             }
             self.note_candidates(*range, head, &mut missing);
@@ -154,22 +144,16 @@ impl World {
         missing.join("; ")
     }
 
-    /// The committed end of an open segment, at its primary; all it assigned must be committed.
+    /// Returns the committed end of `head` if its primary is open and has nothing uncommitted.
     fn committed_end(&self, head: SegmentId) -> Option<Offset> {
         let view = self.metad.meta.segment(head)?;
-        let node = &self.segds[usize::from(super::links::index_of(view.spec.primary()))].node;
-        let primary = node.as_ref()?.primary(head)?;
+        let primary = self.primary_of(&view)?;
         let at_rest =
             primary.phase() == Phase::Open && primary.committed() == Some(primary.assigned());
         primary.committed().filter(|_| at_rest)
     }
 
-    fn note_candidates(
-        &self,
-        range: seam_wire::RangeId,
-        head: SegmentId,
-        missing: &mut Vec<String>,
-    ) {
+    fn note_candidates(&self, range: RangeId, head: SegmentId, missing: &mut Vec<String>) {
         for id in self.metad.meta.candidates(range) {
             let view = self.metad.meta.segment(id).expect("candidates exist");
             let placed = match view.state {
@@ -190,14 +174,12 @@ impl World {
         }
     }
 
-    /// One that can never become ready is passed over, and given back when the limit of candidates
-    /// is reached or the roll is recorded: an idle head comes to neither. Either a replica's new
-    /// disk may not open it, until the next roll wants a successor; or its primary, ended uncleanly
-    /// while it opened it, does not know its tail, and another is ready instead.
-    fn stays_planned(&self, range: seam_wire::RangeId, head: SegmentId, id: SegmentId) -> bool {
+    /// Returns whether candidate `id` can never become ready. metad reclaims such a candidate only
+    /// at the next roll, so it may remain behind an idle head. Either one of its replicas has a new
+    /// disk, or its primary crashed while opening it and another candidate is ready.
+    fn stays_planned(&self, range: RangeId, head: SegmentId, id: SegmentId) -> bool {
         let view = self.metad.meta.segment(id).expect("candidates exist");
-        let segd =
-            |node: &seam_wire::NodeId| &self.segds[usize::from(super::links::index_of(*node))];
+        let segd = |node: &NodeId| self.segd_of(*node);
         let on_new_disk = view
             .spec
             .replicas
@@ -211,28 +193,23 @@ impl World {
         on_new_disk || (unfit && self.has_ready(range, head))
     }
 
-    fn has_ready(&self, range: seam_wire::RangeId, head: SegmentId) -> bool {
+    fn has_ready(&self, range: RangeId, head: SegmentId) -> bool {
         self.metad.meta.candidates(range).into_iter().any(|id| {
             let view = self.metad.meta.segment(id).expect("candidates exist");
             view.spec.prior == Some(head) && matches!(view.state, SegmentState::Ready { .. })
         })
     }
 
-    /// R10: what metad gave up is gone from every disk, those of nodes that were away too.
+    /// Notes deleted segments that are still on a disk (invariant R10).
     fn note_leftovers(&self, missing: &mut Vec<String>) {
-        missing.extend(
-            self.metad
-                .meta
-                .reclaiming()
-                .map(|(id, nodes)| format!("{id} is still on {nodes:?}")),
-        );
-        for segd in &self.segds {
-            let left = segd
-                .disk
-                .segments()
-                .into_iter()
-                .filter(|id| self.metad.meta.has_left(*id));
-            missing.extend(left.map(|id| format!("{id} is gone, and {} has it", segd.id)));
+        let meta = &self.metad.meta;
+        for (id, nodes) in meta.reclaiming() {
+            missing.push(format!("{id} is still on {nodes:?}"));
+        }
+        for (node, segd) in (1..).zip(&self.segds) {
+            let on_disk = segd.disk.segments().into_iter();
+            let deleted = on_disk.filter(|id| meta.has_left(*id));
+            missing.extend(deleted.map(|id| format!("segd-{node} still has the deleted {id}")));
         }
     }
 
@@ -244,11 +221,7 @@ impl World {
         }
         self.check_copies();
         self.check_replay();
-        for segd in &self.segds {
-            if let Some(node) = &segd.node {
-                node.assert_invariants();
-            }
-        }
+        self.sweep();
         self.metad.meta.assert_invariants();
         let (stats, ms) = (&self.stats, self.now / 1_000);
         let most = MESSAGES_A_RECORD * (stats.acks + stats.deliveries) + MESSAGES_A_MS * ms;
@@ -258,16 +231,13 @@ impl World {
             stats.messages,
             stats.acks
         );
-        self.over = true;
+        self.stage = Stage::Finished;
     }
 
-    /// I3: of a decided segment, every replica holds the same bytes at the same offsets, as far as
-    /// it holds them; R1: all of it is on R - A + 1 of them at least.
+    /// Asserts that the replicas of each sealed segment hold identical bytes, and that enough of
+    /// them hold all records (invariant R1).
     fn check_copies(&self) {
-        let Some(topic) = self.metad.meta.topic_named(super::client::TOPIC) else {
-            return;
-        };
-        for range in topic.ranges {
+        for range in self.all_ranges() {
             for id in self.metad.meta.chain(range) {
                 let view = self.metad.meta.segment(id).expect("the chain exists");
                 let SegmentState::Sealed { start, end, .. } = view.state else {
@@ -276,7 +246,7 @@ impl World {
                 let mut reference = std::collections::BTreeMap::new();
                 let mut full = 0;
                 for node in &view.spec.replicas {
-                    let segd = &self.segds[usize::from(super::links::index_of(*node))];
+                    let segd = self.segd_of(*node);
                     let disk = &segd.disk;
                     full += usize::from(
                         disk.synced_end(id) >= end || start == end || segd.lost_through >= Some(id),
@@ -289,16 +259,11 @@ impl World {
                         );
                     }
                 }
-                let wanted = view
-                    .spec
-                    .quorum()
-                    .recovery()
-                    .min(usize::from(view.spec.ack_quorum));
-                let by_loss = view
-                    .recovery
-                    .as_ref()
-                    .is_some_and(|recovery| recovery.loss_accepted);
-                let wanted = if by_loss { wanted.min(1) } else { wanted };
+                let ack_quorum = usize::from(view.spec.ack_quorum);
+                let wanted = match &view.recovery {
+                    Some(recovery) if recovery.loss_accepted => 1,
+                    _ => view.spec.quorum().recovery().min(ack_quorum),
+                };
                 assert!(
                     full >= wanted,
                     "R1: {id} is whole on {full} disks only: {view:?}"
@@ -307,15 +272,13 @@ impl World {
         }
     }
 
+    /// Fills in the counters that come from metad's final state.
     pub(super) fn finish_stats(&mut self) {
         let counters = self.metad.meta.counters();
         self.stats.candidates = counters.made;
         self.stats.reclaimed = counters.reclaimed;
         self.stats.trims = self.metad.trims();
-        let Some(topic) = self.metad.meta.topic_named(super::client::TOPIC) else {
-            return;
-        };
-        for range in topic.ranges {
+        for range in self.all_ranges() {
             for record in self.metad.meta.history(range, 0) {
                 self.stats.rolls += 1;
                 self.stats.unplanned_rolls += u64::from(record.by_recovery);

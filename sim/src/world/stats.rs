@@ -1,46 +1,86 @@
-//! What a run saw. A campaign that saw too little of it proves nothing.
+//! Counters of what happened in a run, or summed over a campaign.
 
 use super::sometimes::Reached;
 use segd_core::io::Counter;
 use serde::{Deserialize, Serialize};
 
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub struct Stats {
-    pub events: u64,
-    pub simulated_us: u64,
-    /// Frames and messages sent, those of retries too.
-    pub messages: u64,
-    pub acks: u64,
-    pub failed_appends: u64,
-    pub indeterminate: u64,
-    pub deliveries: u64,
-    pub rolls: u64,
-    /// Of those, decided by a recovery.
-    pub unplanned_rolls: u64,
-    pub recoveries_started: u64,
-    pub candidates: u64,
-    pub reclaimed: u64,
-    pub switches: u64,
-    pub switches_not_ready: u64,
-    pub appends_waited: u64,
-    pub duplicates: u64,
-    pub writes_fenced: u64,
-    pub resends: u64,
-    pub gates_opened: u64,
-    pub empty_segments: u64,
-    pub crashes: u64,
-    pub pauses: u64,
-    pub leaders_lost: u64,
-    pub disks_lost: u64,
-    pub boundaries_crossed: u64,
-    pub snapshots_restored: u64,
-    /// Moves of a log's start.
-    pub trims: u64,
-    pub trimmed_replicas: u64,
-    pub reached: Reached,
+/// Declares [`Stats`] so that `add` cannot forget a counter.
+macro_rules! counters {
+    ($($(#[$doc:meta])* $name:ident,)*) => {
+        #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+        pub struct Stats {
+            $($(#[$doc])* pub $name: u64,)*
+            /// How often each rare situation occurred.
+            pub reached: Reached,
+        }
+
+        impl Stats {
+            pub fn add(&mut self, other: &Stats) {
+                $(self.$name += other.$name;)*
+                self.reached.add(&other.reached);
+            }
+        }
+    };
+}
+
+counters! {
+    /// Events taken from the simulator's queue.
+    events,
+    /// The simulated duration.
+    simulated_us,
+    /// Frames and peer messages sent, including retries.
+    messages,
+    /// Records acknowledged to producers.
+    acks,
+    /// Records whose append failed.
+    failed_appends,
+    /// Failed records that may have been written nevertheless.
+    indeterminate,
+    /// Records delivered to consumers, including the final read.
+    deliveries,
+    /// Rolls in metad's history, planned or not.
+    rolls,
+    /// Rolls that a recovery decided.
+    unplanned_rolls,
+    recoveries_started,
+    /// Candidates that metad created.
+    candidates,
+    /// Candidates that metad reclaimed.
+    reclaimed,
+    /// Switches of a primary to its successor.
+    switches,
+    /// Switches that were due before a successor was ready.
+    switches_not_ready,
+    /// Appends that a primary held back.
+    appends_waited,
+    /// Retried batches that a producer table recognized.
+    duplicates,
+    /// Writes that a fenced replica refused.
+    writes_fenced,
+    /// Retransmissions to replicas.
+    resends,
+    /// Successors whose gate opened, so that they could commit.
+    gates_opened,
+    /// Segments sealed without a record.
+    empty_segments,
+    crashes,
+    pauses,
+    /// Times that metad lost its leader.
+    leaders_lost,
+    /// Disks replaced by empty ones.
+    disks_lost,
+    /// Segment boundaries that consumers read across before the final read.
+    boundaries_crossed,
+    /// Snapshots of metad's state that were restored for a check.
+    snapshots_restored,
+    /// Commands that raised a log start.
+    trims,
+    /// Replicas that nodes deleted for retention.
+    trimmed_replicas,
 }
 
 impl Stats {
+    /// Adds an event that a node has counted. Ignores events that have no field here.
     pub fn count(&mut self, counter: Counter) {
         match counter {
             Counter::Switched => self.switches += 1,
@@ -51,48 +91,7 @@ impl Stats {
             Counter::GateOpened => self.gates_opened += 1,
             Counter::Resends => self.resends += 1,
             Counter::RecoveryStarted => self.recoveries_started += 1,
-            Counter::OutOfSequence
-            | Counter::ProducerFenced
-            | Counter::GateElsewhere
-            | Counter::Overloaded
-            | Counter::RecoveryDone => {}
+            _ => {}
         }
-    }
-
-    pub fn add(&mut self, other: &Stats) {
-        macro_rules! sum {
-            ($($field:ident),*) => { $(self.$field += other.$field;)* };
-        }
-        sum!(
-            events,
-            simulated_us,
-            messages,
-            acks,
-            failed_appends,
-            indeterminate,
-            deliveries,
-            rolls,
-            unplanned_rolls,
-            recoveries_started,
-            candidates,
-            reclaimed,
-            switches,
-            switches_not_ready,
-            appends_waited,
-            duplicates,
-            writes_fenced,
-            resends,
-            gates_opened,
-            empty_segments,
-            crashes,
-            pauses,
-            leaders_lost,
-            disks_lost,
-            boundaries_crossed,
-            snapshots_restored,
-            trims,
-            trimmed_replicas
-        );
-        self.reached.add(&other.reached);
     }
 }

@@ -1,5 +1,5 @@
-//! Tail and query streams at a segd process, as the real shell serves them: committed batches, then
-//! the decided end.
+//! Serves tails and end queries at simulated node `n`, as segd's shell does. A tail gets the
+//! committed batches and then the decided end.
 
 use super::World;
 use super::event::{Proc, What};
@@ -11,21 +11,23 @@ use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::msg::FromSegd;
 use seam_wire::{Offset, SegmentId};
 
-/// One read of a tail. Small, so that one tail takes several.
+/// The most bytes per read. It is small so that a tail needs several reads.
 const CHUNK_BYTES: usize = 1_500;
 
+/// A tail that a node is serving.
 #[derive(Clone, Copy, Debug)]
 pub struct TailServe {
     pub segment: SegmentId,
+    /// The next offset to send. `None` means the segment's start.
     pub next: Option<Offset>,
+    /// The offset at which the tail stops (exclusive). `None` means the segment's end.
     pub until: Option<Offset>,
-    /// `next` was checked against the segment's bounds.
-    pub placed: bool,
-    /// A step of it is on its way.
+    /// Whether the tail is pausing between two chunks, to simulate a slow reader.
     pub waits: bool,
 }
 
 impl World {
+    /// Opens a tail for `from..until` on `pipe` and sends the available records, or sends an error.
     pub(super) fn serve_tail(
         &mut self,
         n: u8,
@@ -36,17 +38,12 @@ impl World {
     ) {
         match self.serving(n, segment, from) {
             Ok(shown) => {
-                self.tell_tail(
-                    n,
-                    pipe,
-                    FromSegd::TailOpened { start: shown.start },
-                    Bytes::new(),
-                );
+                let opened = FromSegd::TailOpened { start: shown.start };
+                self.tell_tail(n, pipe, opened, Bytes::new());
                 let tail = TailServe {
                     segment,
                     next: from,
                     until,
-                    placed: false,
                     waits: false,
                 };
                 self.segd(n).tails.insert(pipe, tail);
@@ -56,6 +53,7 @@ impl World {
         }
     }
 
+    /// Sends the segment's bounds, or an error, and closes `pipe`.
     pub(super) fn answer_committed(&mut self, n: u8, pipe: PipeId, segment: SegmentId) {
         let answer = match self.serving(n, segment, None) {
             Ok(shown) => FromSegd::Committed {
@@ -76,25 +74,12 @@ impl World {
     ) -> Result<Shown, WireError> {
         let segd = self.segd(n);
         let log_start = segd.trimmed.get(&segment).copied();
-        match segd.shown.get(&segment) {
-            None if next
-                .zip(log_start)
-                .is_some_and(|(next, start)| next < start) =>
-            {
-                Err(WireError::trimmed(
-                    next.unwrap_or_default(),
-                    log_start.unwrap_or_default(),
-                ))
-            }
-            None => Err(WireError::retry(
-                ErrorCode::UnknownSegment,
-                format!("{segment} is not here"),
-            )),
-            Some(shown) if !shown.serves => Err(WireError::retry(
-                ErrorCode::NotPrimary,
-                format!("may not serve {segment}"),
-            )),
-            Some(shown) => Ok(*shown),
+        let retry = |code, detail: String| Err(WireError::retry(code, detail));
+        match (segd.shown.get(&segment), next.zip(log_start)) {
+            (Some(shown), _) if shown.serves => Ok(*shown),
+            (Some(_), _) => retry(ErrorCode::NotPrimary, format!("may not serve {segment}")),
+            (None, Some((next, start))) if next < start => Err(WireError::trimmed(next, start)),
+            (None, _) => retry(ErrorCode::UnknownSegment, format!("{segment} is not here")),
         }
     }
 
@@ -109,22 +94,16 @@ impl World {
         self.close(pipe, Proc::Segd(n));
     }
 
-    /// What may be seen of `segment` changed.
+    /// Sends every tail of `segment` what has become available: records, the end or an error.
     pub(super) fn pump_tails(&mut self, n: u8, segment: SegmentId) {
-        let of = |tail: &TailServe| tail.segment == segment;
-        let pipes: Vec<PipeId> = self
-            .segd(n)
-            .tails
-            .iter()
-            .filter(|(_, tail)| of(tail))
-            .map(|(pipe, _)| *pipe)
-            .collect();
-        for pipe in pipes {
-            self.pump_tail(n, pipe);
+        for (pipe, tail) in self.segd(n).tails.clone() {
+            if tail.segment == segment {
+                self.pump_tail(n, pipe);
+            }
         }
     }
 
-    /// The next step of a slow reader is due.
+    /// Ends the pause of a throttled tail and sends its next chunk.
     pub(super) fn step_tail(&mut self, n: u8, pipe: PipeId) {
         if let Some(tail) = self.segd(n).tails.get_mut(&pipe) {
             tail.waits = false;
@@ -134,25 +113,20 @@ impl World {
 
     fn pump_tail(&mut self, n: u8, pipe: PipeId) {
         while let Some(mut tail) = self.segd(n).tails.get(&pipe).copied() {
-            if tail.waits && self.serving(n, tail.segment, tail.next).is_ok() {
-                return;
-            }
             let shown = match self.serving(n, tail.segment, tail.next) {
+                Ok(_) if tail.waits => return,
                 Ok(shown) => shown,
                 Err(error) => return self.end_tail(n, pipe, FromSegd::Error { error }),
             };
             let Some(start) = shown.start else { return };
             let next = tail.next.unwrap_or(start);
-            if !tail.placed {
-                if next < start {
-                    let detail = format!("{} holds offsets from {start}, not {next}", tail.segment);
-                    let error = WireError::refused(ErrorCode::OffsetOutOfRange, detail);
-                    return self.end_tail(n, pipe, FromSegd::Error { error });
-                }
-                tail.placed = true;
-                tail.next = Some(next);
-                self.segd(n).tails.insert(pipe, tail);
+            if next < start {
+                let detail = format!("{} holds offsets from {start}, not {next}", tail.segment);
+                let error = WireError::refused(ErrorCode::OffsetOutOfRange, detail);
+                return self.end_tail(n, pipe, FromSegd::Error { error });
             }
+            tail.next = Some(next);
+            self.segd(n).tails.insert(pipe, tail);
             let end = tail.until.unwrap_or(shown.committed).min(shown.committed);
             if next < end {
                 let (base, through, payload) =
@@ -170,11 +144,8 @@ impl World {
                 if self.plan.load.tail_step_us > 0 {
                     tail.waits = true;
                     self.segd(n).tails.insert(pipe, tail);
-                    return self.at(
-                        self.now + self.plan.load.tail_step_us,
-                        Proc::Segd(n),
-                        What::TailStep { pipe },
-                    );
+                    let at = self.now + self.plan.load.tail_step_us;
+                    return self.at(at, Proc::Segd(n), What::TailStep { pipe });
                 }
                 continue;
             }
@@ -183,15 +154,9 @@ impl World {
                 return self.close(pipe, Proc::Segd(n));
             }
             if let Some(decision) = shown.decision.filter(|decision| next >= decision.end) {
-                self.oracle.ended(tail.segment, decision);
-                return self.end_tail(
-                    n,
-                    pipe,
-                    FromSegd::End {
-                        end: decision.end,
-                        next: decision.next,
-                    },
-                );
+                self.oracle.decided.ends(tail.segment, decision);
+                let (end, next) = (decision.end, decision.next);
+                self.end_tail(n, pipe, FromSegd::End { end, next });
             }
             return;
         }

@@ -1,55 +1,49 @@
-//! What happened, a line an event: off unless asked for, since lines cost more than the events.
+//! The text trace of a run. It is off by default, because formatting costs more than simulating.
 
+use seam_wire::mix::Fnv;
 use std::fmt;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TraceMode {
     Off,
-    /// Only the hash of the lines.
+    /// Hashes the lines without printing them.
     Hash,
-    /// Lines to standard output, and the hash.
+    /// Prints the lines to standard output and hashes them.
     Print,
 }
 
 pub struct Trace {
     mode: TraceMode,
-    line: String,
-    hash: u64,
+    /// The hash of all lines so far.
+    hash: Fnv,
 }
 
 impl Trace {
     pub fn new(mode: TraceMode) -> Self {
-        Trace {
-            mode,
-            line: String::new(),
-            hash: 0xcbf2_9ce4_8422_2325,
-        }
+        let hash = Fnv::default();
+        Trace { mode, hash }
     }
 
     pub fn on(&self) -> bool {
         self.mode != TraceMode::Off
     }
 
+    /// Adds a line with the simulated time `now`, which is in microseconds.
     pub fn say(&mut self, now: u64, what: fmt::Arguments<'_>) {
-        use fmt::Write;
-        self.line.clear();
-        write!(self.line, "{:>9}.{:03} {what}", now / 1000, now % 1000)
-            .expect("a string takes everything");
-        for byte in self.line.bytes().chain([b'\n']) {
-            self.hash = (self.hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);
-        }
+        let line = format!("{:>9}.{:03} {what}\n", now / 1000, now % 1000);
+        self.hash.write(line.as_bytes());
         if self.mode == TraceMode::Print {
-            println!("{}", self.line);
+            print!("{line}");
         }
     }
 
-    /// FNV-1a over all lines.
+    /// Returns the hash of all lines, or 0 if the trace is off.
     pub fn hash(&self) -> u64 {
-        self.hash
+        if self.on() { self.hash.finish() } else { 0 }
     }
 }
 
-/// A line of the trace, formatted only when somebody wants it.
+/// Adds a line to the world's trace. Formats nothing if the trace is off.
 macro_rules! trace {
     ($world:expr, $($arg:tt)*) => {
         if $world.trace.on() {

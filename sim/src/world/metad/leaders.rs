@@ -1,12 +1,14 @@
-//! Who leads metad. A leader that no longer hears a majority, and is heard by it, is over; so is
-//! one that crashes or is paused.
+//! Simulated elections in metad. A leader loses its role when it crashes, pauses or cannot reach a
+//! majority. Members are named by their index.
 
-use super::{Act, Input, Proc, World};
+use crate::world::World;
+use crate::world::event::{Act, Proc};
 use crate::world::sometimes::Sometimes;
 use crate::world::trace::trace;
+use metad_core::Input;
 
 impl World {
-    /// Both ways: what is not answered is sent no more.
+    /// Returns whether the network between two members is open in both directions.
     pub(super) fn hear_each_other(&self, a: u8, b: u8) -> bool {
         let (a, b) = (Proc::Metad(a), Proc::Metad(b));
         !self.net.is_cut(a, b) && !self.net.is_cut(b, a)
@@ -21,8 +23,7 @@ impl World {
         runs(&n) && heard * 2 > usize::from(self.plan.sizes.metads)
     }
 
-    /// Ways were cut, or a member has stopped. A leader left with a minority goes on in good faith
-    /// until the silence is too long.
+    /// Deposes the leader if it has no majority. It notices only after an election timeout.
     pub(in crate::world) fn look_at_leader(&mut self) {
         let Some(leader) = self
             .metad
@@ -37,7 +38,8 @@ impl World {
         self.depose(leader, 50, election_us, election_us);
     }
 
-    /// Nobody leads any more. Of the proposals in flight a prefix is committed all the same.
+    /// Ends the term and schedules an election in `for_us`. Each proposal in flight survives with a
+    /// chance of `kept_percent`, up to the first that is lost.
     pub(super) fn lose_leader(&mut self, kept_percent: u32, for_us: u64) {
         if self.metad.leader.take().is_none() {
             return;
@@ -58,7 +60,7 @@ impl World {
         self.act_at(self.now + for_us.max(1), Act::Elect { term });
     }
 
-    /// `n` leads no more, and learns of it only `zombie_us` later.
+    /// Like `lose_leader`, but leader `n` keeps acting as one for `zombie_us`.
     pub(in crate::world) fn depose(
         &mut self,
         n: u8,
@@ -75,6 +77,8 @@ impl World {
         );
     }
 
+    /// Tells a deposed member that it no longer leads, and ends its sessions. Waits while it is
+    /// paused.
     pub(in crate::world) fn step_down(&mut self, n: u8, term: u64) {
         if self.metad.leader == Some(n) || !self.member(n).is_deposed {
             return;
@@ -87,6 +91,9 @@ impl World {
         self.end_sessions(n);
     }
 
+    /// Elects a random member that reaches a majority, after committing the proposals that
+    /// survived. Retries later if there is no such member. Does nothing if `term` has ended or has
+    /// a leader.
     pub(in crate::world) fn elect(&mut self, term: u64) {
         if term != self.metad.term || self.metad.leader.is_some() {
             return;

@@ -1,5 +1,4 @@
-//! The moment of an ack: the record is durable on A of its segment's replicas' disks (R1, I2),
-//! looked up on the disks.
+//! Checks at every ack that an ack quorum of disks really holds the record (invariant R1).
 
 use crate::world::World;
 use seam_wire::meta::SegmentState;
@@ -7,57 +6,46 @@ use seam_wire::topic::AckMode;
 use seam_wire::{Offset, SegmentId};
 
 impl World {
-    /// Node `n` acks `offset` to a router on a stream to `segment`; a retry's original may lie in
-    /// an earlier one.
+    /// Panics if node `n` acks `offset` while too few disks hold it. Searches `segment` and the
+    /// segments before it, because the ack of a retry can name an earlier offset.
     pub(in crate::world) fn check_ack(&self, n: u8, segment: SegmentId, offset: Offset) {
         let holders = |id: SegmentId, replicas: &[seam_wire::NodeId]| {
             let mut held = 0;
             for node in replicas {
-                let segd = &self.segds[usize::from(crate::world::links::index_of(*node))];
+                let segd = self.segd_of(*node);
                 let disk = &segd.disk;
                 let end = match self.plan.topic.ack {
                     AckMode::Durable => disk.synced_end(id),
                     AckMode::Replicated => disk.written_end(id),
                 };
-                // What it lost with its disk it had, for all that is known.
+                // A disk that was lost since counts as having held the record.
                 held += usize::from(
                     end > offset && disk.holds(id, offset) || segd.lost_through >= Some(id),
                 );
             }
             held
         };
-        // Retention may have taken the original since: where it lay is below the log's start now.
-        // It may have taken the whole segment from a primary that was paused, and acks only now
-        // what it had committed.
+        // Retention may have deleted the record, or even the whole segment while its primary was
+        // paused.
         let Some(view) = self.metad.meta.segment(segment) else {
             return;
         };
-        if self
-            .metad
-            .meta
-            .range(view.spec.range)
-            .is_some_and(|range| offset < range.start)
-        {
+        let range = self.metad.meta.range(view.spec.range);
+        if range.is_some_and(|range| offset < range.start) {
             return;
         }
         let mut best = None;
         let mut id = Some(segment);
         while let Some(view) = id.and_then(|id| self.metad.meta.segment(id)) {
             let held = holders(view.spec.id, &view.spec.replicas);
-            // Of what a recovery found, under A = R, fewer copies may be left; none of those disks
-            // is lost then.
             let quorum = usize::from(view.spec.ack_quorum);
-            let recovered =
-                view.recovery.is_some() && matches!(view.state, SegmentState::Sealed { .. });
-            let wanted = match (
-                view.recovery
-                    .as_ref()
-                    .is_some_and(|recovery| recovery.loss_accepted),
-                recovered,
-            ) {
-                (true, _) => 1, // Of what an accepted loss left, one copy may be all there is.
-                (false, true) => quorum.min(view.spec.quorum().recovery()),
-                (false, false) => quorum,
+            let is_sealed = matches!(view.state, SegmentState::Sealed { .. });
+            // A recovery guarantees only a recovery quorum of copies, and an accepted loss only
+            // one.
+            let wanted = match &view.recovery {
+                Some(recovery) if recovery.loss_accepted => 1,
+                Some(_) if is_sealed => quorum.min(view.spec.quorum().recovery()),
+                _ => quorum,
             };
             if held >= wanted {
                 return;

@@ -1,22 +1,22 @@
-//! Whoever says it first: a segment has one start (R3) and one end and next (R5), for ever, and its
-//! next starts where it ends. Only metad's word after an accepted loss stands above what others had
-//! decided.
+//! Checks that all processes agree on each segment's start, end and successor, and that a successor
+//! starts at that end (invariants R3 and R5). Only an accepted loss may replace a decision.
 
-use seam_wire::meta::{MetaItem, SegmentState};
+use seam_wire::meta::MetaItem;
 use seam_wire::msg::Decision;
 use seam_wire::{Offset, SegmentId};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The first start and decision that any process has claimed for each segment.
 #[derive(Default)]
 pub struct Decided {
     starts: BTreeMap<SegmentId, Offset>,
     ends: BTreeMap<SegmentId, Decision>,
-    /// Decided by an accepted loss. Somebody who has not heard yet may believe otherwise.
+    /// The segments sealed with an accepted loss. Stale nodes may still claim another end for them.
     given_up: BTreeSet<SegmentId>,
 }
 
 impl Decided {
-    /// Somebody shows records of this segment from `start` on.
+    /// Records a claim that `segment` starts at `start`. Panics if an earlier claim differs.
     pub fn starts(&mut self, segment: SegmentId, start: Offset) {
         let known = *self.starts.entry(segment).or_insert(start);
         assert_eq!(
@@ -25,7 +25,8 @@ impl Decided {
         );
     }
 
-    /// `None`: it was said before. True: somebody else had decided it otherwise.
+    /// Records the decision of an accepted loss. Returns whether it replaces a different decision,
+    /// or `None` if the loss was already known.
     pub fn given_up(&mut self, segment: SegmentId, decision: Decision) -> Option<bool> {
         let is_news = self.given_up.insert(segment);
         let before = if is_news {
@@ -37,6 +38,7 @@ impl Decided {
         is_news.then_some(before.is_some_and(|before| before != decision))
     }
 
+    /// Records a claim of `decision`. Panics if an earlier claim differs, except after a loss.
     pub fn ends(&mut self, segment: SegmentId, decision: Decision) {
         if self.given_up.contains(&segment) && self.ends.get(&segment) != Some(&decision) {
             return;
@@ -49,6 +51,7 @@ impl Decided {
         self.starts(decision.next, decision.end);
     }
 
+    /// Returns the segments of any range that start at offset `at`.
     pub fn starting_at(&self, at: Offset) -> impl Iterator<Item = SegmentId> + '_ {
         self.starts
             .iter()
@@ -56,24 +59,17 @@ impl Decided {
             .map(|(id, _)| *id)
     }
 
+    /// Records and checks the starts and decisions in views that metad has committed.
     pub fn recorded(&mut self, items: &[MetaItem]) {
         for item in items {
             let MetaItem::Segment(view) = item else {
                 continue;
             };
-            match view.state {
-                SegmentState::Open { start } => self.starts(view.spec.id, start),
-                SegmentState::Sealed { start, end, next }
-                | SegmentState::Trimmed {
-                    start, end, next, ..
-                } => {
-                    self.starts(view.spec.id, start);
-                    self.ends(view.spec.id, Decision { end, next });
-                }
-                SegmentState::Planned
-                | SegmentState::Ready { .. }
-                | SegmentState::Reclaiming
-                | SegmentState::Reclaimed => {}
+            if let Some(start) = view.state.start() {
+                self.starts(view.spec.id, start);
+            }
+            if let Some(decision) = view.state.decision() {
+                self.ends(view.spec.id, decision);
             }
         }
     }
@@ -83,39 +79,23 @@ impl Decided {
 mod tests {
     use super::*;
 
+    fn decision(end: u64, next: SegmentId) -> Decision {
+        let end = Offset(end);
+        Decision { end, next }
+    }
+
     #[test]
     #[should_panic(expected = "R5")]
     fn a_second_end_is_seen() {
         let mut decided = Decided::default();
-        decided.ends(
-            SegmentId(1),
-            Decision {
-                end: Offset(5),
-                next: SegmentId(2),
-            },
-        );
-        decided.ends(
-            SegmentId(1),
-            Decision {
-                end: Offset(5),
-                next: SegmentId(3),
-            },
-        );
+        decided.ends(SegmentId(1), decision(5, SegmentId(2)));
+        decided.ends(SegmentId(1), decision(5, SegmentId(3)));
     }
 
     #[test]
-    fn an_accepted_loss_stands_above_what_was_decided_and_is_not_taken_back() {
+    fn an_accepted_loss_replaces_an_earlier_decision_for_good() {
         let mut decided = Decided::default();
-        let (old, new) = (
-            Decision {
-                end: Offset(5),
-                next: SegmentId(2),
-            },
-            Decision {
-                end: Offset(3),
-                next: SegmentId(3),
-            },
-        );
+        let (old, new) = (decision(5, SegmentId(2)), decision(3, SegmentId(3)));
         decided.ends(SegmentId(1), old);
         assert_eq!(decided.given_up(SegmentId(1), new), Some(true));
         assert_eq!(decided.given_up(SegmentId(1), new), None);
@@ -128,12 +108,6 @@ mod tests {
     fn a_gap_in_the_chain_is_seen() {
         let mut decided = Decided::default();
         decided.starts(SegmentId(2), Offset(6));
-        decided.ends(
-            SegmentId(1),
-            Decision {
-                end: Offset(5),
-                next: SegmentId(2),
-            },
-        );
+        decided.ends(SegmentId(1), decision(5, SegmentId(2)));
     }
 }

@@ -1,5 +1,4 @@
-//! A range's log as readers were shown it: records by their offsets, and the gaps that accepted
-//! losses left. What was shown and then given up lies in a gap, and counts no more.
+//! One range's log as the consumers received it: records, and the gaps of accepted losses.
 
 use super::Value;
 use seam_wire::Offset;
@@ -7,25 +6,27 @@ use std::collections::BTreeMap;
 
 #[derive(Clone, Debug, Default)]
 pub struct Log {
+    /// The first record that any consumer received at each offset.
     records: BTreeMap<Offset, Value>,
-    /// By base: the offset after it.
+    /// Maps the first offset of each gap to the offset after the gap.
     gaps: BTreeMap<Offset, Offset>,
 }
 
-/// What stands in `[base, next)`: a record, or nothing for ever.
+/// A record or a gap that covers the offsets `base..next`.
 pub struct Entry {
     pub base: Offset,
     pub next: Offset,
+    /// The record, or `None` for a gap.
     pub value: Option<Value>,
 }
 
 impl Log {
-    /// `value` is shown at `offset`; what was shown there first.
+    /// Records a delivery, and returns the record that was first delivered at `offset`.
     pub fn show(&mut self, offset: Offset, value: Value) -> Value {
         *self.records.entry(offset).or_insert(value)
     }
 
-    /// A loss after a loss takes the first one's gap with it, and all that was shown behind that.
+    /// Records the gap `base..next`. A second loss may extend a gap; panics if a gap shrinks.
     pub fn give_up(&mut self, base: Offset, next: Offset) {
         let known = self.gaps.entry(base).or_insert(next);
         assert!(
@@ -35,6 +36,7 @@ impl Log {
         *known = next;
     }
 
+    /// Returns whether `offset` lies in a gap.
     pub fn is_given_up(&self, offset: Offset) -> bool {
         self.gaps
             .range(..=offset)
@@ -42,22 +44,14 @@ impl Log {
             .is_some_and(|(_, next)| offset < *next)
     }
 
-    /// The offset after all that was ever shown.
+    /// Returns the offset after the last record or gap, or 0 if the log is empty.
     pub fn end(&self) -> Offset {
-        let last = self
-            .records
-            .keys()
-            .next_back()
-            .map_or(Offset(0), |offset| offset.plus(1));
-        self.gaps
-            .values()
-            .next_back()
-            .copied()
-            .unwrap_or_default()
-            .max(last)
+        let after_records = self.records.keys().next_back().map(|last| last.plus(1));
+        let after_gaps = self.gaps.values().next_back().copied();
+        after_records.max(after_gaps).unwrap_or_default()
     }
 
-    /// In order.
+    /// Returns the gaps and the records outside them, in offset order.
     pub fn entries(&self) -> Vec<Entry> {
         let records = self
             .records

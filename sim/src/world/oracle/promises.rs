@@ -1,21 +1,21 @@
-//! What a replica promised an agent: durable before it says so (I9), and kept for ever. A later
-//! life of the replica remembers it (I9), and from then on no writer below it hears anything (R8).
-//! What a replica once said it stored is in its later answers (R1).
+//! Checks that replicas keep their promises. A fence must be durable before it is confirmed, must
+//! survive restarts, and must stop acks to lower epochs (invariant R8). Acked records must appear
+//! in later answers to a recovery (invariant R1). `n` is a node's index.
 
 use seam_wire::{Epoch, Offset, SegmentId};
 use std::collections::BTreeMap;
 
 #[derive(Default)]
 pub struct Promises {
-    /// By node and segment: the highest epoch an agent was told of.
+    /// The highest epoch that each (node, segment) has confirmed to a recovery agent.
     told: BTreeMap<(u8, SegmentId), Epoch>,
-    /// By node and segment: below this it said it had stored everything.
+    /// The highest end offset that each (node, segment) has acknowledged as stored.
     stored: BTreeMap<(u8, SegmentId), Offset>,
 }
 
 impl Promises {
-    /// Node `n` tells an agent that it promised `epoch`, and where its records end; `durable` is
-    /// what its disk says.
+    /// Checks and records that node `n` confirms a fence at `epoch` and reports records up to
+    /// `end`. `durable` is the highest promise that is synced on its disk.
     pub fn promised(
         &mut self,
         n: u8,
@@ -38,17 +38,17 @@ impl Promises {
         *told = (*told).max(epoch);
     }
 
-    /// A new life of node `n` stands at `epoch`.
+    /// Checks that a restarted replica, now at `epoch`, has not forgotten a promise.
     pub fn restored(&self, n: u8, segment: SegmentId, epoch: Epoch) {
         let told = self.told_of(n, segment);
         assert!(
             epoch >= told,
-            "I9: segd-{} promised {told:?} of {segment}, and woke up at {epoch:?}",
+            "I9: segd-{} promised {told:?} of {segment}, and restarted at {epoch:?}",
             n + 1
         );
     }
 
-    /// Node `n` tells the writer of `epoch` what it stored.
+    /// Checks and records that node `n` acks the records below `end` to the writer of `epoch`.
     pub fn stored(&mut self, n: u8, segment: SegmentId, epoch: Epoch, end: Offset) {
         let told = self.told_of(n, segment);
         assert!(
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_kept_is_fine() {
+    fn kept_promises_pass() {
         promised().restored(0, SegmentId(1), Epoch(2));
         promised().stored(0, SegmentId(1), Epoch(2), Offset(6));
         promised().stored(0, SegmentId(2), Epoch(0), Offset(1));

@@ -1,29 +1,31 @@
-//! What readers were shown: each one contiguous from its start (R6, I11) but for what retention
-//! deleted, which it was told of; and all of them the same, for ever (R7, I10). Nobody is told that
-//! more is deleted, or given up, than metad committed.
+//! Checks that each consumer receives consecutive offsets (invariant R6), and that all consumers
+//! receive the same record at an offset (invariant R7). A consumer may skip only offsets whose
+//! deletion or loss metad has committed. Ranges and consumers are named by their index.
 
 use super::{Log, Value};
 use seam_wire::Offset;
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 pub struct Readers {
-    /// By range: what was shown at each offset, by anybody.
+    /// For each range, everything that any consumer has received.
     shown: Vec<Log>,
-    /// By consumer: the offset due next.
+    /// For each consumer, the offset that it must receive next.
     next: Vec<Due>,
-    /// By range: where the log starts, as committed.
+    /// For each range, the log start that metad has committed.
     starts: Vec<Offset>,
-    /// By range: where an operator gave up what came after.
+    /// For each range, the first offset of each accepted loss.
     losses: Vec<BTreeSet<Offset>>,
 }
 
-/// What a consumer is to get next.
+/// The offset that a consumer must receive next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Due {
-    /// It began where the log ended.
+    /// The consumer has received nothing yet and may start anywhere.
     Any,
-    /// The first that there is.
+    /// The consumer must start at or before the committed log start.
     Earliest,
+    /// Exactly this offset.
     At(Offset),
 }
 
@@ -37,10 +39,12 @@ impl Readers {
         }
     }
 
+    /// Records that the consumer starts again from the log start.
     pub fn begins_anew(&mut self, consumer: u8) {
         self.next[usize::from(consumer)] = Due::Earliest;
     }
 
+    /// Records a committed log start. Panics if it moves backwards.
     pub fn log_starts(&mut self, range: u32, start: Offset) {
         let known = &mut self.starts[range as usize];
         assert!(
@@ -54,6 +58,7 @@ impl Readers {
         self.starts[range as usize]
     }
 
+    /// Panics if a process acts on a log start above the committed one.
     pub fn check_log_start(&self, range: u32, start: Offset) {
         let committed = self.starts[range as usize];
         assert!(
@@ -62,7 +67,9 @@ impl Readers {
         );
     }
 
-    pub fn missed(&mut self, consumer: u8, range: u32, from: Offset, start: Offset) {
+    /// Checks and records that the consumer skips offsets that retention has deleted.
+    pub fn missed(&mut self, consumer: u8, range: u32, deleted: Range<Offset>) {
+        let (from, start) = (deleted.start, deleted.end);
         self.check_log_start(range, start);
         let next = &mut self.next[usize::from(consumer)];
         let due = *next == Due::Any
@@ -75,13 +82,14 @@ impl Readers {
         *next = Due::At(start);
     }
 
-    /// metad committed that what comes from `end` on is given up.
+    /// Records that metad has committed an accepted loss of the offsets from `end` on.
     pub fn given_up(&mut self, range: u32, end: Offset) {
         self.losses[range as usize].insert(end);
     }
 
-    /// A consumer is shown `[from, next)` as given up, by a gap entry that begins at `base`.
-    pub fn lost(&mut self, consumer: u8, range: u32, from: Offset, (base, next): (Offset, Offset)) {
+    /// Checks and records that a consumer at offset `from` receives a gap entry.
+    pub fn lost(&mut self, consumer: u8, range: u32, from: Offset, gap: Range<Offset>) {
+        let (base, next) = (gap.start, gap.end);
         let accepted = self.losses[range as usize].contains(&base);
         assert!(
             accepted,
@@ -105,6 +113,7 @@ impl Readers {
         *next = Due::At(to);
     }
 
+    /// Checks and records the delivery of one record.
     pub fn delivered(&mut self, consumer: u8, range: u32, offset: Offset, value: Value) {
         self.goes_on(consumer, range, offset, offset.plus(1));
         let before = self.shown[range as usize].show(offset, value);
@@ -118,8 +127,7 @@ impl Readers {
         &self.shown[range as usize]
     }
 
-    /// A reader that began at the log's start and came to its end saw all that anybody was ever
-    /// shown, from there on.
+    /// Panics unless the consumer has read up to the highest offset that any consumer received.
     pub fn check_read_all(&self, consumer: u8, range: u32) {
         let next = match self.next[usize::from(consumer)] {
             Due::At(next) => next,
@@ -137,138 +145,82 @@ impl Readers {
 mod tests {
     use super::*;
 
+    fn value(record: u32) -> Value {
+        Value {
+            producer: 0,
+            record,
+        }
+    }
+
+    /// One range and two consumers. Consumer 0 has received record 0 at offset 0.
     fn readers() -> Readers {
         let mut readers = Readers::new(1, 2);
-        readers.delivered(
-            0,
-            0,
-            Offset(0),
-            Value {
-                producer: 0,
-                record: 0,
-            },
-        );
+        readers.delivered(0, 0, Offset(0), value(0));
         readers
     }
 
     #[test]
     #[should_panic(expected = "R6")]
     fn a_skipped_offset_is_seen() {
-        readers().delivered(
-            0,
-            0,
-            Offset(2),
-            Value {
-                producer: 0,
-                record: 1,
-            },
-        );
+        readers().delivered(0, 0, Offset(2), value(1));
     }
 
     #[test]
     #[should_panic(expected = "R6")]
     fn a_repeated_offset_is_seen() {
-        readers().delivered(
-            0,
-            0,
-            Offset(0),
-            Value {
-                producer: 0,
-                record: 0,
-            },
-        );
+        readers().delivered(0, 0, Offset(0), value(0));
     }
 
     #[test]
     #[should_panic(expected = "R7")]
     fn a_changed_record_is_seen() {
-        readers().delivered(
-            1,
-            0,
-            Offset(0),
-            Value {
-                producer: 0,
-                record: 1,
-            },
-        );
+        readers().delivered(1, 0, Offset(0), value(1));
     }
 
     #[test]
     #[should_panic(expected = "R7")]
-    fn what_is_taken_back_is_seen() {
+    fn a_record_missing_from_the_final_read_is_seen() {
         let mut readers = readers();
         readers.begins_anew(1);
         readers.check_read_all(1, 0);
     }
 
     #[test]
-    fn what_is_given_up_by_committed_word_may_be_lost() {
+    fn a_consumer_may_skip_an_accepted_loss() {
         let mut readers = readers();
-        readers.delivered(
-            0,
-            0,
-            Offset(1),
-            Value {
-                producer: 0,
-                record: 1,
-            },
-        );
+        readers.delivered(0, 0, Offset(1), value(1));
         readers.given_up(0, Offset(1));
-        readers.lost(0, 0, Offset(2), (Offset(1), Offset(9)));
-        readers.delivered(
-            0,
-            0,
-            Offset(9),
-            Value {
-                producer: 0,
-                record: 2,
-            },
-        );
+        readers.lost(0, 0, Offset(2), Offset(1)..Offset(9));
+        readers.delivered(0, 0, Offset(9), value(2));
         readers.check_read_all(0, 0);
     }
 
     #[test]
     #[should_panic(expected = "nobody accepted")]
     fn a_loss_that_nobody_accepted_is_seen() {
-        readers().lost(0, 0, Offset(1), (Offset(1), Offset(9)));
+        readers().lost(0, 0, Offset(1), Offset(1)..Offset(9));
     }
 
     #[test]
-    fn what_is_deleted_by_committed_word_may_be_missed() {
+    fn a_consumer_may_skip_trimmed_offsets() {
         let mut readers = readers();
         readers.log_starts(0, Offset(5));
-        readers.missed(0, 0, Offset(1), Offset(5));
-        readers.delivered(
-            0,
-            0,
-            Offset(5),
-            Value {
-                producer: 0,
-                record: 5,
-            },
-        );
+        readers.missed(0, 0, Offset(1)..Offset(5));
+        readers.delivered(0, 0, Offset(5), value(5));
     }
 
     #[test]
     #[should_panic(expected = "committed")]
-    fn what_is_said_to_be_deleted_and_is_not_is_seen() {
-        readers().missed(0, 0, Offset(1), Offset(2));
+    fn an_uncommitted_trim_is_seen() {
+        readers().missed(0, 0, Offset(1)..Offset(2));
     }
 
     #[test]
     #[should_panic(expected = "R6")]
-    fn a_reader_from_the_earliest_that_skips_what_is_kept_is_seen() {
+    fn a_full_read_that_skips_retained_records_is_seen() {
         let mut readers = readers();
         readers.log_starts(0, Offset(5));
         readers.begins_anew(1);
-        readers.delivered(
-            1,
-            0,
-            Offset(6),
-            Value {
-                producer: 0,
-                record: 6,
-            },
-        );
+        readers.delivered(1, 0, Offset(6), value(6));
     }
 }

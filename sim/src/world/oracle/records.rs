@@ -1,22 +1,26 @@
-//! Every record's fate against the log: acked ones are in it exactly once, at their offset (R1,
-//! R9); those that certainly failed are not in it; the rest at most once (I20); each producer's in
-//! the order they were sent (I15). An accepted loss may take what lay in its gap, and the memory of
-//! what was written before it: that may be written again.
+//! Compares each record's outcome with the log.
+//!
+//! An acked record is in the log exactly once, at its offset (invariants R1 and R9). A record that
+//! definitely failed is absent, and any other appears at most once. Each producer's records keep
+//! their order. An accepted loss may drop the records in its gap. It also drops the producer table,
+//! so earlier records may be written again after the gap.
 
 use super::Log;
 use seam_wire::Offset;
 use seam_wire::batch::LOSS_GAP;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What a record holds: who sent it, and its number there.
+/// The content of a simulated record, which identifies it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Value {
+    /// The index of the producer.
     pub producer: u8,
+    /// The record's number at that producer, from 0.
     pub record: u32,
 }
 
 impl Value {
-    /// Padded to `bytes`.
+    /// Encodes the id in 5 bytes and pads it to a length of `bytes`.
     pub fn encode(self, bytes: usize) -> Vec<u8> {
         let mut out = vec![self.producer];
         out.extend_from_slice(&self.record.to_le_bytes());
@@ -33,21 +37,27 @@ impl Value {
     }
 }
 
+/// The result that a producer received for a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Fate {
+    /// The producer has no result yet.
     Open,
     Acked(Offset),
-    /// It did not happen.
+    /// The append failed, and the record was definitely not written.
     Failed,
-    /// It may have happened.
+    /// The append failed, but the record may have been written.
     Unknown,
 }
 
 #[derive(Clone, Debug)]
 struct Record {
+    /// The index of the range.
     range: u32,
+    /// The simulated time of sending, in microseconds.
     sent_at: u64,
+    /// Whether the record was sent after the faults ended, and therefore must not fail.
     is_probe: bool,
+    /// Whether the delivery latency has been measured.
     is_delivered: bool,
     fate: Fate,
 }
@@ -55,15 +65,18 @@ struct Record {
 #[derive(Default)]
 pub struct Records {
     records: BTreeMap<Value, Record>,
+    /// For each producer, the number and offset of the record that was acked last.
     last_acked: BTreeMap<u8, (u32, Offset)>,
-    /// Behind accepted losses: what was written before one may be sent again, and written again
-    /// from here on.
+    /// (range index, first offset after the gap) of each accepted loss.
     losses: BTreeSet<(u32, Offset)>,
+    /// For each acked record, (time of the ack, time since it was sent), in microseconds.
     pub ack_latencies: Vec<(u64, u64)>,
+    /// The same for each record's first delivery.
     pub delivery_latencies: Vec<(u64, u64)>,
 }
 
 impl Records {
+    /// Registers a record that a producer sends at time `now`.
     pub fn sent(&mut self, value: Value, range: u32, now: u64, is_probe: bool) {
         let record = Record {
             range,
@@ -78,11 +91,12 @@ impl Records {
         );
     }
 
-    /// metad's word that what lay from `end` on is given up.
+    /// Records that metad has committed an accepted loss of the offsets from `end` on.
     pub fn given_up(&mut self, range: u32, end: Offset) {
         self.losses.insert((range, end.plus(LOSS_GAP)));
     }
 
+    /// Records an ack. Panics at a second outcome, or if the offset breaks the producer's order.
     pub fn acked(&mut self, now: u64, value: Value, offset: Offset) {
         let record = self
             .records
@@ -92,7 +106,6 @@ impl Records {
         record.fate = Fate::Acked(offset);
         let range = record.range;
         self.ack_latencies.push((now, now - record.sent_at));
-        // I15: of one session's records, those sent later lie later.
         if let Some((last, at)) = self
             .last_acked
             .insert(value.producer, (value.record, offset))
@@ -108,8 +121,8 @@ impl Records {
         }
     }
 
+    /// Measures the latency of a record's first delivery.
     pub fn delivered(&mut self, now: u64, value: Value) {
-        // Only the first time: a record that is read again later was not late.
         if let Some(record) = self
             .records
             .get_mut(&value)
@@ -120,6 +133,7 @@ impl Records {
         }
     }
 
+    /// Records a failure; `definite` means certainly not written. Panics for a probe.
     pub fn failed(&mut self, value: Value, definite: bool, why: &str) {
         let record = self
             .records
@@ -137,8 +151,8 @@ impl Records {
         };
     }
 
-    /// `log`: all of the range as it was read. What lies below `log_start` was deleted, read or
-    /// not.
+    /// Checks the complete `log` of a range against all outcomes. Offsets below `log_start` may be
+    /// missing.
     pub fn check_log(&self, range: u32, log: &Log, log_start: Offset) {
         let mut at: BTreeMap<Value, Vec<Offset>> = BTreeMap::new();
         let mut since_gap: BTreeSet<Value> = BTreeSet::new();
@@ -236,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn an_accepted_loss_takes_what_lay_in_its_gap_and_the_memory_of_what_came_before() {
+    fn an_accepted_loss_may_drop_its_gap_and_repeat_earlier_records() {
         let mut log = log_at(&[(0, 0), (1, 1), (9, 0), (10, 2)]);
         log.give_up(Offset(1), Offset(9));
         records(&[(0, Some(0)), (1, Some(1)), (2, Some(10))]).check_log(0, &log, Offset(0));
@@ -244,14 +258,14 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "R1")]
-    fn a_loss_does_not_take_what_lay_before_its_gap() {
+    fn an_accepted_loss_must_keep_the_records_before_its_gap() {
         let mut log = log_at(&[(0, 1)]);
         log.give_up(Offset(1), Offset(9));
         records(&[(0, Some(0)), (1, None)]).check_log(0, &log, Offset(0));
     }
 
     #[test]
-    fn what_was_acked_is_there_once() {
+    fn a_log_with_exactly_the_acked_records_passes() {
         records(&[(0, Some(0)), (1, Some(1)), (2, None)]).check_log(0, &log(&[0, 1]), Offset(0));
     }
 
@@ -295,8 +309,7 @@ mod tests {
         records.acked(1, value(1), Offset(4));
     }
 
-    /// Found by seed 4203918: the ack of the first was lost, then the table of its producer with
-    /// its segment.
+    /// Found by seed 4203918: the first record's ack was lost, and then the producer table.
     #[test]
     fn behind_an_accepted_loss_an_earlier_record_may_be_written_again() {
         let mut records = Records::default();
