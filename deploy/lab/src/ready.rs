@@ -121,7 +121,8 @@ impl Probe {
         let node = nodes.iter().find(|node| node.id == service.id);
         let node = node.filter(|node| node.incarnation > self.old_incarnation);
         let state = &node.context("the node has not registered")?.state;
-        ensure!(state == "live", "metad lists the node as {state}");
+        let is_up = state == "live" || state == "draining";
+        ensure!(is_up, "metad lists the node as {state}");
         Ok(())
     }
 

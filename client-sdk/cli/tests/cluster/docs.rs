@@ -36,8 +36,8 @@ fn run(script: &str) -> Result<(), String> {
     let path = format!("{}:{}", programs.display(), env::var("PATH").expect("set"));
     let mut shell = Background::start(
         Command::new("timeout")
-            .args(["240", "bash", "-exo", "pipefail", "-c"])
-            .arg(format!("exec 2>&1\n{script}"))
+            .args(["240", "bash", "-eo", "pipefail", "-c"])
+            .arg(format!("exec 2>&1; set -x\n{script}"))
             .current_dir(sandbox.scratch())
             .env_clear()
             .env("PATH", path)
