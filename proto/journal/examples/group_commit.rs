@@ -1,8 +1,8 @@
-//! How much group commit gains: 4 KiB appends by 1, 4, 16 and 64 writers, each waiting for its own.
+//! Measures the gain of group commit: 1, 4, 16 and 64 threads each append 4 KiB and wait for the
+//! sync.
 //!
 //! `cargo run --release -p seam-journal --example group_commit [DIRECTORY] [SECONDS_PER_ROW]`
 
-use std::path::PathBuf;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
@@ -12,15 +12,9 @@ use seam_journal::{Durability, Journal, JournalConfig, JournalError};
 const ENTRY_BYTES: usize = 4096;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let mut arguments = std::env::args().skip(1);
-    let dir = arguments
-        .next()
-        .map_or_else(|| PathBuf::from("group-commit-journal"), PathBuf::from);
-    let row = Duration::from_secs_f64(
-        arguments
-            .next()
-            .map_or(Ok(3.0), |seconds| seconds.parse())?,
-    );
+    let argument = |index, default: &str| std::env::args().nth(index).unwrap_or(default.into());
+    let dir = argument(1, "group-commit-journal");
+    let row = Duration::from_secs_f64(argument(2, "3").parse()?);
     println!("writers  appends/s   p50 us   p99 us  group  sync p50 us  sync p99 us  file waits");
     for writers in [1, 4, 16, 64] {
         let (journal, _) = Journal::open(JournalConfig::new(&dir), |_, _| ())?;
@@ -47,8 +41,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-/// Appends from `writers` threads for `row`; how long each append took. Old entries are released as
-/// it goes.
+/// Appends from `writers` threads for the duration `row` and returns the latency of each append.
 fn run(journal: &Journal, writers: usize, row: Duration) -> Result<Vec<Duration>, JournalError> {
     let payload = Bytes::from(vec![0x5a; ENTRY_BYTES]);
     let end = Instant::now() + row;
@@ -59,12 +52,9 @@ fn run(journal: &Journal, writers: usize, row: Duration) -> Result<Vec<Duration>
             while Instant::now() < end {
                 let started = Instant::now();
                 let sender = sender.clone();
-                // The receiver outlives the append: it is waited for on the next line.
                 let completion = Box::new(move |outcome| drop(sender.send(outcome)));
                 journal.append(payload.clone(), Durability::Synced, completion)?;
-                let lsn = done
-                    .recv()
-                    .expect("an accepted append is always completed")?;
+                let lsn = done.recv().expect("every accepted append completes")?;
                 took.push(started.elapsed());
                 journal.release(lsn);
             }

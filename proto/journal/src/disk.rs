@@ -1,24 +1,21 @@
-//! What the services ask of a directory on a disk: the journal, segment files, and the small files
-//! that are replaced whole. One contract, two implementations: [`crate::RealDisk`] and the
-//! simulated [`crate::sim::SimDisk`]; one conformance suite runs against both.
+//! The file operations that the services need, for one directory. [`crate::RealDisk`] and
+//! [`crate::sim::SimDisk`] implement them, and one conformance suite tests both.
 //!
 //! The contract:
 //!
-//! - D1 A write is seen by every later read through any handle, at once, whether or not it was
-//!   synced.
-//! - D2 After `sync_data` returns `Ok`, every write to that file that returned before the call
-//!   survives a power cut, and so does the length those writes gave the file.
-//! - D3 Before that, a power cut keeps any subset of the 512-byte sectors written; a sector is kept
-//!   whole or not at all. A write broken off by an error or the end of the process ends between two
-//!   sectors as well. A sector that was synced and not written since is never lost.
-//! - D4 A created, renamed or removed name survives a power cut only after `sync_dir` returned
-//!   `Ok`. Before that each name may be as it was or as it is; one that was replaced is never gone.
-//! - D5 After any error of a write or sync, nothing is known of the unsynced sectors of that file,
-//!   and a later `Ok` from `sync_data` says nothing about them. The caller must not go on.
-//! - D6 Files written within their length need no new space.
+//! - Every later read sees a write at once, through any handle, synced or not.
+//! - After `sync_data` returns `Ok`, all earlier writes to that file survive a power cut, and so
+//!   does the file's length.
+//! - Until then a power cut keeps any subset of the written 512-byte sectors, each whole or not at
+//!   all. An interrupted write also ends at a sector border. A synced sector that was not written
+//!   again is never lost.
+//! - A created, renamed or removed name survives a power cut only after `sync_dir` returned `Ok`.
+//!   Until then each name may have its old or its new state; a replaced name never disappears.
+//! - After a failed write or sync, the state of the file's unsynced sectors is unknown, even if a
+//!   later `sync_data` succeeds. The caller must stop using the file.
+//! - Writes within a file's length need no new space.
 //!
-//! Calls block. Handles may be used from several threads; writes to overlapping ranges at the same
-//! time are the caller's mistake.
+//! All calls block. Threads may share handles, but must not write overlapping ranges concurrently.
 
 use std::io::{self, IoSlice};
 use std::path::Path;
@@ -26,8 +23,8 @@ use std::sync::Arc;
 
 use crate::OpenError;
 
-/// The directory at `path`, made if it is missing, and nobody else's until it is dropped. A
-/// simulator's build finds the simulated directory of that name (see `sim::machine`).
+/// Opens or creates the directory at `path` and locks it exclusively until the handle is dropped.
+/// With the feature `simulated`, returns the simulated directory of that path.
 pub fn open_dir(path: &Path) -> Result<Arc<dyn Disk>, OpenError> {
     #[cfg(not(feature = "simulated"))]
     let disk = crate::RealDisk::open(path)?;
@@ -36,8 +33,7 @@ pub fn open_dir(path: &Path) -> Result<Arc<dyn Disk>, OpenError> {
     Ok(Arc::new(disk))
 }
 
-/// As [`open_dir`], but others may hold it too: whoever also holds a directory of its own, the
-/// journal's, is the only one here.
+/// Like [`open_dir`], without the lock. Services rely on the lock of their journal's directory.
 pub fn open_shared_dir(path: &Path) -> Result<Arc<dyn Disk>, OpenError> {
     #[cfg(not(feature = "simulated"))]
     let disk = crate::RealDisk::open_shared(path)?;
@@ -50,18 +46,17 @@ pub fn open_shared_dir(path: &Path) -> Result<Arc<dyn Disk>, OpenError> {
 pub trait Disk: Send + Sync + 'static {
     /// Names of all files, in any order.
     fn list(&self) -> io::Result<Vec<String>>;
-    /// Makes an empty file; `AlreadyExists` if the name is taken.
+    /// Creates an empty file; `AlreadyExists` if the name is taken.
     fn create(&self, name: &str) -> io::Result<Arc<dyn DiskFile>>;
     /// Opens a file for reading and writing; `NotFound` if there is none.
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>>;
     /// Removes a name; `NotFound` if there is none. Open handles go on working.
     fn remove(&self, name: &str) -> io::Result<()>;
-    /// Gives a file another name, in place of the file that has it, if any; `NotFound` if there is
-    /// no `from`.
+    /// Renames a file, replacing any file named `to`; `NotFound` if `from` does not exist.
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
-    /// Makes creations, renames and removals durable (D4).
+    /// Makes creations, renames and removals durable.
     fn sync_dir(&self) -> io::Result<()>;
-    /// Bytes that files may still grow by.
+    /// Returns the free space of the file system.
     fn free_bytes(&self) -> io::Result<u64>;
 }
 
@@ -69,13 +64,11 @@ pub trait Disk: Send + Sync + 'static {
 pub trait DiskFile: Send + Sync {
     /// Length in bytes.
     fn bytes(&self) -> io::Result<u64>;
-    /// Writes all of `pieces`, one after the other, at `offset`; extends the file if needed.
-    /// `pieces` is used up.
+    /// Writes `pieces` back to back at the byte position `offset`, extending the file if needed.
+    /// The slices in `pieces` may be advanced, so the caller must not reuse them.
     fn write_all_at(&self, pieces: &mut [IoSlice<'_>], offset: u64) -> io::Result<()>;
-    /// Cuts the file to `bytes`, which must not be more than it has. Durable like a write.
-    fn cut(&self, bytes: u64) -> io::Result<()>;
     /// Fills `buf` from `offset`; `UnexpectedEof` if the file ends before.
     fn read_exact_at(&self, buf: &mut [u8], offset: u64) -> io::Result<()>;
-    /// Makes what was written durable (D2).
+    /// Makes all earlier writes to this file durable.
     fn sync_data(&self) -> io::Result<()>;
 }

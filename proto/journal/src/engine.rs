@@ -1,6 +1,5 @@
-//! The journal without its threads: the caller decides when it writes, syncs and works on the
-//! supply of files. For simulators and tests, on the simulated disk, where every run must repeat;
-//! the services use [`crate::Journal`].
+//! The journal without threads: the caller decides when to write, sync and maintain spare files.
+//! Simulators and tests use it directly, so that runs repeat. [`crate::Journal`] adds the threads.
 
 use std::io;
 use std::sync::Arc;
@@ -9,58 +8,26 @@ use bytes::Bytes;
 
 use crate::config::JournalConfig;
 use crate::disk::Disk;
-use crate::health::Health;
-use crate::ledger::Ledger;
-use crate::pool::Pool;
 use crate::recover::{OpenReport, recover};
-use crate::stats::Counters;
-use crate::writer::Writer;
+use crate::writer::GroupWriter;
 use crate::{Entry, JournalError, Lsn, OpenError};
 
-/// Writer, ledger and pool of one open journal. After an error nothing of it may be used again.
+/// One open journal, driven by its caller. It must not be used after an error.
 pub struct Engine {
-    pub(crate) writer: Writer,
-    pub(crate) ledger: Arc<Ledger>,
-    pub(crate) pool: Arc<Pool>,
-    #[cfg(test)]
-    pub(crate) counters: Arc<Counters>,
+    pub(crate) writer: GroupWriter,
 }
 
 impl Engine {
-    /// As [`crate::Journal::open_on`].
+    /// Opens the journal on `disk` and replays it, like [`crate::Journal::open_on`].
     pub fn open(
         disk: Arc<dyn Disk>,
         config: &JournalConfig,
         mut replay: impl FnMut(Lsn, Bytes),
     ) -> Result<(Engine, OpenReport), OpenError> {
         config.validate()?;
-        let found = recover(&*disk, config, &mut replay)?;
-        let (health, counters) = (Arc::new(Health::default()), Arc::new(Counters::default()));
-        let pool = Arc::new(Pool::new(
-            disk,
-            config.clone(),
-            health,
-            counters.clone(),
-            found.supply,
-        ));
-        pool.start(found.synced_through)?;
-        let next_lsn = found.report.next_lsn;
-        let ledger = Arc::new(Ledger::new(found.closed, next_lsn, found.synced_through));
-        let writer = Writer::new(
-            pool.clone(),
-            ledger.clone(),
-            counters.clone(),
-            found.run,
-            next_lsn,
-        );
-        let engine = Engine {
-            writer,
-            ledger,
-            pool,
-            #[cfg(test)]
-            counters,
-        };
-        Ok((engine, found.report))
+        let (ledger, report) = recover(disk, config, &mut replay)?;
+        let writer = GroupWriter::new(Arc::new(ledger), report.next_lsn);
+        Ok((Engine { writer }, report))
     }
 
     /// Writes entries, in order, in as few groups as the files allow.
@@ -73,13 +40,14 @@ impl Engine {
         self.writer.sync()
     }
 
-    /// Everything before `before` is no longer needed.
+    /// Declares that the entries below `before` are no longer needed, so their files can be
+    /// recycled.
     pub fn release(&self, before: Lsn) {
-        self.ledger.release(before, &self.pool);
+        self.writer.ledger.release(before);
     }
 
-    /// Does one piece of the work that waits for the supply of files; `false` if there is none.
+    /// Recycles, deletes or creates one spare file. Returns `false` if there was nothing to do.
     pub fn supply(&self) -> Result<bool, JournalError> {
-        self.pool.work_once()
+        self.writer.ledger.pool.work_once()
     }
 }

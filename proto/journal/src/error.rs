@@ -5,25 +5,18 @@ use std::sync::Arc;
 
 use crate::Lsn;
 
-/// Why an append did not take place, or is not known to have.
+/// Why an append was refused, or why its outcome is unknown.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum JournalError {
     /// The queue is full. Nothing was written; try again when the disk has caught up.
-    #[error(
-        "journal queue is full: {queued_bytes} of {limit_bytes} bytes wait; slow down or raise queue_bytes"
-    )]
-    Overloaded {
-        queued_bytes: usize,
-        limit_bytes: usize,
-    },
+    #[error("journal queue is full ({queued} of {limit} bytes); slow down or raise queue_bytes")]
+    Overloaded { queued: usize, limit: usize },
     /// The entry is over `max_entry_bytes`. Nothing was written.
-    #[error(
-        "journal entry of {bytes} bytes is over the limit of {limit_bytes}; split it or raise max_entry_bytes"
-    )]
-    TooLarge { bytes: usize, limit_bytes: usize },
-    /// A write or sync failed, now or earlier. The entry may or may not be found at the next open.
-    /// Never retried: take the disk out of service and reopen only after it was looked at.
-    #[error("journal failed and stays failed: {reason}; take this disk out of service")]
+    #[error("journal entry of {bytes} bytes exceeds {limit}; split it or raise max_entry_bytes")]
+    TooLarge { bytes: usize, limit: usize },
+    /// A write or sync failed, now or earlier. The next open may or may not find the entry. The
+    /// journal never retries: check the disk before opening it again.
+    #[error("journal failed permanently: {reason}; take this disk out of service")]
     Failed { reason: Arc<str> },
     /// The journal was shut down before the append. Nothing was written.
     #[error("journal is shut down; open it again to append")]
@@ -33,10 +26,10 @@ pub enum JournalError {
 /// Why a journal could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// A setting is out of bounds.
+    /// A setting is out of bounds; `what` says how to correct it.
     #[error("journal settings: {what}")]
     Settings { what: &'static str },
-    /// Another process, or another journal of this one, holds the directory.
+    /// Another open journal, in this process or another, has locked the directory.
     #[error("journal directory is in use; stop the other process that holds it")]
     InUse,
     /// The disk refused an operation.
@@ -46,10 +39,9 @@ pub enum OpenError {
         file: String,
         source: io::Error,
     },
-    /// Entries that were synced are damaged or missing. Nothing was changed on disk.
-    #[error(
-        "journal is corrupt at lsn {at} ({what}, file {file}); do not serve this copy: rebuild it from its peers"
-    )]
+    /// Synced entries are damaged or missing. The open changed nothing on disk. `at` is the first
+    /// affected entry (0 if unknown), and `what` describes the damage.
+    #[error("journal is corrupt at lsn {at} ({what}, file {file}); rebuild it from its peers")]
     Corrupt {
         at: Lsn,
         file: String,
@@ -58,6 +50,12 @@ pub enum OpenError {
 }
 
 impl OpenError {
+    pub(crate) fn corrupt(at: Lsn, file: &str, what: &'static str) -> OpenError {
+        let file = file.to_owned();
+        OpenError::Corrupt { at, file, what }
+    }
+
+    /// Returns a converter for `map_err` that adds the failed action and the file's name.
     pub(crate) fn io(action: &'static str, file: &str) -> impl FnOnce(io::Error) -> OpenError {
         move |source| OpenError::Io {
             action,

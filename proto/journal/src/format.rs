@@ -1,47 +1,43 @@
-//! The bytes on disk.
+//! The journal's format on disk.
 //!
-//! A journal is a directory of files `NNNNNNNN.journal` of one size. A file keeps its name for
-//! life; what it holds is told by its first block. All integers are little-endian, all checksums
-//! CRC32C.
+//! A journal is a directory of equally sized files `NNNNNNNN.journal`. Files are never renamed; a
+//! file's header says whether it is live (holds entries) or free. Integers are little-endian, and
+//! checksums are CRC32C.
 //!
 //! ```text
-//! block 0      file header (64 bytes, one sector; the rest of the block is zero)
+//! block 0      file header (64 bytes; the rest of the block is zero)
 //!   0 magic u32 | 4 crc u32 of bytes 8..64 | 8 kind u32 (1 free, 2 live) | 12 version u32
-//!   16 generation u64 | 24 file_bytes u64 | 32 first_lsn u64 | 40 floor u64 | 48 synced_through u64 | 56 zero u64
+//!   16 generation u64 | 24 file_bytes u64 | 32 first_lsn u64 | 40 floor u64
+//!   48 synced_through u64 | 56 zero u64
 //! blocks 1..   groups, each starting on a block of 4096 bytes and padded with zeroes to the next
 //!   0 magic u32 | 4 crc u32 of bytes 8..64 | 8 generation u64 | 16 position u64 | 24 first_lsn u64
 //!   32 synced_through u64 | 40 count u32 | 44 body_bytes u32 | 48 body_crc u32 | 52 zero [12]
-//!   body: count lengths u32, then the bytes of the entries, one after the other
+//!   body: count lengths u32, then the bytes of the entries, back to back
 //! ```
 //!
-//! Why it is so:
-//!
-//! - A group is what one write carries. It starts on a block of its own, so a block that was synced
-//!   is never written again, and a write into a recycled file never has to read a page first.
-//! - A group is live only in the file generation it names and at the position it names (J4). A
-//!   recycled file gets a new generation, and so does the first file after every open: what an
-//!   earlier run left past a torn tail can never follow what a later run writes. The upper half of
-//!   a generation is the run, the count of opens: each open marks a free file with its run, and
-//!   syncs the mark, before anything is written under it. So a generation is never given twice,
-//!   even if every header of the run that had it was torn away.
-//! - `synced_through` says how far the journal was synced when these bytes were made. The largest
-//!   one found, in any header, bounds what a torn tail may have taken (J3). Without a later witness
-//!   the last synced group cannot be told from a torn one; a clean shutdown therefore ends with an
-//!   empty group.
-//! - `floor` says below which number everything was released (J1). A released file is marked free
-//!   and synced, oldest first, before it is used again, so what is live on disk is always one
-//!   unbroken run.
-//! - The file header is one sector, which disks write whole. A header that is neither zero nor
-//!   valid is corruption; one that is zero was never written, which is the last step of making a
-//!   file, so the file is deleted.
+//! - A *group* holds the entries of one write. Each group starts a new block, so a synced block is
+//!   never rewritten, and a write into a recycled file never has to read a page first.
+//! - A *generation* identifies one use of a file. A group is valid only in the generation and at
+//!   the position that it names, so stale bytes never pass for entries. The upper 32 bits count the
+//!   opens of the journal. Each open syncs its count into a free file's header before it writes
+//!   entries, so no generation is used twice, even if a power cut loses all later headers.
+//! - `synced_through` is the last entry that was synced when the header was written. Damage at or
+//!   below the highest such value is corruption; damage above it is a torn tail. A clean shutdown
+//!   appends an empty group, whose header covers the last real group.
+//! - `floor` says that all lower entries were released. Released files are marked free and synced
+//!   oldest first, so the live files always hold consecutive entries.
+//! - The file header lies in one sector, which disks write atomically. It is written last when a
+//!   file is created. A zero header therefore means an unfinished file, and any other invalid
+//!   header means corruption.
 
 use crate::Lsn;
+use bytes::{Buf, BufMut};
 
-/// Alignment of groups, and the size of the header's place, in bytes.
+/// The alignment of groups, and the space reserved for the file header.
 pub const BLOCK_BYTES: u64 = 4096;
 /// Size of a file header and of a group header in bytes.
 pub const HEADER_BYTES: usize = 64;
-/// The part of block 0 that must be zero for a file to count as never used.
+/// The unit that disks write atomically.
 pub const SECTOR_BYTES: usize = 512;
 
 const FILE_MAGIC: u32 = u32::from_le_bytes(*b"sjf1");
@@ -50,53 +46,62 @@ const VERSION: u32 = 1;
 const KIND_FREE: u32 = 1;
 const KIND_LIVE: u32 = 2;
 
-/// The count of opens of a journal: the upper half of every generation given in that time.
+/// How often the journal has been opened. It forms the upper 32 bits of each generation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Run(u32);
+pub(crate) struct OpenCount(u32);
 
-impl Run {
-    /// The run after every one that gave out any of `generations`.
-    pub fn after(generations: impl Iterator<Item = u64>) -> Run {
-        Run(generations.max().map_or(0, |last| (last >> 32) as u32) + 1)
+impl OpenCount {
+    /// Returns the count for this open: one above the highest count in `generations`.
+    pub fn after(generations: impl Iterator<Item = u64>) -> OpenCount {
+        OpenCount(generations.max().map_or(0, |last| (last >> 32) as u32) + 1)
     }
 
-    /// The generation that stands for the run and is never given to a live file.
-    pub fn mark(self) -> u64 {
+    /// Returns the generation for free files of this open. Live files count up from the next value.
+    pub fn base_generation(self) -> u64 {
         u64::from(self.0) << 32
     }
 }
 
-/// What block 0 says of a file.
+/// The header in block 0 of a journal file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FileHeader {
+    /// True if the file holds entries, false if it is free for reuse.
     pub live: bool,
-    /// The life of a live file. In a free one: a generation of the run that freed it, or its own.
+    /// Identifies this use of a live file. In a free file it only preserves the count of opens.
     pub generation: u64,
+    /// The length of the file.
     pub file_bytes: u64,
-    /// First entry of a live file.
+    /// The first entry of a live file; 0 in a free file.
     pub first_lsn: Lsn,
-    /// Everything below was released when this was written.
+    /// All entries below this one had been released when the header was written.
     pub floor: Lsn,
-    /// Everything up to here, inclusive, was synced when this was written.
+    /// The last entry that was synced when the header was written.
     pub synced_through: Lsn,
 }
 
-/// The verdict on block 0.
+/// The result of decoding a file's first sector.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum FileMark {
+pub(crate) enum FirstSector {
+    /// All zeroes: the creation of the file did not finish.
     Blank,
     Header(FileHeader),
+    /// Neither zero nor a valid header: corruption.
     Unreadable,
 }
 
 /// The header of a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct GroupHeader {
+    /// The generation of the file when the group was written.
     pub generation: u64,
+    /// The byte position of this header in the file.
     pub position: u64,
     pub first_lsn: Lsn,
+    /// The last entry that was synced when the group was written.
     pub synced_through: Lsn,
+    /// The number of entries.
     pub count: u32,
+    /// The size of the length table and the entries, without header and padding.
     pub body_bytes: u32,
     pub body_crc: u32,
 }
@@ -106,97 +111,84 @@ pub(crate) fn group_bytes(count: u64, payload: u64) -> u64 {
     (HEADER_BYTES as u64 + 4 * count + payload).next_multiple_of(BLOCK_BYTES)
 }
 
-fn put_u32(buf: &mut [u8; HEADER_BYTES], at: usize, value: u32) {
-    buf[at..at + 4].copy_from_slice(&value.to_le_bytes());
+/// Builds a header: `magic`, the checksum, and the fields that `put_fields` writes.
+fn encode_header(magic: u32, put_fields: impl FnOnce(&mut [u8])) -> [u8; HEADER_BYTES] {
+    let mut header = [0; HEADER_BYTES];
+    let (mut prefix, fields) = header.split_at_mut(8);
+    put_fields(fields);
+    prefix.put_u32_le(magic);
+    prefix.put_u32_le(crc32c::crc32c(fields));
+    header
 }
 
-fn put_u64(buf: &mut [u8; HEADER_BYTES], at: usize, value: u64) {
-    buf[at..at + 8].copy_from_slice(&value.to_le_bytes());
-}
-
-fn get_u32(buf: &[u8], at: usize) -> u32 {
-    u32::from_le_bytes(buf[at..at + 4].try_into().expect("slice of 4"))
-}
-
-fn get_u64(buf: &[u8], at: usize) -> u64 {
-    u64::from_le_bytes(buf[at..at + 8].try_into().expect("slice of 8"))
-}
-
-fn seal(buf: &mut [u8; HEADER_BYTES], magic: u32) {
-    put_u32(buf, 0, magic);
-    let crc = crc32c::crc32c(&buf[8..]);
-    put_u32(buf, 4, crc);
-}
-
-fn is_sealed(buf: &[u8], magic: u32) -> bool {
-    get_u32(buf, 0) == magic && get_u32(buf, 4) == crc32c::crc32c(&buf[8..HEADER_BYTES])
+/// Returns the fields of the header that starts `bytes`, if its magic and checksum are right.
+fn checked_fields(bytes: &[u8], magic: u32) -> Option<&[u8]> {
+    let (mut prefix, fields) = bytes.get(..HEADER_BYTES)?.split_at(8);
+    let is_valid = prefix.get_u32_le() == magic && prefix.get_u32_le() == crc32c::crc32c(fields);
+    is_valid.then_some(fields)
 }
 
 impl FileHeader {
     pub fn encode(&self) -> [u8; HEADER_BYTES] {
-        let mut buf = [0; HEADER_BYTES];
-        put_u32(&mut buf, 8, if self.live { KIND_LIVE } else { KIND_FREE });
-        put_u32(&mut buf, 12, VERSION);
-        put_u64(&mut buf, 16, self.generation);
-        put_u64(&mut buf, 24, self.file_bytes);
-        put_u64(&mut buf, 32, self.first_lsn.0);
-        put_u64(&mut buf, 40, self.floor.0);
-        put_u64(&mut buf, 48, self.synced_through.0);
-        seal(&mut buf, FILE_MAGIC);
-        buf
+        encode_header(FILE_MAGIC, |mut fields| {
+            fields.put_u32_le(if self.live { KIND_LIVE } else { KIND_FREE });
+            fields.put_u32_le(VERSION);
+            fields.put_u64_le(self.generation);
+            fields.put_u64_le(self.file_bytes);
+            fields.put_u64_le(self.first_lsn.0);
+            fields.put_u64_le(self.floor.0);
+            fields.put_u64_le(self.synced_through.0);
+        })
     }
 
     /// Reads the first sector of a file.
-    pub fn decode(sector: &[u8; SECTOR_BYTES]) -> FileMark {
+    pub fn decode(sector: &[u8; SECTOR_BYTES]) -> FirstSector {
         if sector.iter().all(|byte| *byte == 0) {
-            return FileMark::Blank;
+            return FirstSector::Blank;
         }
-        let kind = get_u32(sector, 8);
-        if !is_sealed(sector, FILE_MAGIC)
-            || get_u32(sector, 12) != VERSION
-            || !(KIND_FREE..=KIND_LIVE).contains(&kind)
-        {
-            return FileMark::Unreadable;
+        let Some(mut fields) = checked_fields(sector, FILE_MAGIC) else {
+            return FirstSector::Unreadable;
+        };
+        let kind = fields.get_u32_le();
+        if fields.get_u32_le() != VERSION || !(KIND_FREE..=KIND_LIVE).contains(&kind) {
+            return FirstSector::Unreadable;
         }
-        FileMark::Header(FileHeader {
+        FirstSector::Header(FileHeader {
             live: kind == KIND_LIVE,
-            generation: get_u64(sector, 16),
-            file_bytes: get_u64(sector, 24),
-            first_lsn: Lsn(get_u64(sector, 32)),
-            floor: Lsn(get_u64(sector, 40)),
-            synced_through: Lsn(get_u64(sector, 48)),
+            generation: fields.get_u64_le(),
+            file_bytes: fields.get_u64_le(),
+            first_lsn: Lsn(fields.get_u64_le()),
+            floor: Lsn(fields.get_u64_le()),
+            synced_through: Lsn(fields.get_u64_le()),
         })
     }
 }
 
 impl GroupHeader {
     pub fn encode(&self) -> [u8; HEADER_BYTES] {
-        let mut buf = [0; HEADER_BYTES];
-        put_u64(&mut buf, 8, self.generation);
-        put_u64(&mut buf, 16, self.position);
-        put_u64(&mut buf, 24, self.first_lsn.0);
-        put_u64(&mut buf, 32, self.synced_through.0);
-        put_u32(&mut buf, 40, self.count);
-        put_u32(&mut buf, 44, self.body_bytes);
-        put_u32(&mut buf, 48, self.body_crc);
-        seal(&mut buf, GROUP_MAGIC);
-        buf
+        encode_header(GROUP_MAGIC, |mut fields| {
+            fields.put_u64_le(self.generation);
+            fields.put_u64_le(self.position);
+            fields.put_u64_le(self.first_lsn.0);
+            fields.put_u64_le(self.synced_through.0);
+            fields.put_u32_le(self.count);
+            fields.put_u32_le(self.body_bytes);
+            fields.put_u32_le(self.body_crc);
+        })
     }
 
-    /// The header at the start of `block`, if there is one and it belongs to this generation and
+    /// Returns the header at the start of `block`, if it is valid and names this generation and
     /// position.
     pub fn decode(block: &[u8], generation: u64, position: u64) -> Option<GroupHeader> {
-        if block.len() < HEADER_BYTES || !is_sealed(block, GROUP_MAGIC) {
-            return None;
-        }
+        let mut fields = checked_fields(block, GROUP_MAGIC)?;
         let header = GroupHeader {
-            generation: get_u64(block, 8),
-            position: get_u64(block, 16),
-            first_lsn: Lsn(get_u64(block, 24)),
-            synced_through: Lsn(get_u64(block, 32)),
-            count: get_u32(block, 40),
-            body_bytes: get_u32(block, 44),
-            body_crc: get_u32(block, 48),
+            generation: fields.get_u64_le(),
+            position: fields.get_u64_le(),
+            first_lsn: Lsn(fields.get_u64_le()),
+            synced_through: Lsn(fields.get_u64_le()),
+            count: fields.get_u32_le(),
+            body_bytes: fields.get_u32_le(),
+            body_crc: fields.get_u32_le(),
         };
         (header.generation == generation && header.position == position).then_some(header)
     }
@@ -206,28 +198,19 @@ impl GroupHeader {
         (HEADER_BYTES as u64 + u64::from(self.body_bytes)).next_multiple_of(BLOCK_BYTES)
     }
 
-    /// The number after the last entry.
+    /// Returns the number after the group's last entry.
     pub fn end_lsn(&self) -> Lsn {
         Lsn(self.first_lsn.0 + u64::from(self.count))
     }
 
-    /// The places of the entries in `body`, or `None` if the body is not the one this header was
-    /// made for.
-    pub fn split(&self, body: &[u8]) -> Option<Vec<std::ops::Range<usize>>> {
+    /// Splits `body` into its entries. Returns `None` if the body does not match this header.
+    pub fn split<'a>(&self, body: &'a [u8]) -> Option<Vec<&'a [u8]>> {
         if body.len() != self.body_bytes as usize || crc32c::crc32c(body) != self.body_crc {
             return None;
         }
-        let mut at = 4usize
-            .checked_mul(self.count as usize)
-            .filter(|table| *table <= body.len())?;
-        let mut places = Vec::with_capacity(self.count as usize);
-        for index in 0..self.count as usize {
-            let end = at
-                .checked_add(get_u32(body, 4 * index) as usize)
-                .filter(|end| *end <= body.len())?;
-            places.push(at..end);
-            at = end;
-        }
-        (at == body.len()).then_some(places)
+        let count = self.count as usize;
+        let (mut lengths, mut rest) = body.split_at_checked(count.checked_mul(4)?)?;
+        let entries = (0..count).map(|_| rest.split_off(..lengths.get_u32_le() as usize));
+        entries.collect::<Option<_>>().filter(|_| rest.is_empty())
     }
 }

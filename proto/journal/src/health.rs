@@ -1,47 +1,41 @@
-//! The one-way switch from working to failed, and who wants to hear of it.
+//! The journal's permanent failure flag, and the listeners that wait for it.
 
-use std::sync::{Arc, OnceLock};
-
-use parking_lot::Mutex;
+use std::sync::OnceLock;
 
 use crate::JournalError;
+use parking_lot::Mutex;
 
 type Listener = Box<dyn FnOnce(&JournalError) + Send>;
 
-/// Shared by the handle, the writer thread and the spare-file thread. Failing is for ever; only the
-/// first reason counts.
+/// Shared by the handle and both threads. A failure is permanent.
 #[derive(Default)]
-pub(crate) struct Health {
-    reason: OnceLock<Arc<str>>,
+pub(crate) struct FailureFlag {
+    /// The first failure; unset while the journal works.
+    failure: OnceLock<JournalError>,
     listeners: Mutex<Vec<Listener>>,
 }
 
-impl Health {
+impl FailureFlag {
     pub fn failure(&self) -> Option<JournalError> {
-        self.reason.get().map(|reason| JournalError::Failed {
-            reason: reason.clone(),
-        })
+        self.failure.get().cloned()
     }
 
     pub fn is_failed(&self) -> bool {
-        self.reason.get().is_some()
+        self.failure.get().is_some()
     }
 
-    /// Marks the journal failed and tells the listeners, once. Returns the error of the first
-    /// failure.
+    /// Marks the journal as failed and calls each listener once. Returns the first failure's error.
     pub fn fail(&self, reason: String) -> JournalError {
-        let kept = self.reason.get_or_init(|| {
+        let error = self.failure.get_or_init(|| {
             tracing::error!(%reason, "journal failed");
-            reason.into()
+            let reason = reason.into();
+            JournalError::Failed { reason }
         });
-        let error = JournalError::Failed {
-            reason: kept.clone(),
-        };
         let listeners = std::mem::take(&mut *self.listeners.lock());
         for listener in listeners {
-            listener(&error);
+            listener(error);
         }
-        error
+        error.clone()
     }
 
     /// Calls `listener` on failure, or now if that has already happened.

@@ -1,109 +1,118 @@
-//! Which files hold what, and how far the owner has let go: decides when a file may be recycled.
+//! Tracks which entries each live file holds and which the owner has released, and hands files to
+//! the pool when they can be recycled.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use parking_lot::Mutex;
 
 use crate::Lsn;
-use crate::pool::{Pool, Slot};
+use crate::pool::{JournalFile, Pool};
 
-/// A file that is full, or that an earlier run wrote.
+/// A live file that gets no more writes: it is full, or was written before this open.
 pub(crate) struct ClosedFile {
-    pub slot: Slot,
+    pub handle: JournalFile,
     /// The number after its last entry.
     pub end_lsn: Lsn,
     pub first_lsn: Lsn,
 }
 
-struct Books {
+struct LiveFiles {
+    /// Oldest first.
     closed: VecDeque<ClosedFile>,
-    /// Start and used bytes of the file being written.
+    /// The first entry and the used bytes of the file being written; `None` before the first write.
     active: Option<(Lsn, u64)>,
+    /// The number after the last written entry.
     next_lsn: Lsn,
+    /// The last durable entry.
     synced_through: Lsn,
-    /// Everything below is no longer needed, as far as the owner is concerned.
+    /// The owner no longer needs the entries below this one.
     released: Lsn,
 }
 
-pub(crate) struct Ledger(Mutex<Books>);
+/// The list of live files, shared by the writer and the journal's handle.
+pub(crate) struct Ledger {
+    pub pool: Arc<Pool>,
+    live: Mutex<LiveFiles>,
+}
 
 impl Ledger {
-    pub fn new(closed: VecDeque<ClosedFile>, next_lsn: Lsn, synced_through: Lsn) -> Self {
-        let released = Lsn(0);
-        Ledger(Mutex::new(Books {
+    /// Starts with the files that an open found. All entries up to `synced_through` are durable,
+    /// and there are no others.
+    pub fn new(pool: Arc<Pool>, closed: VecDeque<ClosedFile>, synced_through: Lsn) -> Self {
+        let live = Mutex::new(LiveFiles {
             closed,
             active: None,
-            next_lsn,
+            next_lsn: synced_through.next(),
             synced_through,
-            released,
-        }))
+            released: Lsn(0),
+        });
+        Ledger { pool, live }
     }
 
     pub fn synced_through(&self) -> Lsn {
-        self.0.lock().synced_through
+        self.live.lock().synced_through
     }
 
-    /// The first entry of the oldest live file: the floor a new header states.
+    /// Returns the first entry of the oldest live file. New file headers record it as the floor.
     pub fn floor(&self) -> Lsn {
-        let books = self.0.lock();
-        books
-            .closed
-            .front()
-            .map(|file| file.first_lsn)
-            .or(books.active.map(|(first, _)| first))
-            .unwrap_or(books.next_lsn)
+        let live = self.live.lock();
+        let oldest = live.closed.front().map(|file| file.first_lsn);
+        let active = live.active.map(|(first_lsn, _)| first_lsn);
+        oldest.or(active).unwrap_or(live.next_lsn)
     }
 
+    /// Records the extent of the file being written.
     pub fn note_active(&self, first_lsn: Lsn, used_bytes: u64, next_lsn: Lsn) {
-        let mut books = self.0.lock();
-        books.active = Some((first_lsn, used_bytes));
-        books.next_lsn = next_lsn;
+        let mut live = self.live.lock();
+        live.active = Some((first_lsn, used_bytes));
+        live.next_lsn = next_lsn;
     }
 
-    pub fn note_closed(&self, file: ClosedFile, pool: &Pool) {
-        let mut books = self.0.lock();
-        books.active = None;
-        books.closed.push_back(file);
-        books.recycle(pool);
+    /// Records that the file being written is full, and recycles the files that are due.
+    pub fn note_closed(&self, file: ClosedFile) {
+        let mut live = self.live.lock();
+        live.active = None;
+        live.closed.push_back(file);
+        live.recycle(&self.pool);
     }
 
-    pub fn note_synced(&self, through: Lsn, pool: &Pool) {
-        let mut books = self.0.lock();
-        books.synced_through = books.synced_through.max(through);
-        books.recycle(pool);
+    /// Records a finished sync, and recycles the files that are due.
+    pub fn note_synced(&self, through: Lsn) {
+        let mut live = self.live.lock();
+        live.synced_through = live.synced_through.max(through);
+        live.recycle(&self.pool);
     }
 
-    pub fn release(&self, before: Lsn, pool: &Pool) {
-        let mut books = self.0.lock();
-        books.released = books.released.max(before);
-        books.recycle(pool);
+    /// Releases the entries below `before`, and recycles the files that are due.
+    pub fn release(&self, before: Lsn) {
+        let mut live = self.live.lock();
+        live.released = live.released.max(before);
+        live.recycle(&self.pool);
     }
 
+    /// Returns the bytes that cannot be recycled yet: all closed files, and the used part of the
+    /// file being written unless all entries are released.
     pub fn pinned_bytes(&self) -> u64 {
-        let books = self.0.lock();
-        let closed: u64 = books.closed.iter().map(|file| file.slot.file_bytes).sum();
-        let active = books
+        let live = self.live.lock();
+        let closed: u64 = live.closed.iter().map(|file| file.handle.file_bytes).sum();
+        let active = live
             .active
-            .filter(|_| books.released < books.next_lsn)
+            .filter(|_| live.released < live.next_lsn)
             .map_or(0, |(_, used)| used);
         closed + active
     }
 }
 
-impl Books {
-    /// Hands released files to the pool, oldest first. What was not synced is not let go even if
-    /// released: the floor must never pass what a torn tail may take.
+impl LiveFiles {
+    /// Hands released files to the pool, oldest first. An unsynced file stays even if it is
+    /// released, because the floor must never pass entries that a power cut can still lose.
     fn recycle(&mut self, pool: &Pool) {
         let floor = self.released.min(self.synced_through.next());
-        while self
-            .closed
-            .front()
-            .is_some_and(|file| file.end_lsn <= floor)
-        {
-            if let Some(file) = self.closed.pop_front() {
-                // Under this lock, so that the order of retiring is the order of the files.
-                pool.retire(file.slot, file.end_lsn, self.synced_through);
-            }
+        let due = self.closed.partition_point(|file| file.end_lsn <= floor);
+        // The ledger's lock is held, so files retire in order.
+        for file in self.closed.drain(..due) {
+            pool.retire(file.handle, file.end_lsn, self.synced_through);
         }
     }
 }

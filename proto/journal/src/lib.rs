@@ -1,23 +1,19 @@
-//! The group-commit journal: one directory of zero-filled, recycled files, one writer thread, one
-//! `fdatasync` per group.
+//! A write-ahead log with group commit: one directory of zero-filled, recycled files, one writer
+//! thread, and one `fdatasync` for each group of entries.
 //!
-//! It is the durable front of everything that must survive a power cut: segd's data (one journal
-//! per disk) and metad's Raft log. It is not a store: nothing is read back but once, at
-//! [`Journal::open`], which hands every intact entry to the owner in order.
+//! It makes segd's data and metad's Raft log durable. Entries are read back only once:
+//! [`Journal::open`] replays them to the owner in order.
 //!
-//! Invariants, checked at every open (see [`mod@format`] for the bytes behind them):
+//! Every open checks four invariants (see [`mod@format`]):
 //!
-//! - J1 *no lost start*: the oldest live file starts at or below the release floor.
-//! - J2 *no hole*: live entries are dense in [`Lsn`]; each file starts where the one before it
-//!   ends.
-//! - J3 *no lost end*: everything the journal once wrote down as synced is there. An end below that
-//!   mark is corruption and fails the open; an end at or above it is a torn tail and is cut.
-//! - J4 *no ghost*: bytes of an earlier life of a file are never taken for live ones. Every group
-//!   names its file's generation and its own position under a checksum, and every open writes under
-//!   a new generation.
+//! - *No lost start*: all entries below the oldest live file were released.
+//! - *No hole*: each live file starts where the previous one ends.
+//! - *No lost end*: every entry that some header records as synced is intact. Otherwise the open
+//!   fails. Damage after those entries is a torn tail and is dropped.
+//! - *No stale entry*: bytes from an earlier use of a file are never replayed.
 //!
-//! A failed write or sync fails the journal for ever. It is never retried: after a failed sync the
-//! kernel may have dropped the dirty pages and called them clean.
+//! A failed write or sync fails the journal permanently. It is never retried, because after a
+//! failed sync the kernel may have marked unwritten pages as clean.
 
 pub mod disk;
 pub mod engine;
@@ -36,12 +32,13 @@ mod queue;
 mod real;
 mod recover;
 mod stats;
+mod write_loop;
 mod writer;
 
 #[cfg(test)]
 mod tests;
 
-pub use config::{Durability, JournalConfig, SyncMode};
+pub use config::{Durability, JournalConfig};
 pub use disk::{Disk, DiskFile, open_dir, open_shared_dir};
 pub use entry::Entry;
 pub use error::{JournalError, OpenError};
@@ -50,11 +47,9 @@ pub use real::RealDisk;
 pub use recover::OpenReport;
 pub use stats::JournalStats;
 
-/// The number of an entry: dense, starting at 1, never reused for an entry that was reported
-/// durable.
+/// The log sequence number of an entry. Numbers are consecutive and start at 1.
 ///
-/// An entry that was never completed may be cut at the next open; its number is then given to
-/// another entry.
+/// The next open may drop an entry that was never synced and give its number to another entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Lsn(pub u64);
 

@@ -1,262 +1,194 @@
-//! The supply of zero-filled files: makes spares ahead of the writer and turns released files back
-//! into spares.
+//! The pool of free journal files. It creates zero-filled spares ahead of the writer and turns
+//! released files back into spares.
 //!
-//! A released file is first marked free, and the mark synced, oldest file first; only then is it
-//! ready for reuse or deleted. So the live files on disk are one unbroken run at every instant.
+//! A released file is reused or deleted only after its header is marked free and synced, oldest
+//! file first. The live files on disk therefore always hold consecutive entries.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use seam_work::{Bell, Next, Work};
 
-use crate::config::{JournalConfig, SyncMode};
+use crate::config::JournalConfig;
 use crate::disk::{Disk, DiskFile};
-use crate::format::{FileHeader, Run};
-use crate::health::Health;
-use crate::stats::Counters;
+use crate::format::{FileHeader, OpenCount};
+use crate::health::FailureFlag;
+use crate::stats::JournalCounters;
 use crate::{JournalError, Lsn, OpenError, whole};
 
 const FILL_STEP_BYTES: usize = 1 << 20;
 
-/// A file of the journal, whatever it holds.
-#[derive(Clone)]
-pub(crate) struct Slot {
+/// An open journal file, live or free.
+pub(crate) struct JournalFile {
     pub name: String,
     pub file: Arc<dyn DiskFile>,
+    /// The fixed length of the file.
     pub file_bytes: u64,
+}
+
+impl JournalFile {
+    /// Writes `header` and syncs the whole file.
+    pub fn write_header(&self, header: &FileHeader) -> io::Result<()> {
+        let bytes = header.encode();
+        self.file.write_all_at(&mut [IoSlice::new(&bytes)], 0)?;
+        self.file.sync_data()
+    }
 }
 
 pub(crate) fn file_name(number: u64) -> String {
     format!("{number:08}.journal")
 }
 
-/// The number in a file name of ours.
+/// Parses a name made by [`file_name`]; `None` for any other name.
 pub(crate) fn file_number(name: &str) -> Option<u64> {
     let number = name.strip_suffix(".journal")?.parse().ok()?;
     (file_name(number) == name).then_some(number)
 }
 
-/// What an open found of files that hold nothing.
-pub(crate) struct FoundSupply {
-    /// Usable files. Those that carry a floor in the order of it, highest last.
-    pub ready: VecDeque<Slot>,
-    /// Files that were being made when a life ended. They never held anything.
-    pub unfinished: Vec<String>,
-    /// Files to delete once the mark of this run is durable.
-    pub doomed: Vec<String>,
-    pub next_number: u64,
-    pub run: Run,
-    pub floor: Lsn,
-}
-
-struct Retired {
-    slot: Slot,
-    header: FileHeader,
-}
-
-struct Supply {
-    ready: VecDeque<Slot>,
-    retiring: VecDeque<Retired>,
-    next_number: u64,
-    /// The disk was full at the last try; waits for the next change before trying again.
+/// The files that hold no needed entries.
+#[derive(Default)]
+pub(crate) struct FreeFiles {
+    /// Files that the writer may take, in the order of the floors in their headers.
+    pub ready: VecDeque<JournalFile>,
+    /// Released files, oldest first, each with the free header that it still has to get.
+    retiring: VecDeque<(JournalFile, FileHeader)>,
+    /// The highest number used in a file name so far.
+    pub last_number: u64,
+    /// Creating a spare failed for lack of space. Cleared when a file is taken or recycled.
     is_full: bool,
+    /// Tells [`SpareFileLoop`] to end.
     is_stopping: bool,
 }
 
-enum Task {
-    Retire(Retired),
-    Make { name: String },
-    Remove(Slot),
+/// One piece of background work.
+enum PoolTask {
+    /// Write this free header to a released file, which makes the file ready.
+    Retire(JournalFile, FileHeader),
+    /// Create a spare file with this name.
+    Make(String),
+    /// Delete a surplus free file.
+    Remove(JournalFile),
 }
 
-/// A file that is being filled.
+/// A new file that is being filled with zeroes.
 struct Filling {
     name: String,
     file: Arc<dyn DiskFile>,
-    at: u64,
+    filled_bytes: u64,
 }
 
+/// The free files, and the settings, health and counters that all parts of a journal share.
 pub(crate) struct Pool {
-    disk: Arc<dyn Disk>,
-    config: JournalConfig,
-    health: Arc<Health>,
-    counters: Arc<Counters>,
-    unfinished: Vec<String>,
-    doomed: Vec<String>,
-    run: Run,
-    floor: Lsn,
-    supply: Mutex<Supply>,
-    changed: Bell,
+    pub disk: Arc<dyn Disk>,
+    pub config: JournalConfig,
+    pub health: FailureFlag,
+    pub counters: Mutex<JournalCounters>,
+    pub open_count: OpenCount,
+    /// The floor that the open found: all lower entries were released. New files record it.
+    pub floor: Lsn,
+    pub free: Mutex<FreeFiles>,
+    /// Wakes [`SpareFileLoop`].
+    pub changed: Bell,
 }
 
 impl Pool {
-    pub fn new(
-        disk: Arc<dyn Disk>,
-        config: JournalConfig,
-        health: Arc<Health>,
-        counters: Arc<Counters>,
-        found: FoundSupply,
-    ) -> Self {
-        let FoundSupply {
-            ready,
-            unfinished,
-            doomed,
-            next_number,
-            run,
-            floor,
-        } = found;
-        let retiring = VecDeque::new();
-        let supply = Supply {
-            ready,
-            retiring,
-            next_number,
-            is_full: false,
-            is_stopping: false,
-        };
-        Pool {
-            disk,
-            config,
-            health,
-            counters,
-            unfinished,
-            doomed,
-            run,
-            floor,
-            supply: Mutex::new(supply),
-            changed: Bell::default(),
+    /// Durably records the open count, the floor and `synced_through` in the header of a ready
+    /// file, which it creates if there is none. An open must do this before it writes entries or
+    /// deletes a file that has a header.
+    pub fn record_open(&self, synced_through: Lsn) -> Result<(), OpenError> {
+        let mut free = self.free.lock();
+        if free.ready.is_empty() {
+            let name = free.take_name();
+            let handle = self.make(&name).map_err(OpenError::io("make", &name))?;
+            free.ready.push_back(handle);
         }
+        let handle = free.ready.back().expect("a file is ready by now");
+        handle
+            .write_header(&self.free_header(handle, self.floor, synced_through))
+            .map_err(OpenError::io("mark", &handle.name))
     }
 
-    /// Makes a file if there is none ready, so that the first append need not, and puts the mark of
-    /// this run and the floor on it. Only when that is durable may anything be written or deleted,
-    /// but for files that never held anything: their room may be what the new one needs.
-    pub fn start(&self, synced_through: Lsn) -> Result<(), OpenError> {
-        for name in &self.unfinished {
-            self.discard(name).map_err(OpenError::io("remove", name))?;
-        }
-        let mut supply = self.supply.lock();
-        if supply.ready.is_empty() {
-            let name = supply.take_name();
-            // Nobody else uses the pool yet, so the lock may be let go.
-            let slot = MutexGuard::unlocked(&mut supply, || self.make(&name));
-            supply
-                .ready
-                .push_back(slot.map_err(OpenError::io("make", &name))?);
-        }
-        let slot = supply
-            .ready
-            .back()
-            .expect("a file was just made if there was none");
-        let header = self.free_header(slot, self.floor, synced_through);
-        self.write_header(slot, &header)
-            .map_err(OpenError::io("mark", &slot.name))?;
-        for name in &self.doomed {
-            self.disk
-                .remove(name)
-                .map_err(OpenError::io("remove", name))?;
-        }
-        if self.is_durable() {
-            self.disk
-                .sync_dir()
-                .map_err(OpenError::io("sync", "directory"))?;
-        }
-        Ok(())
-    }
-
-    fn free_header(&self, slot: &Slot, floor: Lsn, synced_through: Lsn) -> FileHeader {
-        let (live, generation, first_lsn) = (false, self.run.mark(), Lsn(0));
+    fn free_header(&self, handle: &JournalFile, floor: Lsn, synced_through: Lsn) -> FileHeader {
         FileHeader {
-            live,
-            generation,
-            file_bytes: slot.file_bytes,
-            first_lsn,
+            live: false,
+            generation: self.open_count.base_generation(),
+            file_bytes: handle.file_bytes,
+            first_lsn: Lsn(0),
             floor,
             synced_through,
         }
     }
 
-    pub fn is_durable(&self) -> bool {
-        self.config.sync == SyncMode::Durable
+    pub fn ready_count(&self) -> usize {
+        self.free.lock().ready.len()
     }
 
-    pub fn ready(&self) -> usize {
-        self.supply.lock().ready.len()
-    }
-
-    /// A file for the writer: a ready one, or one made here and now.
-    pub fn take(&self) -> io::Result<Slot> {
+    /// Takes a ready file for the writer. If there is none, creates one, which blocks for long.
+    pub fn take(&self) -> io::Result<JournalFile> {
         let name = {
-            let mut supply = self.supply.lock();
-            supply.is_full = false;
+            let mut free = self.free.lock();
+            free.is_full = false;
             self.changed.ring();
-            match supply.ready.pop_front() {
-                Some(slot) => return Ok(slot),
-                None => supply.take_name(),
+            match free.ready.pop_front() {
+                Some(handle) => return Ok(handle),
+                None => free.take_name(),
             }
         };
-        self.counters.file_waits.fetch_add(1, Relaxed);
+        self.counters.lock().stats.journal_file_waits += 1;
         self.make(&name)
     }
 
-    /// Queues a released file, whose entries all lie below `floor`, for reuse. The caller keeps the
-    /// order of the files.
-    pub fn retire(&self, slot: Slot, floor: Lsn, synced_through: Lsn) {
-        let header = self.free_header(&slot, floor, synced_through);
-        self.supply
-            .lock()
-            .retiring
-            .push_back(Retired { slot, header });
+    /// Queues a released file, whose entries all lie below `floor`, for reuse. The caller must
+    /// retire files oldest first.
+    pub fn retire(&self, handle: JournalFile, floor: Lsn, synced_through: Lsn) {
+        let header = self.free_header(&handle, floor, synced_through);
+        self.free.lock().retiring.push_back((handle, header));
         self.changed.ring();
     }
 
-    /// What its keeper waits for.
-    pub fn changed(&self) -> Bell {
-        self.changed.clone()
-    }
-
+    /// Tells [`SpareFileLoop`] to end, without waiting for it.
     pub fn stop(&self) {
-        self.supply.lock().is_stopping = true;
+        self.free.lock().is_stopping = true;
         self.changed.ring();
     }
 
-    /// Does one piece of waiting work; `false` if there is none.
+    /// Recycles, deletes or creates one file. Returns `false` if there was nothing to do.
     pub fn work_once(&self) -> Result<bool, JournalError> {
-        let task = self.supply.lock().next_task(&self.config);
+        let task = self.free.lock().next_task(&self.config);
         task.map_or(Ok(false), |task| self.execute(task).map(|()| true))
     }
 
-    fn execute(&self, task: Task) -> Result<(), JournalError> {
+    fn execute(&self, task: PoolTask) -> Result<(), JournalError> {
         match task {
-            Task::Retire(Retired { slot, header }) => {
-                self.write_header(&slot, &header)
-                    .map_err(|error| self.fail("recycle", &slot.name, &error))?;
-                self.counters.files_recycled.fetch_add(1, Relaxed);
-                let mut supply = self.supply.lock();
-                supply.is_full = false;
-                supply.ready.push_back(slot);
+            PoolTask::Retire(handle, header) => {
+                handle
+                    .write_header(&header)
+                    .map_err(|error| self.fail("recycle", &handle.name, &error))?;
+                self.counters.lock().stats.files_recycled += 1;
+                let mut free = self.free.lock();
+                free.is_full = false;
+                free.ready.push_back(handle);
                 Ok(())
             }
-            Task::Make { name } => self.take_spare(&name, self.make(&name)),
-            Task::Remove(slot) => self
-                .disk
-                .remove(&slot.name)
-                .map_err(|error| self.fail("remove", &slot.name, &error))
-                .map(drop),
+            PoolTask::Make(name) => self.add_spare(&name, self.make(&name)),
+            PoolTask::Remove(JournalFile { name, .. }) => {
+                let removed = self.disk.remove(&name);
+                removed.map_err(|error| self.fail("remove", &name, &error))
+            }
         }
     }
 
-    /// A spare is made, or could not be.
-    fn take_spare(&self, name: &str, made: io::Result<Slot>) -> Result<(), JournalError> {
+    /// Adds a newly created file to the pool, or handles the error of its creation.
+    fn add_spare(&self, name: &str, made: io::Result<JournalFile>) -> Result<(), JournalError> {
         match made {
-            Ok(slot) => self.supply.lock().ready.push_back(slot),
-            // No space for a spare is no harm yet: released files may still keep the writer going.
+            Ok(handle) => self.free.lock().ready.push_back(handle),
+            // A full disk is not fatal yet: recycled files may keep the writer going.
             Err(error) if error.kind() == io::ErrorKind::StorageFull => {
-                tracing::warn!(%name, "no space for a spare journal file; release entries or free space");
-                self.supply.lock().is_full = true;
+                tracing::warn!(%name, "no space for a spare journal file; free some space");
+                self.free.lock().is_full = true;
                 self.discard(name)
                     .map_err(|error| self.fail("remove", name, &error))?;
             }
@@ -270,37 +202,25 @@ impl Pool {
             .fail(format!("could not {action} file {name}: {error}"))
     }
 
-    pub fn sync(&self, file: &dyn DiskFile) -> io::Result<()> {
-        match self.config.sync {
-            SyncMode::Durable => file.sync_data(),
-            SyncMode::None => Ok(()),
-        }
-    }
-
-    fn write_header(&self, slot: &Slot, header: &FileHeader) -> io::Result<()> {
-        slot.file
-            .write_all_at(&mut [IoSlice::new(&header.encode())], 0)?;
-        self.sync(&*slot.file)
-    }
-
-    fn make(&self, name: &str) -> io::Result<Slot> {
+    /// Creates and fills a whole file without pauses.
+    fn make(&self, name: &str) -> io::Result<JournalFile> {
         let make = || {
             let mut filling = self.begin(name.to_owned())?;
             loop {
-                if let Some(slot) = self.fill(&mut filling)? {
-                    return Ok(slot);
+                if let Some(handle) = self.fill(&mut filling)? {
+                    return Ok(handle);
                 }
             }
         };
         make().inspect_err(|_| {
-            // Half a file must not keep the room that somebody frees. What cannot be removed is
-            // found by the next open.
+            // A partial file must not use up space. If removing it fails, the next open tries
+            // again.
             let _ = self.discard(name);
         })
     }
 
-    /// Its room is free when this returns.
-    fn discard(&self, name: &str) -> io::Result<()> {
+    /// Durably removes the file `name`, if it exists, so that its space is free.
+    pub fn discard(&self, name: &str) -> io::Result<()> {
         whole::remove(&*self.disk, name)?;
         self.disk.sync_dir()
     }
@@ -309,119 +229,98 @@ impl Pool {
         Ok(Filling {
             file: self.disk.create(&name)?,
             name,
-            at: 0,
+            filled_bytes: 0,
         })
     }
 
-    /// Does one step of a file of zeroes that are really written: reserved-only space would still
-    /// cost a metadata write at each first use. Synced in steps, so that no sync of the writer
-    /// waits behind a whole file. The file, when it is done.
-    fn fill(&self, filling: &mut Filling) -> io::Result<Option<Slot>> {
-        let left = self.config.file_bytes - filling.at;
-        let step = vec![0; FILL_STEP_BYTES.min(left as usize)];
-        filling
-            .file
-            .write_all_at(&mut [IoSlice::new(&step)], filling.at)?;
-        self.sync(&*filling.file)?;
-        filling.at += step.len() as u64;
-        if filling.at < self.config.file_bytes {
+    /// Writes and syncs the next step of zeroes, and returns the file once it is complete. Space
+    /// that is only reserved would cost a metadata write at its first use. Small steps keep the
+    /// writer's syncs from waiting behind a whole file.
+    fn fill(&self, filling: &mut Filling) -> io::Result<Option<JournalFile>> {
+        let (file, file_bytes) = (&filling.file, self.config.file_bytes);
+        let step = vec![0; FILL_STEP_BYTES.min((file_bytes - filling.filled_bytes) as usize)];
+        file.write_all_at(&mut [IoSlice::new(&step)], filling.filled_bytes)?;
+        file.sync_data()?;
+        filling.filled_bytes += step.len() as u64;
+        if filling.filled_bytes < file_bytes {
             return Ok(None);
         }
-        if self.is_durable() {
-            self.disk.sync_dir()?;
-        }
-        // The header says that all of the above is durable: an open deletes a file without one.
-        let (name, file) = (filling.name.clone(), filling.file.clone());
-        let slot = Slot {
-            name,
-            file,
-            file_bytes: self.config.file_bytes,
+        self.disk.sync_dir()?;
+        // The header proves that the zeroes and the name are durable. An open deletes a file
+        // without one.
+        let handle = JournalFile {
+            name: filling.name.clone(),
+            file: file.clone(),
+            file_bytes,
         };
-        self.write_header(&slot, &self.free_header(&slot, self.floor, Lsn(0)))?;
-        self.counters.files_made.fetch_add(1, Relaxed);
-        Ok(Some(slot))
+        handle.write_header(&self.free_header(&handle, self.floor, Lsn(0)))?;
+        self.counters.lock().stats.files_made += 1;
+        Ok(Some(handle))
     }
 }
 
-/// The loop that keeps the supply, until it is told to stop or the journal fails.
-pub(crate) struct Keeper {
+/// The background loop that recycles, deletes and creates files until the journal stops or fails.
+pub(crate) struct SpareFileLoop {
     pool: Arc<Pool>,
+    /// The spare file under construction, if any.
     filling: Option<Filling>,
 }
 
-impl Keeper {
+impl SpareFileLoop {
     pub fn new(pool: Arc<Pool>) -> Self {
-        Keeper {
-            pool,
-            filling: None,
-        }
+        let filling = None;
+        SpareFileLoop { pool, filling }
     }
+}
 
-    /// Pauses between two steps, or not if the writer has nothing left.
-    fn go_on_filling(&mut self, mut filling: Filling) -> Next {
+impl Work for SpareFileLoop {
+    fn turn(&mut self) -> Next {
         let pool = &self.pool;
-        match pool.fill(&mut filling) {
-            Ok(None) => {
-                self.filling = Some(filling);
-                let is_urgent = pool.ready() == 0;
-                if is_urgent {
-                    Next::Again
-                } else {
-                    Next::Wait(Some(Instant::now() + pool.config.fill_pause))
+        if pool.health.is_failed() || pool.free.lock().is_stopping {
+            return Next::End; // The next open removes an unfinished file.
+        }
+        let next = |done: Result<(), JournalError>| done.map_or(Next::End, |()| Next::Again);
+        let mut filling = match self.filling.take() {
+            Some(filling) => filling,
+            None => {
+                let task = pool.free.lock().next_task(&pool.config);
+                match task {
+                    None => return Next::Wait(None),
+                    Some(PoolTask::Make(name)) => match pool.begin(name.clone()) {
+                        Ok(filling) => filling,
+                        Err(error) => return next(pool.add_spare(&name, Err(error))),
+                    },
+                    Some(task) => return next(pool.execute(task)),
                 }
             }
-            Ok(Some(slot)) => next(pool.take_spare(&filling.name, Ok(slot))),
-            Err(error) => next(pool.take_spare(&filling.name, Err(error))),
+        };
+        if let Some(made) = pool.fill(&mut filling).transpose() {
+            return next(pool.add_spare(&filling.name, made));
+        }
+        self.filling = Some(filling);
+        match pool.ready_count() {
+            0 => Next::Again,
+            _ => Next::Wait(Some(Instant::now() + pool.config.fill_pause)),
         }
     }
 }
 
-/// A failure ends the journal, and with it this.
-fn next(done: Result<(), JournalError>) -> Next {
-    if done.is_ok() { Next::Again } else { Next::End }
-}
-
-impl Work for Keeper {
-    fn turn(&mut self) -> Next {
-        if self.pool.health.is_failed() || self.pool.supply.lock().is_stopping {
-            return Next::End; // The open after this one finds a file cut short, and removes it.
-        }
-        if let Some(filling) = self.filling.take() {
-            return self.go_on_filling(filling);
-        }
-        let task = self.pool.supply.lock().next_task(&self.pool.config);
-        match task {
-            None => Next::Wait(None),
-            Some(Task::Make { name }) => match self.pool.begin(name.clone()) {
-                Ok(filling) => self.go_on_filling(filling),
-                Err(error) => next(self.pool.take_spare(&name, Err(error))),
-            },
-            Some(task @ (Task::Retire(_) | Task::Remove(_))) => next(self.pool.execute(task)),
-        }
-    }
-}
-
-impl Supply {
+impl FreeFiles {
     fn take_name(&mut self) -> String {
-        let name = file_name(self.next_number);
-        self.next_number += 1;
-        name
+        self.last_number += 1;
+        file_name(self.last_number)
     }
 
-    /// Recycling comes before making. Deleting takes the oldest mark: the newest one carries the
-    /// floor.
-    fn next_task(&mut self, config: &JournalConfig) -> Option<Task> {
-        if let Some(retired) = self.retiring.pop_front() {
-            return Some(Task::Retire(retired));
+    /// Prefers recycling to creating. Deletes the oldest free file, because the newest one's header
+    /// carries the floor.
+    fn next_task(&mut self, config: &JournalConfig) -> Option<PoolTask> {
+        if let Some((handle, header)) = self.retiring.pop_front() {
+            return Some(PoolTask::Retire(handle, header));
         }
         if self.ready.len() > config.keep_files {
-            return self.ready.pop_front().map(Task::Remove);
+            return self.ready.pop_front().map(PoolTask::Remove);
         }
-        if self.ready.len() < config.spare_files && !self.is_full {
-            return Some(Task::Make {
-                name: self.take_name(),
-            });
-        }
-        None
+        let needs_spare = self.ready.len() < config.spare_files && !self.is_full;
+        needs_spare.then(|| PoolTask::Make(self.take_name()))
     }
 }

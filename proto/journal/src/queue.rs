@@ -1,167 +1,138 @@
-//! The bounded queue between appenders and the writer: gives out numbers, and accounts for bytes
-//! until they are written.
+//! The bounded queue between appenders and the writer thread. It numbers the entries and counts
+//! their bytes until they are written.
 
 use std::collections::VecDeque;
 
 use parking_lot::Mutex;
 use seam_work::Bell;
 
-use crate::config::{Durability, JournalConfig};
-use crate::entry::Entry;
-use crate::journal::Completion;
-use crate::{JournalError, Lsn};
+use crate::{Completion, Durability, Entry, JournalConfig, JournalError, JournalStats, Lsn};
 
-/// What an entry counts beside its bytes, so that a flood of empty entries is bounded too.
-const UPKEEP_BYTES: usize = 64;
-
+/// Returns the bytes that an entry counts against the queue's limit. The fixed overhead bounds the
+/// number of empty entries.
 pub(crate) fn cost(entry_bytes: usize) -> usize {
-    entry_bytes + UPKEEP_BYTES
+    entry_bytes + 64
 }
 
-/// An accepted append.
-pub(crate) struct Pending {
+/// An accepted append that is not written yet.
+pub(crate) struct QueuedAppend {
     pub lsn: Lsn,
     pub entry: Entry,
     pub durability: Durability,
     pub done: Completion,
 }
 
-struct Inner {
-    waiting: VecDeque<Pending>,
-    /// Cost of what is accepted and not yet written.
+#[derive(Default)]
+struct QueueState {
+    waiting: VecDeque<QueuedAppend>,
+    /// The total [`cost`] of accepted, unwritten entries, including those that the writer has
+    /// taken.
     bytes: usize,
+    /// The number for the next accepted entry.
     next_lsn: Lsn,
-    /// Why nothing is accepted any more.
+    /// The error for all further appends; `None` while the queue is open.
     refusal: Option<JournalError>,
+    /// Entries accepted since the open.
+    appends: u64,
+    /// Appends refused as `Overloaded` since the open.
+    overloaded: u64,
 }
 
 pub(crate) struct Queue {
-    inner: Mutex<Inner>,
-    /// Rung when the writer has something to do again.
-    arrived: Bell,
-    limit_bytes: usize,
-    max_entry_bytes: usize,
-    max_group_bytes: usize,
+    inner: Mutex<QueueState>,
+    /// Wakes the writer thread when the queue stops being empty or is closed.
+    pub arrived: Bell,
+    pub config: JournalConfig,
 }
 
-impl Inner {
+impl QueueState {
     fn is_failed(&self) -> bool {
         matches!(self.refusal, Some(JournalError::Failed { .. }))
     }
 }
 
-/// What the writer is to do next.
-pub(crate) enum Turn {
-    Write(Vec<Pending>),
-    /// Nothing is queued.
-    Idle,
-    /// Closed and nothing is left, or failed.
-    End,
-}
-
 impl Queue {
-    pub fn new(config: &JournalConfig, next_lsn: Lsn) -> Self {
+    pub fn new(config: JournalConfig, next_lsn: Lsn) -> Self {
         Queue {
-            inner: Mutex::new(Inner {
-                waiting: VecDeque::new(),
-                bytes: 0,
+            inner: Mutex::new(QueueState {
                 next_lsn,
-                refusal: None,
+                ..QueueState::default()
             }),
             arrived: Bell::default(),
-            limit_bytes: config.queue_bytes,
-            max_entry_bytes: config.max_entry_bytes,
-            max_group_bytes: config.max_group_bytes,
+            config,
         }
     }
 
-    /// All of `entries`, in order, or none. `done` goes with the last; the others complete
-    /// silently.
+    /// Queues all `entries` or none, and returns the number of the first. `done` belongs to the
+    /// last.
     pub fn push_all(
         &self,
         entries: Vec<Entry>,
         durability: Durability,
         done: Completion,
-    ) -> Result<Vec<Lsn>, JournalError> {
-        if let Some(entry) = entries
-            .iter()
-            .find(|entry| entry.len() > self.max_entry_bytes)
-        {
-            return Err(JournalError::TooLarge {
-                bytes: entry.len(),
-                limit_bytes: self.max_entry_bytes,
-            });
+    ) -> Result<Lsn, JournalError> {
+        let sizes = || entries.iter().map(|entry| entry.len);
+        let limit = self.config.max_entry_bytes;
+        if let Some(bytes) = sizes().find(|bytes| *bytes > limit) {
+            return Err(JournalError::TooLarge { bytes, limit });
         }
         let mut inner = self.inner.lock();
         if let Some(refusal) = &inner.refusal {
             return Err(refusal.clone());
         }
-        let bytes = inner.bytes + entries.iter().map(|entry| cost(entry.len())).sum::<usize>();
-        if bytes > self.limit_bytes {
-            return Err(JournalError::Overloaded {
-                queued_bytes: inner.bytes,
-                limit_bytes: self.limit_bytes,
-            });
+        let (queued, limit) = (inner.bytes, self.config.queue_bytes);
+        let bytes = queued + sizes().map(cost).sum::<usize>();
+        if bytes > limit {
+            inner.overloaded += 1;
+            return Err(JournalError::Overloaded { queued, limit });
         }
+        inner.appends += entries.len() as u64;
         inner.bytes = bytes;
         let was_empty = inner.waiting.is_empty();
         let last = entries.len().saturating_sub(1);
         let mut done = Some(done);
-        let mut numbers = Vec::with_capacity(entries.len());
+        let first = inner.next_lsn;
         for (index, entry) in entries.into_iter().enumerate() {
             let lsn = inner.next_lsn;
             inner.next_lsn = lsn.next();
-            let done = done
-                .take_if(|_| index == last)
-                .unwrap_or_else(|| Box::new(|_| ()));
-            inner.waiting.push_back(Pending {
+            let done = done.take_if(|_| index == last);
+            inner.waiting.push_back(QueuedAppend {
                 lsn,
                 entry,
                 durability,
-                done,
+                done: done.unwrap_or_else(|| Box::new(|_| ())),
             });
-            numbers.push(lsn);
         }
-        drop(inner); // Or the writer would wake up to wait for it.
+        drop(inner); // Otherwise the writer would wake up only to wait for the lock.
         if was_empty {
             self.arrived.ring();
         }
-        Ok(numbers)
+        Ok(first)
     }
 
-    /// What the writer waits for.
-    pub fn arrived(&self) -> Bell {
-        self.arrived.clone()
-    }
-
-    /// Takes everything queued, up to a group's worth.
-    pub fn take(&self) -> Turn {
+    /// Takes the oldest entries, up to one group's size; an empty list if none wait. Returns `None`
+    /// if the writer must end: the journal has failed, or is closed with nothing left to write.
+    pub fn take(&self) -> Option<Vec<QueuedAppend>> {
         let mut inner = self.inner.lock();
         if inner.waiting.is_empty() || inner.is_failed() {
-            return if inner.refusal.is_some() {
-                Turn::End
-            } else {
-                Turn::Idle
-            };
+            return inner.refusal.is_none().then(Vec::new);
         }
-        let (mut count, mut bytes) = (0, 0);
-        for pending in &inner.waiting {
-            bytes += cost(pending.entry.len());
-            if count > 0 && bytes > self.max_group_bytes {
-                break;
-            }
-            count += 1;
-        }
-        Turn::Write(inner.waiting.drain(..count).collect())
+        let mut bytes = 0;
+        let fitting = inner.waiting.iter().take_while(|pending| {
+            bytes += cost(pending.entry.len);
+            bytes <= self.config.max_group_bytes
+        });
+        let count = fitting.count().max(1);
+        Some(inner.waiting.drain(..count).collect())
     }
 
-    /// Gives back the cost of what was written.
+    /// Frees room in the queue: entries with a total [`cost`] of `bytes` were written.
     pub fn written(&self, bytes: usize) {
         self.inner.lock().bytes -= bytes;
     }
 
-    /// Refuses appends from now on. After `Closed`, what is queued is still written; after
-    /// `Failed`, nothing is.
+    /// Refuses all further appends with `error`. Queued entries are still written after `Closed`,
+    /// but not after `Failed`.
     pub fn refuse(&self, error: JournalError) {
         let mut inner = self.inner.lock();
         if !inner.is_failed() {
@@ -170,13 +141,22 @@ impl Queue {
         self.arrived.ring();
     }
 
-    /// Hands back what is queued, to be completed with an error.
-    pub fn drain(&self) -> VecDeque<Pending> {
+    /// Empties the queue. The caller must complete the returned appends with an error.
+    pub fn drain(&self) -> VecDeque<QueuedAppend> {
         let mut inner = self.inner.lock();
         inner.bytes = 0;
         std::mem::take(&mut inner.waiting)
     }
 
+    /// Sets the fields of `stats` that the queue counts.
+    pub fn fill_in(&self, stats: &mut JournalStats) {
+        let inner = self.inner.lock();
+        stats.appends = inner.appends;
+        stats.overloaded = inner.overloaded;
+        stats.queued_bytes = inner.bytes as u64;
+    }
+
+    /// Returns the total [`cost`] of the unwritten entries.
     pub fn bytes(&self) -> usize {
         self.inner.lock().bytes
     }

@@ -1,7 +1,6 @@
-//! [`Disk`] on a real directory: positioned vectored writes, `fdatasync`, and a lock on the
-//! directory where one is asked for.
+//! [`Disk`] on a real directory: positioned vectored writes, `fdatasync`, and an optional lock.
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{self, IoSlice};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -15,15 +14,16 @@ use crate::error::OpenError;
 /// The most pieces one `pwritev` takes (`IOV_MAX` on Linux).
 const MAX_PIECES_PER_WRITE: usize = 1024;
 
-/// A directory, held under an exclusive lock until dropped where it was asked for.
+/// A directory of the real file system.
 pub struct RealDisk {
     path: PathBuf,
+    /// The open directory itself, for syncing and locking.
     dir: File,
 }
 
 impl RealDisk {
-    /// Opens `path`, making it, durably, if missing. `InUse` if another `RealDisk` was opened so
-    /// and lives.
+    /// Opens or durably creates `path`, and locks it until the value is dropped. Fails with `InUse`
+    /// if the directory is already locked.
     pub fn open(path: &Path) -> Result<RealDisk, OpenError> {
         let disk = RealDisk::open_shared(path)?;
         match rustix::fs::flock(&disk.dir, FlockOperation::NonBlockingLockExclusive) {
@@ -35,26 +35,24 @@ impl RealDisk {
         }
     }
 
-    /// As `open`, without the lock.
+    /// Like [`RealDisk::open`], without the lock.
     pub fn open_shared(path: &Path) -> Result<RealDisk, OpenError> {
         let name = path.display().to_string();
         make_durably(path).map_err(OpenError::io("make directory", &name))?;
         let dir = File::open(path).map_err(OpenError::io("open directory", &name))?;
-        Ok(RealDisk {
-            path: path.to_owned(),
-            dir,
-        })
+        let path = path.to_owned();
+        Ok(RealDisk { path, dir })
     }
 
-    fn options() -> OpenOptions {
-        let mut options = OpenOptions::new();
-        options.read(true).write(true);
-        options
+    fn open_file(&self, name: &str, create_new: bool) -> io::Result<Arc<dyn DiskFile>> {
+        let mut options = File::options();
+        options.read(true).write(true).create_new(create_new);
+        Ok(Arc::new(RealFile(options.open(self.path.join(name))?)))
     }
 }
 
-/// Makes `path` and what is missing above it, from the top. Each name is synced before there is
-/// anything below it: a power cut that took one would take all of that too.
+/// Creates `path` and its missing parents from the top. Syncs each name before creating anything
+/// below it, because a power cut that loses a directory loses its contents too.
 fn make_durably(path: &Path) -> io::Result<()> {
     let parent = path
         .parent()
@@ -62,8 +60,8 @@ fn make_durably(path: &Path) -> io::Result<()> {
         .unwrap_or(Path::new("."));
     let sync_parent = || File::open(parent)?.sync_all();
     if path.is_dir() {
-        // Whoever made it may have died before its sync. Where that cannot be done, e.g. above a
-        // mount, it was not us.
+        // An earlier process may have died before this sync. A parent that cannot be synced, as
+        // above a mount point, means that we did not create the directory.
         let _ = sync_parent();
         return Ok(());
     }
@@ -79,24 +77,18 @@ impl Disk for RealDisk {
     fn list(&self) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
         for entry in std::fs::read_dir(&self.path)? {
-            // A name that is not UTF-8 is none of ours.
+            // All our file names are UTF-8.
             names.extend(entry?.file_name().into_string().ok());
         }
         Ok(names)
     }
 
     fn create(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
-        Ok(Arc::new(RealFile(
-            Self::options()
-                .create_new(true)
-                .open(self.path.join(name))?,
-        )))
+        self.open_file(name, true)
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
-        Ok(Arc::new(RealFile(
-            Self::options().open(self.path.join(name))?,
-        )))
+        self.open_file(name, false)
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
@@ -140,10 +132,6 @@ impl DiskFile for RealFile {
             }
         }
         Ok(())
-    }
-
-    fn cut(&self, bytes: u64) -> io::Result<()> {
-        self.0.set_len(bytes)
     }
 
     fn read_exact_at(&self, buf: &mut [u8], offset: u64) -> io::Result<()> {

@@ -1,451 +1,326 @@
-//! The reading end: finds the live run of entries at open, hands it out, tells a torn tail from
-//! corruption, and leaves the directory ready for a writer. Running it again after a crash in the
-//! middle of it is safe.
+//! Opens a journal's directory: replays the entries, distinguishes a torn tail from corruption, and
+//! prepares the files for the writer. A crash at any point of this is safe.
 
-use std::collections::VecDeque;
-use std::io::IoSlice;
-
-use bytes::Bytes;
-
-use crate::Lsn;
-use crate::config::{JournalConfig, SyncMode};
-use crate::disk::Disk;
-use crate::error::OpenError;
 use crate::format::{
-    BLOCK_BYTES, FileHeader, FileMark, GroupHeader, HEADER_BYTES, Run, SECTOR_BYTES,
+    BLOCK_BYTES, FileHeader, FirstSector, GroupHeader, HEADER_BYTES, OpenCount, SECTOR_BYTES,
 };
-use crate::ledger::ClosedFile;
-use crate::pool::{FoundSupply, Slot, file_number};
+use crate::ledger::{ClosedFile, Ledger};
+use crate::pool::{FreeFiles, JournalFile, Pool, file_number};
+use crate::{Disk, JournalConfig, Lsn, OpenError};
+use bytes::Bytes;
+use std::collections::VecDeque;
+use std::io::{self, IoSlice};
+use std::sync::Arc;
 
 const SCAN_STEP_BYTES: u64 = 1 << 20;
 
 /// What an open found.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct OpenReport {
-    /// Entries replayed.
+    /// The number of replayed entries.
     pub entries: u64,
-    /// Their bytes.
+    /// The total size of the replayed entries.
     pub bytes: u64,
-    /// Bytes of entries past the torn tail that were cut: a lower bound, since a torn header cannot
-    /// be counted.
+    /// Bytes of groups that were dropped as a torn tail. A lower bound: groups with a torn header
+    /// are not counted.
     pub torn_bytes: u64,
-    /// Files that hold replayed entries.
-    pub files: u64,
     /// The number of the first entry replayed, or of the next append if there was none.
     pub first_lsn: Lsn,
     /// The number the next append gets.
     pub next_lsn: Lsn,
 }
 
-/// The directory as the writer takes it over.
-pub(crate) struct Recovered {
-    pub closed: VecDeque<ClosedFile>,
-    pub supply: FoundSupply,
-    pub run: Run,
-    pub synced_through: Lsn,
-    pub report: OpenReport,
-}
-
-struct Found {
-    slot: Slot,
+/// A file with a valid header.
+struct ExistingFile {
+    handle: JournalFile,
     header: FileHeader,
 }
 
-/// Where an intact group lies.
-struct Place {
-    position: u64,
-    bytes: u64,
+/// A live file whose entries were replayed.
+struct ReplayedFile {
+    file: ExistingFile,
+    /// The headers of its intact groups, in order.
+    groups: Vec<GroupHeader>,
+    /// The number after its last replayed entry.
     end_lsn: Lsn,
-}
-
-/// A live file that was read through.
-struct Scanned {
-    found: Found,
-    places: Vec<Place>,
-    end_lsn: Lsn,
-    /// Where its last intact group ends.
+    /// The byte position after its last intact group.
     end_position: u64,
 }
 
-struct Directory {
-    live: Vec<Found>,
-    free: Vec<Found>,
+/// The journal's files, sorted by what their headers say.
+#[derive(Default)]
+struct Listing {
+    /// Files that hold entries, oldest first.
+    live: Vec<ExistingFile>,
+    /// Files that are marked free, lowest floor first.
+    free: Vec<ExistingFile>,
+    /// Names of files whose creation was interrupted.
     unfinished: Vec<String>,
-    next_number: u64,
+    /// The highest number in a file name; 0 if there are no files.
+    last_number: u64,
 }
 
+/// The progress of reading the live files.
+struct Replay<'a> {
+    report: OpenReport,
+    /// The highest `synced_through` in any header so far. Entries up to it must be intact.
+    known_synced: Lsn,
+    /// The owner's callback for each entry.
+    deliver: &'a mut dyn FnMut(Lsn, Bytes),
+}
+
+/// Passes all intact entries to `deliver`, makes them durable, frees or deletes the other files and
+/// records this open on disk. Changes nothing if the journal is corrupt.
 pub(crate) fn recover(
-    disk: &dyn Disk,
+    disk: Arc<dyn Disk>,
     config: &JournalConfig,
-    replay: &mut dyn FnMut(Lsn, Bytes),
-) -> Result<Recovered, OpenError> {
-    let Directory {
-        live,
-        free,
-        unfinished,
-        next_number,
-    } = survey(disk)?;
-    let headers = || live.iter().chain(&free).map(|found| found.header);
-    let floor = headers()
-        .map(|header| header.floor)
-        .max()
-        .unwrap_or(Lsn::FIRST);
-    let run = Run::after(headers().map(|header| header.generation));
-    let mut witness = headers()
-        .map(|header| header.synced_through)
-        .max()
-        .unwrap_or_default();
+    deliver: &mut dyn FnMut(Lsn, Bytes),
+) -> Result<(Ledger, OpenReport), OpenError> {
+    let listing = list_files(&*disk)?;
+    let files = listing.live.iter().chain(&listing.free);
+    let headers = || files.clone().map(|file| file.header);
+    let floor = headers().map(|header| header.floor).max();
+    let floor = floor.unwrap_or(Lsn::FIRST);
+    let open_count = OpenCount::after(headers().map(|header| header.generation));
+    let known_synced = headers().map(|header| header.synced_through).max();
+    let mut replay = Replay {
+        report: OpenReport::default(),
+        known_synced: known_synced.unwrap_or_default(),
+        deliver,
+    };
+    let (replayed, mut unused) = replay.read_files(listing.live, floor)?;
 
-    let mut report = OpenReport {
-        first_lsn: floor,
-        next_lsn: floor,
-        ..OpenReport::default()
-    };
-    let (scanned, unused) = read_run(live, floor, &mut report, &mut witness, replay)?;
-    let end_name = scanned
-        .last()
-        .map_or("none", |last| &last.found.slot.name)
-        .to_owned();
-    let corrupt = |what| {
-        Err(OpenError::Corrupt {
-            at: report.next_lsn,
-            file: end_name.clone(),
-            what,
-        })
-    };
-    if report.next_lsn <= witness {
-        return corrupt("an entry that was synced is damaged or missing");
+    // All checks have passed. Only now may the disk change.
+    let mut closed = VecDeque::new();
+    for replayed in replayed {
+        let rewritten = replayed.rewrite_after(replay.known_synced);
+        let ReplayedFile { file, end_lsn, .. } = replayed;
+        rewritten.map_err(OpenError::io("rewrite", &file.handle.name))?;
+        if end_lsn > file.header.first_lsn {
+            closed.push_back(ClosedFile {
+                handle: file.handle,
+                first_lsn: file.header.first_lsn,
+                end_lsn,
+            });
+        } else {
+            unused.push(file);
+        }
     }
-    if report.next_lsn < floor {
-        return corrupt("the entries end before the release floor");
-    }
-
-    // Only now, with nothing left to object to, is the disk changed.
-    let mut tidy = Tidy {
-        sync: config.sync,
-        floor,
-        witness,
-    };
-    tidy.make_durable(&scanned, report.next_lsn)?;
-    let (kept, emptied): (Vec<_>, Vec<_>) = scanned
-        .into_iter()
-        .partition(|file| file.end_lsn > file.found.header.first_lsn);
-    let (mut ready, mut doomed) = (VecDeque::new(), Vec::new());
-    for Found { slot, header } in free {
-        // One too small for the settings goes, unless its mark carries the floor: then it stays,
-        // unused.
-        if slot.file_bytes >= config.least_file_bytes() {
-            ready.push_back(slot);
+    let synced_through = Lsn(replay.report.next_lsn.0 - 1);
+    let (mut free, mut too_small) = (FreeFiles::default(), Vec::new());
+    free.last_number = listing.last_number;
+    for ExistingFile { handle, header } in listing.free {
+        // A file that is too small for the settings stays, unused, while its header carries the
+        // floor.
+        if handle.file_bytes >= config.min_file_bytes() {
+            free.ready.push_back(handle);
         } else if header.floor < floor {
-            doomed.push(slot.name);
+            too_small.push(handle.name);
         }
     }
-    for found in unused
-        .into_iter()
-        .chain(emptied.into_iter().map(|file| file.found))
-    {
-        tidy.free(&found)?;
-        if found.slot.file_bytes >= config.least_file_bytes() {
-            ready.push_back(found.slot);
+    // Mark the other live files as free, so that no later open can replay their contents.
+    for ExistingFile { handle, header } in unused {
+        let marked = handle.write_header(&FileHeader {
+            live: false,
+            first_lsn: Lsn(0),
+            floor,
+            synced_through,
+            ..header
+        });
+        marked.map_err(OpenError::io("mark", &handle.name))?;
+        if handle.file_bytes >= config.min_file_bytes() {
+            free.ready.push_back(handle);
         }
     }
-    report.files = kept.len() as u64;
-    let closed = kept.into_iter().map(
-        |Scanned {
-             found: Found { slot, header },
-             end_lsn,
-             ..
-         }| ClosedFile {
-            slot,
-            first_lsn: header.first_lsn,
-            end_lsn,
-        },
-    );
-    let closed = closed.collect();
-    let supply = FoundSupply {
-        ready,
-        unfinished,
-        doomed,
-        next_number,
-        run,
+    let pool = Arc::new(Pool {
+        disk: disk.clone(),
+        config: config.clone(),
+        health: Default::default(),
+        counters: Default::default(),
+        open_count,
         floor,
-    };
-    Ok(Recovered {
-        closed,
-        supply,
-        run,
-        synced_through: tidy.witness,
-        report,
-    })
+        free: free.into(),
+        changed: Default::default(),
+    });
+    // Unfinished files go first, because `record_open` may need their space.
+    for name in &listing.unfinished {
+        pool.discard(name).map_err(OpenError::io("remove", name))?;
+    }
+    pool.record_open(synced_through)?;
+    for name in &too_small {
+        disk.remove(name).map_err(OpenError::io("remove", name))?;
+    }
+    disk.sync_dir()
+        .map_err(OpenError::io("sync", "directory"))?;
+    Ok((Ledger::new(pool, closed, synced_through), replay.report))
 }
 
-/// Opens every file of ours and sorts them by what their first block says.
-fn survey(disk: &dyn Disk) -> Result<Directory, OpenError> {
-    let mut directory = Directory {
-        live: Vec::new(),
-        free: Vec::new(),
-        unfinished: Vec::new(),
-        next_number: 1,
-    };
-    let mut numbered: Vec<(u64, String)> = disk
-        .list()
-        .map_err(OpenError::io("list", "directory"))?
-        .into_iter()
-        .filter_map(|name| Some((file_number(&name)?, name)))
-        .collect();
-    numbered.sort();
-    for (number, name) in numbered {
-        directory.next_number = number + 1;
+fn list_files(disk: &dyn Disk) -> Result<Listing, OpenError> {
+    let mut listing = Listing::default();
+    let mut names = disk.list().map_err(OpenError::io("list", "directory"))?;
+    names.sort_by_key(|name| file_number(name));
+    for name in names {
+        let Some(number) = file_number(&name) else {
+            continue;
+        };
+        listing.last_number = number;
         let file = disk.open(&name).map_err(OpenError::io("open", &name))?;
         let file_bytes = file.bytes().map_err(OpenError::io("measure", &name))?;
-        let mut sector = [0; SECTOR_BYTES];
-        let has_sector = file_bytes >= SECTOR_BYTES as u64;
-        if has_sector {
-            file.read_exact_at(&mut sector, 0)
-                .map_err(OpenError::io("read", &name))?;
-        }
-        let slot = Slot {
+        let handle = JournalFile {
             name,
             file,
             file_bytes,
         };
+        let mut sector = [0; SECTOR_BYTES];
+        if file_bytes >= SECTOR_BYTES as u64 {
+            read(&handle, &mut sector, 0)?;
+        }
+        let corrupt = |at, what| Err(OpenError::corrupt(at, &handle.name, what));
         match FileHeader::decode(&sector) {
-            // The header is put on last, so the filling was not finished, or at least its sync was
-            // not.
-            FileMark::Blank => directory.unfinished.push(slot.name),
-            FileMark::Header(header) if header.file_bytes != file_bytes => {
-                return Err(OpenError::Corrupt {
-                    at: header.first_lsn,
-                    file: slot.name,
-                    what: "its length changed",
-                });
+            FirstSector::Blank => listing.unfinished.push(handle.name),
+            FirstSector::Unreadable => return corrupt(Lsn(0), "the file header is damaged"),
+            FirstSector::Header(header) if header.file_bytes != file_bytes => {
+                return corrupt(header.first_lsn, "the file's length changed");
             }
-            FileMark::Header(header) if header.live => directory.live.push(Found { slot, header }),
-            FileMark::Header(header) => directory.free.push(Found { slot, header }),
-            FileMark::Unreadable => {
-                return Err(OpenError::Corrupt {
-                    at: Lsn(0),
-                    file: slot.name,
-                    what: "its header is damaged",
-                });
+            FirstSector::Header(header) if header.live => {
+                listing.live.push(ExistingFile { handle, header })
             }
+            FirstSector::Header(header) => listing.free.push(ExistingFile { handle, header }),
         }
     }
-    directory.live.sort_by_key(|found| found.header.generation);
-    directory
-        .free
-        .sort_by_key(|found| (found.header.floor, found.header.generation));
-    Ok(directory)
+    let Listing { live, free, .. } = &mut listing;
+    live.sort_by_key(|file| file.header.generation);
+    free.sort_by_key(|file| (file.header.floor, file.header.generation));
+    Ok(listing)
 }
 
-/// Reads the live files in order for as long as they are dense (J1, J2), and collects from the rest
-/// whatever witnesses there are. Returns the files of the run, and those that lie before its start
-/// or past its end.
-fn read_run(
-    live: Vec<Found>,
-    floor: Lsn,
-    report: &mut OpenReport,
-    witness: &mut Lsn,
-    replay: &mut dyn FnMut(Lsn, Bytes),
-) -> Result<(Vec<Scanned>, Vec<Found>), OpenError> {
-    // Files before the newest that starts at or below the floor were released; only the marking was
-    // cut short. If there is no such file the run is empty, and what the witnesses say of it
-    // decides.
-    let start = live
-        .iter()
-        .rposition(|found| found.header.first_lsn <= floor)
-        .unwrap_or(0);
-    let mut rest = live.into_iter();
-    let mut unused: Vec<Found> = rest.by_ref().take(start).collect();
-    let mut rest = rest.peekable();
-    if let Some(first) = rest.peek().filter(|first| first.header.first_lsn <= floor) {
-        report.first_lsn = first.header.first_lsn;
-        report.next_lsn = first.header.first_lsn;
-    }
-    let mut scanned: Vec<Scanned> = Vec::new();
-    while let Some(found) = rest.next_if(|found| found.header.first_lsn <= report.next_lsn) {
-        if found.header.first_lsn < report.next_lsn {
-            let at = found.header.first_lsn;
-            return Err(OpenError::Corrupt {
-                at,
-                file: found.slot.name,
-                what: "it overlaps the file before it",
-            });
+impl Replay<'_> {
+    /// Replays the live files for as long as their entries are consecutive, and checks that no
+    /// synced entry is missing. Returns the replayed files, and the files before and after them.
+    fn read_files(
+        &mut self,
+        mut live: Vec<ExistingFile>,
+        floor: Lsn,
+    ) -> Result<(Vec<ReplayedFile>, Vec<ExistingFile>), OpenError> {
+        // Start at the newest file that begins at or below the floor. Older files were released,
+        // but not yet marked as free. Without such a file nothing is replayed.
+        let start = live.iter().rposition(|file| file.header.first_lsn <= floor);
+        self.report.first_lsn = start.map_or(floor, |start| live[start].header.first_lsn);
+        self.report.next_lsn = self.report.first_lsn;
+        let mut rest = live.split_off(start.unwrap_or(0)).into_iter().peekable();
+        let (mut replayed, mut unused) = (Vec::new(), live);
+        while let Some(file) = rest.next_if(|file| file.header.first_lsn <= self.report.next_lsn) {
+            if file.header.first_lsn < self.report.next_lsn {
+                let (at, what) = (file.header.first_lsn, "the file overlaps the previous one");
+                return Err(OpenError::corrupt(at, &file.handle.name, what));
+            }
+            replayed.push(self.read_file(file)?);
         }
-        let file = read_file(found, report, witness, replay)?;
-        scanned.push(file);
-    }
-    if let Some(last) = scanned.last() {
-        report.torn_bytes += find_witnesses(&last.found, last.end_position, witness)?;
-    }
-    for found in rest {
-        report.torn_bytes += find_witnesses(&found, BLOCK_BYTES, witness)?;
-        unused.push(found);
-    }
-    Ok((scanned, unused))
-}
-
-/// Reads one file up to its first group that is not intact.
-fn read_file(
-    found: Found,
-    report: &mut OpenReport,
-    witness: &mut Lsn,
-    replay: &mut dyn FnMut(Lsn, Bytes),
-) -> Result<Scanned, OpenError> {
-    let mut places = Vec::new();
-    let mut position = BLOCK_BYTES;
-    while let Some((header, body)) = read_group(&found, position, report.next_lsn)? {
-        let Some(entries) = header.split(&body) else {
-            break;
+        if let Some(last) = replayed.last() {
+            self.scan_torn_tail(&last.file, last.end_position)?;
+        }
+        for file in rest {
+            self.scan_torn_tail(&file, BLOCK_BYTES)?;
+            unused.push(file);
+        }
+        let what = match self.report.next_lsn {
+            end if end <= self.known_synced => "a synced entry is damaged or missing",
+            end if end < floor => "the entries end before the release floor",
+            _ => return Ok((replayed, unused)),
         };
-        for place in entries {
-            report.entries += 1;
-            report.bytes += place.len() as u64;
-            replay(report.next_lsn, body.slice(place));
-            report.next_lsn = report.next_lsn.next();
-        }
-        *witness = header.synced_through.max(*witness);
-        places.push(Place {
-            position,
-            bytes: header.padded_bytes(),
-            end_lsn: report.next_lsn,
-        });
-        position += header.padded_bytes();
+        let name = replayed
+            .last()
+            .map_or("none", |last| &last.file.handle.name);
+        Err(OpenError::corrupt(self.report.next_lsn, name, what))
     }
-    Ok(Scanned {
-        found,
-        places,
-        end_lsn: report.next_lsn,
-        end_position: position,
-    })
-}
 
-/// The group at `position`, if its header is intact and it is the one expected. The body is yet to
-/// be checked.
-fn read_group(
-    found: &Found,
-    position: u64,
-    expected: Lsn,
-) -> Result<Option<(GroupHeader, Bytes)>, OpenError> {
-    let Slot {
-        name,
-        file,
-        file_bytes,
-    } = &found.slot;
-    if position + BLOCK_BYTES > *file_bytes {
-        return Ok(None);
-    }
-    let mut group = vec![0; BLOCK_BYTES as usize];
-    file.read_exact_at(&mut group, position)
-        .map_err(OpenError::io("read", name))?;
-    let header = GroupHeader::decode(&group, found.header.generation, position).filter(|header| {
-        header.first_lsn == expected && position + header.padded_bytes() <= *file_bytes
-    });
-    let Some(header) = header else {
-        return Ok(None);
-    };
-    let end = HEADER_BYTES + header.body_bytes as usize;
-    if end > group.len() {
-        let have = group.len();
-        group.resize(end, 0);
-        file.read_exact_at(&mut group[have..], position + have as u64)
-            .map_err(OpenError::io("read", name))?;
-    }
-    Ok(Some((header, Bytes::from(group).slice(HEADER_BYTES..end))))
-}
-
-/// Looks at every block from `start` for group headers of this file's life. Returns the bytes of
-/// the groups found.
-fn find_witnesses(found: &Found, start: u64, witness: &mut Lsn) -> Result<u64, OpenError> {
-    let Slot {
-        name,
-        file,
-        file_bytes,
-    } = &found.slot;
-    let (mut position, mut torn_bytes) = (start, 0);
-    while position < *file_bytes {
-        let mut step = vec![0; SCAN_STEP_BYTES.min(file_bytes - position) as usize];
-        file.read_exact_at(&mut step, position)
-            .map_err(OpenError::io("read", name))?;
-        for (index, block) in step.chunks(BLOCK_BYTES as usize).enumerate() {
-            let at = position + index as u64 * BLOCK_BYTES;
-            if let Some(header) = GroupHeader::decode(block, found.header.generation, at) {
-                *witness = header.synced_through.max(*witness);
-                torn_bytes += header.padded_bytes();
-            }
-        }
-        position += step.len() as u64;
-    }
-    Ok(torn_bytes)
-}
-
-/// The changes an open makes to the disk.
-struct Tidy {
-    sync: SyncMode,
-    floor: Lsn,
-    witness: Lsn,
-}
-
-impl Tidy {
-    /// Makes sure that what was replayed stays. Entries that no witness vouches for may be in the
-    /// page cache only, and after a sync that failed in an earlier run the cache may even call them
-    /// clean: so they are written once more.
-    fn make_durable(&mut self, scanned: &[Scanned], next_lsn: Lsn) -> Result<(), OpenError> {
-        if self.sync == SyncMode::None {
-            return Ok(());
-        }
-        for Scanned {
-            found: Found { slot, header },
-            places,
-            ..
-        } in scanned
+    /// Replays one file up to its first group that is not intact.
+    fn read_file(&mut self, file: ExistingFile) -> Result<ReplayedFile, OpenError> {
+        let (mut groups, mut position) = (Vec::new(), BLOCK_BYTES);
+        let report = &mut self.report;
+        while let Some((header, body)) = file.read_group(position)?
+            && header.first_lsn == report.next_lsn
+            && let Some(entries) = header.split(&body)
         {
-            let doubtful: Vec<&Place> = places
-                .iter()
-                .filter(|place| place.end_lsn > self.witness.next())
-                .collect();
-            if doubtful.is_empty() {
-                continue;
+            for entry in entries {
+                report.entries += 1;
+                report.bytes += entry.len() as u64;
+                (self.deliver)(report.next_lsn, body.slice_ref(entry));
+                report.next_lsn = report.next_lsn.next();
             }
-            for place in doubtful {
-                let mut group = vec![0; place.bytes as usize];
-                slot.file
-                    .read_exact_at(&mut group, place.position)
-                    .map_err(OpenError::io("read", &slot.name))?;
-                self.write(slot, &group, place.position)?;
-            }
-            self.write(slot, &header.encode(), 0)?;
-            self.sync(slot)?;
+            self.known_synced = self.known_synced.max(header.synced_through);
+            position += header.padded_bytes();
+            groups.push(header);
         }
-        self.witness = Lsn(next_lsn.0 - 1);
+        Ok(ReplayedFile {
+            file,
+            groups,
+            end_lsn: report.next_lsn,
+            end_position: position,
+        })
+    }
+
+    /// Searches every block from byte `start` on for valid group headers. They may prove that the
+    /// damage before them lies in synced entries.
+    fn scan_torn_tail(&mut self, file: &ExistingFile, start: u64) -> Result<(), OpenError> {
+        for position in (start..file.handle.file_bytes).step_by(SCAN_STEP_BYTES as usize) {
+            let mut step = vec![0; SCAN_STEP_BYTES.min(file.handle.file_bytes - position) as usize];
+            read(&file.handle, &mut step, position)?;
+            for (index, block) in step.chunks(BLOCK_BYTES as usize).enumerate() {
+                let at = position + index as u64 * BLOCK_BYTES;
+                if let Some(header) = GroupHeader::decode(block, file.header.generation, at) {
+                    self.known_synced = self.known_synced.max(header.synced_through);
+                    self.report.torn_bytes += header.padded_bytes();
+                }
+            }
+        }
         Ok(())
     }
+}
 
-    /// Marks a file outside the run as free, so that what it holds can never join a later run.
-    fn free(&self, Found { slot, header }: &Found) -> Result<(), OpenError> {
-        let (live, first_lsn) = (false, Lsn(0));
-        let header = FileHeader {
-            live,
-            first_lsn,
-            floor: self.floor,
-            synced_through: self.witness,
-            ..*header
-        };
-        self.write(slot, &header.encode(), 0)?;
-        match self.sync {
-            SyncMode::Durable => self.sync(slot),
-            SyncMode::None => Ok(()),
+impl ExistingFile {
+    /// Returns the header and the unchecked body of the group at `position`, if the header is
+    /// valid.
+    fn read_group(&self, position: u64) -> Result<Option<(GroupHeader, Bytes)>, OpenError> {
+        let fits = |bytes| position + bytes <= self.handle.file_bytes;
+        if !fits(BLOCK_BYTES) {
+            return Ok(None);
         }
+        let mut group = vec![0; BLOCK_BYTES as usize];
+        read(&self.handle, &mut group, position)?;
+        let header = GroupHeader::decode(&group, self.header.generation, position);
+        let Some(header) = header.filter(|header| fits(header.padded_bytes())) else {
+            return Ok(None);
+        };
+        group.resize(HEADER_BYTES + header.body_bytes as usize, 0);
+        if let Some(rest) = group.get_mut(BLOCK_BYTES as usize..) {
+            read(&self.handle, rest, position + BLOCK_BYTES)?;
+        }
+        Ok(Some((header, Bytes::from(group).slice(HEADER_BYTES..))))
     }
+}
 
-    fn write(&self, slot: &Slot, bytes: &[u8], position: u64) -> Result<(), OpenError> {
-        let written = slot.file.write_all_at(&mut [IoSlice::new(bytes)], position);
-        written.map_err(OpenError::io("write", &slot.name))
+impl ReplayedFile {
+    /// Rewrites and syncs the groups with entries after `known_synced`. They may exist only in the
+    /// page cache, and after a failed sync the cache may call them clean, so a sync alone is not
+    /// enough.
+    fn rewrite_after(&self, known_synced: Lsn) -> io::Result<()> {
+        let is_doubtful = |group: &&GroupHeader| group.end_lsn() > known_synced.next();
+        let doubtful: Vec<_> = self.groups.iter().filter(is_doubtful).collect();
+        if doubtful.is_empty() {
+            return Ok(());
+        }
+        let file = &self.file.handle.file;
+        for group in doubtful {
+            let mut bytes = vec![0; group.padded_bytes() as usize];
+            file.read_exact_at(&mut bytes, group.position)?;
+            file.write_all_at(&mut [IoSlice::new(&bytes)], group.position)?;
+        }
+        self.file.handle.write_header(&self.file.header)
     }
+}
 
-    fn sync(&self, slot: &Slot) -> Result<(), OpenError> {
-        slot.file
-            .sync_data()
-            .map_err(OpenError::io("sync", &slot.name))
-    }
+fn read(handle: &JournalFile, buffer: &mut [u8], position: u64) -> Result<(), OpenError> {
+    let read = handle.file.read_exact_at(buffer, position);
+    read.map_err(OpenError::io("read", &handle.name))
 }

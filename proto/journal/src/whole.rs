@@ -1,11 +1,11 @@
-//! Small files that are read and replaced whole: a reader finds the old content or the new one,
-//! whatever happens between.
+//! Small files that are read whole and replaced atomically. After a crash a reader finds either the
+//! old or the new content.
 
 use std::io::{self, ErrorKind, IoSlice};
 
 use crate::disk::Disk;
 
-/// What `name` holds; `None` if there is no such file.
+/// Returns the content of the file `name`, or `None` if it does not exist.
 pub fn read(disk: &dyn Disk, name: &str) -> io::Result<Option<Vec<u8>>> {
     let file = match disk.open(name) {
         Ok(file) => file,
@@ -17,11 +17,11 @@ pub fn read(disk: &dyn Disk, name: &str) -> io::Result<Option<Vec<u8>>> {
     Ok(Some(content))
 }
 
-/// Makes `pieces` the content of `name`. Durable when this returns; until then, and after an error,
-/// the old content may be there. Not for two writers of one name at the same time.
+/// Atomically and durably replaces the content of `name` with the concatenated `pieces`. After an
+/// error the file has the old or the new content. Callers must not replace one name concurrently.
 pub fn replace(disk: &dyn Disk, name: &str, pieces: &[&[u8]]) -> io::Result<()> {
     let aside = format!("{name}.new");
-    remove(disk, &aside)?; // Left by a life that ended in the middle of this.
+    remove(disk, &aside)?; // A crash may have left it behind.
     let file = disk.create(&aside)?;
     let mut slices: Vec<IoSlice<'_>> = pieces.iter().map(|piece| IoSlice::new(piece)).collect();
     file.write_all_at(&mut slices, 0)?;
@@ -30,7 +30,7 @@ pub fn replace(disk: &dyn Disk, name: &str, pieces: &[&[u8]]) -> io::Result<()> 
     disk.sync_dir()
 }
 
-/// Removes `name` if it is there; true if it was. Not durable before the next `sync_dir`.
+/// Removes `name` and returns whether it existed. The removal is durable after the next `sync_dir`.
 pub fn remove(disk: &dyn Disk, name: &str) -> io::Result<bool> {
     match disk.remove(name) {
         Ok(()) => Ok(true),

@@ -1,151 +1,110 @@
-//! The writing end: turns entries into groups in files and syncs them. Single-threaded; knows
-//! nothing of queues.
+//! Packs entries into groups, writes them to the journal's files and syncs them, on the caller's
+//! thread.
 
 use std::io::{self, IoSlice};
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
 use crate::Lsn;
 use crate::disk::DiskFile;
 use crate::entry::Entry;
-use crate::format::{BLOCK_BYTES, FileHeader, GroupHeader, HEADER_BYTES, Run, group_bytes};
+use crate::format::{BLOCK_BYTES, FileHeader, GroupHeader, HEADER_BYTES, group_bytes};
 use crate::ledger::{ClosedFile, Ledger};
-use crate::pool::{Pool, Slot};
-use crate::stats::Counters;
+use crate::pool::JournalFile;
 
 static ZEROES: [u8; BLOCK_BYTES as usize] = [0; BLOCK_BYTES as usize];
 
-struct Active {
-    slot: Slot,
-    generation: u64,
+/// The file that is being written.
+struct ActiveFile {
+    handle: JournalFile,
     first_lsn: Lsn,
-    /// Where the next group goes.
+    /// The byte position of the next group.
     position: u64,
 }
 
-impl Active {
-    fn has_room(&self, bytes: u64) -> bool {
-        self.position + bytes <= self.slot.file_bytes
-    }
-}
-
-pub(crate) struct Writer {
-    pool: Arc<Pool>,
-    ledger: Arc<Ledger>,
-    counters: Arc<Counters>,
-    active: Option<Active>,
-    next_generation: u64,
+pub(crate) struct GroupWriter {
+    pub ledger: Arc<Ledger>,
+    /// `None` until the first write after the open.
+    active: Option<ActiveFile>,
+    /// The generation of the active file. Each new file gets the next one.
+    generation: u64,
     /// The number of the next entry to write.
     next_lsn: Lsn,
+    /// The files written since the last sync, oldest first.
     unsynced: Vec<Arc<dyn DiskFile>>,
-    unsynced_bytes: u64,
-    /// Whether a group was written that no later one vouches for.
-    lacks_witness: bool,
+    /// The bytes of groups written since the last sync, including padding.
+    pub unsynced_bytes: u64,
+    /// True if the last group holds entries, so that no later header records them as synced.
+    needs_closing_group: bool,
 }
 
-impl Writer {
-    pub fn new(
-        pool: Arc<Pool>,
-        ledger: Arc<Ledger>,
-        counters: Arc<Counters>,
-        run: Run,
-        next_lsn: Lsn,
-    ) -> Self {
-        let (active, next_generation) = (None, run.mark() + 1);
-        let (unsynced, unsynced_bytes, lacks_witness) = (Vec::new(), 0, false);
-        Writer {
-            pool,
+impl GroupWriter {
+    pub fn new(ledger: Arc<Ledger>, next_lsn: Lsn) -> Self {
+        GroupWriter {
+            generation: ledger.pool.open_count.base_generation(),
             ledger,
-            counters,
-            active,
-            next_generation,
+            active: None,
             next_lsn,
-            unsynced,
-            unsynced_bytes,
-            lacks_witness,
+            unsynced: Vec::new(),
+            unsynced_bytes: 0,
+            needs_closing_group: false,
         }
     }
 
-    /// Bytes written to files since the last sync.
-    pub fn unsynced_bytes(&self) -> u64 {
-        self.unsynced_bytes
+    /// Returns whether a group of `count` entries with `payload` bytes fits in the active file.
+    fn has_room(&self, count: u64, payload: u64) -> bool {
+        let bytes = group_bytes(count, payload);
+        let active = self.active.as_ref();
+        active.is_some_and(|active| active.position + bytes <= active.handle.file_bytes)
     }
 
     /// Writes `entries` in order, in as few groups as the files allow. After an error the writer
     /// must not be used again.
     pub fn write(&mut self, mut entries: &[Entry]) -> io::Result<()> {
         while let Some(first) = entries.first() {
-            if !self
-                .active
-                .as_ref()
-                .is_some_and(|active| active.has_room(group_bytes(1, first.len() as u64)))
-            {
+            if !self.has_room(1, first.len as u64) {
                 self.rotate()?;
             }
-            let count = self.fitting(entries);
+            let mut payload = 0;
+            let fitting = entries.iter().zip(1..).take_while(|(entry, count)| {
+                payload += entry.len as u64;
+                self.has_room(*count, payload)
+            });
+            let count = fitting.count();
             self.write_group(&entries[..count])?;
             entries = &entries[count..];
         }
         Ok(())
     }
 
-    /// How many of `entries` the active file takes in one group.
-    fn fitting(&self, entries: &[Entry]) -> usize {
-        let Some(active) = &self.active else { return 0 };
-        let (mut count, mut payload) = (0, 0);
-        for entry in entries {
-            payload += entry.len() as u64;
-            if !active.has_room(group_bytes(count + 1, payload)) {
-                break;
-            }
-            count += 1;
-        }
-        count as usize
-    }
-
-    /// Closes the active file and starts the next. Nothing is synced here: the header goes with the
-    /// first group.
+    /// Closes the active file and starts the next. The new header is synced with the first group.
     fn rotate(&mut self) -> io::Result<()> {
-        let slot = self.pool.take()?;
-        if let Some(Active {
-            slot, first_lsn, ..
-        }) = self.active.take()
-        {
-            self.ledger.note_closed(
-                ClosedFile {
-                    slot,
-                    first_lsn,
-                    end_lsn: self.next_lsn,
-                },
-                &self.pool,
-            );
+        let handle = self.ledger.pool.take()?;
+        if let Some(full) = self.active.take() {
+            self.ledger.note_closed(ClosedFile {
+                handle: full.handle,
+                first_lsn: full.first_lsn,
+                end_lsn: self.next_lsn,
+            });
         }
-        let generation = self.next_generation;
-        self.next_generation += 1;
+        self.generation += 1;
         self.ledger
             .note_active(self.next_lsn, BLOCK_BYTES, self.next_lsn);
         let header = FileHeader {
             live: true,
-            generation,
-            file_bytes: slot.file_bytes,
+            generation: self.generation,
+            file_bytes: handle.file_bytes,
             first_lsn: self.next_lsn,
             floor: self.ledger.floor(),
             synced_through: self.ledger.synced_through(),
         };
-        // The whole block, so that a recycled file need not be read first.
+        // Write the whole block, so that the kernel need not read it first.
         let header_bytes = header.encode();
-        slot.file.write_all_at(
-            &mut [
-                IoSlice::new(&header_bytes),
-                IoSlice::new(&ZEROES[HEADER_BYTES..]),
-            ],
-            0,
-        )?;
-        self.unsynced.push(slot.file.clone());
-        self.active = Some(Active {
-            slot,
-            generation,
+        let mut block = [&header_bytes, &ZEROES[HEADER_BYTES..]].map(IoSlice::new);
+        handle.file.write_all_at(&mut block, 0)?;
+        self.unsynced.push(handle.file.clone());
+        self.active = Some(ActiveFile {
+            handle,
             first_lsn: self.next_lsn,
             position: BLOCK_BYTES,
         });
@@ -153,19 +112,17 @@ impl Writer {
     }
 
     fn write_group(&mut self, entries: &[Entry]) -> io::Result<()> {
-        let active = self
-            .active
-            .as_mut()
-            .expect("write() made room in an active file");
-        let payload: u64 = entries.iter().map(|entry| entry.len() as u64).sum();
+        let active = self.active.as_mut().expect("the caller made room");
+        let file = &active.handle.file;
+        let payload: u64 = entries.iter().map(|entry| entry.len as u64).sum();
         let padded = group_bytes(entries.len() as u64, payload);
         let lengths: Vec<u8> = entries
             .iter()
-            .flat_map(|entry| (entry.len() as u32).to_le_bytes())
+            .flat_map(|entry| (entry.len as u32).to_le_bytes())
             .collect();
-        let pieces = || entries.iter().flat_map(Entry::pieces);
+        let pieces = || entries.iter().flat_map(|entry| &entry.pieces);
         let header = GroupHeader {
-            generation: active.generation,
+            generation: self.generation,
             position: active.position,
             first_lsn: self.next_lsn,
             synced_through: self.ledger.synced_through(),
@@ -180,61 +137,46 @@ impl Writer {
         let mut slices = vec![IoSlice::new(&header_bytes), IoSlice::new(&lengths)];
         slices.extend(pieces().map(|piece| IoSlice::new(piece)));
         slices.push(IoSlice::new(&ZEROES[..padding]));
-        active
-            .slot
-            .file
-            .write_all_at(&mut slices, active.position)?;
+        file.write_all_at(&mut slices, active.position)?;
 
         active.position += padded;
         self.next_lsn = header.end_lsn();
         self.ledger
             .note_active(active.first_lsn, active.position, self.next_lsn);
-        if !self
-            .unsynced
-            .iter()
-            .any(|file| Arc::ptr_eq(file, &active.slot.file))
-        {
-            self.unsynced.push(active.slot.file.clone());
+        if !self.unsynced.iter().any(|other| Arc::ptr_eq(other, file)) {
+            self.unsynced.push(file.clone());
         }
         self.unsynced_bytes += padded;
-        self.lacks_witness = !entries.is_empty();
-        self.counters.groups.fetch_add(1, Relaxed);
-        self.counters
-            .max_group
-            .fetch_max(entries.len() as u64, Relaxed);
-        self.counters.bytes.fetch_add(payload, Relaxed);
-        self.counters.disk_bytes.fetch_add(padded, Relaxed);
+        self.needs_closing_group = !entries.is_empty();
+        let stats = &mut self.ledger.pool.counters.lock().stats;
+        stats.groups += 1;
+        stats.max_group = stats.max_group.max(entries.len() as u64);
+        stats.bytes += payload;
+        stats.disk_bytes += padded;
         Ok(())
     }
 
-    /// Makes everything written durable, or with `SyncMode::None` calls it so. After an error the
-    /// writer must not be used again.
+    /// Makes all written entries durable. After an error the writer must not be used again.
     pub fn sync(&mut self) -> io::Result<()> {
         if self.unsynced.is_empty() {
             return Ok(());
         }
         let started = Instant::now();
         for file in self.unsynced.drain(..) {
-            self.pool.sync(&*file)?;
+            file.sync_data()?;
         }
-        if self.pool.is_durable() {
-            self.counters.sync.record(started.elapsed());
-        }
+        let took = started.elapsed();
+        self.ledger.pool.counters.lock().sync.record(took);
         self.unsynced_bytes = 0;
-        self.ledger
-            .note_synced(Lsn(self.next_lsn.0 - 1), &self.pool);
+        self.ledger.note_synced(Lsn(self.next_lsn.0 - 1));
         Ok(())
     }
 
-    /// Ends with a group that vouches for the one before, so that damage to it is told from a torn
-    /// tail.
+    /// Syncs, then appends an empty group if there is room. Its header records the last entries as
+    /// synced, so the next open does not mistake damage to them for a torn tail.
     pub fn close(&mut self) -> io::Result<()> {
         self.sync()?;
-        let has_room = self
-            .active
-            .as_ref()
-            .is_some_and(|active| active.has_room(group_bytes(0, 0)));
-        if self.lacks_witness && has_room {
+        if self.needs_closing_group && self.has_room(0, 0) {
             self.write_group(&[])?;
             self.sync()?;
         }

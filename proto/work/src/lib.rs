@@ -1,44 +1,41 @@
-//! Work beside the async tasks: loops that block on a disk or wait for less than a runtime's timer
-//! can, and single calls that block.
+//! Runs blocking work beside async tasks: loops that block on a disk or need finer timers than
+//! tokio's, and single blocking calls.
 //!
-//! In a process each loop has a thread of its own. Built with the feature `simulated` it is a task
-//! of the runtime that starts it: then everything happens on one thread, in an order that repeats,
-//! on whatever clock that runtime has. The loops are the same: they do one turn at a time and say
-//! when they want the next. No decision is taken here.
+//! In production each loop has its own thread. With the feature `simulated` each loop is a task on
+//! the current runtime, so a whole process runs repeatably on one thread and a simulated clock. The
+//! loop's code is the same in both: it does one turn (iteration) and says when it needs the next.
 
-mod bell;
 #[cfg(feature = "simulated")]
 pub mod simulated;
 #[cfg(not(feature = "simulated"))]
 mod threads;
 
-pub use bell::Bell;
 #[cfg(feature = "simulated")]
-pub use simulated::{Worker, blocking};
+pub use simulated::{Bell, Worker, blocking};
 #[cfg(not(feature = "simulated"))]
-pub use threads::{Worker, blocking};
+pub use threads::{Bell, Worker, blocking};
 
 use std::time::Instant;
 
-/// When a loop wants its next turn.
+/// When a loop needs its next turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Next {
     /// At once: there is more to do.
     Again,
-    /// When its bell rings, and at this moment at the latest.
+    /// When the loop's [`Bell`] rings, or at the deadline if there is one.
     Wait(Option<Instant>),
-    /// Never: it is dropped.
+    /// Never: the loop has finished and is dropped.
     End,
 }
 
-/// A loop. It is dropped when it has ended, or has panicked: what waits for it is to be told then.
+/// The body and state of a loop. It is dropped when the loop ends or panics, so its `Drop` can
+/// notify waiters.
 pub trait Work: Send + 'static {
-    /// Does what is there to be done, or a bounded part of it. May block on a disk; waits for
-    /// nothing else.
+    /// Does a bounded amount of work. It may block on a disk, but on nothing else.
     fn turn(&mut self) -> Next;
 }
 
-/// A loop ended by a panic, which was reported where it happened.
+/// The error of joining a loop that panicked. The panic hook has already printed the message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Panicked;
 

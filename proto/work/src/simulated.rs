@@ -1,26 +1,45 @@
-//! Loops as tasks. What a disk takes is drawn before each turn and each blocking call, so that what
-//! comes meanwhile is done in one go, as it is by a thread that is busy.
+//! Runs loops as tasks, for simulations. Each turn and each blocking call first sleeps for a
+//! simulated disk latency, so work piles up as it does behind a busy thread.
 
-use crate::{Bell, Next, Panicked, Work};
+use crate::{Next, Panicked, Work};
 use parking_lot::Mutex;
 use std::cell::{Cell, RefCell};
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 
 thread_local! {
-    static LATENCY: RefCell<Box<dyn FnMut() -> Duration>> = RefCell::new(Box::new(|| Duration::ZERO));
+    static LATENCY: RefCell<Box<dyn FnMut() -> Duration>> =
+        RefCell::new(Box::new(|| Duration::ZERO));
     static IS_CRASHING: Cell<bool> = const { Cell::new(false) };
 }
 
-/// From now on, on this thread, a turn and a blocking call take what `draw` says.
+/// Wakes a waiting loop. Clones share the bell.
+#[derive(Clone, Default)]
+pub struct Bell(Arc<tokio::sync::Notify>);
+
+impl Bell {
+    /// Ends the loop's current or next wait. Several rings before a wait count as one.
+    pub fn ring(&self) {
+        self.0.notify_one();
+    }
+
+    async fn wait(&self, until: Option<Instant>) {
+        match until {
+            None => self.0.notified().await,
+            Some(until) => drop(tokio::time::timeout_at(until.into(), self.0.notified()).await),
+        }
+    }
+}
+
+/// Sets the function that draws the latency of each turn and blocking call on this thread.
 pub fn set_latency(draw: impl FnMut() -> Duration + 'static) {
     LATENCY.with_borrow_mut(|latency| *latency = Box::new(draw));
 }
 
-/// Runs `crash`, which drops a process's tasks: its loops do no last turn, as if the process had
-/// been killed.
+/// Runs `crash`, which drops the tasks of a simulated process. Meanwhile [`Worker::join`] does
+/// nothing, so the process's loops get no final turns, as after a kill.
 pub fn crash<T>(crash: impl FnOnce() -> T) -> T {
     IS_CRASHING.set(true);
     let done = crash();
@@ -35,17 +54,17 @@ async fn busy() {
     }
 }
 
-/// The loop, while it waits; nothing during its turn, and once it has ended.
+/// Holds a loop between its turns; `None` during a turn and after the end.
 type Shared = Arc<Mutex<Option<Box<dyn Work>>>>;
 
-/// A running loop. Dropping this does not end it.
+/// The handle of a running loop. Dropping the handle does not stop the loop.
 pub struct Worker {
     work: Shared,
 }
 
 /// One turn; `End` if the loop has ended.
 fn turn(work: &Shared) -> Next {
-    // Taken out for the turn, so that one that panics is dropped.
+    // Take the loop out, so that a panic drops it.
     let Some(mut taken) = work.lock().take() else {
         return Next::End;
     };
@@ -57,7 +76,7 @@ fn turn(work: &Shared) -> Next {
 }
 
 impl Worker {
-    /// Starts a loop that waits for `bell`. Must be called inside a tokio runtime.
+    /// Starts a loop that `bell` wakes. Must be called inside a tokio runtime.
     pub fn start(_name: &str, bell: Bell, work: impl Work) -> io::Result<Worker> {
         let work: Shared = Arc::new(Mutex::new(Some(Box::new(work))));
         let running = Arc::clone(&work);
@@ -74,8 +93,8 @@ impl Worker {
         Ok(Worker { work })
     }
 
-    /// Does here what the loop has left to do; it must have been told to end. Returns at once if
-    /// the loop itself calls it: it ends on its own.
+    /// Runs the loop's remaining turns on the caller's stack. The caller must first tell the loop
+    /// to end. Returns at once if the loop itself calls this.
     pub fn join(self) -> Result<(), Panicked> {
         if IS_CRASHING.get() {
             return Ok(());
@@ -83,14 +102,14 @@ impl Worker {
         loop {
             match turn(&self.work) {
                 Next::Again => {}
-                Next::Wait(_) => panic!("a loop was waited for that nobody had told to end"),
+                Next::Wait(_) => panic!("joined a loop that was not told to end"),
                 Next::End => return Ok(()),
             }
         }
     }
 }
 
-/// Runs what blocks on a disk as a task.
+/// Runs `call` as a task, after a simulated disk latency.
 pub fn blocking<T: Send + 'static>(call: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
     tokio::spawn(async move {
         busy().await;

@@ -1,4 +1,4 @@
-//! A loop gets its turns, on a thread as under a simulated clock.
+//! Tests that a loop gets its turns, both on a thread and as a simulated task.
 
 #![allow(clippy::unwrap_used)]
 
@@ -7,17 +7,19 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
-/// Counts its turns; ends when told to, but only after three more.
+/// Counts its turns, and ends three turns after `orders` is closed.
 struct Counting {
     turns: Arc<AtomicU32>,
+    /// The deadline for each next wait.
     orders: mpsc::Receiver<Option<Instant>>,
+    /// The turns left before the last one; `None` while `orders` is open.
     left: Option<u32>,
 }
 
 impl Work for Counting {
     fn turn(&mut self) -> Next {
         let next = self.next();
-        // Only now: an order that is given after a turn was seen belongs to a later one.
+        // Count last, so that an order sent after the test saw this turn goes to a later turn.
         self.turns.fetch_add(1, Ordering::SeqCst);
         next
     }
@@ -54,22 +56,18 @@ async fn reaches(turns: &AtomicU32, wanted: u32) {
 async fn a_loop_gets_a_turn_for_each_ring_and_deadline_and_is_waited_for() {
     let (turns, bell) = (Arc::new(AtomicU32::new(0)), Bell::default());
     let (order, orders) = mpsc::channel();
-    let worker = Worker::start(
-        "counting",
-        bell.clone(),
-        Counting {
-            turns: turns.clone(),
-            orders,
-            left: None,
-        },
-    )
-    .unwrap();
+    let counting = Counting {
+        turns: turns.clone(),
+        orders,
+        left: None,
+    };
+    let worker = Worker::start("counting", bell.clone(), counting).unwrap();
     reaches(&turns, 1).await;
     order
         .send(Some(Instant::now() + Duration::from_millis(20)))
         .unwrap();
     bell.ring();
-    reaches(&turns, 3).await; // One for the ring, one for the deadline; none of its own accord.
+    reaches(&turns, 3).await; // One turn for the ring and one for the deadline.
     drop(order);
     bell.ring();
     worker.join().unwrap();

@@ -1,17 +1,45 @@
-//! Loops on threads of their own.
+//! Runs each loop on its own thread.
 
-use crate::{Bell, Next, Panicked, Work};
+use crate::{Next, Panicked, Work};
+use parking_lot::{Condvar, Mutex};
 use std::io;
+use std::sync::Arc;
 use std::thread::{self, JoinHandle};
+use std::time::Instant;
 use tokio::task;
 
-/// A running loop. Dropping this does not end it.
+/// Wakes a waiting loop. Clones share the bell. The flag says that it rang since the last wait.
+#[derive(Clone, Default)]
+pub struct Bell(Arc<(Mutex<bool>, Condvar)>);
+
+impl Bell {
+    /// Ends the loop's current or next wait. Several rings before a wait count as one.
+    pub fn ring(&self) {
+        let (rung, changed) = &*self.0;
+        if !std::mem::replace(&mut *rung.lock(), true) {
+            changed.notify_one();
+        }
+    }
+
+    fn wait(&self, until: Option<Instant>) {
+        let (rung, changed) = &*self.0;
+        let mut rung = rung.lock();
+        match until {
+            None => changed.wait_while(&mut rung, |rung| !*rung),
+            Some(until) => _ = changed.wait_while_until(&mut rung, |rung| !*rung, until),
+        }
+        *rung = false;
+    }
+}
+
+/// The handle of a running loop. Dropping the handle does not stop the loop.
 pub struct Worker {
     thread: JoinHandle<()>,
 }
 
 impl Worker {
-    /// Starts a loop that waits for `bell`. Errors: there can be no further thread.
+    /// Starts a loop that `bell` wakes, on a thread called `name`. Fails if no thread can be
+    /// spawned.
     pub fn start(name: &str, bell: Bell, mut work: impl Work) -> io::Result<Worker> {
         let run = move || {
             loop {
@@ -27,8 +55,8 @@ impl Worker {
         })
     }
 
-    /// Waits until the loop has ended; it must have been told to. Returns at once if the loop
-    /// itself calls it: it ends on its own.
+    /// Waits for the loop's end. The caller must first tell the loop to end. Returns at once if the
+    /// loop itself calls this.
     pub fn join(self) -> Result<(), Panicked> {
         if self.thread.thread().id() == thread::current().id() {
             return Ok(());
@@ -37,7 +65,7 @@ impl Worker {
     }
 }
 
-/// Runs what blocks on a disk where it holds up no task. It goes on if the handle is dropped.
+/// Runs `call` on tokio's blocking pool. The call continues if the handle is dropped.
 pub fn blocking<T: Send + 'static>(
     call: impl FnOnce() -> T + Send + 'static,
 ) -> task::JoinHandle<T> {

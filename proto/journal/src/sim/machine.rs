@@ -1,5 +1,5 @@
-//! The simulated disks of a simulator's thread, by path. What a process opens by name it finds
-//! again after its end.
+//! The simulated directories of the current thread, by path. They outlive simulated processes, so a
+//! restarted process finds its files again.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -11,17 +11,14 @@ thread_local! {
     static DIRS: RefCell<BTreeMap<PathBuf, SimDisk>> = const { RefCell::new(BTreeMap::new()) };
 }
 
-/// The directory at `path`, empty at first. Its luck follows from its path and nothing else.
+/// Returns the directory at `path`, creating it if needed. The path determines its random seed.
 pub fn dir(path: &Path) -> SimDisk {
-    let luck = crc32c::crc32c(path.as_os_str().as_encoded_bytes());
-    DIRS.with_borrow_mut(|dirs| {
-        dirs.entry(path.to_owned())
-            .or_insert_with(|| SimDisk::new(luck.into()))
-            .clone()
-    })
+    let seed = crc32c::crc32c(path.as_os_str().as_encoded_bytes());
+    let create = || SimDisk::new(seed.into());
+    DIRS.with_borrow_mut(|dirs| dirs.entry(path.to_owned()).or_insert_with(create).clone())
 }
 
-/// Does something to all directories at and below `path`: a power cut, or a kill.
+/// Calls `strike` for every directory at or below `path`, for example to cut its power.
 pub fn each_below(path: &Path, strike: impl FnMut(&SimDisk)) {
     DIRS.with_borrow(|dirs| {
         dirs.iter()
@@ -29,9 +26,4 @@ pub fn each_below(path: &Path, strike: impl FnMut(&SimDisk)) {
             .map(|(_, disk)| disk)
             .for_each(strike)
     });
-}
-
-/// Forgets everything: the next simulation on this thread begins with empty disks.
-pub fn reset() {
-    DIRS.take();
 }

@@ -1,12 +1,11 @@
-//! Random work, cut off at random operations by power cuts, kills and disk errors: what was durable
-//! comes back, in order, and nothing else does.
+//! A property test: random work is interrupted by power cuts, kills and disk errors. Every open
+//! must replay all durable entries in order and invent none.
 
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 
 use super::engine::{Engine, Replayed, open, small_config};
-use crate::config::JournalConfig;
 use crate::sim::{Fault, SimDisk};
 use crate::{Entry, Lsn, OpenError};
 
@@ -15,15 +14,16 @@ enum Step {
     /// Writes entries of these sizes.
     Write(Vec<u16>),
     Sync,
-    /// Releases all but so many of the newest entries.
+    /// Releases all entries except this number of the newest.
     Release(u8),
-    /// Lets the supply of files do one piece of work.
+    /// Recycles, deletes or creates one spare file.
     Supply,
-    /// Plans a fault so many operations ahead.
+    /// Injects the fault after this number of disk operations.
     Plan(u8, Fault),
     Stop(Stop),
 }
 
+/// How the process ends before the journal is opened again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stop {
     Clean,
@@ -48,32 +48,29 @@ fn any_step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// What the owner of the journal knows.
+/// The model: what the journal's owner may expect to find.
 struct Owner {
     disk: SimDisk,
-    config: JournalConfig,
     entries: BTreeMap<Lsn, Vec<u8>>,
+    /// The number of the next entry.
     next: Lsn,
-    /// Everything below was written by a call that returned.
+    /// All lower entries were written successfully.
     written_below: Lsn,
     synced_below: Lsn,
     released_below: Lsn,
-    /// Makes every entry different from every other, also from one that was cut.
+    /// A counter that fills each entry, so that all entries differ.
     stamp: u64,
 }
 
 impl Owner {
     fn new(seed: u64) -> Self {
-        let [next, written_below, synced_below, released_below] = [Lsn::FIRST; 4];
-        let (disk, config, entries) = (SimDisk::new(seed), small_config(), BTreeMap::new());
         Owner {
-            disk,
-            config,
-            entries,
-            next,
-            written_below,
-            synced_below,
-            released_below,
+            disk: SimDisk::new(seed),
+            entries: BTreeMap::new(),
+            next: Lsn::FIRST,
+            written_below: Lsn::FIRST,
+            synced_below: Lsn::FIRST,
+            released_below: Lsn::FIRST,
             stamp: 0,
         }
     }
@@ -82,19 +79,13 @@ impl Owner {
         let mut batch: Vec<Entry> = Vec::new();
         for size in sizes {
             self.stamp += 1;
-            let bytes: Vec<u8> = self
-                .stamp
-                .to_le_bytes()
-                .iter()
-                .copied()
-                .cycle()
-                .take(*size as usize)
-                .collect();
+            let pattern = self.stamp.to_le_bytes().into_iter().cycle();
+            let bytes: Vec<u8> = pattern.take(*size as usize).collect();
             self.entries.insert(self.next, bytes.clone());
             self.next = self.next.next();
             batch.push(bytes.into());
         }
-        engine.writer.write(&batch)?;
+        engine.write(&batch)?;
         self.written_below = self.next;
         Ok(())
     }
@@ -104,22 +95,18 @@ impl Owner {
         match step {
             Step::Write(sizes) => self.write(engine, sizes).is_ok(),
             Step::Sync => {
-                let is_ok = engine.writer.sync().is_ok();
-                self.synced_below = if is_ok {
-                    self.written_below
-                } else {
-                    self.synced_below
-                };
-                is_ok
+                let synced = engine.sync();
+                synced
+                    .map(|()| self.synced_below = self.written_below)
+                    .is_ok()
             }
             Step::Release(newest) => {
-                self.released_below = self
-                    .released_below
-                    .max(Lsn(self.next.0.saturating_sub(u64::from(*newest))));
-                engine.ledger.release(self.released_below, &engine.pool);
+                let before = Lsn(self.next.0.saturating_sub(u64::from(*newest)));
+                self.released_below = self.released_below.max(before);
+                engine.release(self.released_below);
                 true
             }
-            Step::Supply => engine.pool.work_once().is_ok(),
+            Step::Supply => engine.supply().is_ok(),
             Step::Plan(ahead, fault) => {
                 self.disk.fault_after(u64::from(*ahead), *fault);
                 true
@@ -142,11 +129,12 @@ impl Owner {
         }
     }
 
-    /// Opens, now and then cut off by a planned crash, until it succeeds; checks what came back.
+    /// Opens the journal and checks the replay. With `crash_after`, a first attempt loses power
+    /// after that number of disk operations.
     fn reopen(&mut self, crash_after: Option<u8>) -> Result<Engine, TestCaseError> {
         if let Some(after) = crash_after {
             self.disk.fault_after(u64::from(after), Fault::Crash);
-            match open(&self.disk, &self.config) {
+            match open(&self.disk, &small_config()) {
                 Ok((engine, ..)) => drop(engine),
                 Err(OpenError::Io { .. }) => {}
                 Err(other) => return Err(TestCaseError::fail(format!("{other}"))),
@@ -154,8 +142,7 @@ impl Owner {
             self.disk.power_cut();
             self.written_below = self.synced_below;
         }
-        let (engine, report, replayed) = open(&self.disk, &self.config)
-            .map_err(|error| TestCaseError::fail(format!("{error}")))?;
+        let (engine, report, replayed) = open(&self.disk, &small_config())?;
         self.check(&replayed, report.next_lsn)?;
         prop_assert_eq!(report.entries, replayed.len() as u64);
         Ok(engine)
@@ -163,12 +150,8 @@ impl Owner {
 
     fn check(&mut self, replayed: &Replayed, next: Lsn) -> Result<(), TestCaseError> {
         for (lsn, bytes) in replayed {
-            prop_assert_eq!(
-                Some(&bytes[..]),
-                self.entries.get(lsn).map(|kept| &kept[..]),
-                "entry {} was invented",
-                lsn
-            );
+            let written = self.entries.get(lsn).map(Vec::as_slice);
+            prop_assert_eq!(Some(&bytes[..]), written, "entry {} was invented", lsn);
         }
         for pair in replayed.windows(2) {
             prop_assert_eq!(pair[0].0.next(), pair[1].0);
@@ -176,26 +159,10 @@ impl Owner {
         let first = replayed.first().map_or(next, |(lsn, _)| *lsn);
         let end = replayed.last().map_or(next, |(lsn, _)| lsn.next());
         prop_assert_eq!(end, next);
-        prop_assert!(
-            first <= self.released_below,
-            "starts at {} but {} is the release",
-            first,
-            self.released_below
-        );
-        prop_assert!(
-            next >= self.synced_below,
-            "synced to {} but ends at {}",
-            self.synced_below,
-            next
-        );
-        prop_assert!(
-            next >= self.written_below,
-            "written to {} but ends at {}",
-            self.written_below,
-            next
-        );
-        // What came back is durable from here on, and what did not is gone: its numbers are given
-        // out again.
+        prop_assert!(first <= self.released_below, "lost entries before {first}");
+        prop_assert!(next >= self.synced_below, "lost the synced entry {next}");
+        prop_assert!(next >= self.written_below, "lost the written entry {next}");
+        // Replayed entries are now durable. The numbers of dropped entries are used again.
         self.entries.split_off(&next);
         (self.next, self.written_below, self.synced_below) = (next, next, next);
         self.released_below = self.released_below.min(next);
@@ -209,7 +176,8 @@ proptest! {
     #[test]
     fn what_was_durable_comes_back_and_nothing_else(
         seed in any::<u64>(),
-        steps in prop::collection::vec((any_step(), prop::option::weighted(0.3, 0u8..12), any::<bool>()), 1..80),
+        steps in prop::collection::vec(
+            (any_step(), prop::option::weighted(0.3, 0u8..12), any::<bool>()), 1..80),
     ) {
         let mut owner = Owner::new(seed);
         let mut engine = owner.reopen(None)?;
@@ -219,9 +187,8 @@ proptest! {
             }
             let stop = match step {
                 Step::Stop(stop) => *stop,
-                Step::Write(_) | Step::Sync | Step::Release(_) | Step::Supply | Step::Plan(..) => {
-                    if *is_power_cut { Stop::PowerCut } else { Stop::Kill }
-                }
+                _ if *is_power_cut => Stop::PowerCut,
+                _ => Stop::Kill,
             };
             owner.stop(engine, stop);
             engine = owner.reopen(*crash_after)?;

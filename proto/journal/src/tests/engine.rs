@@ -1,4 +1,4 @@
-//! The journal without its threads, as these tests open it.
+//! Helpers that open a small journal without threads on a simulated disk.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::{Entry, Lsn, OpenError};
 
 pub type Replayed = Vec<(Lsn, Bytes)>;
 
-/// Files of four blocks, so that a few entries fill one.
+/// Returns settings with four data blocks a file, so that a few entries fill one.
 pub fn small_config() -> JournalConfig {
     JournalConfig {
         file_bytes: 5 * 4096,
@@ -33,6 +33,11 @@ pub fn open(
         replayed.push((lsn, bytes))
     })?;
     Ok((engine, report, replayed))
+}
+
+/// Opens the journal with [`small_config`]. Panics on an error.
+pub fn reopen(disk: &SimDisk) -> (Engine, OpenReport, Replayed) {
+    open(disk, &small_config()).unwrap()
 }
 
 impl Engine {

@@ -4,10 +4,10 @@ use super::engine::{open, small_config};
 use crate::config::JournalConfig;
 use crate::sim::{Fault, SimDisk};
 
-/// Each start that failed left half a file behind, which took the room that an operator had freed
-/// for the next.
+/// Regression: each failed start left a partial file, which used up the space that the operator had
+/// freed.
 #[test]
-fn a_start_that_finds_no_room_takes_none() {
+fn a_start_that_fails_for_lack_of_space_leaves_no_partial_file() {
     let config = JournalConfig {
         file_bytes: 3 << 20,
         ..small_config()
@@ -16,7 +16,7 @@ fn a_start_that_finds_no_room_takes_none() {
         let disk = SimDisk::new(1);
         disk.set_capacity(config.file_bytes - 1);
         if crashes {
-            disk.fault_after(4, Fault::Crash); // In the middle of filling it.
+            disk.fault_after(4, Fault::Crash); // While the first file is being filled.
         }
         assert!(open(&disk, &config).is_err());
         disk.kill();

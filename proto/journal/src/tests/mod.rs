@@ -1,5 +1,4 @@
-//! Tests of the journal's inside: the parts without threads, on the simulated disk, so that every
-//! run repeats.
+//! Deterministic tests of the journal without its threads, on the simulated disk.
 
 #![allow(clippy::unwrap_used)]
 

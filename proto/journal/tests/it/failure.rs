@@ -1,30 +1,20 @@
-//! A journal whose disk fails stays failed, says so to everyone, and loses nothing it called
-//! durable.
-
-#![allow(clippy::unwrap_used)]
+//! After a disk error the journal stays failed, fails every waiting append, and loses no entry that
+//! it reported as durable.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::sync::mpsc;
-use std::time::Duration;
 
+use crate::{small, write};
 use seam_journal::sim::{Fault, SimDisk};
-use seam_journal::{Disk, Durability, Journal, JournalConfig, JournalError, Lsn};
-
-fn small() -> JournalConfig {
-    JournalConfig {
-        file_bytes: 64 << 10,
-        max_entry_bytes: 32 << 10,
-        queue_bytes: 1 << 20,
-        fill_pause: Duration::ZERO,
-        ..JournalConfig::new("unused")
-    }
-}
+use seam_journal::{Disk, Durability, Journal, JournalError, Lsn};
 
 fn open(disk: &SimDisk) -> Journal {
-    Journal::open_on(Arc::new(disk.clone()), small(), |_, _| ())
-        .unwrap()
-        .0
+    crate::open(Arc::new(disk.clone())).0
+}
+
+fn is_failed(outcome: &Result<Lsn, JournalError>) -> bool {
+    matches!(outcome, Err(JournalError::Failed { .. }))
 }
 
 #[test]
@@ -34,7 +24,7 @@ fn one_failed_sync_fails_every_append_for_ever() {
         let journal = open(&disk);
         let (sender, failures) = mpsc::channel();
         journal.on_failure(move |error| sender.send(error.clone()).unwrap());
-        // Hold the writer, queue more, then let all of it meet the fault.
+        // Block the writer thread and queue more appends behind it.
         let (gate, wait) = mpsc::channel::<()>();
         let (entered, is_held) = mpsc::channel::<()>();
         let hold = Box::new(move |_| {
@@ -58,33 +48,20 @@ fn one_failed_sync_fails_every_append_for_ever() {
             );
         }
         drop(sender);
-        // The writer has its file and is held; with the spares made as well, the next operation is
-        // the writer's.
+        // Once the spares are ready, the next disk operation is the writer's.
         while journal.stats().files_ready < 2 {
             std::thread::yield_now();
         }
         disk.fault_after(0, fault);
         gate.send(()).unwrap();
-        let outcomes: Vec<_> = outcomes.iter().collect();
-        assert_eq!(outcomes.len(), 19, "everyone is answered");
-        assert!(outcomes.iter().map(|(n, _)| n).is_sorted(), "and in order");
-        assert!(
-            outcomes
-                .iter()
-                .all(|(_, outcome)| matches!(outcome, Err(JournalError::Failed { .. }))),
-            "{outcomes:?}"
-        );
-        assert!(matches!(
-            failures.recv().unwrap(),
-            JournalError::Failed { .. }
-        ));
-        assert!(failures.recv().is_err(), "told once");
-        // The disk works again, the journal does not.
+        let (order, outcomes): (Vec<_>, Vec<_>) = outcomes.iter().unzip();
+        assert_eq!(order, Vec::from_iter(2..=20), "all complete, in order");
+        assert!(outcomes.iter().all(is_failed), "{outcomes:?}");
+        assert!(is_failed(&Err(failures.recv().unwrap())));
+        assert!(failures.recv().is_err(), "the listener is called once");
+        // The disk works again, but the journal stays failed.
         let later = journal.append(vec![1], Durability::Written, Box::new(|_| unreachable!()));
-        assert!(
-            matches!(later, Err(JournalError::Failed { .. })),
-            "{later:?}"
-        );
+        assert!(is_failed(&later), "{later:?}");
         assert!(journal.failed().is_some() && journal.shutdown().is_err());
     }
 }
@@ -92,13 +69,8 @@ fn one_failed_sync_fails_every_append_for_ever() {
 #[test]
 fn a_panicking_completion_fails_the_journal_rather_than_hang_it() {
     let journal = open(&SimDisk::new(1));
-    journal
-        .append(
-            vec![0],
-            Durability::Synced,
-            Box::new(|_| panic!("an owner's mistake")),
-        )
-        .unwrap();
+    let done = Box::new(|_| panic!("a bug in the owner"));
+    journal.append(vec![0], Durability::Synced, done).unwrap();
     while journal.failed().is_none() {
         std::thread::yield_now();
     }
@@ -127,26 +99,12 @@ fn no_space_for_spares_is_no_failure_until_the_writer_needs_a_file() {
     let disk = SimDisk::new(1);
     disk.set_capacity(2 * (64 << 10) + 1000);
     let journal = open(&disk);
-    let (sender, outcomes) = mpsc::channel();
-    for n in 1..=30u64 {
-        let sender = sender.clone();
-        journal
-            .append(
-                vec![n as u8; 20_000],
-                Durability::Synced,
-                Box::new(move |out| sender.send(out).unwrap()),
-            )
-            .unwrap();
-        if outcomes.recv().unwrap().is_err() {
-            assert!(n > 3, "the files there are can be filled");
-            return;
-        }
-    }
-    panic!("30 entries cannot fit in two files");
+    let fails = |n: &u8| write(&journal, vec![*n; 20_000], Durability::Synced).is_err();
+    let first_failure = (1..=30).find(fails).expect("two files cannot hold all");
+    assert!(first_failure > 3, "the existing files can be filled");
 }
 
-/// Many threads, a power cut at a random moment, again and again: what was completed is there, in
-/// order.
+/// Four threads append until a power cut, repeatedly. All completed entries must survive.
 #[test]
 fn completed_entries_survive_power_cuts_under_load() {
     for seed in 0..60u64 {
@@ -169,11 +127,8 @@ fn completed_entries_survive_power_cuts_under_load() {
                     let (journal, durable) = (&journal, durable.clone());
                     scope.spawn(move || {
                         loop {
-                            let (sender, done) = mpsc::channel();
-                            let done_in = Box::new(move |outcome| sender.send(outcome).unwrap());
                             let bytes = vec![writer + 1; 700 * (usize::from(writer) + 1)];
-                            let queued = journal.append(bytes, Durability::Synced, done_in);
-                            match queued.and_then(|_| done.recv().unwrap()) {
+                            match write(journal, bytes, Durability::Synced) {
                                 Ok(lsn) => durable.fetch_max(lsn.0, SeqCst),
                                 Err(JournalError::Failed { .. }) => return,
                                 Err(other) => panic!("{other}"),
@@ -187,8 +142,7 @@ fn completed_entries_survive_power_cuts_under_load() {
             drop(journal);
             released = durable.load(SeqCst).saturating_sub(30).max(released);
             disk.power_cut();
-            let (journal, report) =
-                Journal::open_on(Arc::new(disk.clone()), small(), |_, _| ()).unwrap();
+            let (journal, report) = crate::open(Arc::new(disk.clone()));
             assert!(
                 report.next_lsn.0 > durable.load(SeqCst),
                 "seed {seed} round {round}: {report:?}"

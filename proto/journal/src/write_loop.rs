@@ -1,0 +1,119 @@
+//! The journal's writer thread: takes queued entries, writes and syncs them as one group, and calls
+//! their completions.
+
+use crate::health::FailureFlag;
+use crate::queue::{Queue, QueuedAppend, cost};
+use crate::writer::GroupWriter;
+use crate::{Completion, Durability, JournalError, Lsn};
+use seam_work::{Next, Work};
+use std::sync::Arc;
+use std::time::Instant;
+
+pub(crate) struct WriteLoop {
+    queue: Arc<Queue>,
+    writer: GroupWriter,
+    /// Appends that the next sync completes, oldest first.
+    unsynced: Vec<(Lsn, Completion)>,
+    /// When the oldest unsynced write must be synced at the latest; `None` if all are synced.
+    sync_due: Option<Instant>,
+}
+
+impl Work for WriteLoop {
+    fn turn(&mut self) -> Next {
+        if self.health().is_failed() {
+            return Next::End;
+        }
+        let outcome = match self.queue.take() {
+            Some(batch) if !batch.is_empty() => self.write(batch),
+            Some(_) if self.is_sync_due() => self.sync(),
+            Some(_) => return Next::Wait(self.sync_due),
+            None => {
+                if !self.health().is_failed()
+                    && let Err(error) = self.writer.close()
+                {
+                    self.fail("sync at shutdown", &error);
+                }
+                return Next::End;
+            }
+        };
+        outcome.map_or(Next::End, |()| Next::Again)
+    }
+}
+
+impl WriteLoop {
+    pub fn new(queue: Arc<Queue>, writer: GroupWriter) -> Self {
+        WriteLoop {
+            queue,
+            writer,
+            unsynced: Vec::new(),
+            sync_due: None,
+        }
+    }
+
+    fn health(&self) -> &FailureFlag {
+        &self.writer.ledger.pool.health
+    }
+
+    fn is_sync_due(&self) -> bool {
+        self.sync_due.is_some_and(|due| due <= Instant::now())
+    }
+
+    fn write(&mut self, mut batch: Vec<QueuedAppend>) -> Result<(), JournalError> {
+        let take_entry = |append: &mut QueuedAppend| std::mem::take(&mut append.entry);
+        let entries: Vec<_> = batch.iter_mut().map(take_entry).collect();
+        let written = self.writer.write(&entries);
+        let bytes = entries.into_iter().map(|entry| cost(entry.len)).sum();
+        self.queue.written(bytes);
+        let written = written.map_err(|error| self.fail("write", &error));
+        let delay = self.queue.config.lazy_sync_delay;
+        self.sync_due.get_or_insert_with(|| Instant::now() + delay);
+        for append in batch {
+            // After an error, `drop` completes all appends with that error, in order.
+            if append.durability == Durability::Written && written.is_ok() {
+                (append.done)(Ok(append.lsn));
+            } else {
+                self.unsynced.push((append.lsn, append.done));
+            }
+        }
+        written?;
+        let is_full = self.writer.unsynced_bytes >= self.queue.config.lazy_sync_bytes;
+        if !self.unsynced.is_empty() || self.is_sync_due() || is_full {
+            self.sync()?;
+        }
+        Ok(())
+    }
+
+    fn sync(&mut self) -> Result<(), JournalError> {
+        self.sync_due = None;
+        let synced = self.writer.sync();
+        synced.map_err(|error| self.fail("sync", &error))?;
+        for (lsn, done) in self.unsynced.drain(..) {
+            done(Ok(lsn));
+        }
+        Ok(())
+    }
+
+    fn fail(&self, action: &str, error: &std::io::Error) -> JournalError {
+        self.health().fail(format!("could not {action}: {error}"))
+    }
+}
+
+/// After a failure or a panic, fails all outstanding appends, so that no caller waits forever.
+impl Drop for WriteLoop {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.health().fail("the journal writer panicked".to_owned());
+        }
+        if let Some(error) = self.health().failure() {
+            for (_, done) in self.unsynced.drain(..) {
+                done(Err(error.clone()));
+            }
+            // The thread that failed may not have closed the queue yet. No append may follow the
+            // drain.
+            self.queue.refuse(error.clone());
+            for append in self.queue.drain() {
+                (append.done)(Err(error.clone()));
+            }
+        }
+    }
+}

@@ -1,0 +1,32 @@
+//! Tests of the journal with its threads, through its public interface.
+
+#![allow(clippy::unwrap_used)]
+
+mod conformance;
+mod failure;
+
+use seam_journal::{Disk, Durability, Journal, JournalConfig, JournalError, Lsn, OpenReport};
+use std::sync::{Arc, mpsc};
+
+/// Returns settings with 64 KiB files.
+fn small() -> JournalConfig {
+    JournalConfig {
+        file_bytes: 64 << 10,
+        max_entry_bytes: 32 << 10,
+        queue_bytes: 1 << 20,
+        fill_pause: std::time::Duration::ZERO,
+        ..JournalConfig::new("unused")
+    }
+}
+
+fn open(disk: Arc<dyn Disk>) -> (Journal, OpenReport) {
+    Journal::open_on(disk, small(), |_, _| ()).unwrap()
+}
+
+/// Appends an entry and waits for its completion.
+fn write(journal: &Journal, entry: Vec<u8>, durability: Durability) -> Result<Lsn, JournalError> {
+    let (sender, outcome) = mpsc::channel();
+    let done = Box::new(move |outcome| sender.send(outcome).unwrap());
+    journal.append(entry, durability, done)?;
+    outcome.recv().unwrap()
+}
