@@ -1,7 +1,8 @@
-//! An append stream of a router: frames in, checked; acks out, as the node gives them.
+//! Serves a router's append stream: checks each batch and passes it to the node loop, which sends
+//! the replies.
 
-use crate::driver::Event;
-use crate::listen::Shared;
+use crate::listen::StreamContext;
+use crate::node_loop::{AppendStream, NodeEvent};
 use quinn::SendStream;
 use seam_transport::quic::code;
 use seam_transport::stream::{FrameReader, WriterLimits, spawn_writer_with};
@@ -19,16 +20,21 @@ const REPLIES: WriterLimits = WriterLimits {
     bytes: 16 << 20,
 };
 
-pub async fn serve(segment: SegmentId, send: SendStream, mut reader: FrameReader, shared: Shared) {
+/// Serves one append stream to `segment` until either side closes it.
+pub async fn serve(
+    segment: SegmentId,
+    send: SendStream,
+    mut reader: FrameReader,
+    shared: StreamContext,
+) {
     let stream = StreamId(shared.next_stream.fetch_add(1, Ordering::Relaxed));
     let replies = spawn_writer_with::<FromSegd>(send, REPLIES);
-    let gone = CancellationToken::new();
-    let open = Event::StreamOpen {
-        stream,
-        segment,
+    let closed = CancellationToken::new();
+    let handle = AppendStream {
         replies: replies.clone(),
-        gone: gone.clone(),
+        closed: closed.clone(),
     };
+    let open = NodeEvent::StreamOpen(stream, segment, handle);
     if shared.inbox.network.send(open).await.is_err() {
         return;
     }
@@ -36,71 +42,58 @@ pub async fn serve(segment: SegmentId, send: SendStream, mut reader: FrameReader
     loop {
         let read = tokio::select! {
             biased;
-            () = gone.cancelled() => {
+            () = closed.cancelled() => {
                 reader.stop(code::CANCELLED);
                 break;
             }
             read = reader.read::<ToSegd>() => read,
         };
-        match read {
-            Ok(Some(Frame {
-                msg: ToSegd::Append { seq },
-                payload,
-                trace,
-                ..
-            })) => match check(&payload) {
-                Ok(header) => {
-                    shared.counters.appends.inc();
-                    if !shared
-                        .inbox
-                        .bring(Input::Append {
-                            stream,
-                            seq,
-                            header,
-                            batch: payload,
-                            trace,
-                        })
-                        .await
-                    {
-                        break;
-                    }
-                }
-                Err(error) => {
-                    // The router checked it: a batch that is bad here was damaged between. This
-                    // stream is not to be trusted.
-                    shared.counters.bad_batches.inc();
-                    tracing::warn!(%segment, %error, "a bad batch; its stream is closed");
-                    let _ = replies.try_send(Frame::new(FromSegd::AppendError { seq, error }));
-                    reader.stop(code::BAD_FRAME);
-                    break;
-                }
-            },
-            Ok(Some(Frame {
-                msg: ToSegd::AppendOpen | ToSegd::TailOpen { .. } | ToSegd::Committed,
-                ..
-            })) => {
-                shared.counters.bad_frames.inc();
+        let frame = match read {
+            Ok(Some(frame)) => frame,
+            Ok(None) => break,
+            Err(error) => {
+                shared.count_bad_frame(&error, "a router's append stream");
+                break;
+            }
+        };
+        let ToSegd::Append { seq } = frame.msg else {
+            shared.counters.bad_frames.inc();
+            reader.stop(code::BAD_FRAME);
+            break;
+        };
+        let header = match check(&frame.payload) {
+            Ok(header) => header,
+            Err(error) => {
+                // The router checked the batch, so it was damaged in transit. Distrust the whole
+                // stream.
+                shared.counters.bad_batches.inc();
+                tracing::warn!(%segment, %error, "received a bad batch; closing its stream");
+                let _ = replies.try_send(Frame::new(FromSegd::AppendError { seq, error }));
                 reader.stop(code::BAD_FRAME);
                 break;
             }
-            Ok(None) => break,
-            Err(error) => {
-                shared.note_bad(&error, "a router's append stream");
-                break;
-            }
+        };
+        shared.counters.appends.inc();
+        let append = Input::Append {
+            stream,
+            seq,
+            header,
+            batch: frame.payload,
+            trace: frame.trace,
+        };
+        if !shared.inbox.send(append).await {
+            break;
         }
     }
     shared.counters.append_streams.dec();
-    shared.inbox.complete(Input::StreamClosed { stream });
+    shared.inbox.push(Input::StreamClosed { stream });
 }
 
 fn check(payload: &[u8]) -> Result<batch::BatchHeader, WireError> {
     let header = batch::BatchHeader::parse(payload)?.with_records()?;
     if header.length as usize != payload.len() {
-        return Err(WireError::refused(
-            seam_wire::ErrorCode::BadBatch,
-            "an append carries exactly one batch",
-        ));
+        let detail = "an append must carry exactly one batch";
+        return Err(WireError::refused(seam_wire::ErrorCode::BadBatch, detail));
     }
     batch::verify_crc(payload)?;
     Ok(header)

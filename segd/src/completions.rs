@@ -1,58 +1,58 @@
-//! Tells the node what is durable, in the order in which it asked.
+//! Reports finished journal writes to the core in the order in which the core requested them.
 //!
-//! Entries that need no sync (`ack = replicated`) may complete before older ones that do; the node
-//! hears of them after those.
+//! A write that needs no sync (`ack = replicated`) may finish before an older one that does. Its
+//! report then waits for the older write.
 
-use crate::driver::Inbox;
+use crate::node_loop::Inbox;
 use parking_lot::Mutex;
 use segd_core::io::{Input, Token};
 use std::collections::{BTreeSet, VecDeque};
 
+/// Reorders the journal's completions and sends them to the node loop as `Input::Persisted`.
 pub struct Completions {
     inbox: Inbox,
-    order: Mutex<Order>,
+    order: Mutex<WriteOrder>,
 }
 
 #[derive(Default)]
-struct Order {
+struct WriteOrder {
+    /// The writes that are not yet reported to the core, oldest first.
     issued: VecDeque<Token>,
+    /// The writes in `issued` that have finished.
     done: BTreeSet<Token>,
 }
 
 impl Completions {
     pub fn new(inbox: Inbox) -> Self {
-        Completions {
-            inbox,
-            order: Mutex::default(),
-        }
+        let order = Mutex::default();
+        Completions { inbox, order }
     }
 
-    /// `token` goes to the journal now.
+    /// Registers a write. Call this before the write goes to the journal.
     pub fn issue(&self, token: Token) {
         self.order.lock().issued.push_back(token);
     }
 
-    /// `token` is durable. Called by the journal's thread.
+    /// Marks a write as finished, and reports it once all older writes have finished too.
     pub fn complete(&self, token: Token) {
         let mut order = self.order.lock();
         if let Some(token) = order.complete(token) {
-            // Under the lock, so that tokens reach the node in order.
-            self.inbox.complete(Input::Persisted { token });
+            // Send under the lock, so that tokens reach the core in order.
+            self.inbox.push(Input::Persisted { token });
         }
     }
 }
 
-impl Order {
-    /// The highest token up to which everything issued is done, if it rose.
+impl WriteOrder {
+    /// Marks `token` as finished. Removes the finished prefix of `issued` and returns its last
+    /// token, or `None` if the oldest write is still unfinished.
     fn complete(&mut self, token: Token) -> Option<Token> {
         self.done.insert(token);
         let mut through = None;
-        while let Some(first) = self.issued.front().copied() {
-            if !self.done.remove(&first) {
-                break;
-            }
-            self.issued.pop_front();
-            through = Some(first);
+        while let Some(first) = self.issued.front()
+            && self.done.remove(first)
+        {
+            through = self.issued.pop_front();
         }
         through
     }
@@ -64,7 +64,7 @@ mod tests {
 
     #[test]
     fn an_early_completion_waits_for_the_older_ones() {
-        let mut order = Order {
+        let mut order = WriteOrder {
             issued: [Token(1), Token(4), Token(5)].into(),
             done: BTreeSet::new(),
         };

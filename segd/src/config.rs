@@ -1,4 +1,4 @@
-//! `segd.toml`.
+//! The settings of a node, as read from `segd.toml`.
 
 use seam_transport::grpc::GrpcConfig;
 use seam_transport::meta_client::MetaMember;
@@ -12,54 +12,66 @@ use std::path::PathBuf;
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Config {
-    /// Unique in the cluster, never reused with another disk.
+    /// The node's number. It must be unique in the cluster.
     pub id: u32,
-    /// `segd-<id>`, as in the certificate: peers know this node by it.
+    /// The node's name. It must be `segd-<id>` and match the name in the node's certificate.
     pub name: String,
-    /// QUIC, for routers and other nodes.
+    /// The UDP address (`ip:port`) on which the node accepts QUIC connections from routers and
+    /// other nodes.
     pub listen: SocketAddr,
-    /// What others dial, if it differs from `listen`.
+    /// The address (`host:port`) that other processes dial. If unset, they dial `listen`.
     pub advertise: Option<String>,
-    /// Failure domain: replicas of a segment go to different ones where there are enough.
+    /// The node's failure domain, such as a rack. metad places a segment's replicas in different
+    /// domains when there are enough of them.
     pub domain: String,
+    /// The directory for the journal and the segment files. It is created if missing.
     pub data_dir: PathBuf,
+    /// The TCP address (`ip:port`) that serves `/metrics`, `/status` and `/healthz` over HTTP.
     pub metrics_listen: SocketAddr,
+    /// The files with the cluster's CA certificate and this node's certificate and key.
     pub tls: TlsPaths,
+    /// All members of the metadata cluster.
     pub metad: Vec<MetaMember>,
+    /// Settings of the QUIC connections to routers and other nodes.
     #[serde(default)]
     pub quic: QuicConfig,
+    /// Settings of the gRPC connections to metad.
     #[serde(default)]
     pub grpc: GrpcConfig,
+    /// Sizes and intervals for the disk, queues and caches.
     #[serde(default)]
-    pub limits: Limits,
+    pub limits: SegdLimits,
 }
 
-/// Bounds of the shell; the node has its own.
+/// Sizes and intervals for a node's disk, queues and caches.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Limits {
-    /// Size of one journal file. Bytes.
+pub struct SegdLimits {
+    /// The size of each journal file, in bytes: a multiple of 4096, from 21 MiB to 1 GiB. A new
+    /// node needs free space for three such files.
     pub journal_file_bytes: u64,
-    /// Inputs that may wait for the node. Beyond it readers wait: backpressure to the peers.
+    /// The number of received messages that may wait for processing. When the queue is full, the
+    /// node stops reading from routers and other nodes.
     pub input_queue: usize,
-    /// Records kept in memory per open segment for tails. Bytes.
+    /// How many bytes of each open segment's newest records stay in memory for readers.
     pub cache_bytes: usize,
-    /// One message to a tail. Bytes.
+    /// The most bytes of records in one message to a reader. A larger batch is still sent whole.
     pub tail_chunk_bytes: u32,
-    /// A segment file is synced when so much of it is unsynced, bytes …
+    /// A segment file is synced once it has this many unsynced bytes. This frees journal space;
+    /// acknowledgements never wait for it.
     pub sync_bytes: u64,
-    /// … or when its oldest unsynced byte is so old. Milliseconds.
+    /// A segment file is also synced once its oldest unsynced write is this many milliseconds old.
     pub sync_age_ms: u64,
-    /// Pause between two syncs of segment files, so that writing behind makes no jitter of its own.
-    /// Milliseconds.
+    /// The shortest time between two syncs of segment files, in milliseconds. The pause keeps these
+    /// syncs from delaying the journal's.
     pub sync_pause_ms: u64,
-    /// Heartbeats to metad. Milliseconds.
+    /// The interval between heartbeats to metad, in milliseconds. Values below 10 count as 10.
     pub heartbeat_ms: u64,
 }
 
-impl Default for Limits {
+impl Default for SegdLimits {
     fn default() -> Self {
-        Limits {
+        SegdLimits {
             journal_file_bytes: 64 << 20,
             input_queue: 8192,
             cache_bytes: 8 << 20,
@@ -73,25 +85,21 @@ impl Default for Limits {
 }
 
 impl Config {
-    /// What other processes dial.
+    /// Returns the address that other processes dial.
     pub fn advertised(&self) -> String {
-        self.advertise
-            .clone()
-            .unwrap_or_else(|| self.listen.to_string())
+        self.advertise.clone().unwrap_or(self.listen.to_string())
     }
 
-    /// Checks what types cannot. The error names the setting and the remedy.
+    /// Checks that `name` matches `id` and that `metad` is not empty.
     pub fn validate(&self) -> anyhow::Result<()> {
+        let Config { name, id, .. } = self;
         anyhow::ensure!(
-            self.name == format!("segd-{}", self.id),
-            "name = {:?} does not fit id = {}; call it \"segd-{}\", as in its certificate",
-            self.name,
-            self.id,
-            self.id
+            *name == format!("segd-{id}"),
+            "name = {name:?} does not match id = {id}; use \"segd-{id}\", as in the certificate"
         );
         anyhow::ensure!(
             !self.metad.is_empty(),
-            "no [[metad]] member is named; list all of them"
+            "the settings name no [[metad]] member; list all members"
         );
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! What a node counts, at `/metrics`.
+//! The event counters and stream gauges that a node exports at `/metrics`.
 
 use seam_transport::metrics::Registry;
 use segd_core::io;
@@ -8,13 +8,13 @@ type Count = prometheus_client::metrics::counter::Counter<u64, AtomicU64>;
 type Gauge = prometheus_client::metrics::gauge::Gauge;
 
 macro_rules! counters {
-    ($($(#[$doc:meta])* $field:ident: $kind:ident($make:ident, $help:literal),)*) => {
-        /// Counters and gauges of the shell and of the node's events.
-        pub struct Counters { $($(#[$doc])* pub $field: $kind,)* }
+    ($($field:ident: $kind:ident($make:ident, $help:literal),)*) => {
+        /// One field for each metric, named like the metric.
+        pub struct NodeMetrics { $(#[doc = $help] pub $field: $kind,)* }
 
-        impl Counters {
+        impl NodeMetrics {
             pub fn new(registry: &Registry) -> Self {
-                Counters { $($field: registry.$make(stringify!($field), $help),)* }
+                NodeMetrics { $($field: registry.$make(stringify!($field), $help),)* }
             }
         }
     };
@@ -26,31 +26,32 @@ counters! {
     tails: Gauge(gauge, "Tail and fetch streams open"),
     tail_bytes: Count(counter, "Bytes sent to tails"),
     tail_errors: Count(counter, "Tails ended with an error"),
-    tails_trimmed: Count(counter, "Tails ended because retention deleted what they read"),
-    segments_trimmed: Count(counter, "Segments deleted because retention put them below their log's start"),
-    segments_gone: Count(counter, "Segments deleted by metad's word for any reason"),
+    tails_trimmed: Count(counter, "Tails ended because retention deleted their records"),
+    segments_trimmed: Count(counter, "Replicas deleted by retention"),
+    segments_gone: Count(counter, "Replicas deleted on metad's order, for any reason"),
     bad_frames: Count(counter, "Frames refused: bad length, checksum, version or kind"),
     bad_batches: Count(counter, "Batches refused: they do not parse or their checksum is wrong"),
-    not_authorized: Count(counter, "Connections refused by role"),
-    slow_streams: Count(counter, "Append streams closed because their answers were not read"),
-    notes: Count(counter, "Messages of peers refused"),
-    messages_dropped: Count(counter, "Messages to peers dropped: no connection, or it does not keep up"),
-    switched: Count(counter, "Switches of a write head to its successor"),
-    switched_not_ready: Count(counter, "Segments that reached their hard cap with no successor ready"),
+    not_authorized: Count(counter, "Connections refused because of the certificate's role"),
+    slow_streams: Count(counter, "Append streams closed because the router did not read replies"),
+    notes: Count(counter, "Messages from other nodes that this node refused"),
+    messages_dropped: Count(counter, "Messages to other nodes dropped: no link, or a full queue"),
+    switched: Count(counter, "Switches of a head segment to its successor"),
+    switched_not_ready: Count(counter, "Segments that hit their hard cap with no successor ready"),
     appends_waited: Count(counter, "Appends held back because no successor was ready"),
     duplicates: Count(counter, "Retries answered from the producer table"),
     out_of_sequence: Count(counter, "Appends refused: not the next sequence"),
     producer_fenced: Count(counter, "Appends refused: a newer epoch of the producer writes"),
     writes_fenced: Count(counter, "Replica writes refused: a higher epoch was promised"),
-    gate_opened: Count(counter, "Gates opened"),
-    gate_elsewhere: Count(counter, "Candidates whose prior went elsewhere"),
-    resends: Count(counter, "Times a follower was sent again what it may have lost"),
+    gate_opened: Count(counter, "New segments that became free to commit after a roll"),
+    gate_elsewhere: Count(counter, "Candidates whose predecessor chose another successor"),
+    resends: Count(counter, "Times a primary sent records to a follower again"),
     overloaded: Count(counter, "Appends refused: a queue was full"),
     recovery_started: Count(counter, "Recoveries started as agent"),
     recovery_done: Count(counter, "Recoveries reported as agent"),
 }
 
-impl Counters {
+impl NodeMetrics {
+    /// Increments the metric for an event that the core reported.
     pub fn count(&self, counter: io::Counter) {
         let counter = match counter {
             io::Counter::Switched => &self.switched,

@@ -1,7 +1,8 @@
-//! Journal writes as bytes: each sits in an envelope that binds it to its segment, its offset and
-//! its epoch.
+//! Encodes the core's writes for the disk. Each goes into an envelope, a checksummed header that
+//! names its segment, offset and epoch.
 //!
-//! The same envelopes, in the same order, make up segment files.
+//! A segment file is a sequence of envelopes. A journal entry is one envelope followed by its
+//! position in the segment file.
 
 use bytes::Bytes;
 use seam_wire::batch;
@@ -11,54 +12,48 @@ use seam_wire::msg::{Decision, SealEntry};
 use seam_wire::table::TableSnapshot;
 use seam_wire::{Epoch, Offset, SegmentId};
 use segd_core::io::Write;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-/// Header and body of one envelope, not copied together.
+/// An encoded envelope. Header and body stay separate, so that batches are not copied.
 #[derive(Clone, Debug)]
-pub struct Piece {
+pub struct RawEnvelope {
     pub header: Bytes,
     pub body: Bytes,
-    /// Where its records begin and end, if it holds a batch.
+    /// The first offset and the end (exclusive) of the batch in the body; `None` for other
+    /// contents.
     pub records: Option<(Offset, Offset)>,
 }
 
-impl Piece {
-    pub fn len(&self) -> usize {
+impl RawEnvelope {
+    /// Returns the bytes of header and body together.
+    pub fn size(&self) -> usize {
         self.header.len() + self.body.len()
-    }
-
-    pub fn is_empty(&self) -> bool {
-        self.len() == 0
     }
 }
 
-/// What an envelope holds, read back.
+/// The decoded content of an envelope.
 #[derive(Clone, Debug)]
-pub enum Item {
+pub enum Content {
+    /// The first envelope of a replica: the segment's placement and settings.
     Header(SegmentSpec),
-    Start {
-        start: Offset,
-        table: TableSnapshot,
-    },
+    /// The segment's start offset, and the producer table at that offset.
+    Start { start: Offset, table: TableSnapshot },
+    /// One batch with the offsets `base..next`.
     Batch {
         base: Offset,
         next: Offset,
         batch: Bytes,
     },
+    /// The primary's seal entry, which fixes the end and names the successor.
     Seal(SealEntry),
+    /// The replica promised to refuse writers below this epoch.
     Promise(Epoch),
+    /// The segment's end and successor are final.
     Decided(Decision),
+    /// A tombstone: the replica was deleted. It occurs only in the journal.
     Reclaimed,
-    /// A kind this segd does not write to segments; skipped.
-    Other,
-}
-
-#[derive(Serialize, Deserialize)]
-struct StartBody {
-    start: Offset,
-    table: TableSnapshot,
 }
 
 /// An envelope that cannot be read.
@@ -66,7 +61,7 @@ struct StartBody {
 pub enum EntryError {
     #[error(transparent)]
     Envelope(#[from] EnvelopeError),
-    #[error("the body of {kind:?} of {segment} does not decode: {why}")]
+    #[error("cannot decode the {kind:?} envelope of {segment}: {why}")]
     Body {
         segment: SegmentId,
         kind: EnvelopeKind,
@@ -78,7 +73,7 @@ pub enum EntryError {
         base: Offset,
         why: batch::BatchError,
     },
-    #[error("the envelope of {segment} says {base}, the batch in it {found}")]
+    #[error("an envelope of {segment} has offset {base}, but its batch has offset {found}")]
     Misplaced {
         segment: SegmentId,
         base: Offset,
@@ -86,123 +81,92 @@ pub enum EntryError {
     },
 }
 
-/// The envelopes of one write, in order. `Records` makes one a batch.
-pub fn encode(segment: SegmentId, write: &Write) -> Vec<Piece> {
-    let control = |kind, epoch, base_offset, body: Vec<u8>| {
-        vec![piece(
-            &Envelope {
-                kind,
-                segment,
-                base_offset,
-                epoch,
-            },
-            Bytes::from(body),
-            None,
-        )]
-    };
-    match write {
-        Write::Header { spec } => {
-            control(EnvelopeKind::Header, Epoch::PRIMARY, Offset(0), plain(spec))
+/// Encodes one write. `Write::Records` yields an envelope for each batch, any other write yields
+/// one.
+pub fn encode(segment: SegmentId, write: &Write) -> Vec<RawEnvelope> {
+    let (kind, offset, body) = match write {
+        Write::Header { spec } => (EnvelopeKind::Header, Offset(0), serialize(spec)),
+        Write::Start { start, table } => (EnvelopeKind::Begun, *start, serialize(&(start, table))),
+        Write::Seal(seal) => (EnvelopeKind::Seal, seal.end, serialize(seal)),
+        Write::Decided(decision) => (EnvelopeKind::Decided, decision.end, serialize(decision)),
+        Write::Promise(epoch) => {
+            let kind = EnvelopeKind::Fence;
+            return vec![wrap(kind, segment, Offset(0), *epoch, Bytes::new())];
         }
-        Write::Start { start, table } => {
-            let body = plain(&StartBody {
-                start: *start,
-                table: table.clone(),
+        Write::Records { epoch, payload, .. } => {
+            let envelopes = batch::split(payload.clone()).map(|batch| {
+                let batch = batch.expect("R2: the core has checked these batches");
+                let header = batch::BatchHeader::parse(&batch).expect("`split` has parsed it");
+                let base = header.base_offset;
+                RawEnvelope {
+                    records: Some((base, header.next_offset())),
+                    ..wrap(EnvelopeKind::Batch, segment, base, *epoch, batch)
+                }
             });
-            control(EnvelopeKind::Begun, Epoch::PRIMARY, *start, body)
+            return envelopes.collect();
         }
-        Write::Records {
-            epoch,
-            base: _,
-            next: _,
-            payload,
-        } => batch::split(payload.clone())
-            .map(|batch| {
-                batch.expect("R2: the node checked that these batches make up the offsets")
-            })
-            .map(|batch| {
-                let header =
-                    batch::BatchHeader::parse(&batch).expect("R2: split parsed this header");
-                let base_offset = header.base_offset;
-                let envelope = Envelope {
-                    kind: EnvelopeKind::Batch,
-                    segment,
-                    base_offset,
-                    epoch: *epoch,
-                };
-                piece(&envelope, batch, Some((base_offset, header.next_offset())))
-            })
-            .collect(),
-        Write::Seal(seal) => control(EnvelopeKind::Seal, Epoch::PRIMARY, seal.end, plain(seal)),
-        Write::Promise(epoch) => control(EnvelopeKind::Fence, *epoch, Offset(0), Vec::new()),
-        Write::Decided(decision) => control(
-            EnvelopeKind::Decided,
-            Epoch::PRIMARY,
-            decision.end,
-            plain(decision),
-        ),
-    }
+    };
+    vec![wrap(kind, segment, offset, Epoch::PRIMARY, body.into())]
 }
 
-/// What follows an envelope in the journal: where it lies in its segment's file. A restart sees by
-/// it whether file and journal have everything between them.
-pub fn place(position: u64) -> Bytes {
+/// Encodes the suffix of a journal entry: the envelope's byte position in its segment file. A
+/// restart uses it to find gaps between the file and the journal.
+pub fn encode_position(position: u64) -> Bytes {
     Bytes::copy_from_slice(&position.to_le_bytes())
 }
 
-/// The place after an envelope of `len` bytes.
-pub fn place_after(bytes: &Bytes, len: usize) -> Option<u64> {
-    Some(u64::from_le_bytes(bytes.get(len..)?.try_into().ok()?))
+/// Decodes the suffix of a journal entry; `None` unless it has exactly eight bytes.
+pub fn decode_position(suffix: &[u8]) -> Option<u64> {
+    suffix.try_into().ok().map(u64::from_le_bytes)
 }
 
-/// The tombstone of a reclaimed segment: its id stays refused.
-pub fn reclaimed(segment: SegmentId) -> Piece {
+/// Returns the envelope that makes a restart discard all earlier data of `segment`.
+pub fn tombstone(segment: SegmentId) -> RawEnvelope {
     let kind = EnvelopeKind::Reclaimed;
-    piece(
-        &Envelope {
-            kind,
-            segment,
-            base_offset: Offset(0),
-            epoch: Epoch::PRIMARY,
-        },
-        Bytes::new(),
-        None,
-    )
+    wrap(kind, segment, Offset(0), Epoch::PRIMARY, Bytes::new())
 }
 
-fn piece(envelope: &Envelope, body: Bytes, records: Option<(Offset, Offset)>) -> Piece {
-    let header = envelope
-        .header_for(&body)
-        .expect("R1: frames bound what reaches the node below an envelope's limit");
-    Piece {
-        header: Bytes::copy_from_slice(&header),
+fn wrap(
+    kind: EnvelopeKind,
+    segment: SegmentId,
+    base: Offset,
+    epoch: Epoch,
+    body: Bytes,
+) -> RawEnvelope {
+    let envelope = Envelope {
+        kind,
+        segment,
+        base_offset: base,
+        epoch,
+    };
+    let header = envelope.header_for(&body);
+    RawEnvelope {
+        header: Bytes::copy_from_slice(&header.expect("every frame fits in an envelope")),
         body,
-        records,
+        records: None,
     }
 }
 
-fn plain<T: Serialize>(value: &T) -> Vec<u8> {
+fn serialize<T: Serialize>(value: &T) -> Vec<u8> {
     postcard::to_allocvec(value).expect("plain data always encodes")
 }
 
-/// One envelope at the start of `bytes`: its segment, what it holds, and its whole length.
-pub fn decode(bytes: &Bytes) -> Result<(SegmentId, Item, usize), EntryError> {
+/// Decodes the envelope at the start of `bytes`. Returns its segment, its content and its size in
+/// bytes.
+pub fn decode(bytes: &Bytes) -> Result<(SegmentId, Content, usize), EntryError> {
     let (envelope, body, len) = seam_wire::envelope::decode(bytes)?;
     let body = bytes.slice(body);
     let segment = envelope.segment;
     let item = match envelope.kind {
-        EnvelopeKind::Header => Item::Header(read(&envelope, &body)?),
+        EnvelopeKind::Header => Content::Header(read(&envelope, &body)?),
         EnvelopeKind::Begun => {
-            let StartBody { start, table } = read(&envelope, &body)?;
-            Item::Start { start, table }
+            let (start, table) = read(&envelope, &body)?;
+            Content::Start { start, table }
         }
         EnvelopeKind::Batch => {
             let base = envelope.base_offset;
-            let header = batch::BatchHeader::parse(&body).map_err(|why| EntryError::Batch {
-                segment,
-                base,
-                why,
-            })?;
+            let header = batch::BatchHeader::parse(&body);
+            let header = header.map_err(|why| EntryError::Batch { segment, base, why })?;
             if header.base_offset != base {
                 return Err(EntryError::Misplaced {
                     segment,
@@ -210,16 +174,16 @@ pub fn decode(bytes: &Bytes) -> Result<(SegmentId, Item, usize), EntryError> {
                     found: header.base_offset,
                 });
             }
-            Item::Batch {
+            Content::Batch {
                 base,
                 next: header.next_offset(),
                 batch: body,
             }
         }
-        EnvelopeKind::Seal => Item::Seal(read(&envelope, &body)?),
-        EnvelopeKind::Fence => Item::Promise(envelope.epoch),
-        EnvelopeKind::Decided => Item::Decided(read(&envelope, &body)?),
-        EnvelopeKind::Reclaimed => Item::Reclaimed,
+        EnvelopeKind::Seal => Content::Seal(read(&envelope, &body)?),
+        EnvelopeKind::Fence => Content::Promise(envelope.epoch),
+        EnvelopeKind::Decided => Content::Decided(read(&envelope, &body)?),
+        EnvelopeKind::Reclaimed => Content::Reclaimed,
     };
     Ok((segment, item, len))
 }

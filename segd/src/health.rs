@@ -1,60 +1,46 @@
-//! What `/healthz` says: whether this node does its work. One that metad knows goes on without
-//! metad, and is well.
+//! The node's condition, as `/healthz` and the heartbeats report it. A node that has registered
+//! once stays healthy while metad is unreachable.
 
-use crate::driver::Gauges;
 use parking_lot::Mutex;
-use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use segd_core::node::Load;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-/// How this process stands with metad.
-enum Standing {
-    /// Never taken so far; the last reason, where there is one.
-    New(Option<String>),
-    Known,
-    /// Known once, and now metad is not heard.
-    Alone(String),
+/// StreamContext by the node loop, the session with metad and the HTTP server.
+#[derive(Default)]
+pub struct NodeHealth {
+    /// The write rate and open segments, as the node loop last published them.
+    pub load: Mutex<Load>,
+    /// Set when a disk write or sync has failed. Only a restart clears it.
+    pub disk_failed: AtomicBool,
+    /// Set once metad has accepted a heartbeat of this process.
+    was_accepted: AtomicBool,
+    /// The last error of the session with metad. An accepted heartbeat clears it.
+    metad_error: Mutex<Option<String>>,
 }
 
-pub struct Health {
-    pub gauges: Arc<Gauges>,
-    standing: Mutex<Standing>,
-}
+impl NodeHealth {
+    /// Records that metad accepted a heartbeat.
+    pub fn metad_answered(&self) {
+        self.was_accepted.store(true, Ordering::Relaxed);
+        *self.metad_error.lock() = None;
+    }
 
-impl Health {
-    pub fn new(gauges: Arc<Gauges>) -> Health {
-        Health {
-            gauges,
-            standing: Mutex::new(Standing::New(None)),
+    /// Records that metad refused this node or could not be reached.
+    pub fn metad_failed(&self, why: String) {
+        *self.metad_error.lock() = Some(why);
+    }
+
+    /// Returns the text for `/healthz`: `Ok` if the node can take writes, otherwise the reason.
+    pub fn check(&self) -> Result<String, String> {
+        if self.disk_failed.load(Ordering::Relaxed) {
+            return Err("the journal failed: see this node's log, then restart it".to_owned());
         }
-    }
-
-    /// metad answered a heartbeat of this process.
-    pub fn known(&self) {
-        *self.standing.lock() = Standing::Known;
-    }
-
-    /// metad gave no answer, or not a good one.
-    pub fn missed(&self, why: String) {
-        let mut standing = self.standing.lock();
-        *standing = match *standing {
-            Standing::New(_) => Standing::New(Some(why)),
-            Standing::Known | Standing::Alone(_) => Standing::Alone(why),
-        };
-    }
-
-    /// Errors: why nothing can be written here.
-    pub fn tell(&self) -> Result<String, String> {
-        if self.gauges.disk_failed.load(Ordering::Relaxed) {
-            return Err(
-                "the journal failed: this node acks nothing until it is started again; see its log"
-                    .to_owned(),
-            );
-        }
-        match &*self.standing.lock() {
-            Standing::New(None) => Err("not registered with metad yet".to_owned()),
-            Standing::New(Some(why)) => Err(format!("not registered with metad: {why}")),
-            Standing::Known => Ok("ok".to_owned()),
-            Standing::Alone(why) => Ok(format!("ok, going on without metad: {why}")),
+        let error = self.metad_error.lock();
+        match (self.was_accepted.load(Ordering::Relaxed), &*error) {
+            (false, None) => Err("not registered with metad yet".to_owned()),
+            (false, Some(why)) => Err(format!("not registered with metad: {why}")),
+            (true, None) => Ok("ok".to_owned()),
+            (true, Some(why)) => Ok(format!("ok, continuing without metad: {why}")),
         }
     }
 }
@@ -62,22 +48,18 @@ impl Health {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seam_journal::sim::SimDisk;
 
     #[test]
-    fn health_is_what_the_node_can_do() {
-        let health = Health::new(Arc::new(Gauges::new(Arc::new(SimDisk::new(1)))));
-        assert!(health.tell().is_err(), "nobody sends it anything yet");
-        health.missed("refused".to_owned());
-        assert!(health.tell().is_err_and(|why| why.contains("refused")));
-        health.known();
-        assert_eq!(health.tell().as_deref(), Ok("ok"));
-        health.missed("silence".to_owned());
-        assert!(
-            health.tell().is_ok_and(|word| word.contains("silence")),
-            "it serves all the same"
-        );
-        health.gauges.disk_failed.store(true, Ordering::Relaxed);
-        assert!(health.tell().is_err());
+    fn a_node_is_healthy_from_its_first_heartbeat_until_its_disk_fails() {
+        let health = NodeHealth::default();
+        assert!(health.check().is_err(), "not registered yet");
+        health.metad_failed("refused".to_owned());
+        assert!(health.check().is_err_and(|why| why.contains("refused")));
+        health.metad_answered();
+        assert_eq!(health.check().as_deref(), Ok("ok"));
+        health.metad_failed("silence".to_owned());
+        assert!(health.check().is_ok_and(|text| text.contains("silence")));
+        health.disk_failed.store(true, Ordering::Relaxed);
+        assert!(health.check().is_err());
     }
 }

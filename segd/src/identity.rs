@@ -1,5 +1,5 @@
-//! What a data directory knows of itself: how often it was started, and since when it has been in
-//! use. Small files, durable before anything relies on them; lost with the disk, as they must be.
+//! Two small files in the data directory: the node's last incarnation, and the disk's birth, which
+//! says since when this disk has been in use (ADR 12). Both are lost with the disk, by design.
 
 use anyhow::Context;
 use seam_journal::{Disk, whole};
@@ -7,10 +7,10 @@ use seam_wire::{Incarnation, SegmentId};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 const INCARNATION: &str = "incarnation";
-const FOUNDED: &str = "founded";
+const BIRTH: &str = "founded";
 
-/// One more than at the last start, and never below the clock: larger at each start of this node.
-/// Durable before it is used.
+/// Chooses and durably stores this process's incarnation: the wall clock in microseconds, or the
+/// stored number plus one if that is higher.
 pub fn next_incarnation(home: &dyn Disk) -> anyhow::Result<Incarnation> {
     let last = read(home, INCARNATION)?.unwrap_or(0);
     let clock = SystemTime::now()
@@ -21,27 +21,23 @@ pub fn next_incarnation(home: &dyn Disk) -> anyhow::Result<Incarnation> {
     Ok(Incarnation(next))
 }
 
-/// The first segment that an earlier disk in this place cannot have held; `None` on a disk that is
-/// new.
-pub fn founded(home: &dyn Disk) -> anyhow::Result<Option<SegmentId>> {
-    Ok(read(home, FOUNDED)?.map(SegmentId))
+/// Returns the disk's birth: the first segment planned after this disk came into use. A lost
+/// earlier disk may have held lower segments. `None` on a new disk.
+pub fn read_birth(home: &dyn Disk) -> anyhow::Result<Option<SegmentId>> {
+    Ok(read(home, BIRTH)?.map(SegmentId))
 }
 
-/// Marks the disk, once. Durable when it returns.
-pub fn found(home: &dyn Disk, first: SegmentId) -> anyhow::Result<()> {
-    write(home, FOUNDED, first.0)
+/// Durably stores the disk's birth (see [`read_birth`]).
+pub fn write_birth(home: &dyn Disk, first: SegmentId) -> anyhow::Result<()> {
+    write(home, BIRTH, first.0)
 }
 
 fn read(home: &dyn Disk, name: &str) -> anyhow::Result<Option<u64>> {
     let Some(text) = whole::read(home, name).with_context(|| format!("cannot read {name}"))? else {
         return Ok(None);
     };
-    let number = std::str::from_utf8(&text)
-        .ok()
-        .and_then(|text| text.trim().parse().ok());
-    Ok(Some(number.with_context(|| {
-        format!("{name} is damaged: it should hold one number")
-    })?))
+    let number = String::from_utf8_lossy(&text).trim().parse().map(Some);
+    number.with_context(|| format!("the file {name} is damaged: it must hold one number"))
 }
 
 fn write(home: &dyn Disk, name: &str, number: u64) -> anyhow::Result<()> {
@@ -56,24 +52,20 @@ mod tests {
     use seam_journal::sim::SimDisk;
 
     #[test]
-    fn lives_rise_and_a_mark_comes_back() {
+    fn incarnations_rise_and_the_birth_is_stored() {
         let home = SimDisk::new(1);
         let first = next_incarnation(&home).unwrap();
         assert!(next_incarnation(&home).unwrap() > first);
-        assert_eq!(founded(&home).unwrap(), None);
-        found(&home, SegmentId(7)).unwrap();
-        assert_eq!(founded(&home).unwrap(), Some(SegmentId(7)));
+        assert_eq!(read_birth(&home).unwrap(), None);
+        write_birth(&home, SegmentId(7)).unwrap();
+        assert_eq!(read_birth(&home).unwrap(), Some(SegmentId(7)));
     }
 
     #[test]
-    fn a_damaged_mark_is_named() {
+    fn the_error_names_a_damaged_file() {
         let home = SimDisk::new(1);
-        whole::replace(&home, FOUNDED, &[b"soon"]).unwrap();
-        assert!(
-            founded(&home)
-                .unwrap_err()
-                .to_string()
-                .contains("founded is damaged")
-        );
+        whole::replace(&home, BIRTH, &[b"soon"]).unwrap();
+        let error = read_birth(&home).unwrap_err().to_string();
+        assert!(error.contains("founded is damaged"), "{error}");
     }
 }

@@ -1,20 +1,20 @@
-//! segd, the tier that owns the bytes: the shell around `segd_core::node::Node`.
+//! segd, the storage node: the shell around `segd_core::node::Node`.
 //!
-//! It receives, calls the node, carries out its effects, and decides nothing. One task drives the
-//! node (`driver`); readers and writers of streams, the journal's threads and the metadata client
-//! feed it. The bytes live in `store`.
+//! The core makes all decisions, and this crate does the I/O. One task owns the core (`node_loop`).
+//! Stream handlers, the journal's threads and the metad session send it inputs. `store` keeps the
+//! records.
 
 pub mod appends;
 pub mod completions;
 pub mod config;
 pub mod counters;
-pub mod driver;
 pub mod entry;
 pub mod health;
 pub mod identity;
 pub mod links;
 pub mod listen;
 pub mod meta;
+pub mod node_loop;
 pub mod server;
 pub mod status;
 pub mod store;

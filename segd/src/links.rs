@@ -1,219 +1,168 @@
-//! Connections to other nodes: one each, dialed from here, kept warm; on it a stream a segment.
+//! Outgoing connections to other nodes: one for each node, kept open, with one stream for each
+//! segment.
 //!
-//! Messages that cannot be sent are dropped: the node repeats what matters, and hears `PeerUp` when
-//! a link stands again.
+//! A message that cannot be sent at once is dropped. The core repeats important messages, and gets
+//! `PeerUp` when a connection is back.
 
-use crate::driver::{Event, Inbox};
-use bytes::Bytes;
+use crate::node_loop::{Inbox, NodeEvent};
 use quinn::{Connection, Endpoint};
-use seam_transport::quic::{self, QuicConfig, connect};
+use seam_transport::quic::{self, connect};
 use seam_transport::stream::{FrameSender, WriterLimits, spawn_writer_with};
 use seam_wire::frame::Frame;
+use seam_wire::meta::NodeView;
 use seam_wire::msg::Peer;
-use seam_wire::{Incarnation, NodeId, SegmentId, TraceContext};
+use seam_wire::{NodeId, SegmentId};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 
-/// A stream without a message for so long is finished; the next message opens another.
+/// A stream is closed after this time without a message. The next message opens a new one.
 const IDLE: Duration = Duration::from_secs(20);
+/// The pause before dialing again.
 const RETRY: Duration = Duration::from_millis(100);
 const LIMITS: WriterLimits = WriterLimits {
     frames: 8192,
     bytes: 32 << 20,
 };
 
-struct Stream {
+struct PeerStream {
     sender: FrameSender<Peer>,
-    used: Instant,
+    last_used: Instant,
 }
 
-struct Link {
-    addr: String,
-    life: Incarnation,
+/// The outgoing connection to one node.
+struct PeerLink {
+    /// The node's view when it was dialed.
+    peer: NodeView,
+    /// `None` while the node is not connected.
     connection: Option<Connection>,
-    streams: BTreeMap<SegmentId, Stream>,
-    task: JoinHandle<()>,
+    streams: BTreeMap<SegmentId, PeerStream>,
+    /// The task that dials the node, and dials again after each loss.
+    dialer: JoinHandle<()>,
 }
 
-pub struct Links {
+/// The outgoing connections to all other nodes. Owned by the node loop.
+pub struct PeerLinks {
     endpoint: Endpoint,
-    config: QuicConfig,
+    handshake_timeout: Duration,
+    /// Where the dialers send [`NodeEvent::Link`].
     inbox: Inbox,
-    links: BTreeMap<NodeId, Link>,
+    links: BTreeMap<NodeId, PeerLink>,
 }
 
-impl Links {
-    pub fn new(endpoint: Endpoint, config: QuicConfig, inbox: Inbox) -> Self {
-        Links {
+impl PeerLinks {
+    pub fn new(endpoint: Endpoint, handshake_timeout: Duration, inbox: Inbox) -> Self {
+        PeerLinks {
             endpoint,
-            config,
+            handshake_timeout,
             inbox,
             links: BTreeMap::new(),
         }
     }
 
-    /// Dials `node` until it answers, and again whenever the link breaks. Idempotent; a new address
-    /// or life replaces the old link: a process that was killed never says that its connections are
-    /// over.
-    pub fn dial(&mut self, node: NodeId, name: &str, addr: &str, life: Incarnation) {
-        if self
-            .links
-            .get(&node)
-            .is_some_and(|link| link.addr == addr && link.life == life)
-        {
-            return;
-        }
-        if let Some(old) = self.links.remove(&node) {
-            old.task.abort();
-            if let Some(connection) = old.connection {
-                connection.close(quic::code::SHUTDOWN, b"another life");
+    /// Starts a task that keeps `peer` connected, unless one runs. A new address or incarnation
+    /// replaces the link, because a killed process never closes its connections.
+    pub fn dial(&mut self, peer: &NodeView) {
+        if let Some(old) = self.links.get(&peer.id) {
+            if old.peer.addr == peer.addr && old.peer.incarnation == peer.incarnation {
+                return;
+            }
+            old.dialer.abort();
+            if let Some(connection) = &old.connection {
+                connection.close(quic::code::SHUTDOWN, b"the peer restarted or moved");
             }
         }
-        let keeper = Keeper {
-            node,
-            name: name.to_owned(),
-            addr: addr.to_owned(),
-            endpoint: self.endpoint.clone(),
-            timeout: self.config.handshake_timeout(),
-            inbox: self.inbox.clone(),
+        let (endpoint, inbox) = (self.endpoint.clone(), self.inbox.clone());
+        let dialer = keep_connected(peer.clone(), endpoint, self.handshake_timeout, inbox);
+        let link = PeerLink {
+            peer: peer.clone(),
+            connection: None,
+            streams: BTreeMap::new(),
+            dialer: tokio::spawn(dialer),
         };
-        let task = tokio::spawn(keeper.run());
-        self.links.insert(
-            node,
-            Link {
-                addr: addr.to_owned(),
-                life,
-                connection: None,
-                streams: BTreeMap::new(),
-                task,
-            },
-        );
+        self.links.insert(peer.id, link);
     }
 
-    pub fn up(&mut self, node: NodeId, connection: Connection) {
+    /// Records a new connection to `node`, or with `None` its loss. Drops the old streams.
+    pub fn set_connection(&mut self, node: NodeId, connection: Option<Connection>) {
         if let Some(link) = self.links.get_mut(&node) {
             link.streams.clear();
-            link.connection = Some(connection);
+            link.connection = connection;
         }
     }
 
-    pub fn down(&mut self, node: NodeId) {
-        if let Some(link) = self.links.get_mut(&node) {
-            link.streams.clear();
-            link.connection = None;
-        }
-    }
-
-    /// False where the message was dropped.
-    pub fn send(
-        &mut self,
-        to: NodeId,
-        segment: SegmentId,
-        msg: Peer,
-        payload: Bytes,
-        trace: Option<TraceContext>,
-    ) -> bool {
-        self.links.get_mut(&to).is_some_and(|link| {
-            let frame = Frame::new(msg)
-                .segment(segment)
-                .payload(payload)
-                .trace(trace);
-            link.stream(segment).is_some_and(|stream| {
-                stream.used = Instant::now();
-                stream.sender.try_send(frame).is_ok()
-            })
+    /// Queues `frame` on its segment's stream to the node `to`. Returns false if it was dropped.
+    pub fn send(&mut self, to: NodeId, frame: Frame<Peer>) -> bool {
+        let link = self.links.get_mut(&to);
+        let stream = link.and_then(|link| link.stream(frame.segment));
+        stream.is_some_and(|stream| {
+            stream.last_used = Instant::now();
+            stream.sender.try_send(frame).is_ok()
         })
     }
 
+    /// Closes the streams of a deleted segment.
     pub fn forget(&mut self, segment: SegmentId) {
         for link in self.links.values_mut() {
             link.streams.remove(&segment);
         }
     }
 
-    /// Finishes streams that have nothing to say.
-    pub fn sweep(&mut self) {
-        for link in self.links.values_mut() {
-            link.streams
-                .retain(|_, stream| stream.used.elapsed() < IDLE && !stream.sender.is_closed());
+    /// Drops the streams that are broken or have been unused for a while.
+    pub fn close_idle_streams(&mut self) {
+        for PeerLink { streams, .. } in self.links.values_mut() {
+            streams.retain(|_, open| open.last_used.elapsed() < IDLE && !open.sender.is_closed());
         }
     }
 }
 
-impl Link {
-    /// The segment's stream, opened if there is none. Opening does not wait: where the peer grants
-    /// no stream, the message is dropped like any that cannot be sent.
-    fn stream(&mut self, segment: SegmentId) -> Option<&mut Stream> {
-        let broken = self
-            .streams
-            .get(&segment)
-            .is_some_and(|stream| stream.sender.is_closed());
-        if broken {
-            self.streams.remove(&segment);
-        }
-        if !self.streams.contains_key(&segment) {
-            let connection = self.connection.as_ref()?;
-            let mut opening = std::pin::pin!(connection.open_uni());
+impl PeerLink {
+    /// Returns the segment's stream, opening one if needed; `None` if opening would have to wait.
+    fn stream(&mut self, segment: SegmentId) -> Option<&mut PeerStream> {
+        let existing = self.streams.get(&segment);
+        if existing.is_none_or(|stream| stream.sender.is_closed()) {
+            let opening = std::pin::pin!(self.connection.as_ref()?.open_uni());
             let mut context = std::task::Context::from_waker(std::task::Waker::noop());
-            let std::task::Poll::Ready(Ok(stream)) = opening.as_mut().poll(&mut context) else {
+            let std::task::Poll::Ready(Ok(stream)) = opening.poll(&mut context) else {
                 return None;
             };
-            let sender = spawn_writer_with(stream, LIMITS);
-            self.streams.insert(
-                segment,
-                Stream {
-                    sender,
-                    used: Instant::now(),
-                },
-            );
+            let (sender, last_used) = (spawn_writer_with(stream, LIMITS), Instant::now());
+            self.streams
+                .insert(segment, PeerStream { sender, last_used });
         }
         self.streams.get_mut(&segment)
     }
 }
 
-/// Keeps one link standing.
-struct Keeper {
-    node: NodeId,
-    name: String,
-    addr: String,
-    endpoint: Endpoint,
-    timeout: Duration,
-    inbox: Inbox,
-}
-
-impl Keeper {
-    async fn run(self) {
-        let mut told = false;
-        loop {
-            match connect(&self.endpoint, &self.addr, &self.name, self.timeout).await {
-                Ok(connection) => {
-                    told = false;
-                    let up = Event::LinkUp {
-                        node: self.node,
-                        connection: connection.clone(),
-                    };
-                    if self.inbox.internal.send(up).is_err() {
-                        return;
-                    }
-                    let why = connection.closed().await;
-                    tracing::info!(node = %self.node, %why, "a link broke; dialing again");
-                    if self
-                        .inbox
-                        .internal
-                        .send(Event::LinkDown { node: self.node })
-                        .is_err()
-                    {
-                        return;
-                    }
+/// Dials `peer` again and again, and reports each connection and its loss, until the node loop
+/// stops.
+async fn keep_connected(peer: NodeView, endpoint: Endpoint, timeout: Duration, inbox: Inbox) {
+    let (node, mut warned) = (peer.id, false);
+    let report = |connection| {
+        inbox
+            .internal
+            .send(NodeEvent::Link(node, connection))
+            .is_ok()
+    };
+    loop {
+        match connect(&endpoint, &peer.addr, &peer.name, timeout).await {
+            Ok(connection) => {
+                warned = false;
+                if !report(Some(connection.clone())) {
+                    return;
                 }
-                Err(error) => {
-                    if !std::mem::replace(&mut told, true) {
-                        tracing::warn!(node = %self.node, %error, "cannot reach a peer yet; trying on");
-                    }
+                let why = connection.closed().await;
+                tracing::info!(%node, %why, "lost the connection to a peer; dialing again");
+                if !report(None) {
+                    return;
                 }
             }
-            tokio::time::sleep(RETRY).await;
+            Err(error) => {
+                if !std::mem::replace(&mut warned, true) {
+                    tracing::warn!(%node, %error, "cannot reach a peer; retrying");
+                }
+            }
         }
+        tokio::time::sleep(RETRY).await;
     }
 }

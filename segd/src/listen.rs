@@ -1,10 +1,10 @@
-//! Who may open what: routers bidirectional streams (append, tail, query), other nodes
-//! unidirectional ones (messages).
+//! Accepts connections and dispatches their streams. Routers may open bidirectional streams
+//! (append, tail, query), and other nodes may open unidirectional ones.
 
 use crate::appends;
-use crate::config::Limits;
-use crate::counters::Counters;
-use crate::driver::Inbox;
+use crate::config::SegdLimits;
+use crate::counters::NodeMetrics;
+use crate::node_loop::Inbox;
 use crate::store::Store;
 use crate::tails;
 use quinn::{RecvStream, SendStream};
@@ -16,72 +16,53 @@ use seam_wire::msg::{Peer, ToSegd};
 use segd_core::io::Input;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use tokio_util::sync::CancellationToken;
 
-/// What every stream's task needs.
+/// The handles that every stream's task needs.
 #[derive(Clone)]
-pub struct Shared {
+pub struct StreamContext {
     pub inbox: Inbox,
     pub store: Arc<Store>,
-    pub counters: Arc<Counters>,
-    pub limits: Limits,
+    pub counters: Arc<NodeMetrics>,
+    pub limits: SegdLimits,
+    /// The id for the next append stream.
     pub next_stream: Arc<AtomicU64>,
 }
 
-pub async fn accept_loop(mut acceptor: Acceptor, shared: Shared, stop: CancellationToken) {
-    loop {
-        let accepted = tokio::select! {
-            () = stop.cancelled() => return,
-            accepted = acceptor.accept() => accepted,
-        };
-        let Some(Accepted {
-            connection,
-            identity,
-        }) = accepted
-        else {
-            return;
-        };
-        let shared = shared.clone();
-        match identity.role {
-            Role::Router => {
-                tokio::spawn(async move {
-                    while let Ok((send, recv)) = connection.accept_bi().await {
-                        tokio::spawn(router_stream(send, recv, shared.clone()));
-                    }
-                });
+/// Serves each incoming connection on its own task, until the endpoint closes.
+pub async fn accept_loop(mut acceptor: Acceptor, shared: StreamContext) {
+    while let Some(accepted) = acceptor.accept().await {
+        tokio::spawn(serve_connection(accepted, shared.clone()));
+    }
+}
+
+async fn serve_connection(accepted: Accepted, shared: StreamContext) {
+    let (connection, identity) = (accepted.connection, accepted.identity);
+    let refuse = |why| quic::close(&connection, code::NOT_AUTHORIZED, why);
+    match (identity.role, node_of(&identity.name)) {
+        (Role::Router, _) => {
+            while let Ok((send, recv)) = connection.accept_bi().await {
+                tokio::spawn(router_stream(send, recv, shared.clone()));
             }
-            Role::Segd => match node_of(&identity.name) {
-                Some(node) => {
-                    tokio::spawn(async move {
-                        while let Ok(recv) = connection.accept_uni().await {
-                            tokio::spawn(peer_stream(node, recv, shared.clone()));
-                        }
-                    });
-                }
-                None => quic::close(
-                    &connection,
-                    code::NOT_AUTHORIZED,
-                    "a segd certificate must be named segd-<id>",
-                ),
-            },
-            Role::Metad | Role::Client => {
-                shared.counters.not_authorized.inc();
-                quic::close(
-                    &connection,
-                    code::NOT_AUTHORIZED,
-                    "segd serves routers and other segd nodes only",
-                );
+        }
+        (Role::Segd, Some(node)) => {
+            while let Ok(recv) = connection.accept_uni().await {
+                tokio::spawn(peer_stream(node, recv, shared.clone()));
             }
+        }
+        (Role::Segd, None) => refuse("a segd certificate must be named segd-<id>"),
+        (Role::Metad | Role::Client, _) => {
+            shared.counters.not_authorized.inc();
+            refuse("segd serves routers and other segd nodes only");
         }
     }
 }
 
-/// Trust comes from the certificate: a node is who its certificate says.
+/// Parses the node id from a certificate's name, the only trusted source of a peer's identity.
 fn node_of(name: &str) -> Option<NodeId> {
     name.strip_prefix("segd-")?.parse().ok().map(NodeId)
 }
 
-async fn peer_stream(from: NodeId, recv: RecvStream, shared: Shared) {
+async fn peer_stream(from: NodeId, recv: RecvStream, shared: StreamContext) {
     let mut reader = FrameReader::new(recv);
     loop {
         match reader.read::<Peer>().await {
@@ -93,27 +74,29 @@ async fn peer_stream(from: NodeId, recv: RecvStream, shared: Shared) {
                     payload: frame.payload,
                     trace: frame.trace,
                 };
-                if !shared.inbox.bring(input).await {
+                if !shared.inbox.send(input).await {
                     return;
                 }
             }
             Ok(None) => return,
-            Err(error) => return shared.note_bad(&error, from),
+            Err(error) => return shared.count_bad_frame(&error, from),
         }
     }
 }
 
-async fn router_stream(send: SendStream, recv: RecvStream, shared: Shared) {
+async fn router_stream(send: SendStream, recv: RecvStream, shared: StreamContext) {
     let mut reader = FrameReader::new(recv);
     match reader.read::<ToSegd>().await {
         Ok(Some(frame)) => match frame.msg {
             ToSegd::AppendOpen => appends::serve(frame.segment, send, reader, shared).await,
             ToSegd::TailOpen { from, until } => {
-                let of = tails::Of {
+                let request = tails::TailRequest {
                     segment: frame.segment,
                     range: frame.range,
+                    from,
+                    until,
                 };
-                tails::serve(of, from, until, send, reader, shared).await;
+                tails::serve(request, send, reader, shared).await;
             }
             ToSegd::Committed => tails::committed(frame.segment, send, shared).await,
             ToSegd::Append { .. } => {
@@ -122,16 +105,16 @@ async fn router_stream(send: SendStream, recv: RecvStream, shared: Shared) {
             }
         },
         Ok(None) => {}
-        Err(error) => shared.note_bad(&error, "a router"),
+        Err(error) => shared.count_bad_frame(&error, "a router"),
     }
 }
 
-impl Shared {
-    /// A stream that ended with an error: counted, and logged unless it merely broke.
-    pub fn note_bad(&self, error: &StreamError, from: impl std::fmt::Display) {
+impl StreamContext {
+    /// Counts and logs `error` if it is a malformed frame. Ignores streams that merely broke.
+    pub fn count_bad_frame(&self, error: &StreamError, from: impl std::fmt::Display) {
         if matches!(error, StreamError::Frame(_)) {
             self.counters.bad_frames.inc();
-            tracing::warn!(%from, %error, "a bad frame; its stream is closed");
+            tracing::warn!(%from, %error, "received a bad frame; closing its stream");
         }
     }
 }

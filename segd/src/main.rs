@@ -10,7 +10,7 @@ use tokio::signal::unix::{SignalKind, signal};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// A Seamlog segment node: holds replicas of segments, takes appends over QUIC, serves tails.
+/// A Seamlog storage node. It stores replicas of segments, and serves appends and reads over QUIC.
 #[derive(Parser)]
 #[command(
     version,
@@ -31,10 +31,8 @@ async fn main() -> anyhow::Result<()> {
     seam_transport::install_default();
     let telemetry = seam_transport::telemetry::init("segd", &config.name)?;
     seam_transport::descriptors::raise_limit();
-    let (mut term, mut int) = (
-        signal(SignalKind::terminate())?,
-        signal(SignalKind::interrupt())?,
-    );
+    let mut term = signal(SignalKind::terminate())?;
+    let mut int = signal(SignalKind::interrupt())?;
     let name = config.name.clone();
     let mut server = Server::start(config)
         .await
@@ -45,7 +43,7 @@ async fn main() -> anyhow::Result<()> {
         why = server.refused() => Some(why),
     };
     match &refused {
-        Some(why) => tracing::error!(%why, "metad refuses this node for good: stopping"),
+        Some(why) => tracing::error!(%why, "metad permanently refuses this node; stopping"),
         None => tracing::info!("stopping"),
     }
     server.shutdown().await;

@@ -1,12 +1,13 @@
-//! What a node shows of its disk, at `/metrics` and `/status`. Neither keeps the store alive: its
-//! directory is free once the node has stopped.
+//! Disk statistics for `/metrics` and `/status`. Both hold the store weakly, so a stopped node
+//! releases its directory.
 
 use crate::store::Store;
 use seam_transport::metrics::Registry;
-use std::sync::{Arc, Weak};
+use serde_json::json;
+use std::sync::Arc;
 use std::time::Duration;
 
-/// Registers the gauges of the disk; they are read when they are asked for.
+/// Registers the disk's metrics. Each scrape reads them afresh.
 pub fn register(registry: &Registry, store: &Arc<Store>) {
     let store = Arc::downgrade(store);
     let sync_p99 = registry.gauge(
@@ -24,7 +25,7 @@ pub fn register(registry: &Registry, store: &Arc<Store>) {
     let queued = registry.gauge("journal_queued_bytes", "Bytes that wait for the journal");
     let pinned = registry.gauge(
         "journal_pinned_bytes",
-        "Bytes that the journal keeps for segment files",
+        "Bytes of journal files that cannot be recycled yet",
     );
     let behind = registry.gauge(
         "segment_files_queued_bytes",
@@ -33,49 +34,43 @@ pub fn register(registry: &Registry, store: &Arc<Store>) {
     registry.on_scrape(move || {
         let Some(store) = store.upgrade() else { return };
         let stats = store.journal().stats();
-        sync_p99.set(shown(micros(stats.sync_p99)));
-        sync_max.set(shown(micros(stats.sync_max)));
+        sync_p99.set(gauge_value(micros(stats.sync_p99)));
+        sync_max.set(gauge_value(micros(stats.sync_max)));
         file_waits.inc_by(stats.journal_file_waits.saturating_sub(file_waits.get()));
-        queued.set(shown(stats.queued_bytes));
-        pinned.set(shown(stats.pinned_bytes));
-        behind.set(shown(store.unwritten_bytes() as u64));
+        queued.set(gauge_value(stats.queued_bytes));
+        pinned.set(gauge_value(stats.pinned_bytes));
+        behind.set(gauge_value(store.unwritten_bytes() as u64));
     });
 }
 
-/// The document at `/status`. `name` is one that the configuration takes: nothing in it needs to be
-/// escaped.
+/// Returns a function that renders the JSON document of `/status` for the node `name`.
 pub fn json(name: String, store: &Arc<Store>) -> impl Fn() -> String + Send + Sync + 'static {
-    let store: Weak<Store> = Arc::downgrade(store);
+    let store = Arc::downgrade(store);
     move || {
         let Some(store) = store.upgrade() else {
-            return format!(r#"{{"name":"{name}","state":"stopping"}}"#);
+            return json!({"name": name, "state": "stopping"}).to_string();
         };
         let stats = store.journal().stats();
-        let failed = store.journal().failed().is_some();
-        let numbers = [
-            ("appends", stats.appends),
-            ("bytes", stats.bytes),
-            ("disk_bytes", stats.disk_bytes),
-            ("groups", stats.groups),
-            ("max_group", stats.max_group),
-            ("syncs", stats.syncs),
-            ("sync_p50_us", micros(stats.sync_p50)),
-            ("sync_p99_us", micros(stats.sync_p99)),
-            ("sync_max_us", micros(stats.sync_max)),
-            ("file_waits", stats.journal_file_waits),
-            ("files_made", stats.files_made),
-            ("files_recycled", stats.files_recycled),
-            ("files_ready", stats.files_ready),
-            ("queued_bytes", stats.queued_bytes),
-            ("pinned_bytes", stats.pinned_bytes),
-        ];
-        let numbers = numbers
-            .map(|(field, value)| format!(r#""{field}":{value}"#))
-            .join(",");
-        let behind = store.unwritten_bytes();
-        format!(
-            r#"{{"name":"{name}","journal":{{"failed":{failed},{numbers}}},"segment_files":{{"queued_bytes":{behind}}}}}"#
-        )
+        let journal = json!({
+            "failed": store.journal().failed().is_some(),
+            "appends": stats.appends,
+            "bytes": stats.bytes,
+            "disk_bytes": stats.disk_bytes,
+            "groups": stats.groups,
+            "max_group": stats.max_group,
+            "syncs": stats.syncs,
+            "sync_p50_us": micros(stats.sync_p50),
+            "sync_p99_us": micros(stats.sync_p99),
+            "sync_max_us": micros(stats.sync_max),
+            "file_waits": stats.journal_file_waits,
+            "files_made": stats.files_made,
+            "files_recycled": stats.files_recycled,
+            "files_ready": stats.files_ready,
+            "queued_bytes": stats.queued_bytes,
+            "pinned_bytes": stats.pinned_bytes,
+        });
+        let files = json!({"queued_bytes": store.unwritten_bytes()});
+        json!({"name": name, "journal": journal, "segment_files": files}).to_string()
     }
 }
 
@@ -83,6 +78,6 @@ fn micros(duration: Duration) -> u64 {
     u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
 }
 
-fn shown(value: u64) -> i64 {
+fn gauge_value(value: u64) -> i64 {
     i64::try_from(value).unwrap_or(i64::MAX)
 }

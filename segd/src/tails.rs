@@ -1,11 +1,13 @@
-//! Tail and fetch streams: committed batches of one segment, from an offset to its end, and on
-//! while it is open.
+//! Serves reads: streams a segment's committed batches to a router, following the segment as it
+//! grows, and answers queries for its committed end.
 
-use crate::listen::Shared;
+use crate::listen::StreamContext;
 use crate::store::{Published, ReadError, SegmentLog};
 use bytes::Bytes;
 use quinn::SendStream;
-use seam_transport::stream::{FrameReader, FrameWriter, WriterLimits, spawn_writer_with};
+use seam_transport::stream::{
+    FrameReader, FrameSender, FrameWriter, WriterLimits, spawn_writer_with,
+};
 use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::frame::Frame;
 use seam_wire::msg::{FromSegd, ToSegd};
@@ -15,59 +17,63 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// How long a question for the end waits for a moving head: a decision takes a few milliseconds, or
-/// a recovery.
-const MOVE_PATIENCE: Duration = Duration::from_millis(100);
-/// Records under way to one tail.
+/// How long a query for the committed end waits for a switch to be decided.
+const SWITCH_TIMEOUT: Duration = Duration::from_millis(100);
+/// The size of one tail's send queue.
 const REPLIES: WriterLimits = WriterLimits {
     frames: 256,
     bytes: 4 << 20,
 };
 
-/// The segment a tail is of, and its range.
+/// What a router asks to read.
 #[derive(Clone, Copy)]
-pub struct Of {
+pub struct TailRequest {
     pub segment: SegmentId,
+    /// The segment's range, to look up the log start if the segment was trimmed.
     pub range: RangeId,
+    /// The first offset to send; `None` for the segment's start, which may not be known yet.
+    pub from: Option<Offset>,
+    /// Where to stop (exclusive); `None` to follow the segment to its end.
+    pub until: Option<Offset>,
 }
 
+/// Serves one tail until it reaches `until` or the segment's end, fails, or the router leaves.
 pub async fn serve(
-    of: Of,
-    from: Option<Offset>,
-    until: Option<Offset>,
+    tail: TailRequest,
     send: SendStream,
     mut reader: FrameReader,
-    shared: Shared,
+    shared: StreamContext,
 ) {
     let sender = spawn_writer_with::<FromSegd>(send, REPLIES);
     shared.counters.tails.inc();
     let outcome = tokio::select! {
-        outcome = follow(of, from, until, &sender, &shared) => outcome,
-        // The router stopped the stream, or its connection is gone: no more is wanted.
+        outcome = follow(tail, &sender, &shared) => outcome,
+        // The router stopped the stream, or its connection was lost.
         _ = sender.closed() => Ok(()),
         _ = until_reset(&mut reader) => Ok(()),
     };
     if let Err(mut error) = outcome {
         if let ErrorCode::Trimmed { start } = error.code {
             shared.counters.tails_trimmed.inc();
-            // A slow reader's segment may be long gone, and the log have moved on since.
-            let now = shared.store.log_start(of.range).unwrap_or(start).max(start);
+            // Retention may have raised the log start again while a slow reader was waiting.
+            let now = shared
+                .store
+                .log_start(tail.range)
+                .unwrap_or(start)
+                .max(start);
             error.code = ErrorCode::Trimmed { start: now };
         } else {
             shared.counters.tail_errors.inc();
         }
-        // If this cannot be said either, the stream ends without a last word and the router looks
-        // again.
-        let _ = sender
-            .send(Frame::new(FromSegd::Error { error }).segment(of.segment))
-            .await;
+        // If this send fails too, the router sees the stream end and retries.
+        let frame = Frame::new(FromSegd::Error { error }).segment(tail.segment);
+        let _ = sender.send(frame).await;
     }
     shared.counters.tails.dec();
     let _ = sender.finish().await;
 }
 
-/// A router has nothing to say after the first frame; it may finish its side. Returns only when the
-/// stream broke.
+/// Returns only if the stream breaks. A router may finish its side after the first frame.
 async fn until_reset(reader: &mut FrameReader) {
     if let Ok(None | Some(_)) = reader.read::<ToSegd>().await {
         std::future::pending::<()>().await;
@@ -75,44 +81,37 @@ async fn until_reset(reader: &mut FrameReader) {
 }
 
 async fn follow(
-    of: Of,
-    from: Option<Offset>,
-    until: Option<Offset>,
-    sender: &seam_transport::stream::FrameSender<FromSegd>,
-    shared: &Shared,
+    tail: TailRequest,
+    sender: &FrameSender<FromSegd>,
+    shared: &StreamContext,
 ) -> Result<(), WireError> {
-    let segment = of.segment;
-    let log = shared
-        .store
-        .log(segment)
-        .ok_or_else(|| not_here(of, from, shared))?;
+    let (segment, from, until) = (tail.segment, tail.from, tail.until);
+    let log = shared.store.log(segment);
+    let log = log.ok_or_else(|| not_here(tail, shared))?;
     let mut published = log.subscribe();
-    serving(segment, from, &published.borrow_and_update())?;
+    check_serves(segment, from, &published.borrow_and_update())?;
     let start = published.borrow().start;
     let opened = Frame::new(FromSegd::TailOpened { start }).segment(segment);
     if sender.send(opened).await.is_err() {
         return Ok(());
     }
-    let begun = wait(&mut published, |p| {
-        p.start.is_some() || p.gone.is_some() || !p.serves
-    })
-    .await?;
-    serving(segment, from, &begun)?;
+    let is_begun = |p: &Published| p.start.is_some() || p.deleted.is_some() || !p.serves;
+    let begun = wait(&mut published, is_begun).await?;
+    check_serves(segment, from, &begun)?;
     let start = begun.start.unwrap_or_default();
     let mut next = from.unwrap_or(start);
-    // Opened ahead, by one that came over the boundary.
-    let mut fresh = begun.fresh.filter(|_| from.is_none());
-    // Past the decided end it goes on in the next segment, which metad may not have recorded yet:
-    // `End` says where.
+    // A tail without an offset was opened ahead of a roll, so its first records join that trace.
+    let mut fresh = begun.roll_trace.filter(|_| from.is_none());
+    // An offset past the end is no error: `End` then names the successor, even before metad knows
+    // it.
     if next < start {
-        let detail = format!("{segment} holds offsets from {start}; {next} is not among them");
+        let detail = format!("{segment} starts at {start}, after the requested offset {next}");
         return Err(WireError::refused(ErrorCode::OffsetOutOfRange, detail));
     }
     loop {
         let bounds = *published.borrow_and_update();
-        // What is deleted is not read on, though the open file would still give it: its bytes are
-        // to be free.
-        still_there(segment, Some(next), &bounds)?;
+        // Stop reading a deleted segment, so that its file is closed and its space freed.
+        check_not_deleted(segment, Some(next), &bounds)?;
         let end = until.unwrap_or(bounds.committed).min(bounds.committed);
         if next < end {
             let (through, payload) = read(&log, next, end, shared)
@@ -126,7 +125,7 @@ async fn follow(
                 return Ok(());
             }
             if log.first_delivery() {
-                shared.inbox.complete(Input::Delivered { segment });
+                shared.inbox.push(Input::Delivered { segment });
             }
             continue;
         }
@@ -143,9 +142,8 @@ async fn follow(
             let _ = sender.send(Frame::new(end).segment(segment)).await;
             return Ok(());
         }
-        let seen = bounds;
-        let now = wait(&mut published, |p| *p != seen).await?;
-        serving(segment, Some(next), &now)?;
+        let now = wait(&mut published, |p| *p != bounds).await?;
+        check_serves(segment, Some(next), &now)?;
     }
 }
 
@@ -158,13 +156,13 @@ async fn wait(
         .map_err(|_| WireError::retry(ErrorCode::Unavailable, "this node is stopping"))
 }
 
-/// Whether a reader that wants `next` may be served.
-fn serving(
+/// Checks that this node may serve a reader whose next offset is `next`.
+fn check_serves(
     segment: SegmentId,
     next: Option<Offset>,
     published: &Published,
 ) -> Result<(), WireError> {
-    still_there(segment, next, published)?;
+    check_not_deleted(segment, next, published)?;
     if !published.serves {
         let detail = format!(
             "this node may not serve {segment}; ask its primary, or a replica once it is sealed"
@@ -174,9 +172,8 @@ fn serving(
     Ok(())
 }
 
-/// Not deleted. At its end a reader is served all the same: to be told what follows is all it
-/// lacks.
-fn still_there(
+/// Fails if the segment is deleted, unless the reader is at its end and only needs the successor.
+fn check_not_deleted(
     segment: SegmentId,
     next: Option<Offset>,
     published: &Published,
@@ -184,7 +181,7 @@ fn still_there(
     let at_end = next
         .zip(published.decision)
         .is_some_and(|(next, decision)| next >= decision.end);
-    match published.gone {
+    match published.deleted {
         None => Ok(()),
         Some(_) if at_end => Ok(()),
         Some(Some(log_start)) => Err(WireError::trimmed(next.unwrap_or_default(), log_start)),
@@ -192,35 +189,34 @@ fn still_there(
     }
 }
 
-/// A segment this node does not hold: below the log's start, if the reader wants what lies there.
-fn not_here(of: Of, from: Option<Offset>, shared: &Shared) -> WireError {
-    match from.zip(shared.store.log_start(of.range)) {
+/// Returns the error for a segment without a replica here: `Trimmed` if the reader is below the log
+/// start.
+fn not_here(tail: TailRequest, shared: &StreamContext) -> WireError {
+    match tail.from.zip(shared.store.log_start(tail.range)) {
         Some((from, log_start)) if from < log_start => WireError::trimmed(from, log_start),
-        Some(_) | None => unknown(of.segment),
+        Some(_) | None => unknown(tail.segment),
     }
 }
 
 fn unknown(segment: SegmentId) -> WireError {
-    WireError::retry(
-        ErrorCode::UnknownSegment,
-        format!("{segment} is not here, or was reclaimed; look the range up again"),
-    )
+    let detail = format!("this node has no replica of {segment}; look the range up again");
+    WireError::retry(ErrorCode::UnknownSegment, detail)
 }
 
 fn cannot_read(segment: SegmentId, error: &ReadError) -> WireError {
-    tracing::error!(%segment, %error, "a committed record cannot be read here; another replica must serve it");
+    tracing::error!(%segment, %error, "cannot read a committed record from this replica");
     WireError::retry(ErrorCode::Unavailable, error.to_string())
 }
 
-/// Memory answers at once; a cold segment is read on a thread that may block.
+/// Reads one chunk, from the cache or on a blocking thread. Returns its end offset and its bytes.
 async fn read(
     log: &Arc<SegmentLog>,
     from: Offset,
     end: Offset,
-    shared: &Shared,
+    shared: &StreamContext,
 ) -> Result<(Offset, Bytes), ReadError> {
     let max_bytes = shared.limits.tail_chunk_bytes as usize;
-    let (_, next, payload) = if log.is_hot(from) {
+    let (_, next, payload) = if log.is_cached(from) {
         log.read(from, Some(end), max_bytes)?
     } else {
         let log = Arc::clone(log);
@@ -234,44 +230,35 @@ async fn read(
     Ok((next, payload))
 }
 
-/// What this node may say of the end: nothing while the head moves on from here, and what follows
-/// may be acked elsewhere.
-async fn settled(segment: SegmentId, log: &SegmentLog) -> Result<Published, WireError> {
+/// Returns the segment's bounds. During a switch it waits for the decision, because the successor
+/// may already have acknowledged later records.
+async fn settled(segment: SegmentId, shared: &StreamContext) -> Result<Published, WireError> {
+    let log = shared.store.log(segment).ok_or_else(|| unknown(segment))?;
     let mut published = log.subscribe();
-    let known = |p: &Published| !p.moving || p.decision.is_some() || !p.serves || p.gone.is_some();
-    let settled = tokio::time::timeout(MOVE_PATIENCE, wait(&mut published, known))
-        .await
-        .map_err(|_| {
-            WireError::retry(
-                ErrorCode::Unavailable,
-                format!("the head is moving on from {segment}; ask again shortly"),
-            )
-        })??;
-    serving(segment, None, &settled)?;
+    let known =
+        |p: &Published| !p.switching || p.decision.is_some() || !p.serves || p.deleted.is_some();
+    let waited = tokio::time::timeout(SWITCH_TIMEOUT, wait(&mut published, known)).await;
+    let settled = waited.map_err(|_| {
+        let detail = format!("{segment} is switching to its successor; try again shortly");
+        WireError::retry(ErrorCode::Unavailable, detail)
+    })??;
+    check_serves(segment, None, &settled)?;
     Ok(settled)
 }
 
-/// Answers a query: what is committed of this segment, as this node knows it?
-pub async fn committed(segment: SegmentId, send: SendStream, shared: Shared) {
-    let answer = match shared.store.log(segment) {
-        Some(log) => match settled(segment, &log).await {
-            Ok(published) => FromSegd::Committed {
-                start: published.start,
-                committed: published.committed.max(published.start.unwrap_or_default()),
-                end: published.decision.map(|decision| decision.end),
-            },
-            Err(error) => FromSegd::Error { error },
+/// Answers a router's query with the segment's start, committed end and decided end.
+pub async fn committed(segment: SegmentId, send: SendStream, shared: StreamContext) {
+    let answer = match settled(segment, &shared).await {
+        Ok(published) => FromSegd::Committed {
+            start: published.start,
+            committed: published.committed.max(published.start.unwrap_or_default()),
+            end: published.decision.map(|decision| decision.end),
         },
-        None => FromSegd::Error {
-            error: unknown(segment),
-        },
+        Err(error) => FromSegd::Error { error },
     };
     let mut writer = FrameWriter::new(send);
-    if writer
-        .write(&Frame::new(answer).segment(segment))
-        .await
-        .is_ok()
-    {
-        let _ = writer.finish(); // The router is gone: nobody waits for the answer.
+    let frame = Frame::new(answer).segment(segment);
+    if writer.write(&frame).await.is_ok() {
+        let _ = writer.finish(); // This fails only if the router has left.
     }
 }

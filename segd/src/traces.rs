@@ -1,8 +1,8 @@
-//! Spans of this node: of the rolls it announces, of the steps the node tells, of sampled appends
-//! and their copies.
+//! Creates this node's tracing spans from the core's inputs and effects: for rolls, their steps,
+//! and sampled appends.
 //!
-//! The context of a roll is drawn here, at the soft mark, and goes to metad with the report; the
-//! span ends when the segment's end is recorded.
+//! A roll's trace starts here, at the soft mark, and travels to metad in the report. Its root span
+//! ends when metad has sealed the segment.
 
 use seam_transport::clock::Clock;
 use seam_transport::telemetry::{self, OpenSpan};
@@ -13,20 +13,23 @@ use seam_wire::{Offset, SegmentId, Tick, TraceContext};
 use segd_core::io::{Effect, Input, Step, StreamId};
 use std::collections::BTreeMap;
 
-/// Spans of each kind that may be open at once; the oldest is ended beyond it.
+/// The most open spans of each kind. Beyond it, the span with the lowest key ends.
 const MAX_OPEN: usize = 4096;
 
-pub struct Traces {
+/// The spans that have started and not yet ended.
+pub struct NodeTraces {
     clock: Clock,
+    /// The root spans of the rolls that this node announced, by old segment.
     rolls: BTreeMap<SegmentId, OpenSpan>,
+    /// Sampled appends that await their reply, by stream and sequence number on the stream.
     appends: BTreeMap<(StreamId, u64), OpenSpan>,
-    /// By segment and the offset after the copied records.
+    /// Sampled records that this node is storing as a follower, by segment and end offset.
     copies: BTreeMap<(SegmentId, Offset), OpenSpan>,
 }
 
-impl Traces {
+impl NodeTraces {
     pub fn new(clock: Clock) -> Self {
-        Traces {
+        NodeTraces {
             clock,
             rolls: BTreeMap::new(),
             appends: BTreeMap::new(),
@@ -34,7 +37,8 @@ impl Traces {
         }
     }
 
-    /// What comes to the node: a sampled append or copy goes on under a span of this node.
+    /// Starts or ends spans for an input. A sampled input's context is replaced with that of its
+    /// new span.
     pub fn on_input(&mut self, input: &mut Input) {
         match input {
             Input::Append {
@@ -43,7 +47,7 @@ impl Traces {
                 trace: Some(trace),
                 ..
             } => {
-                hang(&mut self.appends, (*stream, *seq), "segd.append", trace);
+                start_child(&mut self.appends, (*stream, *seq), "segd.append", trace);
             }
             Input::Peer {
                 segment,
@@ -53,22 +57,11 @@ impl Traces {
                 trace: Some(trace),
                 ..
             } => {
-                hang(&mut self.copies, (*segment, *next), "segd.copy", trace);
+                start_child(&mut self.copies, (*segment, *next), "segd.copy", trace);
             }
             Input::Meta(update) => update.items.iter().for_each(|item| self.on_item(item)),
             Input::StreamClosed { stream } => self.appends.retain(|(of, _), _| of != stream),
-            Input::Append { .. }
-            | Input::Peer { .. }
-            | Input::PeerUp(_)
-            | Input::StreamOpen { .. }
-            | Input::Persisted { .. }
-            | Input::Delivered { .. }
-            | Input::JournalFailed
-            | Input::ReadDone { .. }
-            | Input::ReportAnswered { .. }
-            | Input::Registered { .. }
-            | Input::DiskMarked { .. }
-            | Input::Tick => {}
+            _ => {}
         }
     }
 
@@ -76,16 +69,13 @@ impl Traces {
         let MetaItem::Segment(SegmentView { spec, state, .. }) = item else {
             return;
         };
-        let over = matches!(
-            state,
-            SegmentState::Sealed { .. } | SegmentState::Reclaiming | SegmentState::Reclaimed
-        );
-        if over && let Some(span) = self.rolls.remove(&spec.id) {
+        let ended = matches!(state, SegmentState::Sealed { .. }) || state.is_abandoned();
+        if ended && let Some(span) = self.rolls.remove(&spec.id) {
             span.end();
         }
     }
 
-    /// What the node wants done.
+    /// Ends or records spans for an effect, and puts the roll's context into a soft-mark report.
     pub fn on_effect(&mut self, effect: &mut Effect) {
         match effect {
             Effect::Report {
@@ -98,48 +88,27 @@ impl Traces {
                 }
                 *carried = *trace;
             }
-            Effect::Reply { stream, reply, .. } => match reply {
-                FromSegd::AppendAck { seq, .. } | FromSegd::AppendError { seq, .. } => {
+            Effect::Reply { stream, reply, .. } => {
+                if let FromSegd::AppendAck { seq, .. } | FromSegd::AppendError { seq, .. } = reply {
                     end(&mut self.appends, &(*stream, *seq));
                 }
-                FromSegd::AppendOpened
-                | FromSegd::Moved { .. }
-                | FromSegd::TailOpened { .. }
-                | FromSegd::Records { .. }
-                | FromSegd::End { .. }
-                | FromSegd::Committed { .. }
-                | FromSegd::Error { .. } => {}
-            },
+            }
             Effect::CloseStream { stream } => self.appends.retain(|(of, _), _| of != stream),
             Effect::Send {
                 segment,
                 msg: Peer::Stored { durable_end, .. },
                 ..
             } if !self.copies.is_empty() => {
-                let stored: Vec<_> = self
-                    .copies
-                    .range((*segment, Offset(0))..=(*segment, *durable_end))
-                    .map(|(key, _)| *key)
-                    .collect();
+                let keys = (*segment, Offset(0))..=(*segment, *durable_end);
+                let stored: Vec<_> = self.copies.range(keys).map(|(key, _)| *key).collect();
                 stored.iter().for_each(|key| end(&mut self.copies, key));
             }
             Effect::Step(step) => self.record(step),
-            Effect::Report { .. }
-            | Effect::Send { .. }
-            | Effect::Fresh { .. }
-            | Effect::Persist { .. }
-            | Effect::Read { .. }
-            | Effect::Publish { .. }
-            | Effect::Forget { .. }
-            | Effect::MarkDisk { .. }
-            | Effect::LogStart { .. }
-            | Effect::Moving { .. }
-            | Effect::Count(_)
-            | Effect::Note { .. } => {}
+            _ => {}
         }
     }
 
-    /// The context of the roll out of `segment`: the same for every repetition.
+    /// Returns the context of the roll out of `segment`, starting its root span on the first call.
     fn announced(&mut self, segment: SegmentId) -> Option<TraceContext> {
         if let Some(span) = self.rolls.get(&segment) {
             return Some(span.context());
@@ -163,8 +132,8 @@ impl Traces {
     }
 }
 
-/// Goes on under a span of this node; what is not sampled is handed on as it is.
-fn hang<K: Ord>(
+/// If `trace` is sampled, starts a child span under `key` and makes `trace` refer to the child.
+fn start_child<K: Ord>(
     open: &mut BTreeMap<K, OpenSpan>,
     key: K,
     name: &'static str,

@@ -1,4 +1,4 @@
-//! What segd does not start with.
+//! Settings with which segd refuses to start.
 
 #![allow(clippy::unwrap_used)]
 
@@ -6,7 +6,7 @@ use seam_transport::Role;
 use seam_transport::pki::DevCa;
 use segd::{Config, Server};
 
-/// It used to start, and went on for ever as if metad did not answer.
+/// Regression: the node started, and then retried forever as if metad were down.
 #[tokio::test]
 async fn a_certificate_of_another_name_is_refused_at_the_start() {
     let dir = tempfile::tempdir().unwrap();
@@ -14,7 +14,8 @@ async fn a_certificate_of_another_name_is_refused_at_the_start() {
     ca.issue("segd-9", Role::Segd).unwrap();
     let tls = ca.paths("segd-9");
     let settings = format!(
-        "id = 1\nname = \"segd-1\"\nlisten = \"127.0.0.1:0\"\nmetrics_listen = \"127.0.0.1:0\"\ndomain = \"rack\"\n\
+        "id = 1\nname = \"segd-1\"\ndomain = \"rack\"\n\
+         listen = \"127.0.0.1:0\"\nmetrics_listen = \"127.0.0.1:0\"\n\
          data_dir = {:?}\ntls = {{ ca = {:?}, cert = {:?}, key = {:?} }}\n\
          [[metad]]\nname = \"metad-1\"\naddr = \"127.0.0.1:1\"\n",
         dir.path().join("data"),
@@ -23,10 +24,6 @@ async fn a_certificate_of_another_name_is_refused_at_the_start() {
         tls.key
     );
     let config: Config = toml::from_str(&settings).unwrap();
-    let why = Server::start(config)
-        .await
-        .err()
-        .expect("it is refused")
-        .to_string();
+    let why = Server::start(config).await.err().unwrap().to_string();
     assert!(why.contains("segd-1") && why.contains("segd-9"), "{why}");
 }

@@ -1,4 +1,4 @@
-//! The store over real files: what is persisted is there after a restart, wherever it had got to.
+//! Tests the store on real files: persisted writes survive restarts, and damage is detected.
 
 #![allow(clippy::unwrap_used)]
 
@@ -11,9 +11,9 @@ use seam_wire::table::TableSnapshot;
 use seam_wire::topic::{AckMode, TopicConfig};
 use seam_wire::{Epoch, NodeId, Offset, ProducerId, RangeId, SegmentId, TopicId};
 use segd::completions::Completions;
-use segd::config::Limits;
-use segd::driver::{Event, Inbox};
-use segd::store::{Holdings, Store};
+use segd::config::SegdLimits;
+use segd::node_loop::{Inbox, NodeEvent};
+use segd::store::{Store, StoredReplicas};
 use segd_core::io::{Durability, Input, Token, Write};
 use segd_core::node::RestoredReplica;
 use std::collections::BTreeSet;
@@ -21,50 +21,50 @@ use std::path::Path;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 
-const S: SegmentId = SegmentId(7);
+const SEGMENT: SegmentId = SegmentId(7);
 
+/// An open store with the queue on which its completions arrive.
 struct Rig {
     store: Arc<Store>,
     completions: Arc<Completions>,
-    events: mpsc::UnboundedReceiver<Event>,
+    events: mpsc::UnboundedReceiver<NodeEvent>,
+    /// The last token used.
     token: u64,
 }
 
-fn limits() -> Limits {
-    Limits {
+fn limits() -> SegdLimits {
+    SegdLimits {
         journal_file_bytes: 64 << 20,
         sync_bytes: 1,
         sync_age_ms: 1,
         sync_pause_ms: 1,
-        ..Limits::default()
+        ..SegdLimits::default()
     }
 }
 
 fn open(dir: &Path) -> (Rig, Vec<RestoredReplica>) {
-    let (rig, holdings) = open_all(dir);
-    assert!(holdings.lost.is_empty());
-    (rig, holdings.replicas)
+    let (rig, stored) = open_all(dir);
+    assert!(stored.lost.is_empty());
+    (rig, stored.replicas)
 }
 
-fn open_all(dir: &Path) -> (Rig, Holdings) {
+fn open_all(dir: &Path) -> (Rig, StoredReplicas) {
     let (network, _) = mpsc::channel(1);
     let (internal, events) = mpsc::unbounded_channel();
     let completions = Arc::new(Completions::new(Inbox { network, internal }));
-    let (store, holdings) = Store::open(dir, &limits()).unwrap();
-    (
-        Rig {
-            store,
-            completions,
-            events,
-            token: 0,
-        },
-        holdings,
-    )
+    let (store, stored) = Store::open(dir, &limits()).unwrap();
+    let rig = Rig {
+        store,
+        completions,
+        events,
+        token: 0,
+    };
+    (rig, stored)
 }
 
 fn spec() -> SegmentSpec {
     SegmentSpec {
-        id: S,
+        id: SEGMENT,
         topic: TopicId(1),
         range: RangeId(1),
         prior: None,
@@ -93,14 +93,26 @@ fn records(base: u64, sequence: i32, value: &[u8]) -> Write {
 }
 
 impl Rig {
+    /// Stops the store cleanly and unlocks its directory.
+    fn stop(self) {
+        self.store.shutdown(&BTreeSet::new());
+    }
+
+    /// Persists `writes` and waits until they are durable.
     fn persist(&mut self, writes: &[Write]) {
         self.token += 1;
         let token = Token(self.token);
         self.store
-            .persist(token, S, writes, Durability::Synced, &self.completions)
+            .persist(
+                token,
+                SEGMENT,
+                writes,
+                Durability::Synced,
+                &self.completions,
+            )
             .unwrap();
         loop {
-            if let Some(Event::Input(Input::Persisted { token: done })) =
+            if let Some(NodeEvent::Input(Input::Persisted { token: done })) =
                 self.events.blocking_recv()
                 && done == token
             {
@@ -109,6 +121,7 @@ impl Rig {
         }
     }
 
+    /// Writes the header, the start at offset 10, two records and a promise.
     fn fill(&mut self) {
         let start = Write::Start {
             start: Offset(10),
@@ -126,8 +139,7 @@ fn a_restart_finds_what_was_durable() {
     let (mut rig, restored) = open(dir.path());
     assert!(restored.is_empty());
     rig.fill();
-    rig.store.shutdown(&BTreeSet::new());
-    drop(rig);
+    rig.stop();
     let (rig, restored) = open(dir.path());
     let replica = restored.first().unwrap();
     assert_eq!(replica.spec, spec());
@@ -136,21 +148,22 @@ fn a_restart_finds_what_was_durable() {
         (Some(Offset(10)), Offset(12))
     );
     assert_eq!((replica.state.promised, replica.table.len()), (Epoch(3), 1));
-    let (base, next, payload) = rig.store.read(S, Offset(11), 1 << 20).unwrap();
+    let (base, next, payload) = rig.store.read(SEGMENT, Offset(11), 1 << 20).unwrap();
     assert_eq!(
         (base, next, payload),
         (Offset(11), Offset(12), batch(11, 1, b"b"))
     );
-    let (base, next, payload) = rig.store.read(S, Offset(10), 1 << 20).unwrap();
+    let (base, next, payload) = rig.store.read(SEGMENT, Offset(10), 1 << 20).unwrap();
     assert_eq!(
         (base, next, payload.len()),
         (Offset(10), Offset(12), 2 * batch(10, 0, b"a").len())
     );
+    assert_eq!(replica.bytes, payload.len() as u64, "the size is restored");
     assert!(
-        rig.store.read(S, Offset(12), 1).is_err(),
+        rig.store.read(SEGMENT, Offset(12), 1).is_err(),
         "nothing above the end"
     );
-    rig.store.shutdown(&BTreeSet::new());
+    rig.stop();
 }
 
 #[test]
@@ -159,32 +172,26 @@ fn a_restart_without_shutdown_goes_on_from_the_journal() {
     let copy = tempfile::tempdir().unwrap();
     let (mut rig, _) = open(dir.path());
     rig.fill();
-    // The process dies here: what is on disk now is all there is.
+    // Simulate a crash by copying the directory as it is now.
     copy_dir(dir.path(), copy.path());
-    rig.store.shutdown(&BTreeSet::new());
-    // Nor may the segment file be relied on: whatever was not synced of it may be gone.
+    rig.stop();
+    // The segment file may also lose its unsynced end.
     let file = copy.path().join("segments/7.log");
-    if file.exists() {
-        let len = std::fs::metadata(&file).unwrap().len();
-        std::fs::File::options()
-            .write(true)
-            .open(&file)
-            .unwrap()
-            .set_len(len.saturating_sub(5))
-            .unwrap();
+    if let Ok(bytes) = std::fs::read(&file) {
+        std::fs::write(&file, &bytes[..bytes.len().saturating_sub(5)]).unwrap();
     }
     let (mut rig, restored) = open(copy.path());
     assert_eq!(restored[0].state.durable_end, Offset(12));
     rig.persist(&[records(12, 2, b"c")]);
-    // What the file has and what only memory has yet may come in two reads.
+    // Records in the file and records only in memory may need separate reads.
     let (mut at, mut bytes) = (Offset(10), 0);
     while at < Offset(13) {
-        let (base, next, payload) = rig.store.read(S, at, 1 << 20).unwrap();
+        let (base, next, payload) = rig.store.read(SEGMENT, at, 1 << 20).unwrap();
         assert!(base == at && next > at, "{base} to {next}");
         (at, bytes) = (next, bytes + payload.len());
     }
     assert_eq!(bytes, 3 * batch(10, 0, b"a").len());
-    rig.store.shutdown(&BTreeSet::new());
+    rig.stop();
 }
 
 #[test]
@@ -203,33 +210,30 @@ fn seal_and_decision_come_back_and_a_reclaimed_segment_does_not() {
     };
     rig.persist(&[Write::Seal(seal)]);
     rig.persist(&[Write::Decided(decision)]);
-    rig.store.shutdown(&BTreeSet::new());
-    drop(rig);
+    rig.stop();
     let (rig, restored) = open(dir.path());
     assert_eq!(
         (restored[0].state.seal, restored[0].state.decision),
         (Some(seal), Some(decision))
     );
-    rig.store.forget(S, None);
-    assert!(rig.store.read(S, Offset(10), 1).is_err());
-    rig.store.shutdown(&BTreeSet::new());
-    drop(rig);
+    rig.store.forget(SEGMENT, None);
+    assert!(rig.store.read(SEGMENT, Offset(10), 1).is_err());
+    rig.stop();
     let (rig, restored) = open(dir.path());
     assert!(restored.is_empty());
     assert!(!dir.path().join("segments/7.log").exists());
-    rig.store.shutdown(&BTreeSet::new());
+    rig.stop();
 }
 
-/// A flipped bit passed for a torn tail: all that followed was cut off, and the replica gave its
-/// short end to recoveries as the truth.
+/// Regression: a flipped bit passed for a torn tail. The rest of the file was dropped, and the
+/// replica reported too short an end to recoveries.
 #[test]
-fn a_damaged_segment_file_is_no_witness_and_stays_as_it_is() {
+fn a_damaged_segment_file_is_kept_and_its_end_is_not_trusted() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("segments/7.log");
     let (mut rig, _) = open(dir.path());
     rig.fill();
-    rig.store.shutdown(&BTreeSet::new());
-    drop(rig);
+    rig.stop();
     let sound = std::fs::read(&file).unwrap();
     let flipped = |at: usize| {
         let mut bytes = sound.clone();
@@ -237,57 +241,49 @@ fn a_damaged_segment_file_is_no_witness_and_stays_as_it_is() {
         std::fs::write(&file, bytes).unwrap();
     };
 
-    // The journal still has it: it is written again.
+    // While the journal has the damaged entry, the file is repaired.
     flipped(sound.len() - 100);
     let (rig, restored) = open(dir.path());
     assert!(restored[0].state.tail_known && restored[0].state.durable_end == Offset(12));
-    rig.store.shutdown(&BTreeSet::new());
-    drop(rig);
+    rig.stop();
     assert_eq!(std::fs::read(&file).unwrap(), sound);
 
-    // The journal has long let go of it.
+    // Without the journal's copy, the damage stays.
     std::fs::remove_dir_all(dir.path().join("journal")).unwrap();
     flipped(sound.len() - 100);
     for _ in 0..2 {
         let (rig, restored) = open(dir.path());
         assert!(!restored[0].state.tail_known);
-        rig.store.shutdown(&BTreeSet::from([S]));
-        drop(rig);
+        rig.store.shutdown(&BTreeSet::from([SEGMENT]));
         assert_eq!(std::fs::read(&file).unwrap().len(), sound.len());
     }
     flipped(10);
-    let (rig, holdings) = open_all(dir.path());
+    let (rig, stored) = open_all(dir.path());
     assert!(
-        holdings.replicas.is_empty() && holdings.lost == BTreeSet::from([S]),
-        "nobody knows what it was"
+        stored.replicas.is_empty() && stored.lost == BTreeSet::from([SEGMENT]),
+        "a replica without a readable header is lost"
     );
-    rig.store.shutdown(&BTreeSet::new());
+    rig.stop();
 }
 
-/// It was skipped: had it been a segment's last, the replica gave its short end to recoveries as
-/// the truth.
+/// Regression: such an entry was skipped, so a replica could report too short an end to recoveries.
 #[test]
 fn a_journal_entry_that_cannot_be_read_keeps_the_store_closed() {
     for garbled in [true, false] {
         let dir = tempfile::tempdir().unwrap();
         let (mut rig, _) = open(dir.path());
         rig.fill();
-        rig.store.shutdown(&BTreeSet::new());
-        drop(rig);
-        // The journal keeps what it is given. This is no envelope, or one without its place.
-        let mut entry = segd::entry::encode(S, &records(12, 2, b"c")).remove(0);
+        rig.stop();
+        // Append an envelope that is garbled, or that lacks its file position.
+        let mut entry = segd::entry::encode(SEGMENT, &records(12, 2, b"c")).remove(0);
         if garbled {
             entry.body = Bytes::from_static(b"something else");
         }
         let config = JournalConfig::new(dir.path().join("journal"));
         let (journal, _) = Journal::open(config, |_, _| {}).unwrap();
-        journal
-            .append(
-                vec![entry.header, entry.body],
-                seam_journal::Durability::Synced,
-                Box::new(|_| {}),
-            )
-            .unwrap();
+        let entry = vec![entry.header, entry.body];
+        let synced = seam_journal::Durability::Synced;
+        journal.append(entry, synced, Box::new(drop)).unwrap();
         journal.shutdown().unwrap();
         drop(journal);
         for _ in 0..2 {
@@ -303,8 +299,7 @@ fn a_journal_entry_that_cannot_be_read_keeps_the_store_closed() {
     }
 }
 
-/// Without a sync before the ack, what an unclean stop leaves is not known to be all that was
-/// acked.
+/// With `ack = replicated`, a crash may lose acknowledged records.
 #[test]
 fn the_tail_of_a_replicated_topic_is_known_after_a_clean_stop_only() {
     let (dir, crashed) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
@@ -324,74 +319,51 @@ fn the_tail_of_a_replicated_topic_is_known_after_a_clean_stop_only() {
         },
         records(10, 0, b"a"),
     ]);
-    // The process dies here.
+    // Simulate a crash by copying the directory.
     copy_dir(dir.path(), crashed.path());
-    rig.store.shutdown(&BTreeSet::new());
-    drop(rig);
+    rig.stop();
 
     let (rig, restored) = open(dir.path());
-    assert!(restored[0].state.tail_known, "it was stopped in order");
+    assert!(restored[0].state.tail_known, "after a clean stop");
     rig.store.begin().unwrap();
     let again = tempfile::tempdir().unwrap();
     copy_dir(dir.path(), again.path());
-    rig.store.shutdown(&BTreeSet::new());
+    rig.stop();
     let (rig, restored) = open(again.path());
-    assert!(!restored[0].state.tail_known, "and this time it was not");
-    rig.store.shutdown(&BTreeSet::from([S]));
+    assert!(!restored[0].state.tail_known, "after a later crash");
+    rig.store.shutdown(&BTreeSet::from([SEGMENT]));
 
     for _ in 0..2 {
         let (rig, restored) = open(crashed.path());
         assert!(
             !restored[0].state.tail_known,
-            "a clean stop later does not bring back what was lost before"
+            "a later clean stop does not undo the crash"
         );
         rig.store.begin().unwrap();
-        rig.store.shutdown(&BTreeSet::from([S]));
+        rig.store.shutdown(&BTreeSet::from([SEGMENT]));
     }
 }
 
-/// A tail of a segment is told where the log starts when retention takes the segment away, and so
-/// is one that comes later.
+/// Both open tails and later ones learn the new log start.
 #[test]
-fn the_tails_of_a_trimmed_segment_are_told_where_the_log_starts() {
+fn the_tails_of_a_trimmed_segment_learn_the_log_start() {
     let dir = tempfile::tempdir().unwrap();
     let (mut rig, _) = open(dir.path());
     rig.fill();
-    let published = rig.store.log(S).unwrap().subscribe();
-    rig.store.log_starts(RangeId(1), Offset(12));
-    rig.store.forget(S, Some(Offset(12)));
-    assert_eq!(published.borrow().gone, Some(Some(Offset(12))));
-    assert!(rig.store.log(S).is_none());
-    rig.store.log_starts(RangeId(1), Offset(5));
+    let published = rig.store.log(SEGMENT).unwrap().subscribe();
+    rig.store.raise_log_start(RangeId(1), Offset(12));
+    rig.store.forget(SEGMENT, Some(Offset(12)));
+    assert_eq!(published.borrow().deleted, Some(Some(Offset(12))));
+    assert!(rig.store.log(SEGMENT).is_none());
+    rig.store.raise_log_start(RangeId(1), Offset(5));
     assert_eq!(
         rig.store.log_start(RangeId(1)),
         Some(Offset(12)),
-        "it only rises"
+        "the log start never falls"
     );
     assert_eq!(rig.store.log_start(RangeId(2)), None);
-    rig.store.shutdown(&BTreeSet::new());
-    drop(rig);
+    rig.stop();
     assert!(!dir.path().join("segments/7.log").exists());
-}
-
-/// What a recovery's report says of a segment's size is what its batches take, found again after a
-/// restart.
-#[test]
-fn the_bytes_of_a_segment_come_back() {
-    let dir = tempfile::tempdir().unwrap();
-    let (mut rig, _) = open(dir.path());
-    rig.fill();
-    rig.store.shutdown(&BTreeSet::new());
-    drop(rig);
-    let (rig, restored) = open(dir.path());
-    let (_, _, all) = rig.store.read(S, Offset(10), 1 << 20).unwrap();
-    assert!(
-        !all.is_empty() && restored[0].bytes == all.len() as u64,
-        "{} and {}",
-        restored[0].bytes,
-        all.len()
-    );
-    rig.store.shutdown(&BTreeSet::new());
 }
 
 fn copy_dir(from: &Path, to: &Path) {

@@ -1,5 +1,5 @@
-//! Lets the dynamic linker find `getrandom` in our programs before the C library's (see
-//! `src/machine.rs`).
+//! Exports our `getrandom`, so that the dynamic linker prefers it to the C library's (see
+//! `src/libc_hooks.rs`).
 
 fn main() {
     println!("cargo::rustc-link-arg=-Wl,--export-dynamic-symbol=getrandom");

@@ -1,8 +1,8 @@
-//! One segment's bytes: the newest batches in memory, all of them in its file, and what of them
-//! tails may see.
+//! One replica's data: its file, a cache of its newest batches, and the bounds within which tails
+//! may read.
 
-use super::items::Items;
-use crate::entry::{self, Item, Piece};
+use super::file_reader::FileReader;
+use crate::entry::{self, Content, RawEnvelope};
 use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
 use seam_journal::{Disk, DiskFile};
@@ -16,30 +16,39 @@ use std::time::Instant;
 use thiserror::Error;
 use tokio::sync::watch;
 
-/// The index holds one entry for so many bytes of file.
+/// The least distance in the file between two entries of the sparse index.
 const INDEX_BYTES: u64 = 32 << 10;
 
-/// What tails may see of a segment. Bounds only rise.
+/// What the core has published about a segment for its readers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Published {
+    /// The segment's first offset; `None` while it is a candidate.
     pub start: Option<Offset>,
+    /// Readers may see the offsets below this one.
     pub committed: Offset,
+    /// The final end and the successor, once they are decided.
     pub decision: Option<Decision>,
-    /// The trace of the roll it was begun in: a tail's first records carry it.
-    pub fresh: Option<TraceContext>,
-    /// The head moves on from here, to where more may be committed already.
-    pub moving: bool,
-    /// This node may serve it.
+    /// The trace of the roll that began this segment. The first records of a tail that opened
+    /// without an offset carry it.
+    pub roll_trace: Option<TraceContext>,
+    /// The primary has begun the switch, so the successor may already have committed records.
+    pub switching: bool,
+    /// This node may serve reads: it is the primary, or holds the whole decided segment.
     pub serves: bool,
-    /// Gone for good; with where the log starts since, if retention did it.
-    pub gone: Option<Option<Offset>>,
+    /// `Some` once the replica is deleted. The inner value is the new log start if retention
+    /// deleted it.
+    pub deleted: Option<Option<Offset>>,
 }
 
+/// Consecutive whole batches: their first offset, their end (exclusive) and their bytes.
+pub type Batches = (Offset, Offset, Bytes);
+
+/// Why records could not be read from this node's store.
 #[derive(Debug, Error)]
 pub enum ReadError {
-    #[error("{0} is not here")]
+    #[error("this node has no replica of {0}")]
     Unknown(SegmentId),
-    #[error("{segment} holds no record at {from} here")]
+    #[error("this node's replica of {segment} has no record at {from}")]
     Missing { segment: SegmentId, from: Offset },
     #[error("{segment} at byte {position}: {why}")]
     Corrupt {
@@ -54,43 +63,51 @@ pub enum ReadError {
     },
 }
 
-/// The file of a segment.
+/// Returns the name of a segment's file.
 pub fn file_name(segment: SegmentId) -> String {
     format!("{}.log", segment.0)
 }
 
-/// The segment whose file this is.
+/// Parses a name made by [`file_name`]; `None` for any other name.
 pub fn segment_of(file_name: &str) -> Option<SegmentId> {
     file_name.strip_suffix(".log")?.parse().ok().map(SegmentId)
 }
 
+/// One replica's data, shared by the node loop, the file writer and the tails.
 pub struct SegmentLog {
-    id: SegmentId,
+    pub id: SegmentId,
+    /// The directory of the segment files.
     dir: Arc<dyn Disk>,
-    state: Mutex<State>,
+    state: Mutex<LogState>,
     published: watch::Sender<Published>,
+    /// Whether this process has sent any of the segment's records to a tail.
     delivered: AtomicBool,
 }
 
 #[derive(Default)]
-struct State {
-    /// (base, next, batch), contiguous, newest last; at least all that the file does not hold yet.
-    cache: VecDeque<(Offset, Offset, Bytes)>,
+struct LogState {
+    /// The newest batches, one in each element, oldest first. It includes all that the file lacks.
+    cache: VecDeque<Batches>,
+    /// The total size of the batches in `cache`.
     cache_bytes: usize,
+    /// The file, while it is open for writing.
     file: Option<Arc<dyn DiskFile>>,
-    /// The file's name survives a power cut.
-    is_named: bool,
+    /// The directory was synced after the file's creation, so the name survives a power cut.
+    is_name_durable: bool,
+    /// The byte position after the last envelope written to the file.
     file_bytes: u64,
-    /// Where the next envelope will lie: behind all that was given to the journal.
-    planned_bytes: u64,
-    /// The offset after the last record in the file.
+    /// The byte position after the last envelope given to the journal. The file will grow to here.
+    reserved_end: u64,
+    /// The offset after the last record in the file; `None` if it has no records.
     file_next: Option<Offset>,
-    /// (base offset, position), one for `INDEX_BYTES`.
+    /// A sparse index: the first offset and the byte position of some batches, ascending.
     index: Vec<(Offset, u64)>,
+    /// When this process first published the segment's decision.
     decided_at: Option<Instant>,
 }
 
 impl SegmentLog {
+    /// Creates an empty log. Its file is opened or created by the first write.
     pub fn new(id: SegmentId, dir: &Arc<dyn Disk>) -> Self {
         SegmentLog {
             id,
@@ -101,68 +118,68 @@ impl SegmentLog {
         }
     }
 
-    pub fn id(&self) -> SegmentId {
-        self.id
-    }
-
     pub fn subscribe(&self) -> watch::Receiver<Published> {
         self.published.subscribe()
     }
 
-    /// Records left for a tail. True the first time in this process.
+    /// Notes that records were sent to a tail. Returns true on the first call only.
     pub fn first_delivery(&self) -> bool {
         !self.delivered.load(Ordering::Relaxed) && !self.delivered.swap(true, Ordering::Relaxed)
     }
 
+    /// Changes what readers may see, and wakes them.
     pub fn publish(&self, change: impl FnOnce(&mut Published)) {
         self.published.send_modify(change);
         if self.published.borrow().decision.is_some() {
-            self.state
-                .lock()
-                .decided_at
-                .get_or_insert_with(Instant::now);
+            let mut state = self.state.lock();
+            state.decided_at.get_or_insert_with(Instant::now);
         }
     }
 
-    /// Keeps the batches of `pieces` in memory: for tails, and until the file has them.
-    pub fn remember(&self, pieces: &[Piece], cache_bytes: usize) {
+    /// Caches the batches among `envelopes`. Then shrinks the cache towards `cache_bytes`, dropping
+    /// only batches that the file has.
+    pub fn cache(&self, envelopes: &[RawEnvelope], cache_bytes: usize) {
         let mut state = self.state.lock();
-        for piece in pieces {
-            let Some((base, next)) = piece.records else {
+        for envelope in envelopes {
+            let Some((base, next)) = envelope.records else {
                 continue;
             };
-            state.cache_bytes += piece.body.len();
-            state.cache.push_back((base, next, piece.body.clone()));
+            state.cache_bytes += envelope.body.len();
+            state.cache.push_back((base, next, envelope.body.clone()));
         }
         state.evict(cache_bytes);
     }
 
-    /// The place in the file of the next envelope, of so many bytes. Asked in the order in which
-    /// the journal gets them.
-    pub fn place(&self, bytes: usize) -> u64 {
+    /// Reserves `bytes` for the next envelope in the file and returns its position. Call this in
+    /// the order of the journal's entries.
+    pub fn reserve(&self, bytes: usize) -> u64 {
         let mut state = self.state.lock();
-        let position = state.planned_bytes;
-        state.planned_bytes += bytes as u64;
+        let position = state.reserved_end;
+        state.reserved_end += bytes as u64;
         position
     }
 
-    /// Writes one envelope to its place. The scribe only, and in order.
-    pub fn write_behind(&self, piece: &Piece, position: u64, cache_bytes: usize) -> io::Result<()> {
+    /// Writes an envelope to its reserved position, without a sync, and shrinks the cache towards
+    /// `cache_bytes`. Only the file writer calls this, in order.
+    pub fn write_behind(
+        &self,
+        envelope: &RawEnvelope,
+        position: u64,
+        cache_bytes: usize,
+    ) -> io::Result<()> {
         let file = self.file()?;
-        file.write_all_at(
-            &mut [IoSlice::new(&piece.header), IoSlice::new(&piece.body)],
-            position,
-        )?;
+        let mut slices = [IoSlice::new(&envelope.header), IoSlice::new(&envelope.body)];
+        file.write_all_at(&mut slices, position)?;
         let mut state = self.state.lock();
-        if let Some((base, next)) = piece.records {
+        if let Some((base, next)) = envelope.records {
             state.note_batch(base, next, position);
         }
-        state.file_bytes = position + piece.len() as u64;
+        state.file_bytes = position + envelope.size() as u64;
         state.evict(cache_bytes);
         Ok(())
     }
 
-    /// The file, kept open from now on; made if there is none.
+    /// Opens or creates the file and keeps it open.
     fn file(&self) -> io::Result<Arc<dyn DiskFile>> {
         let mut state = self.state.lock();
         if let Some(file) = &state.file {
@@ -177,43 +194,37 @@ impl SegmentLog {
         Ok(file)
     }
 
-    /// What was written survives a power cut then: the file's name too, without which its bytes are
-    /// nobody's.
+    /// Makes the file's content and its name durable.
     pub fn sync(&self) -> io::Result<()> {
-        let (file, is_named) = {
+        let (file, is_name_durable) = {
             let state = self.state.lock();
-            (state.file.clone(), state.is_named)
+            (state.file.clone(), state.is_name_durable)
         };
         let Some(file) = file else { return Ok(()) };
         file.sync_data()?;
-        if !is_named {
-            // Syncing a file does that on some file systems and not on others.
+        if !is_name_durable {
+            // On some file systems, syncing a file does not sync its name.
             self.dir.sync_dir()?;
-            self.state.lock().is_named = true;
+            self.state.lock().is_name_durable = true;
         }
         Ok(())
     }
 
-    /// As found at a restart: so many sound bytes in the file, and the place of what comes next.
-    pub fn restored(&self, file_bytes: u64, planned_bytes: u64, batches: &[(Offset, Offset, u64)]) {
+    /// Sets the state found at a restart: the length of the file's valid prefix, the position for
+    /// the next envelope, and the first offset, end and byte position of each batch in the file.
+    pub fn restored(&self, file_bytes: u64, reserved_end: u64, batches: &[(Offset, Offset, u64)]) {
         let mut state = self.state.lock();
-        state.is_named = file_bytes > 0; // `restore` has seen to it.
+        state.is_name_durable = file_bytes > 0; // The restore has synced the directory.
         state.file_bytes = file_bytes;
-        state.planned_bytes = planned_bytes;
+        state.reserved_end = reserved_end;
         for (base, next, position) in batches {
             state.note_batch(*base, *next, *position);
         }
     }
 
-    /// The offset after the last record in the file, if it holds any.
-    pub fn file_next(&self) -> Option<Offset> {
-        self.state.lock().file_next
-    }
-
-    /// Lets go of the memory and the descriptor of a segment that was decided so long ago: its
-    /// tails have read it. True when nothing is left to let go of. Not while anything in the file
-    /// is unsynced.
-    pub fn cool(&self, after: std::time::Duration) -> bool {
+    /// Drops the cache and closes the file if the segment was decided at least `after` ago. Returns
+    /// true if it did both. The caller must have synced the file.
+    pub fn close_decided(&self, after: std::time::Duration) -> bool {
         let mut state = self.state.lock();
         if state.decided_at.is_none_or(|at| at.elapsed() < after) {
             return false;
@@ -225,27 +236,25 @@ impl SegmentLog {
         state.file.is_none()
     }
 
-    /// Batches from the one that holds `from` up to `until` (exclusive; whole batches), at most
-    /// `max_bytes`, at least one. The answer's base may lie below `from`.
+    /// Reads whole batches, starting with the one that contains `from` and ending at or below
+    /// `until`. Returns at least one batch, and otherwise at most `max_bytes`. Blocks on a cache
+    /// miss.
     pub fn read(
         &self,
         from: Offset,
         until: Option<Offset>,
         max_bytes: usize,
-    ) -> Result<(Offset, Offset, Bytes), ReadError> {
+    ) -> Result<Batches, ReadError> {
         if let Some(found) = self.state.lock().cached(from, until, max_bytes) {
             return Ok(found);
         }
         self.read_file(from, until, max_bytes)
     }
 
-    /// Whether `read(from)` would be answered from memory.
-    pub fn is_hot(&self, from: Offset) -> bool {
-        self.state
-            .lock()
-            .cache
-            .front()
-            .is_some_and(|(base, _, _)| *base <= from)
+    /// Returns whether the cache reaches back to `from`, so that a read needs no disk.
+    pub fn is_cached(&self, from: Offset) -> bool {
+        let state = self.state.lock();
+        state.cache.front().is_some_and(|(base, ..)| *base <= from)
     }
 
     fn read_file(
@@ -253,38 +262,25 @@ impl SegmentLog {
         from: Offset,
         until: Option<Offset>,
         max_bytes: usize,
-    ) -> Result<(Offset, Offset, Bytes), ReadError> {
-        let missing = || ReadError::Missing {
-            segment: self.id,
-            from,
-        };
+    ) -> Result<Batches, ReadError> {
+        let segment = self.id;
+        let missing = || ReadError::Missing { segment, from };
         let (file, position, end) = {
             let state = self.state.lock();
             if state.file_next.is_none_or(|next| from >= next) {
                 return Err(missing());
             }
             let at = state.index.partition_point(|(base, _)| *base <= from);
-            let position = at
-                .checked_sub(1)
-                .map(|at| state.index[at].1)
-                .ok_or_else(missing)?;
+            let (_, position) = *state.index[..at].last().ok_or_else(missing)?;
             (state.file.clone(), position, state.file_bytes)
         };
-        let file = match file {
-            Some(file) => file,
-            None => {
-                let opened = self.dir.open(&file_name(self.id));
-                opened.map_err(|source| ReadError::Io {
-                    segment: self.id,
-                    source,
-                })?
-            }
-        };
-        let mut items = Items::new(self.id, file, position, end);
+        let file = file.map_or_else(|| self.dir.open(&file_name(segment)), Ok);
+        let file = file.map_err(|source| ReadError::Io { segment, source })?;
+        let mut items = FileReader::new(self.id, file, position, end);
         let mut found: Option<(Offset, Offset)> = None;
         let mut payload = BytesMut::new();
         while let Some((_, item)) = items.next()? {
-            let Item::Batch { base, next, batch } = item else {
+            let Content::Batch { base, next, batch } = item else {
                 continue;
             };
             if next <= from {
@@ -297,44 +293,32 @@ impl SegmentLog {
             payload.extend_from_slice(&batch);
             found = Some((found.map_or(base, |(first, _)| first), next));
         }
-        found
-            .map(|(base, next)| (base, next, payload.freeze()))
-            .ok_or_else(missing)
+        let (base, next) = found.ok_or_else(missing)?;
+        Ok((base, next, payload.freeze()))
     }
 }
 
-impl State {
+impl LogState {
     fn note_batch(&mut self, base: Offset, next: Offset, position: u64) {
-        if self
-            .index
-            .last()
-            .is_none_or(|(_, last)| position - last >= INDEX_BYTES)
-        {
+        let last = self.index.last();
+        if last.is_none_or(|(_, indexed)| position - indexed >= INDEX_BYTES) {
             self.index.push((base, position));
         }
         self.file_next = Some(next);
     }
 
-    /// Only what the file has may leave memory.
+    /// Drops the oldest batches until the cache fits `limit` bytes, but none that the file lacks.
     fn evict(&mut self, limit: usize) {
-        while self.cache_bytes > limit {
-            let Some((_, next, batch)) = self.cache.front() else {
-                return;
-            };
-            if self.file_next.is_none_or(|written| *next > written) {
-                return;
-            }
+        while self.cache_bytes > limit
+            && let Some((_, next, batch)) = self.cache.front()
+            && Some(*next) <= self.file_next
+        {
             self.cache_bytes -= batch.len();
             self.cache.pop_front();
         }
     }
 
-    fn cached(
-        &self,
-        from: Offset,
-        until: Option<Offset>,
-        max_bytes: usize,
-    ) -> Option<(Offset, Offset, Bytes)> {
+    fn cached(&self, from: Offset, until: Option<Offset>, max_bytes: usize) -> Option<Batches> {
         let (first, _, _) = self.cache.front()?;
         if from < *first {
             return None;
@@ -361,11 +345,9 @@ impl State {
             return Some((base, end, batch));
         }
         let mut payload = BytesMut::with_capacity(total);
-        self.cache
-            .iter()
-            .skip(at)
-            .take(count)
-            .for_each(|(_, _, batch)| payload.extend_from_slice(batch));
+        for (_, _, batch) in self.cache.range(at..at + count) {
+            payload.extend_from_slice(batch);
+        }
         Some((base, end, payload.freeze()))
     }
 }
@@ -375,28 +357,25 @@ mod tests {
     use super::*;
     use seam_journal::sim::SimDisk;
 
-    /// The journal lets go of what was synced here: it must not go with the file's name.
+    /// Regression: the journal released entries whose segment file could still lose its name.
     #[test]
     fn what_was_synced_keeps_its_name_through_a_power_cut() {
-        for luck in 0..16 {
-            let disk = SimDisk::new(luck);
+        for seed in 0..16 {
+            let disk = SimDisk::new(seed);
             let dir: Arc<dyn Disk> = Arc::new(disk.clone());
             let log = SegmentLog::new(SegmentId(3), &dir);
             let (header, body) = (Bytes::from_static(b"some "), Bytes::from_static(b"bytes"));
-            let piece = Piece {
+            let envelope = RawEnvelope {
                 header,
                 body,
                 records: None,
             };
-            log.write_behind(&piece, log.place(piece.len()), 0)
+            log.write_behind(&envelope, log.reserve(envelope.size()), 0)
                 .expect("written");
             log.sync().expect("synced");
             disk.power_cut();
-            assert_eq!(
-                disk.contents("3.log").as_deref(),
-                Some(&b"some bytes"[..]),
-                "luck {luck}"
-            );
+            let contents = disk.contents("3.log");
+            assert_eq!(contents, Some(b"some bytes".to_vec()), "seed {seed}");
         }
     }
 }

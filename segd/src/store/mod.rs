@@ -1,25 +1,24 @@
-//! The bytes of this node's replicas: one journal in front, a file a segment behind, the newest
+//! Stores this node's replicas: one shared journal, one file for each segment, and the newest
 //! records in memory.
 //!
-//! Not the decisions about them. A write is durable when the journal says so; segment files are
-//! written behind by one thread (`scribe`), and the journal lets go of what they have synced. The
-//! append path creates, renames and syncs no segment file.
+//! A write is durable once the journal has synced it. One thread (`file_writer`) then copies it to
+//! the segment file, and releases journal entries once the files are synced. The append path never
+//! creates or syncs a segment file.
 
-mod items;
+mod clean_stop;
+mod file_reader;
+mod file_writer;
 mod log;
-mod mark;
 mod restore;
 mod room;
-mod scribe;
 
-pub use log::{Published, ReadError, SegmentLog};
+pub use log::{Batches, Published, ReadError, SegmentLog};
 
 use crate::completions::Completions;
-use crate::config::Limits;
-use crate::entry::{self, Piece};
-use bytes::Bytes;
+use crate::config::SegdLimits;
+use crate::entry::{self, RawEnvelope};
+use file_writer::{FileTask, FileWrite, FileWriter};
 use parking_lot::RwLock;
-use scribe::{Scribe, Task};
 use seam_journal::{
     Disk, Durability, Journal, JournalConfig, JournalError, open_dir, open_shared_dir,
 };
@@ -30,85 +29,86 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
-/// Appends wait while so much is on its way to the journal, or from it to segment files. Bytes, of
-/// the whole node.
+/// The disk is behind when more than this waits for the journal, or four times this for segment
+/// files.
 const BEHIND_BYTES: usize = 64 << 20;
 
-/// What a node's disk holds at a start.
-pub struct Holdings {
+/// The replicas that the store found on disk at the start.
+pub struct StoredReplicas {
     pub replicas: Vec<RestoredReplica>,
-    /// Replicas that were here and cannot be read any more. They must not be opened as new ones.
+    /// Segments that have data here but no readable header. The core must not open them as new
+    /// replicas.
     pub lost: BTreeSet<SegmentId>,
 }
 
+/// All data of one node, shared by the node loop and the tails.
 pub struct Store {
     journal: Journal,
     segments: RwLock<BTreeMap<SegmentId, Arc<SegmentLog>>>,
-    /// Where the logs of ranges start that retention shortened since this process began. Bounded by
-    /// the ranges there are.
+    /// The log start of each range that retention has trimmed since this process started.
     log_starts: RwLock<BTreeMap<RangeId, Offset>>,
-    scribe: Scribe,
-    /// The directory of the node, for the marks that it leaves itself.
+    file_writer: FileWriter,
+    /// The data directory itself, which holds the small marker files.
     home: Arc<dyn Disk>,
-    /// Of segment files.
+    /// The directory of the segment files.
     dir: Arc<dyn Disk>,
+    /// The size limit of each segment's cache.
     cache_bytes: usize,
 }
 
 impl Store {
-    /// Opens `data_dir`, making it if there is none, and reads back what it holds. Blocks.
-    pub fn open(data_dir: &Path, limits: &Limits) -> anyhow::Result<(Arc<Store>, Holdings)> {
+    /// Opens or creates `data_dir`, locks it, and restores the replicas in it. Blocks.
+    pub fn open(
+        data_dir: &Path,
+        limits: &SegdLimits,
+    ) -> anyhow::Result<(Arc<Store>, StoredReplicas)> {
         let mut config = JournalConfig::new(data_dir.join("journal"));
-        // First of all: who holds it is the only one here. Reading cuts torn tails, of which a
-        // running node has one at any time.
+        // Take the lock first. Restoring drops torn tails, which would damage a running node's
+        // files.
         let disk = open_dir(&config.dir)?;
         let home = open_shared_dir(data_dir)?;
         let dir = open_shared_dir(&data_dir.join("segments"))?;
-        let last_stop = mark::read(&*home)?;
+        let last_stop = clean_stop::read(&*home)?;
         let mut restored = restore::read_files(&dir)?;
         config.file_bytes = limits.journal_file_bytes;
-        // The driver sees to it (`is_behind`): what it was given to write it cannot give back.
+        // The core cannot take a write back, so the node loop applies the backpressure
+        // (`is_behind`).
         config.queue_bytes = usize::MAX;
         #[cfg(feature = "simulated")]
-        // Disks are memory there: small files, which need not take the largest batch of all.
+        // Simulated disks live in memory, so their files are smaller than the largest legal batch.
         (config.max_entry_bytes = limits.journal_file_bytes as usize / 2);
         room::check(&config, &*disk)?;
         let (journal, report) =
             Journal::open_on(disk, config, |lsn, bytes| restored.replay(lsn, bytes))?;
         restored.check()?;
         tracing::info!(entries = report.entries, "journal replayed");
-        let scribe = Scribe::start(Arc::clone(&dir), limits, journal.clone())?;
-        let (logs, holdings) = restored.finish(&scribe, &last_stop)?;
-        let segments = RwLock::new(logs);
-        let log_starts = RwLock::default();
-        let cache_bytes = limits.cache_bytes;
-        Ok((
-            Arc::new(Store {
-                journal,
-                segments,
-                log_starts,
-                scribe,
-                home,
-                dir,
-                cache_bytes,
-            }),
-            holdings,
-        ))
+        let file_writer = FileWriter::start(Arc::clone(&dir), limits, journal.clone())?;
+        let (logs, stored) = restored.finish(&file_writer, &last_stop)?;
+        let store = Store {
+            journal,
+            segments: RwLock::new(logs),
+            log_starts: RwLock::default(),
+            file_writer,
+            home,
+            dir,
+            cache_bytes: limits.cache_bytes,
+        };
+        Ok((Arc::new(store), stored))
     }
 
-    /// From here on something is written: an end of this life that is not announced by
-    /// [`Store::shutdown`] is unclean.
+    /// Removes the clean-stop marker; call this before the first write. From now on, an exit
+    /// without [`Store::shutdown`] counts as a crash.
     pub fn begin(&self) -> std::io::Result<()> {
-        mark::clear(&*self.home)
+        clean_stop::clear(&*self.home)
     }
 
-    /// The directory of the node.
+    /// Returns the data directory.
     pub fn home(&self) -> Arc<dyn Disk> {
         Arc::clone(&self.home)
     }
 
-    /// Carries out `Effect::Persist`: one journal entry an envelope; complete when the last one is
-    /// durable.
+    /// Queues `writes` for the journal and the segment file, and caches their batches. Does not
+    /// block. `completions` gets `token` when all writes have reached `durability`.
     pub fn persist(
         &self,
         token: Token,
@@ -118,96 +118,98 @@ impl Store {
         completions: &Arc<Completions>,
     ) -> Result<(), JournalError> {
         let log = self.log_or_new(segment);
-        let pieces: Vec<Piece> = writes
+        let envelopes: Vec<RawEnvelope> = writes
             .iter()
             .flat_map(|write| entry::encode(segment, write))
             .collect();
-        log.remember(&pieces, self.cache_bytes);
+        log.cache(&envelopes, self.cache_bytes);
         let durability = match durability {
             io::Durability::Synced => Durability::Synced,
             io::Durability::Received => Durability::Written,
         };
         completions.issue(token);
-        let told = Arc::clone(completions);
-        // A failure is told once, by the journal itself, for all that is queued.
+        let completions = Arc::clone(completions);
+        // The journal's failure listener reports errors, once for all queued writes.
         let done = Box::new(move |outcome: Result<_, JournalError>| {
             if outcome.is_ok() {
-                told.complete(token);
+                completions.complete(token);
             }
         });
-        let positions: Vec<u64> = pieces.iter().map(|piece| log.place(piece.len())).collect();
-        let placed = pieces.iter().zip(&positions);
-        let entries = placed
-            .map(|(piece, position)| {
-                vec![
-                    piece.header.clone(),
-                    piece.body.clone(),
-                    entry::place(*position),
-                ]
-                .into()
-            })
+        let positions: Vec<u64> = envelopes
+            .iter()
+            .map(|envelope| log.reserve(envelope.size()))
             .collect();
-        let numbers = self.journal.append_all(entries, durability, done)?;
-        for ((lsn, piece), position) in numbers.into_iter().zip(pieces).zip(positions) {
-            self.scribe.send(Task::Write {
-                lsn,
-                log: Arc::clone(&log),
-                piece,
-                position,
+        let entries = envelopes
+            .iter()
+            .zip(&positions)
+            .map(|(envelope, position)| {
+                let position = entry::encode_position(*position);
+                vec![envelope.header.clone(), envelope.body.clone(), position].into()
             });
+        let entries = entries.collect();
+        let mut lsn = self.journal.append_all(entries, durability, done)?;
+        for (envelope, position) in envelopes.into_iter().zip(positions) {
+            let write = FileWrite {
+                lsn,
+                envelope,
+                position,
+            };
+            self.file_writer
+                .send(FileTask::Write(Arc::clone(&log), write));
+            lsn = lsn.next();
         }
         Ok(())
     }
 
-    /// The disk has fallen behind: nothing that may wait should be taken now.
+    /// Returns whether so much data waits for the disk that the node should stop reading the
+    /// network.
     pub fn is_behind(&self) -> bool {
         self.journal.queued_bytes() > BEHIND_BYTES || self.unwritten_bytes() > 4 * BEHIND_BYTES
     }
 
-    /// Bytes that wait for their segment file.
+    /// Returns the bytes that wait to be written to segment files.
     pub fn unwritten_bytes(&self) -> usize {
-        self.scribe.queued_bytes()
+        self.file_writer.queued_bytes()
     }
 
-    /// Retention moved the start of a range's log.
-    pub fn log_starts(&self, range: RangeId, start: Offset) {
+    /// Records a range's new log start, unless a higher one is known.
+    pub fn raise_log_start(&self, range: RangeId, start: Offset) {
         let mut starts = self.log_starts.write();
         let known = starts.entry(range).or_insert(start);
         *known = (*known).max(start);
     }
 
-    /// Where the range's log starts, if retention moved it since this process began.
+    /// Returns a range's log start, if retention has raised it since this process started.
     pub fn log_start(&self, range: RangeId) -> Option<Offset> {
         self.log_starts.read().get(&range).copied()
     }
 
-    /// The segment is gone: its tails end (told where the log starts, if it was in the chain), a
-    /// tombstone goes into the journal, then its file goes.
+    /// Deletes a replica: ends its tails, journals a tombstone, and removes the file once the
+    /// tombstone is durable. `log_start` is the new log start if retention is the cause.
     pub fn forget(&self, segment: SegmentId, log_start: Option<Offset>) {
         let log = self.segments.write().remove(&segment);
         if let Some(log) = log {
-            log.publish(|published| published.gone = Some(log_start));
+            log.publish(|published| published.deleted = Some(log_start));
         }
-        let piece = entry::reclaimed(segment);
+        let envelope = entry::tombstone(segment);
         let done = Box::new(|outcome: Result<_, JournalError>| {
             if let Err(error) = outcome {
-                tracing::error!(%error, "a tombstone was not written");
+                tracing::error!(%error, "cannot write a tombstone");
             }
         });
-        match self
-            .journal
-            .append(vec![piece.header, piece.body], Durability::Synced, done)
-        {
-            Ok(lsn) => self.scribe.send(Task::Forget { lsn, segment }),
-            Err(error) => tracing::error!(%error, %segment, "a tombstone was not written"),
+        let entry = vec![envelope.header, envelope.body];
+        match self.journal.append(entry, Durability::Synced, done) {
+            Ok(lsn) => self.file_writer.send(FileTask::Forget { lsn, segment }),
+            Err(error) => tracing::error!(%error, %segment, "cannot write a tombstone"),
         }
     }
 
-    /// What tails may see changed.
+    /// Changes what readers may see of `segment` and wakes them. Creates its log if there is none.
     pub fn publish(&self, segment: SegmentId, change: impl FnOnce(&mut Published)) {
         self.log_or_new(segment).publish(change);
     }
 
+    /// Returns the data of `segment`, if this node has a replica of it.
     pub fn log(&self, segment: SegmentId) -> Option<Arc<SegmentLog>> {
         self.segments.read().get(&segment).cloned()
     }
@@ -217,21 +219,17 @@ impl Store {
             return log;
         }
         let mut segments = self.segments.write();
-        Arc::clone(
-            segments
-                .entry(segment)
-                .or_insert_with(|| Arc::new(SegmentLog::new(segment, &self.dir))),
-        )
+        let create = || Arc::new(SegmentLog::new(segment, &self.dir));
+        Arc::clone(segments.entry(segment).or_insert_with(create))
     }
 
-    /// Batches from the one that holds `from`, up to `max_bytes` (at least one). Blocks on a cold
-    /// segment.
+    /// Reads batches, committed or not, as [`SegmentLog::read`] does. Blocks on a cache miss.
     pub fn read(
         &self,
         segment: SegmentId,
         from: Offset,
         max_bytes: u32,
-    ) -> Result<(Offset, Offset, Bytes), ReadError> {
+    ) -> Result<Batches, ReadError> {
         let log = self.log(segment).ok_or(ReadError::Unknown(segment))?;
         log.read(from, None, max_bytes as usize)
     }
@@ -240,16 +238,17 @@ impl Store {
         &self.journal
     }
 
-    /// Writes everything behind and syncs it, within the journal's own bounds; then leaves the mark
-    /// of a clean stop. `unknown` are the replicas whose tail this life did not know. Blocks.
+    /// Writes and syncs all queued data, then writes the clean-stop marker. `unknown` lists the
+    /// replicas that may lack acknowledged records since an earlier crash. Blocks; errors are only
+    /// logged.
     pub fn shutdown(&self, unknown: &BTreeSet<SegmentId>) {
-        self.scribe.stop();
+        self.file_writer.stop();
         if let Err(error) = self.journal.shutdown() {
             tracing::error!(%error, "the journal did not shut down cleanly");
             return;
         }
-        if let Err(error) = mark::leave(&*self.home, unknown) {
-            tracing::error!(%error, "the mark of a clean stop could not be left; the next start takes it for an unclean one");
+        if let Err(error) = clean_stop::write(&*self.home, unknown) {
+            tracing::error!(%error, "cannot record the clean stop; it will count as a crash");
         }
     }
 }

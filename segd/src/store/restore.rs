@@ -1,17 +1,17 @@
-//! Reads back what the disk holds at a start: segment files, then the journal over them.
+//! Restores the replicas at a start: reads the segment files, then replays the journal over them.
 //!
-//! A file holds only what was durable in the journal, and the journal lets go only of what files
-//! have synced. So the two make up one sequence of envelopes, each at its place: what a power cut
-//! took of a file's end the journal gives back. Where they do not meet, something that was synced
-//! is damaged, and the replica is no witness of its segment's end any more.
+//! A file holds only entries that were durable in the journal, and the journal releases only
+//! entries that the files have synced. Together they therefore hold every envelope. A gap between
+//! them means that synced data is damaged; such a replica must not tell a recovery where its
+//! segment ends.
 
-use super::items::Items;
+use super::clean_stop::LastStop;
+use super::file_reader::FileReader;
+use super::file_writer::{FileTask, FileWrite, FileWriter};
 use super::log::{ReadError, SegmentLog, file_name, segment_of};
-use super::mark::LastStop;
-use super::scribe::{Scribe, Task};
-use super::{Holdings, entry};
+use super::{StoredReplicas, entry};
 use bytes::Bytes;
-use entry::{Item, Piece};
+use entry::{Content, RawEnvelope};
 use seam_journal::{Disk, DiskFile, Lsn, whole};
 use seam_wire::batch::BatchHeader;
 use seam_wire::envelope::ENVELOPE_HEADER_LEN;
@@ -27,46 +27,59 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IoSlice};
 use std::sync::Arc;
 
-/// Written again in one go.
+/// The size of one step when part of a file is rewritten.
 const CHUNK_BYTES: usize = 1 << 20;
 
+/// What the file and the journal have yielded for one segment so far.
 #[derive(Default)]
-struct Found {
+struct RecoveredSegment {
+    /// From the header envelope; `None` if that is unreadable.
     spec: Option<SegmentSpec>,
-    start: Option<(Offset, TableSnapshot)>,
-    end: Option<Offset>,
+    /// The segment's first offset; `None` if it was never begun.
+    start: Option<Offset>,
+    /// The producer table at `start`.
+    start_table: TableSnapshot,
+    /// The offset after the last recovered record.
+    end: Offset,
+    /// The producer table at `end`.
     table: ProducerTable,
     seal: Option<SealEntry>,
+    /// The highest epoch that the replica has promised.
     promised: Epoch,
     decision: Option<Decision>,
+    /// `None` if only the journal has data of the segment.
     file: Option<Arc<dyn DiskFile>>,
-    file_bytes: u64,
-    /// Of them, those before the first that cannot be read.
-    sound_bytes: u64,
+    /// The length of the file's prefix of valid envelopes.
+    valid_bytes: u64,
+    /// The first offset, end and byte position of each batch in the file.
     batches: Vec<(Offset, Offset, u64)>,
-    /// Up to here the file, and then the journal, have everything.
-    whole_to: u64,
-    /// The first place that both have.
-    twice_from: Option<u64>,
-    /// Behind the last place that either has.
-    planned_bytes: u64,
-    /// Of all batches, those of the journal alone too.
+    /// The byte position after the gapless prefix: from the file, continued by journal entries.
+    gapless_end: u64,
+    /// The byte position of the first envelope that both the file and the journal have.
+    overlap_start: Option<u64>,
+    /// The highest byte position that the file or a journal entry reaches.
+    reserved_end: u64,
+    /// The total size of the recovered batches.
     bytes: u64,
-    /// In the journal and not in the file: to be written to their places.
-    missing: Vec<(Lsn, Piece, u64)>,
+    /// The journal's envelopes that the file lacks.
+    missing: Vec<FileWrite>,
 }
 
-pub struct Restored {
+/// A restore in progress: [`read_files`], then `replay` for each journal entry, `check` and
+/// `finish`.
+pub struct Restore {
+    /// The directory of the segment files.
     dir: Arc<dyn Disk>,
-    segments: BTreeMap<SegmentId, Found>,
+    segments: BTreeMap<SegmentId, RecoveredSegment>,
+    /// Segments with a tombstone in the journal. Their files are deleted.
     reclaimed: BTreeSet<SegmentId>,
-    /// The first entry of the journal that says nothing to this segd.
+    /// The first journal entry that could not be decoded, and why.
     unreadable: Option<(Lsn, String)>,
 }
 
-/// Every segment file in `dir`.
-pub fn read_files(dir: &Arc<dyn Disk>) -> anyhow::Result<Restored> {
-    let mut restored = Restored {
+/// Starts a restore by reading and syncing every segment file in `dir`.
+pub fn read_files(dir: &Arc<dyn Disk>) -> anyhow::Result<Restore> {
+    let mut restored = Restore {
         dir: Arc::clone(dir),
         segments: BTreeMap::new(),
         reclaimed: BTreeSet::new(),
@@ -74,100 +87,98 @@ pub fn read_files(dir: &Arc<dyn Disk>) -> anyhow::Result<Restored> {
     };
     for name in dir.list()? {
         if let Some(segment) = segment_of(&name) {
-            restored
-                .segments
-                .insert(segment, read_file(segment, &**dir)?);
+            let found = read_file(segment, &**dir)?;
+            restored.segments.insert(segment, found);
         }
     }
-    // The journal may let go of what these files hold: they must not lose their names.
+    // The journal may release the entries in these files, so their names must be durable.
     dir.sync_dir()?;
     Ok(restored)
 }
 
-fn read_file(segment: SegmentId, dir: &dyn Disk) -> anyhow::Result<Found> {
-    let mut found = Found::default();
+fn read_file(segment: SegmentId, dir: &dyn Disk) -> anyhow::Result<RecoveredSegment> {
+    let mut found = RecoveredSegment::default();
     let file = dir.open(&file_name(segment))?;
-    found.file_bytes = file.bytes()?;
-    let mut items = Items::new(segment, Arc::clone(&file), 0, found.file_bytes);
+    found.reserved_end = file.bytes()?;
+    let mut items = FileReader::new(segment, Arc::clone(&file), 0, found.reserved_end);
     loop {
         match items.next() {
             Ok(Some((position, item))) => found.take(item, Some(position)),
             Ok(None) => break,
             Err(ReadError::Corrupt { position, why, .. }) => {
-                tracing::info!(%segment, position, %why, "the file ends here; the journal is to complete it");
+                tracing::info!(%segment, position, %why, "torn segment file; trying the journal");
                 break;
             }
             Err(error) => return Err(error.into()),
         }
     }
-    found.sound_bytes = items.position();
-    (found.whole_to, found.planned_bytes) = (found.sound_bytes, found.file_bytes);
-    // What was read may still be in the page cache alone; the journal may let go of it once it is
-    // synced.
+    (found.valid_bytes, found.gapless_end) = (items.position, items.position);
+    // The data may be only in the page cache. Sync it before the journal releases it.
     file.sync_data()?;
     found.file = Some(file);
     Ok(found)
 }
 
-impl Found {
-    /// What lies next in the segment: in its file at `position`, or in the journal alone.
-    fn take(&mut self, item: Item, position: Option<u64>) {
+impl RecoveredSegment {
+    /// Applies the segment's next envelope. `position` is `None` if only the journal has it.
+    fn take(&mut self, item: Content, position: Option<u64>) {
         match item {
-            Item::Header(spec) => self.spec = Some(spec),
-            Item::Start { start, table } => {
+            Content::Header(spec) => self.spec = Some(spec),
+            Content::Start { start, table } => {
                 self.table = ProducerTable::from_snapshot(&table);
-                self.end = Some(start);
-                self.start = Some((start, table));
+                (self.start, self.end) = (Some(start), start);
+                self.start_table = table;
             }
-            Item::Batch { base, next, batch } => {
+            Content::Batch { base, next, batch } => {
                 let header = BatchHeader::parse(&batch).expect("R2: decode parsed this header");
                 if let Some(claim) = claim(&header) {
                     self.table.record(&claim, base);
                 }
-                self.end = Some(next);
+                self.end = next;
                 self.bytes += batch.len() as u64;
                 if let Some(position) = position {
                     self.batches.push((base, next, position));
                 }
             }
-            Item::Seal(seal) => self.seal = Some(seal),
-            Item::Promise(epoch) => self.promised = self.promised.max(epoch),
-            Item::Decided(decision) => self.decision = Some(decision),
-            Item::Reclaimed | Item::Other => {}
+            Content::Seal(seal) => self.seal = Some(seal),
+            Content::Promise(epoch) => self.promised = self.promised.max(epoch),
+            Content::Decided(decision) => self.decision = Some(decision),
+            Content::Reclaimed => {}
         }
     }
 
-    /// An envelope of the journal, which belongs to `position` in the file.
-    fn replay(&mut self, lsn: Lsn, (item, piece): (Item, Piece), position: u64) {
-        let end = position + piece.len() as u64;
-        self.planned_bytes = self.planned_bytes.max(end);
-        if position < self.whole_to {
-            self.twice_from.get_or_insert(position);
+    /// Applies an envelope from the journal, unless the file has it or a gap precedes it.
+    fn replay(&mut self, item: Content, write: FileWrite) {
+        let position = write.position;
+        let end = position + write.envelope.size() as u64;
+        self.reserved_end = self.reserved_end.max(end);
+        if position < self.gapless_end {
+            self.overlap_start.get_or_insert(position);
             return;
         }
-        if position == self.whole_to {
-            self.whole_to = end;
+        if position == self.gapless_end {
+            self.gapless_end = end;
             self.take(item, None);
         }
-        self.missing.push((lsn, piece, position));
+        self.missing.push(write);
     }
 
-    /// Something that was durable cannot be read.
+    /// Returns whether data that was durable is unreadable.
     fn is_damaged(&self) -> bool {
-        self.whole_to < self.planned_bytes
+        self.gapless_end < self.reserved_end
     }
 
-    /// Writes what the journal holds too once more. It was not known to be synced, and a sync that
-    /// failed in the life before may have left pages that look clean and are on no disk: reading
-    /// finds them, another sync does not write them.
-    fn write_again(&self, file: &dyn DiskFile) -> io::Result<()> {
-        let Some(from) = self.twice_from else {
+    /// Rewrites and syncs the part of the file that the journal also has. A failed sync before the
+    /// restart may have left pages that look clean but are not on disk; another sync would skip
+    /// them.
+    fn rewrite_overlap(&self, file: &dyn DiskFile) -> io::Result<()> {
+        let Some(from) = self.overlap_start else {
             return Ok(());
         };
         let mut chunk = vec![0; CHUNK_BYTES];
         let mut position = from;
-        while position < self.sound_bytes {
-            let chunk = &mut chunk[..CHUNK_BYTES.min((self.sound_bytes - position) as usize)];
+        while position < self.valid_bytes {
+            let chunk = &mut chunk[..CHUNK_BYTES.min((self.valid_bytes - position) as usize)];
             file.read_exact_at(chunk, position)?;
             file.write_all_at(&mut [IoSlice::new(chunk)], position)?;
             position += chunk.len() as u64;
@@ -175,45 +186,40 @@ impl Found {
         file.sync_data()
     }
 
-    fn replica(&self, segment: SegmentId, last_stop: &LastStop) -> Option<RestoredReplica> {
-        let at = self.whole_to;
+    fn replica(self, segment: SegmentId, last_stop: &LastStop) -> Option<RestoredReplica> {
+        let at = self.gapless_end;
         if self.is_damaged() {
-            tracing::error!(%segment, at, "the segment file is damaged: this replica answers nobody. Its records are on other nodes");
+            tracing::error!(%segment, at, "damaged segment file; this replica is out of service");
         }
         let spec = self.spec.clone()?;
-        // Without a sync before the ack, the end found after an unclean stop is not the end that
-        // was acked.
+        // If acknowledgements did not wait for the sync, a crash may have lost acknowledged
+        // records.
         let synced_first = spec.config.ack == AckMode::Durable;
         let stopped_well = synced_first || self.decision.is_some() || last_stop.knows_tail(segment);
         let tail_known = stopped_well && !self.is_damaged();
         if !stopped_well {
-            tracing::warn!(%segment, "its end is not known after an unclean stop: this replica answers nobody");
+            tracing::warn!(%segment, "a crash may have lost records; replica is out of service");
         }
         let state = RestoredState {
-            start: self.start.as_ref().map(|(start, _)| *start),
-            durable_end: self.end.unwrap_or_default(),
+            start: self.start,
+            durable_end: self.end,
             seal: self.seal,
             promised: self.promised,
             decision: self.decision,
             tail_known,
         };
-        let start_table = self
-            .start
-            .as_ref()
-            .map(|(_, table)| table.clone())
-            .unwrap_or_default();
         Some(RestoredReplica {
             spec,
             state,
-            start_table,
-            table: self.table.clone(),
+            start_table: self.start_table,
+            table: self.table,
             bytes: self.bytes,
         })
     }
 }
 
-impl Restored {
-    /// One journal entry, in order.
+impl Restore {
+    /// Applies the next journal entry. A decoding error is kept for [`Self::check`].
     pub fn replay(&mut self, lsn: Lsn, bytes: Bytes) {
         if let Err(why) = self.try_replay(lsn, &bytes) {
             self.unreadable.get_or_insert((lsn, why));
@@ -222,55 +228,56 @@ impl Restored {
 
     fn try_replay(&mut self, lsn: Lsn, bytes: &Bytes) -> Result<(), String> {
         let (segment, item, len) = entry::decode(bytes).map_err(|why| why.to_string())?;
-        if matches!(item, Item::Reclaimed) {
+        if matches!(item, Content::Reclaimed) {
             self.segments.remove(&segment);
             self.reclaimed.insert(segment);
             return Ok(());
         }
-        let position = entry::place_after(bytes, len)
-            .ok_or_else(|| format!("{segment}: it lacks its place"))?;
+        let position = entry::decode_position(&bytes[len..])
+            .ok_or_else(|| format!("an envelope of {segment} lacks its file position"))?;
         let copy = |range| Bytes::copy_from_slice(&bytes[range]);
-        let records = if let Item::Batch { base, next, .. } = item {
+        let records = if let Content::Batch { base, next, .. } = item {
             Some((base, next))
         } else {
             None
         };
-        let piece = Piece {
+        let envelope = RawEnvelope {
             header: copy(0..ENVELOPE_HEADER_LEN),
             body: copy(ENVELOPE_HEADER_LEN..len),
             records,
         };
-        self.segments
-            .entry(segment)
-            .or_default()
-            .replay(lsn, (item, piece), position);
+        let write = FileWrite {
+            lsn,
+            envelope,
+            position,
+        };
+        let found = self.segments.entry(segment).or_default();
+        found.replay(item, write);
         Ok(())
     }
 
-    /// Every entry was written whole by this segd and is sound to the journal. One that says
-    /// nothing may have been the last of its segment: the replica would vouch for an end that is
-    /// too short.
+    /// Fails if any journal entry could not be decoded. Skipping it could make a replica report too
+    /// short an end to a recovery.
     pub fn check(&self) -> anyhow::Result<()> {
         let Some((lsn, why)) = &self.unreadable else {
             return Ok(());
         };
         anyhow::bail!(
-            "entry {lsn} of the journal cannot be read: {why}. What it holds was acked, so this copy must not serve. If another \
-             version of segd wrote it, start that one; otherwise replace data_dir by an empty one"
+            "entry {lsn} of the journal cannot be read: {why}. It may hold acknowledged records, \
+             so this node must not start. If another version of segd wrote it, start that \
+             version; otherwise replace data_dir with an empty directory"
         )
     }
 
-    /// The logs, and what the node needs to know. What files miss is written behind first.
+    /// Deletes the files of deleted segments, rewrites possibly unsynced data, and queues the
+    /// writes that the files lack. Returns each segment's log, and the replicas for the core.
     pub fn finish(
         self,
-        scribe: &Scribe,
+        file_writer: &FileWriter,
         last_stop: &LastStop,
-    ) -> anyhow::Result<(BTreeMap<SegmentId, Arc<SegmentLog>>, Holdings)> {
+    ) -> anyhow::Result<(BTreeMap<SegmentId, Arc<SegmentLog>>, StoredReplicas)> {
         let mut logs = BTreeMap::new();
-        let mut holdings = Holdings {
-            replicas: Vec::new(),
-            lost: BTreeSet::new(),
-        };
+        let (mut replicas, mut lost) = (Vec::new(), BTreeSet::new());
         let mut missing = Vec::new();
         for segment in self.reclaimed {
             whole::remove(&*self.dir, &file_name(segment))?;
@@ -278,31 +285,26 @@ impl Restored {
         for (segment, mut found) in self.segments {
             let log = Arc::new(SegmentLog::new(segment, &self.dir));
             if let Some(file) = found.file.take() {
-                found.write_again(&*file)?;
+                found.rewrite_overlap(&*file)?;
             }
-            log.restored(found.sound_bytes, found.planned_bytes, &found.batches);
-            for (lsn, piece, position) in std::mem::take(&mut found.missing) {
+            log.restored(found.valid_bytes, found.reserved_end, &found.batches);
+            for write in std::mem::take(&mut found.missing) {
                 if !found.is_damaged() {
-                    log.remember(std::slice::from_ref(&piece), usize::MAX);
+                    log.cache(std::slice::from_ref(&write.envelope), usize::MAX);
                 }
-                missing.push((lsn, Arc::clone(&log), piece, position));
+                missing.push((Arc::clone(&log), write));
             }
             match found.replica(segment, last_stop) {
-                Some(replica) => holdings.replicas.push(replica),
-                None => drop(holdings.lost.insert(segment)),
+                Some(replica) => replicas.push(replica),
+                None => drop(lost.insert(segment)),
             }
             logs.insert(segment, log);
         }
-        missing.sort_by_key(|(lsn, _, _, _)| *lsn);
-        for (lsn, log, piece, position) in missing {
-            scribe.send(Task::Write {
-                lsn,
-                log,
-                piece,
-                position,
-            });
+        missing.sort_by_key(|(_, write)| write.lsn);
+        for (log, write) in missing {
+            file_writer.send(FileTask::Write(log, write));
         }
-        Ok((logs, holdings))
+        Ok((logs, StoredReplicas { replicas, lost }))
     }
 }
 
@@ -315,15 +317,15 @@ mod tests {
     const SEGMENT: SegmentId = SegmentId(3);
     const PROMISES: u64 = 60;
 
-    /// A segment file whose last sync failed, as a restarted process finds it, and what was
-    /// written.
-    fn after_a_failed_sync(luck: u64) -> (SimDisk, Arc<dyn Disk>, Vec<u8>) {
-        let disk = SimDisk::new(luck);
+    /// Returns a disk (twice) with a segment file whose last sync failed, and the bytes written to
+    /// it.
+    fn after_a_failed_sync(seed: u64) -> (SimDisk, Arc<dyn Disk>, Vec<u8>) {
+        let disk = SimDisk::new(seed);
         let dir: Arc<dyn Disk> = Arc::new(disk.clone());
         let log = SegmentLog::new(SEGMENT, &dir);
         for epoch in 1..=PROMISES {
-            let piece = &entry::encode(SEGMENT, &Write::Promise(Epoch(epoch)))[0];
-            log.write_behind(piece, log.place(piece.len()), 0)
+            let envelope = &entry::encode(SEGMENT, &Write::Promise(Epoch(epoch)))[0];
+            log.write_behind(envelope, log.reserve(envelope.size()), 0)
                 .expect("written");
             if epoch == PROMISES / 2 {
                 log.sync().expect("synced");
@@ -337,44 +339,30 @@ mod tests {
     }
 
     #[test]
-    fn what_a_failed_sync_left_in_memory_alone_is_written_again() {
+    fn data_that_a_failed_sync_left_in_the_cache_is_rewritten() {
         let mut missed = 0;
-        for luck in 0..32 {
-            let (disk, dir, written) = after_a_failed_sync(luck);
-            read_files(&dir).expect("readable"); // Which syncs, and that says nothing after a failure.
+        for seed in 0..32 {
+            let (disk, dir, written) = after_a_failed_sync(seed);
+            read_files(&dir).expect("readable"); // This syncs, which is not enough.
             disk.power_cut();
             missed += u32::from(disk.contents("3.log").as_deref() != Some(&written));
 
-            let (disk, dir, written) = after_a_failed_sync(luck);
+            let (disk, dir, written) = after_a_failed_sync(seed);
             let mut restored = read_files(&dir).expect("readable");
             for epoch in PROMISES / 2 + 1..=PROMISES {
-                let piece = &entry::encode(SEGMENT, &Write::Promise(Epoch(epoch)))[0];
-                let place = entry::place((epoch - 1) * piece.len() as u64);
-                restored.replay(
-                    Lsn(epoch),
-                    [&piece.header[..], &piece.body[..], &place[..]]
-                        .concat()
-                        .into(),
-                );
+                let envelope = &entry::encode(SEGMENT, &Write::Promise(Epoch(epoch)))[0];
+                let position = entry::encode_position((epoch - 1) * envelope.size() as u64);
+                let entry = [&envelope.header[..], &envelope.body, &position].concat();
+                restored.replay(Lsn(epoch), entry.into());
             }
             let found = &restored.segments[&SEGMENT];
-            assert_eq!(
-                (found.twice_from, found.missing.len()),
-                (Some(found.file_bytes / 2), 0)
-            );
-            found
-                .write_again(&**found.file.as_ref().expect("a file"))
-                .expect("written again");
+            assert_eq!(found.overlap_start, Some(written.len() as u64 / 2));
+            assert!(found.missing.is_empty());
+            let file = found.file.as_deref().expect("a file");
+            found.rewrite_overlap(file).expect("rewritten");
             disk.power_cut();
-            assert_eq!(
-                disk.contents("3.log").as_deref(),
-                Some(&written[..]),
-                "luck {luck}"
-            );
+            assert_eq!(disk.contents("3.log"), Some(written), "seed {seed}");
         }
-        assert!(
-            missed > 0,
-            "no disk lost anything without it: this test proves nothing"
-        );
+        assert!(missed > 0, "without the rewrite, some seed must lose data");
     }
 }

@@ -1,5 +1,5 @@
-//! Whether the disk has room for the journal, asked before the node starts: one that runs out of it
-//! in its first second takes part in the next placements and then fails them.
+//! Checks at the start that the disk has room for the journal. Otherwise the node would register,
+//! be given segments, and fail at once.
 
 use seam_journal::{Disk, JournalConfig};
 use std::io;
@@ -7,30 +7,30 @@ use std::io;
 /// The disk cannot hold the journal's first files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the disk has {free_bytes} bytes free, but the journal still needs {missing_bytes} ({files} files of {file_bytes}): \
-     free space there, put data_dir on a larger disk, or lower limits.journal_file_bytes"
+    "the disk has {free_bytes} bytes free, but the journal still needs {missing_bytes} \
+     ({files} files of {file_bytes}): free space there, put data_dir on a larger disk, \
+     or lower limits.journal_file_bytes"
 )]
 pub struct NoRoom {
+    /// The free space, including that of unfinished journal files.
     free_bytes: u64,
+    /// The total size of the files that the journal must still create.
     missing_bytes: u64,
+    /// The number of those files.
     files: u64,
     file_bytes: u64,
 }
 
-/// Room for the file that is written and the spares behind it, as far as they are not there yet. A
-/// journal that has them all recycles its own files: it starts on a full disk too, so that
-/// retention can free space.
-///
-/// # Errors
-/// `NoRoom`, or the disk cannot be asked.
+/// Fails with [`NoRoom`] unless the active file and the spares exist or fit. A journal that has
+/// them all starts even on a full disk, so that retention can free space.
 pub fn check(config: &JournalConfig, dir: &dyn Disk) -> anyhow::Result<()> {
-    Ok(judge(config, &lengths(dir)?, dir.free_bytes()?)?)
+    Ok(check_sizes(config, &lengths(dir)?, dir.free_bytes()?)?)
 }
 
-fn judge(config: &JournalConfig, lengths: &[u64], free_bytes: u64) -> Result<(), NoRoom> {
+fn check_sizes(config: &JournalConfig, lengths: &[u64], free_bytes: u64) -> Result<(), NoRoom> {
     let file_bytes = config.file_bytes;
     let whole = lengths.iter().filter(|bytes| **bytes >= file_bytes).count() as u64;
-    // Cut short while they were made: the journal removes them.
+    // The journal deletes files whose creation was interrupted.
     let unfinished: u64 = lengths.iter().filter(|bytes| **bytes < file_bytes).sum();
     let files = (config.spare_files as u64 + 1).saturating_sub(whole);
     let missing_bytes = files.saturating_mul(file_bytes);
@@ -47,10 +47,8 @@ fn judge(config: &JournalConfig, lengths: &[u64], free_bytes: u64) -> Result<(),
 }
 
 fn lengths(dir: &dyn Disk) -> io::Result<Vec<u64>> {
-    let files = dir
-        .list()?
-        .into_iter()
-        .filter(|name| name.ends_with(".journal"));
+    let names = dir.list()?.into_iter();
+    let files = names.filter(|name| name.ends_with(".journal"));
     files.map(|name| dir.open(&name)?.bytes()).collect()
 }
 
@@ -65,8 +63,8 @@ mod tests {
     fn a_disk_without_room_for_the_journal_is_refused_with_the_remedy() {
         let config = JournalConfig::new("journal");
         let files = config.spare_files as u64 + 1;
-        assert_eq!(judge(&config, &[], files * FILE), Ok(()));
-        let error = judge(&config, &[], files * FILE - 1).expect_err("one byte is missing");
+        assert_eq!(check_sizes(&config, &[], files * FILE), Ok(()));
+        let error = check_sizes(&config, &[], files * FILE - 1).expect_err("one byte is missing");
         assert_eq!((error.files, error.missing_bytes), (files, files * FILE));
         for named in [
             "bytes free",
@@ -76,15 +74,18 @@ mod tests {
         ] {
             assert!(error.to_string().contains(named), "{error}");
         }
-        // What is there already needs no room; what was cut short gives room back.
-        assert_eq!(judge(&config, &[FILE, FILE], FILE), Ok(()));
-        assert_eq!(judge(&config, &[FILE, FILE, FILE / 2], FILE / 2), Ok(()));
-        assert_eq!(judge(&config, &[FILE; 3], 0), Ok(()));
+        // Complete files need no room, and an unfinished file gives its room back.
+        assert_eq!(check_sizes(&config, &[FILE, FILE], FILE), Ok(()));
+        assert_eq!(
+            check_sizes(&config, &[FILE, FILE, FILE / 2], FILE / 2),
+            Ok(())
+        );
+        assert_eq!(check_sizes(&config, &[FILE; 3], 0), Ok(()));
     }
 
-    /// Against the real disk: no disk has room for files of an exbibyte.
+    /// No real disk has room for files of an exbibyte.
     #[test]
-    fn the_real_disk_is_asked() {
+    fn the_check_uses_the_free_space_of_the_real_disk() {
         let dir = tempfile::tempdir().expect("a directory");
         let journal = RealDisk::open(&dir.path().join("journal")).expect("a directory of its own");
         let mut config = JournalConfig::new("journal");

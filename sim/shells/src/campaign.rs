@@ -1,118 +1,79 @@
-//! Many seeds, each in a process of its own: so a seed that breaks a rule among others breaks it
-//! alone too.
+//! Runs many seeds, each in its own process, so that a failing seed also fails when replayed alone.
 
 use crate::run::Outcome;
-use anyhow::{Context, Result, bail, ensure};
-use std::ops::Range;
+use anyhow::{Context, Result, ensure};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
-/// So many seeds meet everything, or something is wrong with what they draw.
-const ENOUGH: u64 = 100;
+/// A campaign of at least this many seeds must see a fault, a roll and a recovery.
+const COVERAGE_SEEDS: usize = 100;
 
-/// What a campaign is asked for.
-#[derive(Clone, Debug)]
+/// The options of `sim-shells run`.
+#[derive(Clone, Debug, clap::Args)]
 pub struct Campaign {
-    pub seeds: Range<u64>,
-    /// Seeds at a time.
-    pub jobs: u64,
-    /// A known bug that is put back.
-    pub trap: Option<String>,
-    /// End with the first seed that breaks a rule.
-    pub stop: bool,
+    /// The number of seeds to run.
+    #[arg(long, value_name = "N", default_value_t = 100)]
+    seeds: u64,
+    /// The first seed.
+    #[arg(long, value_name = "SEED", default_value_t = 0)]
+    from: u64,
+    /// The number of seeds to run in parallel.
+    #[arg(long, value_name = "N", default_value_t = 2)]
+    jobs: u64,
+    /// Stop after the first seed that violates a check.
+    #[arg(long)]
+    stop: bool,
+    /// Switch on a known bug, to see that the checks catch it.
+    #[arg(long, value_name = "NAME")]
+    trap: Option<String>,
 }
 
-/// What came of it, added up.
-#[derive(Debug, Default)]
-pub struct Totals {
-    pub seeds: AtomicU64,
-    pub broken: AtomicU64,
-    pub acked: AtomicU64,
-    pub rolls: AtomicU64,
-    pub recoveries: AtomicU64,
-    pub faults: AtomicU64,
-    pub simulated_ms: AtomicU64,
-}
-
-impl Totals {
-    fn add(&self, outcome: &Outcome) {
-        let add = |total: &AtomicU64, by: u64| {
-            total.fetch_add(by, Ordering::Relaxed);
-        };
-        add(&self.seeds, 1);
-        add(&self.broken, u64::from(!outcome.violations.is_empty()));
-        add(&self.acked, outcome.records_acked);
-        add(&self.rolls, outcome.rolls);
-        add(&self.recoveries, outcome.rolls_by_recovery);
-        add(&self.faults, outcome.plan.faults.len() as u64);
-        add(&self.simulated_ms, outcome.simulated_ms);
-    }
-}
-
-/// Runs it and tells of each seed that breaks a rule. Errors: a seed's process that cannot be run,
-/// or says nothing.
-pub fn run(campaign: &Campaign) -> Result<Totals> {
-    let (next, over, totals) = (
-        AtomicU64::new(campaign.seeds.start),
-        AtomicBool::new(false),
-        Totals::default(),
-    );
+/// Runs the seeds, prints the violations and a summary, and returns whether all seeds passed. Fails
+/// if a seed's process gives no result, or if a large campaign saw no fault, roll or recovery.
+pub fn run(campaign: &Campaign) -> Result<bool> {
+    let (next, stopped) = (AtomicU64::new(campaign.from), AtomicBool::new(false));
+    let end = campaign.from.saturating_add(campaign.seeds);
     let began = Instant::now();
-    std::thread::scope(|scope| {
-        let work = || -> Result<()> {
-            loop {
-                let seed = next.fetch_add(1, Ordering::Relaxed);
-                if seed >= campaign.seeds.end || over.load(Ordering::Relaxed) {
-                    return Ok(());
-                }
-                let outcome = replay(seed, campaign.trap.as_deref())?;
-                totals.add(&outcome);
-                if !outcome.violations.is_empty() {
-                    tell(&outcome);
-                    over.fetch_or(campaign.stop, Ordering::Relaxed);
-                }
+    let work = || -> Result<Vec<Outcome>> {
+        let mut outcomes = Vec::new();
+        loop {
+            let seed = next.fetch_add(1, Ordering::Relaxed);
+            if seed >= end || stopped.load(Ordering::Relaxed) {
+                return Ok(outcomes);
             }
-        };
-        let workers: Vec<_> = (0..campaign.jobs.max(1))
-            .map(|_| scope.spawn(work))
-            .collect();
-        workers
+            let outcome = replay(seed, campaign.trap.as_deref())?;
+            if !outcome.violations.is_empty() {
+                print_violations(&outcome);
+                stopped.fetch_or(campaign.stop, Ordering::Relaxed);
+            }
+            outcomes.push(outcome);
+        }
+    };
+    let outcomes = std::thread::scope(|scope| {
+        let workers = Vec::from_iter((0..campaign.jobs.max(1)).map(|_| scope.spawn(work)));
+        let joined = workers
             .into_iter()
-            .try_for_each(|worker| worker.join().expect("a worker does not panic"))
-    })?;
-    let of = |total: &AtomicU64| total.load(Ordering::Relaxed);
+            .map(|worker| worker.join().expect("no panic"));
+        joined.collect::<Result<Vec<_>>>()
+    })?
+    .concat();
+    let sum = |count: fn(&Outcome) -> u64| outcomes.iter().map(count).sum::<u64>();
+    let (seeds, faults) = (outcomes.len(), sum(|run| run.plan.faults.len() as u64));
+    let (rolls, recoveries) = (sum(|run| run.rolls), sum(|run| run.rolls_by_recovery));
+    let failed = sum(|run| u64::from(!run.violations.is_empty()));
     println!(
-        "{} seeds, {} faults, {} acks, {} rolls and {} recoveries in {} simulated seconds, {:.0} s here; {} seeds broke a rule",
-        of(&totals.seeds),
-        of(&totals.faults),
-        of(&totals.acked),
-        of(&totals.rolls),
-        of(&totals.recoveries),
-        of(&totals.simulated_ms) / 1000,
+        "{seeds} seeds, {faults} faults, {} acks, {rolls} rolls and {recoveries} recoveries \
+         in {} simulated and {:.0} real seconds; {failed} seeds failed",
+        sum(|run| run.records_acked),
+        sum(|run| run.simulated_ms) / 1000,
         began.elapsed().as_secs_f64(),
-        of(&totals.broken),
     );
-    if let Some(what) = totals.missing() {
-        bail!("there was no {what} in any seed: this campaign proves nothing");
-    }
-    Ok(totals)
-}
-
-impl Totals {
-    /// What never happened though so many seeds should have met it.
-    fn missing(&self) -> Option<&'static str> {
-        let seen = [
-            ("fault", &self.faults),
-            ("roll", &self.rolls),
-            ("recovery", &self.recoveries),
-        ];
-        let never = seen
-            .into_iter()
-            .find(|(_, total)| total.load(Ordering::Relaxed) == 0)
-            .map(|(what, _)| what);
-        never.filter(|_| self.seeds.load(Ordering::Relaxed) >= ENOUGH)
-    }
+    ensure!(
+        seeds < COVERAGE_SEEDS || ![faults, rolls, recoveries].contains(&0),
+        "a campaign without faults, rolls or recoveries proves nothing"
+    );
+    Ok(failed == 0)
 }
 
 fn replay(seed: u64, trap: Option<&str>) -> Result<Outcome> {
@@ -126,24 +87,20 @@ fn replay(seed: u64, trap: Option<&str>) -> Result<Outcome> {
     }
     let output = command
         .output()
-        .with_context(|| format!("seed {seed} cannot be run"))?;
+        .with_context(|| format!("cannot run seed {seed}"))?;
     ensure!(
         !output.stdout.is_empty(),
-        "seed {seed} ended without a word ({}): see `sim-shells replay {seed}`",
+        "seed {seed} exited without a result ({}): see `sim-shells replay {seed}`",
         output.status
     );
     serde_json::from_slice(&output.stdout)
-        .with_context(|| format!("seed {seed} did not print what came of it"))
+        .with_context(|| format!("cannot parse the result of seed {seed}"))
 }
 
-fn tell(outcome: &Outcome) {
-    let (seed, broken) = (outcome.plan.seed, &outcome.violations);
-    println!(
-        "seed {seed}: {} violations (sim-shells replay {seed})",
-        broken.len()
-    );
-    broken
-        .iter()
-        .take(5)
-        .for_each(|violation| println!("    {violation}"));
+fn print_violations(outcome: &Outcome) {
+    let (seed, count) = (outcome.plan.seed, outcome.violations.len());
+    println!("seed {seed}: {count} violations (sim-shells replay {seed})");
+    for violation in outcome.violations.iter().take(5) {
+        println!("    {violation}");
+    }
 }

@@ -1,55 +1,33 @@
-//! `sim-shells run --seeds N [--from A]`, `sim-shells replay SEED`.
+//! The `sim-shells` program: runs a campaign of seeds, or replays one.
 
 use anyhow::Context;
-use clap::{Parser, Subcommand};
+use clap::Parser;
 use seam_wire::traps::{Trap, activate};
 use sim_shells::campaign::{self, Campaign};
 use sim_shells::plan::Plan;
 use sim_shells::run::{run, watch_panics};
 use std::process::ExitCode;
-use std::sync::atomic::Ordering;
 use tracing_subscriber::EnvFilter;
 
-/// Whole clusters of the shipped programs on a simulated network, disk and clock: one seed, one
-/// run.
+/// Runs whole clusters of the shipped programs on a simulated network, disk and clock.
 #[derive(Parser)]
 #[command(version)]
-struct Args {
-    #[command(subcommand)]
-    command: Command,
-}
-
-#[derive(Subcommand)]
 enum Command {
-    /// Runs seeds and tells of those that break a rule. Ends with 1 if one did.
-    Run {
-        #[arg(long, value_name = "N", default_value_t = 100)]
-        seeds: u64,
-        /// The first seed.
-        #[arg(long, value_name = "SEED", default_value_t = 0)]
-        from: u64,
-        /// Seeds at a time.
-        #[arg(long, value_name = "N", default_value_t = 2)]
-        jobs: u64,
-        /// End with the first seed that breaks a rule.
-        #[arg(long)]
-        stop: bool,
-        /// Put a known bug back.
-        #[arg(long, value_name = "NAME")]
-        trap: Option<String>,
-    },
-    /// Runs one seed, or a plan that was kept in a file; prints the plan and what came of it as
-    /// JSON. `RUST_LOG=info` shows what the programs log.
+    /// Runs many seeds and prints their violations. Exits with 1 if there are any.
+    Run(Campaign),
+    /// Runs one seed or saved plan, and prints the plan and the outcome as JSON. `RUST_LOG=info`
+    /// shows the programs' logs.
     Replay {
+        /// A seed, or the path of a JSON file with a plan.
         #[arg(value_name = "SEED|FILE")]
         what: String,
-        /// Put a known bug back.
+        /// Switch on a known bug, to see that the checks catch it.
         #[arg(long, value_name = "NAME")]
         trap: Option<String>,
     },
 }
 
-/// Bugs that show where files and sockets are real enough; `sim traps` has all of them.
+/// The known bugs that this simulator can switch on, by name. `sim traps` covers all of them.
 const TRAPS: [(&str, Trap); 4] = [
     ("ack-before-sync", Trap::AckBeforeSync),
     ("retried-as-new", Trap::RetriedAsNew),
@@ -57,14 +35,11 @@ const TRAPS: [(&str, Trap); 4] = [
     ("table-dropped", Trap::TableDropped),
 ];
 
-fn put_back(name: &str) -> anyhow::Result<()> {
+fn activate_trap(name: &str) -> anyhow::Result<()> {
     let names = TRAPS.map(|(name, _)| name).join(", ");
     let found = TRAPS.into_iter().find(|(known, _)| *known == name);
-    activate(
-        found
-            .with_context(|| format!("no trap {name:?} here: there are {names}"))?
-            .1,
-    );
+    let (_, trap) = found.with_context(|| format!("unknown trap {name:?}; choose from {names}"))?;
+    activate(trap);
     Ok(())
 }
 
@@ -78,25 +53,11 @@ fn plan_of(what: &str) -> anyhow::Result<Plan> {
 }
 
 fn main() -> anyhow::Result<ExitCode> {
-    let holds = match Args::parse().command {
-        Command::Run {
-            seeds,
-            from,
-            jobs,
-            stop,
-            trap,
-        } => {
-            let totals = campaign::run(&Campaign {
-                seeds: from..from.saturating_add(seeds),
-                jobs,
-                trap,
-                stop,
-            })?;
-            totals.broken.load(Ordering::Relaxed) == 0
-        }
+    let passed = match Command::parse() {
+        Command::Run(options) => campaign::run(&options)?,
         Command::Replay { what, trap } => {
             let plan = plan_of(&what)?;
-            trap.as_deref().map_or(Ok(()), put_back)?;
+            trap.as_deref().map_or(Ok(()), activate_trap)?;
             seam_transport::install_default();
             watch_panics();
             tracing_subscriber::fmt()
@@ -108,9 +69,5 @@ fn main() -> anyhow::Result<ExitCode> {
             outcome.violations.is_empty()
         }
     };
-    Ok(if holds {
-        ExitCode::SUCCESS
-    } else {
-        ExitCode::FAILURE
-    })
+    Ok(ExitCode::from(u8::from(!passed)))
 }

@@ -1,5 +1,5 @@
-//! What a seed draws: how the network and the disks are, what breaks when, and which topic the load
-//! goes to. Faults end with time left, so that a cluster that does not recover is at fault itself.
+//! Derives a run's plan from its seed: latencies, packet loss, faults and the topic's roll mode.
+//! Every fault ends, so the cluster must always recover.
 
 use crate::process::{ALL, Process};
 use rand::rngs::StdRng;
@@ -8,29 +8,28 @@ use rand::{RngExt, SeedableRng};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// Load goes on for so long, and longer where rolls are missing.
+/// How long the load runs. It runs longer if too few rolls have happened.
 pub const LOAD: Duration = Duration::from_secs(6);
-/// Faults begin and end in this time after the first second.
+/// Faults begin within this time after the first second.
 const FAULTS_WITHIN_MS: u64 = 5_000;
 
 const LONGEST_FAULT_MS: u64 = 3_000;
 
-/// Something that breaks.
+/// A failure to inject. The simulator undoes it when its time is up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Fault {
-    /// A process ends without warning; with `power` its machine's power is cut, and what was not
-    /// synced may be gone.
+    /// Kills a process. With `power`, its machine also loses power and may lose unsynced data.
     Kill { victim: Process, power: bool },
     /// The power of all machines is cut at once.
     Blackout,
-    /// A write or sync of a process's disk fails, after some that succeed; it is started again with
-    /// the disk repaired.
+    /// In each of the victim's directories, one operation fails after `after` successful ones: with
+    /// `ENOSPC` if `full`, otherwise with `EIO`. The process is restarted when the fault ends.
     Disk {
         victim: Process,
         after: u64,
         full: bool,
     },
-    /// Nothing gets from one process to another; back, only if `one_way`.
+    /// Drops all traffic from `from` to `to`, and unless `one_way` also the traffic back.
     Cut {
         from: Process,
         to: Process,
@@ -38,113 +37,110 @@ pub enum Fault {
     },
 }
 
-/// One fault and its time.
+/// A fault with its start and end, in simulated milliseconds since the start of the run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Planned {
+pub struct TimedFault {
     pub fault: Fault,
     pub from_ms: u64,
     pub until_ms: u64,
 }
 
-/// All that one seed decides.
+/// Everything that determines one run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Plan {
     pub seed: u64,
-    pub faults: Vec<Planned>,
-    /// Of datagrams: lost, and doubled. 0 to 1.
+    pub faults: Vec<TimedFault>,
+    /// The share of datagrams that are lost, from 0 to 1.
     pub lost: f64,
+    /// The share of datagrams that arrive twice, from 0 to 1.
     pub doubled: f64,
-    /// The longest way between two processes; the shortest takes 1 ms.
+    /// The highest one-way network latency. The lowest is 1 ms.
     pub hop_max_ms: u64,
-    /// The longest that a disk takes for a turn of work.
+    /// The highest latency of one piece of disk work.
     pub disk_max_ms: u64,
-    /// `soft`, `at-open` or `off`.
+    /// The topic's setting for when a successor is prepared: `soft`, `at-open` or `off`.
     pub anticipation: String,
 }
 
 impl Plan {
-    /// Whether a process may end by itself: its disk fails in this plan.
-    pub fn may_end(&self, process: Process) -> bool {
+    /// Returns whether `process` may exit on its own, because this plan makes its disk fail.
+    pub fn may_exit(&self, process: Process) -> bool {
         self.faults
             .iter()
             .any(|planned| matches!(planned.fault, Fault::Disk { victim, .. } if victim == process))
     }
 
-    /// Classes of faults are drawn first: some seeds have none, some only one.
+    /// Derives the plan of `seed`. Each class of faults is on or off for the whole run.
     pub fn draw(seed: u64) -> Plan {
-        let mut luck = StdRng::seed_from_u64(seed);
+        let mut rng = StdRng::seed_from_u64(seed);
         let [kills, powers, cuts, losses, dark, disks] =
-            [0.5, 0.5, 0.5, 0.4, 0.2, 0.3].map(|share| luck.random_bool(share));
+            [0.5, 0.5, 0.5, 0.4, 0.2, 0.3].map(|share| rng.random_bool(share));
         let mut faults = Vec::new();
         if kills {
-            for _ in 0..luck.random_range(1..=3) {
+            for _ in 0..rng.random_range(1..=3) {
                 let fault = Fault::Kill {
-                    victim: any(&mut luck),
-                    power: powers && luck.random_bool(0.7),
+                    victim: any(&mut rng),
+                    power: powers && rng.random_bool(0.7),
                 };
-                faults.push(planned(&mut luck, fault));
+                faults.push(planned(&mut rng, fault));
             }
         }
         if cuts {
-            for _ in 0..luck.random_range(1..=3) {
-                let (from, to) = (any(&mut luck), any(&mut luck));
+            for _ in 0..rng.random_range(1..=3) {
+                let (from, to) = (any(&mut rng), any(&mut rng));
                 if from != to {
                     let fault = Fault::Cut {
                         from,
                         to,
-                        one_way: luck.random_bool(0.4),
+                        one_way: rng.random_bool(0.4),
                     };
-                    faults.push(planned(&mut luck, fault));
+                    faults.push(planned(&mut rng, fault));
                 }
             }
         }
         if dark {
-            faults.push(planned(&mut luck, Fault::Blackout));
+            faults.push(planned(&mut rng, Fault::Blackout));
         }
         if disks {
-            let (victim, after) = (any(&mut luck), luck.random_range(0..40));
+            let (victim, after) = (any(&mut rng), rng.random_range(0..40));
             if victim.has_disk() {
                 let fault = Fault::Disk {
                     victim,
                     after,
-                    full: luck.random_bool(0.3),
+                    full: rng.random_bool(0.3),
                 };
-                faults.push(planned(&mut luck, fault));
+                faults.push(planned(&mut rng, fault));
             }
         }
+        let [lost, doubled] = match losses {
+            true => std::array::from_fn(|_| rng.random_range(0.0..0.05)),
+            false => [0.0; 2],
+        };
         Plan {
             seed,
             faults,
-            lost: if losses {
-                luck.random_range(0.0..0.05)
-            } else {
-                0.0
-            },
-            doubled: if losses {
-                luck.random_range(0.0..0.05)
-            } else {
-                0.0
-            },
-            hop_max_ms: of(&mut luck, [1, 2, 5, 20]),
-            disk_max_ms: of(&mut luck, [0, 1, 3, 10]),
-            anticipation: of(&mut luck, ["soft", "soft", "at-open", "off"]).to_owned(),
+            lost,
+            doubled,
+            hop_max_ms: of(&mut rng, [1, 2, 5, 20]),
+            disk_max_ms: of(&mut rng, [0, 1, 3, 10]),
+            anticipation: of(&mut rng, ["soft", "soft", "at-open", "off"]).to_owned(),
         }
     }
 }
 
-fn of<T: Copy, const N: usize>(luck: &mut StdRng, values: [T; N]) -> T {
-    *values.choose(luck).expect("there is one")
+fn of<T: Copy, const N: usize>(rng: &mut StdRng, values: [T; N]) -> T {
+    *values.choose(rng).expect("the list is not empty")
 }
 
-fn any(luck: &mut StdRng) -> Process {
-    of(luck, ALL)
+fn any(rng: &mut StdRng) -> Process {
+    of(rng, ALL)
 }
 
-fn planned(luck: &mut StdRng, fault: Fault) -> Planned {
-    let from_ms = 1_000 + luck.random_range(0..FAULTS_WITHIN_MS);
-    Planned {
+fn planned(rng: &mut StdRng, fault: Fault) -> TimedFault {
+    let from_ms = 1_000 + rng.random_range(0..FAULTS_WITHIN_MS);
+    TimedFault {
         fault,
         from_ms,
-        until_ms: from_ms + luck.random_range(100..LONGEST_FAULT_MS),
+        until_ms: from_ms + rng.random_range(100..LONGEST_FAULT_MS),
     }
 }

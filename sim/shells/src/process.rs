@@ -1,4 +1,4 @@
-//! The processes of the simulated cluster: who they are, where, and how each is started.
+//! The processes of the simulated cluster: their names, addresses, settings and certificates.
 
 use seam_transport::pki::{DevCa, PkiError};
 use seam_transport::{Role, TlsPaths};
@@ -11,14 +11,13 @@ use std::path::{Path, PathBuf};
 
 const PORT: u16 = 7000;
 const METRICS_PORT: u16 = 7001;
-/// Small, since a disk is memory here, and large enough for every batch of the load.
+/// Small, because simulated disks live in memory, but large enough for every batch of the load.
 const JOURNAL_FILE_BYTES: u64 = 1 << 20;
 
-/// Segment files are synced, and the journal lets go of what they hold, many times in a run of
-/// seconds.
-const LET_GO_SOON: &str = "sync_age_ms = 200\nsync_pause_ms = 20\nsync_bytes = 32768\n";
+/// Makes segd sync its files and release journal entries many times in a run of a few seconds.
+const FREQUENT_SYNCS: &str = "sync_age_ms = 200\nsync_pause_ms = 20\nsync_bytes = 32768\n";
 
-/// One process. Each has a machine of its own.
+/// One process, numbered from 1 within its tier. Each runs on its own simulated host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Process {
     Metad(u8),
@@ -26,7 +25,7 @@ pub enum Process {
     Router(u8),
 }
 
-/// All of them: three, five and two.
+/// The whole cluster.
 pub const ALL: [Process; 10] = [
     Process::Metad(1),
     Process::Metad(2),
@@ -40,7 +39,7 @@ pub const ALL: [Process; 10] = [
     Process::Router(2),
 ];
 
-/// Where the load comes from.
+/// The address of the host that generates the load.
 pub const CLIENT: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 4, 1));
 
 impl fmt::Display for Process {
@@ -64,17 +63,14 @@ impl Process {
     }
 
     pub fn has_disk(self) -> bool {
-        match self {
-            Process::Metad(_) | Process::Segd(_) => true,
-            Process::Router(_) => false,
-        }
+        !matches!(self, Process::Router(_))
     }
 
     fn listen(self) -> SocketAddr {
         (self.ip(), PORT).into()
     }
 
-    /// Of simulated directories: no such path is made on the machine that simulates.
+    /// Returns the path of the process's simulated data directory. No real directory is created.
     pub fn data_dir(self) -> PathBuf {
         Path::new("/simulated").join(self.to_string())
     }
@@ -117,7 +113,7 @@ impl Process {
             ),
             Process::Segd(id) => format!(
                 "id = {id}\ndata_dir = {dir:?}\ndomain = \"rack-{id}\"\n{common}[tls]\n{tls}{}\
-                 [limits]\njournal_file_bytes = {JOURNAL_FILE_BYTES}\n{LET_GO_SOON}",
+                 [limits]\njournal_file_bytes = {JOURNAL_FILE_BYTES}\n{FREQUENT_SYNCS}",
                 metad("metad")
             ),
             Process::Router(_) => format!("{common}[tls]\n{tls}{}", metad("metad")),
@@ -144,14 +140,15 @@ impl Process {
     }
 }
 
-/// The certificates of all, in a directory of the real machine.
+/// The cluster's certificates and keys, in a real directory.
 #[derive(Clone, Debug)]
 pub struct Pki {
     dir: PathBuf,
 }
 
 impl Pki {
-    /// Issues them. On a thread that simulates, since their dates must hold there.
+    /// Issues all certificates into `dir`. Call this on the simulating thread, so that they are
+    /// valid at the simulated date.
     pub fn create(dir: &Path) -> Result<Pki, PkiError> {
         let ca = DevCa::create(dir)?;
         for process in ALL {
@@ -177,7 +174,7 @@ impl Pki {
         }
     }
 
-    /// Settings of a client that knows all routers and members.
+    /// Returns the settings of a client that knows all routers and metad members.
     pub fn client(&self) -> ClientConfig {
         let of = |wanted: fn(&Process) -> bool| {
             ALL.into_iter().filter(wanted).map(Process::peer).collect()

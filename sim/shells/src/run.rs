@@ -1,7 +1,8 @@
-//! One seed, from ten processes that start to the verdict of `loadgen verify`.
+//! Runs one plan: starts the cluster, injects the faults, and lets `loadgen verify` load and check
+//! it.
 
-use crate::machine;
-use crate::plan::{Fault, LOAD, Plan, Planned};
+use crate::libc_hooks;
+use crate::plan::{Fault, LOAD, Plan, TimedFault};
 use crate::process::{ALL, CLIENT, Pki, Process};
 use loadgen::clock::Clock;
 use loadgen::commands::verify::{self, VerifySettings};
@@ -20,64 +21,62 @@ use std::sync::Arc;
 use std::time::Duration;
 use turmoil::Sim;
 
-/// Simulated time after which a run that goes on is stuck.
-const PATIENCE: Duration = Duration::from_secs(300);
-/// The stacks of ten programs' futures, unoptimised too.
+/// A run that exceeds this simulated time fails as stuck.
+const TIME_LIMIT: Duration = Duration::from_secs(300);
+/// Enough stack for the futures of ten programs, even in a debug build.
 const STACK_BYTES: usize = 32 << 20;
 
 thread_local! {
     static PANICS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
-    /// Processes that ended by themselves, and their last words.
-    static ENDS: RefCell<Vec<(Process, String)>> = const { RefCell::new(Vec::new()) };
+    /// The processes that exited on their own, with their errors.
+    static EXITS: RefCell<Vec<(Process, String)>> = const { RefCell::new(Vec::new()) };
 }
 
-/// What came of a seed.
+/// The result of one run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Outcome {
     pub plan: Plan,
-    /// What must not be; empty when all is well.
+    /// A description of each failed check, panic or unexpected exit. Empty if the run passed.
     pub violations: Vec<String>,
     pub records_acked: u64,
     pub rolls: u64,
+    /// The rolls in which a recovery ended the old segment.
     pub rolls_by_recovery: u64,
     pub simulated_ms: u64,
-    /// Of everything that clients saw and when: equal for equal runs.
+    /// A checksum of the load's report, to test that runs repeat. 0 if the load did not finish.
     pub digest: u32,
 }
 
-/// Panics anywhere in a simulated process count as violations from here on. Once, before the first
-/// run.
+/// Installs a hook that turns panics in simulated processes into violations. Call it once, before
+/// [`run`].
 pub fn watch_panics() {
-    let told = std::panic::take_hook();
+    let previous = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         PANICS.with_borrow_mut(|panics| panics.push(panic.to_string()));
-        told(panic);
+        previous(panic);
     }));
 }
 
-/// Runs a plan, on a thread of its own. Once in a process: libraries keep luck of their own in
-/// places that outlive a run.
+/// Runs a plan on a new thread and waits for it. Call it only once in a process: libraries keep
+/// global random state, so a second run would not be repeatable.
 pub fn run(plan: &Plan) -> Outcome {
     let plan = plan.clone();
     let thread = std::thread::Builder::new()
         .name(format!("seed-{}", plan.seed))
         .stack_size(STACK_BYTES);
-    let run = thread
-        .spawn(move || simulate(plan))
-        .expect("a machine that simulates can start a thread");
-    run.join()
-        .expect("panics of processes are caught, those of the simulator are not")
+    let run = thread.spawn(move || simulate(plan));
+    let outcome = run.expect("cannot start a thread").join();
+    outcome.expect("the simulator itself panicked")
 }
 
 fn simulate(plan: Plan) -> Outcome {
-    machine::simulate(plan.seed);
-    disks::machine::reset();
+    libc_hooks::simulate(plan.seed);
     let certificates = tempfile::tempdir().expect("the real machine has room for certificates");
     let pki = Pki::create(&certificates.path().join("pki")).expect("certificates can be issued");
-    draw_luck(&plan);
+    seed_network_and_disks(&plan);
     let mut sim = turmoil::Builder::new()
         .rng_seed(plan.seed)
-        .simulation_duration(PATIENCE)
+        .simulation_duration(TIME_LIMIT)
         .min_message_latency(Duration::from_millis(1))
         .max_message_latency(Duration::from_millis(plan.hop_max_ms))
         .tcp_capacity(4096)
@@ -88,48 +87,38 @@ fn simulate(plan: Plan) -> Outcome {
         sim.host(process.ip(), move || {
             let pki = pki.clone();
             async move {
-                let ended = process.run(pki).await;
-                ENDS.with_borrow_mut(|ends| {
-                    ends.push((
-                        process,
-                        format!("{:#}", ended.expect_err("it runs until it fails")),
-                    ))
-                });
+                let error = process.run(pki).await.expect_err("it runs until it fails");
+                EXITS.with_borrow_mut(|ends| ends.push((process, format!("{error:#}"))));
                 pending().await
             }
         });
     }
-    let told = Rc::new(RefCell::new(None));
-    let (tell, settings) = (Rc::clone(&told), settings(&plan));
+    let result = Rc::new(RefCell::new(None));
+    let (slot, settings) = (Rc::clone(&result), settings(&plan));
     sim.client(CLIENT, async move {
-        *tell.borrow_mut() = Some(load(&pki, &settings).await?);
+        *slot.borrow_mut() = Some(load(&pki, &settings).await?);
         Ok(())
     });
-    let ended = go_on(&mut sim, &plan.faults);
+    let ended = step_to_end(&mut sim, &plan.faults);
     let simulated_ms = sim.elapsed().as_millis() as u64;
     seam_work::simulated::crash(|| drop(sim));
-    let mut violations: Vec<String> = PANICS
-        .take()
-        .into_iter()
-        .map(|panic| format!("panic: {panic}"))
-        .collect();
+    let panics = PANICS.take().into_iter();
+    let mut violations: Vec<_> = panics.map(|panic| format!("panic: {panic}")).collect();
     violations.extend(ended.err());
-    let unasked = ENDS
-        .take()
-        .into_iter()
-        .filter(|(process, _)| !plan.may_end(*process));
-    violations.extend(unasked.map(|(process, why)| format!("{process} ended by itself: {why}")));
-    let report = told.take();
+    let exits = EXITS.take().into_iter();
+    let unexpected = exits.filter(|(process, _)| !plan.may_exit(*process));
+    violations.extend(unexpected.map(|(process, why)| format!("{process} exited: {why}")));
+    let report = result.take();
     judge(plan, report, violations, simulated_ms)
 }
 
-/// Until the client is done.
-fn go_on(sim: &mut Sim<'_>, faults: &[Planned]) -> Result<(), String> {
+/// Steps the simulation, beginning and ending faults on time, until the client finishes.
+fn step_to_end(sim: &mut Sim<'_>, faults: &[TimedFault]) -> Result<(), String> {
     let mut begun = vec![false; faults.len()];
     let mut ended = vec![false; faults.len()];
     loop {
         let now = sim.elapsed();
-        machine::set_elapsed(now);
+        libc_hooks::set_elapsed(now);
         for (at, planned) in faults.iter().enumerate() {
             let passed = |ms: u64| now >= Duration::from_millis(ms);
             if passed(planned.from_ms) && !std::mem::replace(&mut begun[at], true) {
@@ -164,39 +153,23 @@ fn begin(sim: &mut Sim<'_>, fault: Fault) {
             };
             disks::machine::each_below(&victim.data_dir(), |disk| disk.fault_after(after, fault));
         }
-        Fault::Cut {
-            from,
-            to,
-            one_way: true,
-        } => sim.partition_oneway(from.ip(), to.ip()),
-        Fault::Cut {
-            from,
-            to,
-            one_way: false,
-        } => sim.partition(from.ip(), to.ip()),
+        Fault::Cut { from, to, one_way } if one_way => sim.partition_oneway(from.ip(), to.ip()),
+        Fault::Cut { from, to, .. } => sim.partition(from.ip(), to.ip()),
     }
 }
 
 fn end(sim: &mut Sim<'_>, fault: Fault) {
     tracing::info!(?fault, "ends");
     match fault {
-        Fault::Kill { victim, .. } => start_again(sim, victim),
-        // Whether it had noticed or not; a new life finds the disk in order.
+        Fault::Kill { victim, .. } => restart(sim, victim),
+        // Restart the process whether or not it noticed the fault. The restart repairs the disk.
         Fault::Disk { victim, .. } => {
             kill(sim, victim, false);
-            start_again(sim, victim);
+            restart(sim, victim);
         }
-        Fault::Blackout => ALL.into_iter().for_each(|victim| start_again(sim, victim)),
-        Fault::Cut {
-            from,
-            to,
-            one_way: true,
-        } => sim.repair_oneway(from.ip(), to.ip()),
-        Fault::Cut {
-            from,
-            to,
-            one_way: false,
-        } => sim.repair(from.ip(), to.ip()),
+        Fault::Blackout => ALL.into_iter().for_each(|victim| restart(sim, victim)),
+        Fault::Cut { from, to, one_way } if one_way => sim.repair_oneway(from.ip(), to.ip()),
+        Fault::Cut { from, to, .. } => sim.repair(from.ip(), to.ip()),
     }
 }
 
@@ -210,24 +183,24 @@ fn kill(sim: &mut Sim<'_>, victim: Process, power: bool) {
     disks::machine::each_below(&victim.data_dir(), end);
 }
 
-/// Two faults may have ended one process: the first to end brings it back.
-fn start_again(sim: &mut Sim<'_>, victim: Process) {
+/// Restarts `victim`, unless the end of an overlapping fault already has.
+fn restart(sim: &mut Sim<'_>, victim: Process) {
     if !sim.is_host_running(victim.ip()) {
         seam_work::simulated::crash(|| sim.bounce(victim.ip()));
     }
 }
 
-fn draw_luck(plan: &Plan) {
+fn seed_network_and_disks(plan: &Plan) {
     let (lost, doubled, disk_max) = (plan.lost, plan.doubled, plan.disk_max_ms * 1_000);
-    let mut luck = StdRng::seed_from_u64(plan.seed ^ 1);
-    set_luck(move || match luck.random::<f64>() {
+    let mut rng = StdRng::seed_from_u64(plan.seed ^ 1);
+    set_luck(move || match rng.random::<f64>() {
         drawn if drawn < lost => Luck::Lost,
         drawn if drawn < lost + doubled => Luck::Doubled,
         _ => Luck::Sent,
     });
-    let mut luck = StdRng::seed_from_u64(plan.seed ^ 2);
+    let mut rng = StdRng::seed_from_u64(plan.seed ^ 2);
     seam_work::simulated::set_latency(move || {
-        Duration::from_micros(luck.random_range(0..=disk_max))
+        Duration::from_micros(rng.random_range(0..=disk_max))
     });
 }
 
@@ -304,7 +277,7 @@ fn judge(
         .as_ref()
         .and_then(|report| Some((report, report.verify.as_ref()?)))
     {
-        None => violations.push("the load did not come to its end".to_owned()),
+        None => violations.push("the load did not finish".to_owned()),
         Some((report, found)) => {
             let broken = report.claims.iter().filter(|claim| !claim.holds);
             violations.extend(broken.map(|claim| format!("{}: {}", claim.name, claim.evidence)));

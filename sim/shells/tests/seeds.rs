@@ -1,4 +1,4 @@
-//! Clusters of the shipped programs: a hundred seeds, and that they can fail.
+//! Runs simulated clusters of the shipped programs, and proves that the checks can fail.
 
 use std::process::{Command, Output};
 
@@ -19,8 +19,8 @@ fn a_hundred_clusters_of_the_shipped_programs_hold() {
     );
 }
 
-/// Plans that once broke a rule. Programs that changed since may meet other moments: the tests
-/// beside the code are exact.
+/// Replays plans that once failed. Code changes shift their timing, so each bug also has an exact
+/// test beside its code.
 #[test]
 fn plans_that_broke_a_rule_hold() {
     let kept =
@@ -38,7 +38,7 @@ fn plans_that_broke_a_rule_hold() {
     }
 }
 
-/// In two processes, each with keys of its own.
+/// Two processes, each with its own TLS keys, print the same result.
 #[test]
 fn a_seed_is_one_run_to_the_microsecond() {
     for seed in ["3", "11"] {
@@ -48,7 +48,7 @@ fn a_seed_is_one_run_to_the_microsecond() {
     }
 }
 
-/// What acks wait for, put back wrong: the same seeds show it, and without it they hold.
+/// With the bug "acknowledge before the sync" switched on, the seeds that normally pass must fail.
 #[test]
 fn an_ack_before_the_sync_is_found_by_the_shipped_programs_too() {
     let output = sim_shells(&[

@@ -1,30 +1,31 @@
-//! The envelopes of a segment file, one after the other, of which only a few are in memory at a
-//! time.
+//! Reads the envelopes of a segment file in order, keeping only one chunk in memory.
 
 use super::log::ReadError;
-use crate::entry::{self, EntryError, Item};
+use crate::entry::{self, Content, EntryError};
 use bytes::Bytes;
 use seam_journal::DiskFile;
 use seam_wire::SegmentId;
 use seam_wire::envelope::EnvelopeError;
 use std::sync::Arc;
 
-/// One read of the file, where no envelope is larger.
+/// The size of one read, unless an envelope is larger.
 const CHUNK_BYTES: u64 = 512 << 10;
 
-pub struct Items {
+pub struct FileReader {
     segment: SegmentId,
     file: Arc<dyn DiskFile>,
-    /// Read and not looked at yet; begins at `position`.
+    /// Bytes that are read but not yet decoded. They start at `position`.
     buffer: Bytes,
-    position: u64,
+    /// The byte position of the next envelope.
+    pub position: u64,
+    /// The byte position at which reading stops.
     end: u64,
 }
 
-impl Items {
-    /// Those in `[position, end)` of the file of `segment`, which must hold so many bytes.
+impl FileReader {
+    /// Reads the bytes `position..end` of `file`. An envelope must start at `position`.
     pub fn new(segment: SegmentId, file: Arc<dyn DiskFile>, position: u64, end: u64) -> Self {
-        Items {
+        FileReader {
             segment,
             file,
             buffer: Bytes::new(),
@@ -33,16 +34,9 @@ impl Items {
         }
     }
 
-    /// Where the next envelope begins.
-    pub fn position(&self) -> u64 {
-        self.position
-    }
-
-    /// Where an envelope begins, and what it holds; `None` behind the last one.
-    ///
-    /// # Errors
-    /// The disk fails, or what lies here is no sound envelope of this segment.
-    pub fn next(&mut self) -> Result<Option<(u64, Item)>, ReadError> {
+    /// Returns the next envelope's byte position and content, or `None` at the end. Fails on a disk
+    /// error, and if the bytes are not a valid envelope of this segment.
+    pub fn next(&mut self) -> Result<Option<(u64, Content)>, ReadError> {
         let (segment, position) = (self.segment, self.position);
         let corrupt = |why: EntryError| ReadError::Corrupt {
             segment,
@@ -57,13 +51,9 @@ impl Items {
                     return Ok(Some((position, item)));
                 }
                 Ok((found, _, _)) => {
-                    return Err(corrupt(
-                        EnvelopeError::WrongSegment {
-                            expected: segment,
-                            found,
-                        }
-                        .into(),
-                    ));
+                    let expected = segment;
+                    let why = EnvelopeError::WrongSegment { expected, found };
+                    return Err(corrupt(why.into()));
                 }
                 Err(EntryError::Envelope(EnvelopeError::Truncated { need, .. }))
                     if need as u64 <= self.end - position =>

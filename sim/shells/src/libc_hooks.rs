@@ -1,42 +1,42 @@
-//! The machine under a simulated cluster: time and randomness. Both come to the programs from
-//! everywhere, libraries included, so they are taken where all of them get them: at the C library.
-//! A thread that simulates has its own; all others have the real ones.
+//! Simulates time and randomness by replacing `clock_gettime` and `getrandom` of the C library,
+//! which also reaches third-party code. Threads that do not simulate get the real system calls.
 
-#![allow(unsafe_code)] // Two functions of the C library are replaced, which nothing safe can do.
+#![allow(unsafe_code)] // Safe code cannot replace functions of the C library.
 
-use std::cell::Cell;
+use seam_wire::mix::SplitMix64;
+use std::cell::{Cell, RefCell};
 use std::ffi::{c_int, c_long, c_uint, c_void};
 use std::time::{Duration, Instant};
 
-/// What the clock of the wall says when a simulation begins: 2030-01-01, 00:00 UTC.
+/// The wall clock at the start of a simulation: 2030-01-01, 00:00 UTC.
 const WALL_START: Duration = Duration::from_secs(1_893_456_000);
-/// What the monotone clock says then: room for programs that subtract.
+/// The monotonic clock at the start. It is not zero, because programs subtract from instants.
 const START: Duration = Duration::from_secs(3_600);
 
 thread_local! {
-    /// Since the start, outside of the simulated hosts; `None` on threads that do not simulate.
+    /// The simulated time for code outside any host; `None` on threads that do not simulate.
     static ELAPSED: Cell<Option<Duration>> = const { Cell::new(None) };
     /// The start as an `Instant`.
     static ORIGIN: Cell<Option<Instant>> = const { Cell::new(None) };
-    /// A host's clock is being asked, and may ask the machine's.
+    /// Guards against recursion: reading a host's tokio clock may call `clock_gettime`.
     static IS_ASKING: Cell<bool> = const { Cell::new(false) };
-    static RANDOM: Cell<u64> = const { Cell::new(0) };
+    static RANDOM: RefCell<SplitMix64> = const { RefCell::new(SplitMix64(0)) };
 }
 
-/// From here on this thread simulates; what is random follows from `seed`.
+/// Switches this thread to simulated time, and to random numbers derived from `seed`.
 pub fn simulate(seed: u64) {
-    RANDOM.set(seed);
+    RANDOM.set(SplitMix64(seed));
     ELAPSED.set(Some(Duration::ZERO));
     ORIGIN.set(None);
     ORIGIN.set(Some(Instant::now()));
 }
 
-/// The time outside of hosts: that of those that are started next.
+/// Sets the time since the simulation's start for code outside any host. New hosts start from it.
 pub fn set_elapsed(elapsed: Duration) {
     ELAPSED.set(Some(elapsed));
 }
 
-/// On a host its own clock, which its runtime keeps; else the simulation's.
+/// Returns the current host's time since the start, or `outside` if no host is running.
 fn elapsed(outside: Duration) -> Duration {
     let Some(origin) = ORIGIN.get() else {
         return outside;
@@ -50,20 +50,10 @@ fn elapsed(outside: Duration) -> Duration {
     now.saturating_duration_since(origin)
 }
 
-/// SplitMix64.
-fn random() -> u64 {
-    let state = RANDOM.get().wrapping_add(0x9e37_79b9_7f4a_7c15);
-    RANDOM.set(state);
-    let mut z = state;
-    z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    z ^ (z >> 31)
-}
-
-/// Of the C library: `clock_gettime(2)`.
+/// Replaces `clock_gettime(2)`.
 ///
 /// # Safety
-/// `time` points to a place for one.
+/// `time` must be valid for writing one `timespec`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn clock_gettime(clock: libc::clockid_t, time: *mut libc::timespec) -> c_int {
     let Some(outside) = ELAPSED.get() else {
@@ -81,10 +71,10 @@ pub unsafe extern "C" fn clock_gettime(clock: libc::clockid_t, time: *mut libc::
     0
 }
 
-/// Of the C library: `getrandom(2)`.
+/// Replaces `getrandom(2)`.
 ///
 /// # Safety
-/// `buffer` points to `bytes` bytes.
+/// `buffer` must be valid for writing `bytes` bytes.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn getrandom(buffer: *mut c_void, bytes: usize, flags: c_uint) -> isize {
     if ELAPSED.get().is_none() {
@@ -94,9 +84,10 @@ pub unsafe extern "C" fn getrandom(buffer: *mut c_void, bytes: usize, flags: c_u
     if bytes > 0 {
         // SAFETY: promised by the caller.
         let buffer = unsafe { std::slice::from_raw_parts_mut(buffer.cast::<u8>(), bytes) };
-        buffer
-            .chunks_mut(8)
-            .for_each(|chunk| chunk.copy_from_slice(&random().to_le_bytes()[..chunk.len()]));
+        for chunk in buffer.chunks_mut(8) {
+            let random = RANDOM.with_borrow_mut(SplitMix64::next_u64);
+            chunk.copy_from_slice(&random.to_le_bytes()[..chunk.len()]);
+        }
     }
     isize::try_from(bytes).unwrap_or(isize::MAX)
 }

@@ -1,0 +1,297 @@
+//! The task that owns the node's core: it receives events from all other tasks, steps the core and
+//! carries out its effects.
+
+use crate::completions::Completions;
+use crate::counters::NodeMetrics;
+use crate::health::NodeHealth;
+use crate::links::PeerLinks;
+use crate::meta::MetadLink;
+use crate::store::Store;
+use crate::traces::NodeTraces;
+use bytes::Bytes;
+use quinn::Connection;
+use seam_transport::clock::Clock;
+use seam_transport::runner::Runner;
+use seam_transport::stream::FrameSender;
+use seam_wire::frame::Frame;
+use seam_wire::meta::{MetaItem, NodeState};
+use seam_wire::msg::FromSegd;
+use seam_wire::{NodeId, Offset, SegmentId, Tick};
+use segd_core::io::{Effect, Input, StreamId};
+use segd_core::node::Node;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
+
+/// The most queued events to handle before the loop awaits again.
+const BURST: usize = 256;
+/// The longest sleep of an idle loop.
+const IDLE_POLL_US: u64 = 500_000;
+/// How often the loop checks whether a disk that fell behind has caught up.
+const BEHIND_POLL_US: u64 = 5_000;
+/// The shortest interval at which the loop publishes its load and closes idle peer streams.
+const UPKEEP_US: u64 = 200_000;
+
+/// A message from another task to the node loop.
+pub enum NodeEvent {
+    /// An input for the core.
+    Input(Input),
+    /// A router opened an append stream to this segment.
+    StreamOpen(StreamId, SegmentId, AppendStream),
+    /// The outgoing connection to this node was established (`Some`) or lost (`None`).
+    Link(NodeId, Option<Connection>),
+}
+
+/// The node loop's end of an append stream.
+pub struct AppendStream {
+    pub replies: FrameSender<FromSegd>,
+    /// The node loop cancels this token to stop the task that reads the stream.
+    pub closed: CancellationToken,
+}
+
+/// The sending ends of the node loop's two queues.
+#[derive(Clone)]
+pub struct Inbox {
+    /// Traffic from routers and other nodes. Bounded, and not read while the disk is behind.
+    pub network: mpsc::Sender<NodeEvent>,
+    /// Disk completions, metad's messages and connection changes. Handled first.
+    pub internal: mpsc::UnboundedSender<NodeEvent>,
+}
+
+impl Inbox {
+    /// Queues network traffic, waiting for room. Returns false if the node loop has stopped.
+    pub async fn send(&self, input: Input) -> bool {
+        self.network.send(NodeEvent::Input(input)).await.is_ok()
+    }
+
+    /// Queues an internal input without waiting. Drops it if the node loop has stopped.
+    pub fn push(&self, input: Input) {
+        let _ = self.internal.send(NodeEvent::Input(input));
+    }
+}
+
+/// The core together with everything that carries out its effects.
+pub struct NodeLoop {
+    pub runner: Runner<Node>,
+    pub store: Arc<Store>,
+    /// The senders of this loop's own queues, for completions of the work that it starts.
+    pub inbox: Inbox,
+    /// Receives from [`Inbox::network`].
+    pub network: mpsc::Receiver<NodeEvent>,
+    /// Receives from [`Inbox::internal`].
+    pub internal: mpsc::UnboundedReceiver<NodeEvent>,
+    pub links: PeerLinks,
+    /// Sends the core's reports to metad.
+    pub metad: Arc<MetadLink>,
+    pub counters: Arc<NodeMetrics>,
+    pub health: Arc<NodeHealth>,
+    /// The open append streams.
+    pub streams: BTreeMap<StreamId, AppendStream>,
+    pub completions: Arc<Completions>,
+    pub traces: NodeTraces,
+    pub clock: Clock,
+}
+
+impl NodeLoop {
+    /// Runs until `stop` is cancelled. Returns the segments whose replica here may lack
+    /// acknowledged records, for [`Store::shutdown`].
+    pub async fn run(mut self, stop: CancellationToken) -> BTreeSet<SegmentId> {
+        let mut upkeep_due = Tick(0);
+        loop {
+            let now = self.clock.now();
+            if now >= upkeep_due {
+                upkeep_due = Tick(now.0 + UPKEEP_US);
+                *self.health.load.lock() = self.runner.machine.load(now);
+                self.links.close_idle_streams();
+            }
+            // While the disk is behind, peers and routers wait. This bounds the node's memory.
+            let behind = self.store.is_behind();
+            let poll_us = if behind { BEHIND_POLL_US } else { IDLE_POLL_US };
+            self.runner.alarm.ring_by(Some(Tick(now.0 + poll_us)));
+            let event = tokio::select! {
+                biased;
+                () = stop.cancelled() => return self.runner.machine.unknown_tails(),
+                Some(event) = self.internal.recv() => event,
+                Some(event) = self.network.recv(), if !behind => event,
+                () = self.runner.alarm.rings() => NodeEvent::Input(Input::Tick),
+            };
+            self.take(event);
+            for _ in 0..BURST {
+                let Some(event) = self.try_recv() else { break };
+                self.take(event);
+            }
+        }
+    }
+
+    fn try_recv(&mut self) -> Option<NodeEvent> {
+        match self.internal.try_recv() {
+            Err(_) if !self.store.is_behind() => self.network.try_recv().ok(),
+            internal => internal.ok(),
+        }
+    }
+
+    fn take(&mut self, event: NodeEvent) {
+        let mut input = match event {
+            NodeEvent::Input(input) => input,
+            NodeEvent::StreamOpen(stream, segment, handle) => {
+                self.streams.insert(stream, handle);
+                Input::StreamOpen { stream, segment }
+            }
+            NodeEvent::Link(node, None) => return self.links.set_connection(node, None),
+            NodeEvent::Link(node, connection) => {
+                self.links.set_connection(node, connection);
+                Input::PeerUp(node)
+            }
+        };
+        match &input {
+            Input::Meta(update) => update.items.iter().for_each(|item| self.dial_if_peer(item)),
+            Input::StreamClosed { stream } => drop(self.streams.remove(stream)),
+            Input::JournalFailed => self.health.disk_failed.store(true, Ordering::Relaxed),
+            _ => {}
+        }
+        self.traces.on_input(&mut input);
+        self.runner.step(input, &());
+        while let Some(mut effect) = self.runner.next_effect() {
+            self.traces.on_effect(&mut effect);
+            self.carry_out(effect);
+        }
+    }
+
+    /// Dials every live node as soon as metad names it, so that no roll waits for a handshake.
+    fn dial_if_peer(&mut self, item: &MetaItem) {
+        if let MetaItem::Node(peer) = item
+            && peer.id != self.runner.machine.id()
+            && peer.state != NodeState::Dead
+        {
+            self.links.dial(peer);
+        }
+    }
+
+    fn carry_out(&mut self, effect: Effect) {
+        match effect {
+            Effect::Persist {
+                token,
+                segment,
+                writes,
+                durability,
+            } => {
+                let Self {
+                    store, completions, ..
+                } = self;
+                if let Err(error) = store.persist(token, segment, &writes, durability, completions)
+                {
+                    tracing::error!(%error, "a journal append failed; restart this node");
+                    self.inbox.push(Input::JournalFailed);
+                }
+            }
+            Effect::MarkDisk { first } => self.mark_disk(first),
+            Effect::Read {
+                token,
+                segment,
+                from,
+                max_bytes,
+            } => {
+                let (store, inbox) = (Arc::clone(&self.store), self.inbox.clone());
+                seam_work::blocking(move || {
+                    let read = store.read(segment, from, max_bytes);
+                    let (base, next, payload) = read.unwrap_or_else(|error| {
+                        tracing::debug!(%error, "cannot read records for another replica");
+                        (from, from, Bytes::new())
+                    });
+                    inbox.push(Input::ReadDone {
+                        token,
+                        base,
+                        next,
+                        payload,
+                    });
+                });
+            }
+            Effect::Send {
+                to,
+                segment,
+                msg,
+                payload,
+                trace,
+            } => {
+                let frame = Frame::new(msg).segment(segment).payload(payload);
+                if !self.links.send(to, frame.trace(trace)) {
+                    self.counters.messages_dropped.inc();
+                }
+            }
+            Effect::Reply {
+                stream,
+                reply,
+                trace,
+            } => {
+                // A router that does not read its replies loses its stream and delays nobody else.
+                let frame = Frame::new(reply).trace(trace);
+                if let Some(handle) = self.streams.get(&stream)
+                    && handle.replies.try_send(frame).is_err()
+                {
+                    self.close_stream(stream);
+                    self.counters.slow_streams.inc();
+                }
+            }
+            Effect::CloseStream { stream } => self.close_stream(stream),
+            Effect::Publish {
+                segment,
+                start,
+                committed,
+                decision,
+                serves,
+            } => {
+                self.store.publish(segment, |published| {
+                    published.start = published.start.or(start);
+                    let visible = if serves { committed } else { Offset(0) };
+                    let reached = published.committed.max(visible);
+                    // Only an accepted loss changes a decision or lowers the committed end.
+                    published.committed = decision.map_or(reached, |decision| decision.end);
+                    published.decision = decision.or(published.decision);
+                    published.serves = serves;
+                });
+            }
+            Effect::Moving { segment } => self
+                .store
+                .publish(segment, |published| published.switching = true),
+            Effect::LogStart { range, start } => self.store.raise_log_start(range, start),
+            Effect::Forget { segment, log_start } => {
+                self.links.forget(segment);
+                self.store.forget(segment, log_start);
+                self.counters.segments_gone.inc();
+                let trimmed = u64::from(log_start.is_some());
+                self.counters.segments_trimmed.inc_by(trimmed);
+            }
+            Effect::Report { id, report, trace } => self.metad.report(id, report, trace),
+            Effect::Fresh { segment, trace } => {
+                self.store
+                    .publish(segment, |published| published.roll_trace = Some(trace));
+            }
+            Effect::Step(_) => {} // `NodeTraces::on_effect` has recorded it.
+            Effect::Count(counter) => self.counters.count(counter),
+            Effect::Note { segment, error } => {
+                self.counters.notes.inc();
+                tracing::warn!(%segment, %error, "refused a message");
+            }
+        }
+    }
+
+    /// Records the disk's birth in the background. A failure takes the node out of service.
+    fn mark_disk(&self, first: SegmentId) {
+        let (home, inbox) = (self.store.home(), self.inbox.clone());
+        seam_work::blocking(move || match crate::identity::write_birth(&*home, first) {
+            Ok(()) => inbox.push(Input::DiskMarked { first }),
+            Err(error) => {
+                tracing::error!("this node's replicas are out of service: {error:#}");
+                inbox.push(Input::JournalFailed);
+            }
+        });
+    }
+
+    fn close_stream(&mut self, stream: StreamId) {
+        if let Some(handle) = self.streams.remove(&stream) {
+            handle.closed.cancel();
+        }
+    }
+}

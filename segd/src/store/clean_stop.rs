@@ -1,0 +1,79 @@
+//! The marker file of a clean stop.
+//!
+//! A topic with `ack = replicated` acknowledges before the sync, so after a crash its replicas may
+//! lack acknowledged records and must not take part in recoveries. A clean stop syncs everything
+//! and then writes this file. The file lists the replicas that were already in doubt.
+
+use anyhow::Context;
+use seam_journal::{Disk, whole};
+use seam_wire::SegmentId;
+use std::collections::BTreeSet;
+use std::io;
+
+const NAME: &str = "stopped-clean";
+
+/// How the previous process on this disk ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LastStop {
+    /// All acknowledged records are on disk, except that the segments in `unknown` may have lost
+    /// some earlier.
+    Clean { unknown: BTreeSet<SegmentId> },
+    /// There is no marker: the process crashed, or the disk is new.
+    Unclean,
+}
+
+impl LastStop {
+    /// Returns whether the disk has all records that this replica acknowledged, even those
+    /// acknowledged before their sync.
+    pub fn knows_tail(&self, segment: SegmentId) -> bool {
+        matches!(self, LastStop::Clean { unknown } if !unknown.contains(&segment))
+    }
+}
+
+/// Reads the marker and leaves it in place, so that a failed start does not count as a crash.
+pub fn read(home: &dyn Disk) -> anyhow::Result<LastStop> {
+    let Some(text) = whole::read(home, NAME).with_context(|| format!("cannot read {NAME}"))? else {
+        return Ok(LastStop::Unclean);
+    };
+    let text = String::from_utf8_lossy(&text);
+    let ids = text.lines().map(|line| line.parse().map(SegmentId));
+    let unknown = Result::from_iter(ids).with_context(|| format!("{NAME} is damaged"))?;
+    Ok(LastStop::Clean { unknown })
+}
+
+/// Durably removes the marker. Call this before acknowledging anything.
+pub fn clear(home: &dyn Disk) -> io::Result<()> {
+    if whole::remove(home, NAME)? {
+        home.sync_dir()?;
+    }
+    Ok(())
+}
+
+/// Durably writes the marker with the replicas in doubt. Call this after all data is synced.
+pub fn write(home: &dyn Disk, unknown: &BTreeSet<SegmentId>) -> io::Result<()> {
+    let text: String = unknown.iter().map(|id| format!("{}\n", id.0)).collect();
+    whole::replace(home, NAME, &[text.as_bytes()])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use seam_journal::sim::SimDisk;
+
+    #[test]
+    fn the_marker_lists_the_replicas_in_doubt_until_it_is_cleared() {
+        let home = SimDisk::new(1);
+        assert_eq!(read(&home).expect("readable"), LastStop::Unclean);
+        let unknown = BTreeSet::from([SegmentId(3), SegmentId(70)]);
+        write(&home, &unknown).expect("left");
+        for _ in 0..2 {
+            let stop = read(&home).expect("readable");
+            let unknown = unknown.clone();
+            assert_eq!(stop, LastStop::Clean { unknown });
+            assert!(stop.knows_tail(SegmentId(4)) && !stop.knows_tail(SegmentId(70)));
+        }
+        clear(&home).expect("cleared");
+        clear(&home).expect("nothing to clear");
+        assert!(!read(&home).expect("readable").knows_tail(SegmentId(4)));
+    }
+}
