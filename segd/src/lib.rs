@@ -15,6 +15,7 @@ pub mod links;
 pub mod listen;
 pub mod meta;
 pub mod node_loop;
+pub mod program;
 pub mod server;
 pub mod status;
 pub mod store;

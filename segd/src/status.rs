@@ -7,39 +7,45 @@ use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;
 
+seam_transport::metric_struct! {
+    struct DiskMetrics {
+        /// 99th percentile of the journal's syncs since the start
+        journal_sync_p99_us: Gauge,
+        /// Longest sync of the journal since the start
+        journal_sync_max_us: Gauge,
+        /// Times the journal had no file ready and made one itself
+        journal_file_waits: Counter,
+        /// Bytes that wait for the journal
+        journal_queued_bytes: Gauge,
+        /// Bytes of journal files that cannot be recycled yet
+        journal_pinned_bytes: Gauge,
+        /// Bytes that wait for their segment file
+        segment_files_queued_bytes: Gauge,
+    }
+}
+
 /// Registers the disk's metrics. Each scrape reads them afresh.
 pub fn register(registry: &Registry, store: &Arc<Store>) {
     let store = Arc::downgrade(store);
-    let sync_p99 = registry.gauge(
-        "journal_sync_p99_us",
-        "99th percentile of the journal's syncs since the start",
-    );
-    let sync_max = registry.gauge(
-        "journal_sync_max_us",
-        "Longest sync of the journal since the start",
-    );
-    let file_waits = registry.counter(
-        "journal_file_waits",
-        "Times the journal had no file ready and made one itself",
-    );
-    let queued = registry.gauge("journal_queued_bytes", "Bytes that wait for the journal");
-    let pinned = registry.gauge(
-        "journal_pinned_bytes",
-        "Bytes of journal files that cannot be recycled yet",
-    );
-    let behind = registry.gauge(
-        "segment_files_queued_bytes",
-        "Bytes that wait for their segment file",
-    );
+    let disk = DiskMetrics::new(registry);
     registry.on_scrape(move || {
         let Some(store) = store.upgrade() else { return };
         let stats = store.journal().stats();
-        sync_p99.set(gauge_value(micros(stats.sync_p99)));
-        sync_max.set(gauge_value(micros(stats.sync_max)));
-        file_waits.inc_by(stats.journal_file_waits.saturating_sub(file_waits.get()));
-        queued.set(gauge_value(stats.queued_bytes));
-        pinned.set(gauge_value(stats.pinned_bytes));
-        behind.set(gauge_value(store.unwritten_bytes() as u64));
+        disk.journal_sync_p99_us
+            .set(gauge_value(micros(stats.sync_p99)));
+        disk.journal_sync_max_us
+            .set(gauge_value(micros(stats.sync_max)));
+        disk.journal_file_waits.inc_by(
+            stats
+                .journal_file_waits
+                .saturating_sub(disk.journal_file_waits.get()),
+        );
+        disk.journal_queued_bytes
+            .set(gauge_value(stats.queued_bytes));
+        disk.journal_pinned_bytes
+            .set(gauge_value(stats.pinned_bytes));
+        disk.segment_files_queued_bytes
+            .set(gauge_value(store.unwritten_bytes() as u64));
     });
 }
 
