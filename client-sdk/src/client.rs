@@ -1,169 +1,153 @@
-//! The client: settings, certificates, and the way to everything else.
+//! The client: holds settings and certificates, and creates producers, consumers and admin handles.
 
 use crate::admin::Admin;
-use crate::config::{ClientConfig, Peer};
+use crate::config::ClientConfig;
+use crate::connection::RouterConnector;
 use crate::consumer::ConsumerBuilder;
 use crate::error::Error;
 use crate::group::Groups;
-use crate::lane::Lane;
-use crate::pacer::Pacer;
+use crate::linger::LingerTimer;
 use crate::producer::ProducerBuilder;
-use crate::query;
+use crate::query::RangeQuery;
 use seam_transport::clock::Clock;
 use seam_transport::grpc::GrpcConfig;
 use seam_transport::meta_client::{MetaClient, MetaClientConfig, MetaMember};
 use seam_transport::{CertWatch, TlsMaterial};
-use seam_wire::{ErrorCode, Offset, WireError};
+use seam_wire::{ErrorCode, Offset, RangeId, WireError};
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-pub(crate) struct Inner {
+/// The state that all clones of a [`Client`] share.
+pub(crate) struct ClientShared {
     pub config: ClientConfig,
     pub tls: TlsMaterial,
     pub meta: MetaClient,
-    /// For producing and queries; `None` when the settings name no router.
-    lane: Option<Lane>,
-    pub pacer: Pacer,
+    /// The connection for producers and queries. `None` if the settings name no router.
+    connector: Option<RouterConnector>,
+    pub linger_timer: LingerTimer,
     pub clock: Clock,
-    /// Tails that heard nothing though records waited.
-    pub stuck: Arc<AtomicU64>,
+    /// How many streams the client's consumers have left because a router withheld records.
+    pub tails_stuck: Arc<AtomicU64>,
 }
 
-impl Inner {
-    pub fn lane(&self) -> Result<&Lane, WireError> {
-        let missing = || {
-            WireError::refused(
-                ErrorCode::InvalidArgument,
-                "the settings name no router; add one",
-            )
-        };
-        self.lane.as_ref().ok_or_else(missing)
-    }
-}
-
-impl fmt::Debug for Inner {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Client")
-            .field("config", &self.config)
-            .finish_non_exhaustive()
-    }
-}
-
-/// A cluster, as a client reaches it. Cheap to clone; connections are made when first needed and
-/// again when they break.
-#[derive(Clone, Debug)]
+/// A handle to a cluster. Cheap to clone. It connects on first use and reconnects after failures.
+#[derive(Clone)]
 pub struct Client {
-    pub(crate) inner: Arc<Inner>,
+    pub(crate) inner: Arc<ClientShared>,
+}
+
+impl fmt::Debug for Client {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Client").field(self.config()).finish()
+    }
 }
 
 /// The two ends of a range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Offsets {
-    /// The first offset there is.
+    /// The log start: the first offset that the range still has.
     pub earliest: Offset,
     /// The offset after the last committed record.
     pub latest: Offset,
 }
 
 impl Client {
-    /// Checks the settings and loads the certificates; new ones in the same files are taken within
-    /// seconds. Dials nobody yet. Must be called inside a tokio runtime. Errors name the file or
-    /// setting and the remedy.
+    /// Checks the settings and loads the certificates, but opens no connection yet. The client
+    /// reloads the certificate files within seconds when they change. Call it inside a tokio
+    /// runtime.
     pub fn connect(config: ClientConfig) -> Result<Client, Error> {
         config.validate()?;
         let tls = TlsMaterial::load(&config.tls)?;
-        // New certificates hold for what this client dials from then on; the look-out ends with the
-        // last of its connections.
+        // Reloaded certificates apply to new connections. The task ends when `tls` is no longer
+        // used.
         CertWatch::start(&tls, &config.tls);
-        let members: Vec<MetaMember> = config
-            .metad
-            .iter()
-            .map(|Peer { name, addr }| MetaMember {
-                name: name.clone(),
-                addr: addr.clone(),
-            })
-            .collect();
+        let members = Vec::from_iter(config.metad.iter().map(|peer| MetaMember {
+            name: peer.name.clone(),
+            addr: peer.addr.clone(),
+        }));
         let meta_config = MetaClientConfig {
             call_timeout_ms: config.request_timeout_ms,
             ..MetaClientConfig::default()
         };
         let meta = MetaClient::new(&members, &tls, &GrpcConfig::default(), meta_config)
             .map_err(|error| Error::Setting(format!("[[metad]]: {error}")))?;
-        let lane = if config.routers.is_empty() {
-            None
-        } else {
-            Some(Lane::new(&config, config.quic.clone(), &tls)?)
-        };
-        let (pacer, clock, stuck) = (Pacer::default(), Clock::new(), Arc::default());
-        Ok(Client {
-            inner: Arc::new(Inner {
-                config,
-                tls,
-                meta,
-                lane,
-                pacer,
-                clock,
-                stuck,
-            }),
-        })
+        let connector = (!config.routers.is_empty()).then(|| RouterConnector::new(&config, &tls));
+        let inner = Arc::new(ClientShared {
+            connector: connector.transpose()?,
+            config,
+            tls,
+            meta,
+            linger_timer: LingerTimer::default(),
+            clock: Clock::new(),
+            tails_stuck: Arc::default(),
+        });
+        Ok(Client { inner })
     }
 
-    /// The settings it was made with.
     pub fn config(&self) -> &ClientConfig {
         &self.inner.config
     }
 
+    /// Returns the handle that manages topics and nodes.
     pub fn admin(&self) -> Admin {
         Admin::new(self.clone())
     }
 
-    /// The consumer groups.
+    /// Returns the handle that lists, describes, resets and deletes consumer groups.
     pub fn groups(&self) -> Groups {
-        Groups::new(self.clone())
+        let client = self.clone();
+        Groups { client }
     }
 
-    /// A producer of `topic`, to be configured and built.
+    /// Starts to configure a producer for `topic`.
     pub fn producer(&self, topic: impl Into<String>) -> ProducerBuilder {
         ProducerBuilder::new(self.clone(), topic.into())
     }
 
-    /// A consumer of `topic`, to be configured and built.
+    /// Starts to configure a consumer of `topic`.
     pub fn consumer(&self, topic: impl Into<String>) -> ConsumerBuilder {
         ConsumerBuilder::new(self.clone(), topic.into())
     }
 
-    /// Connects to a router, unless a connection stands, to learn early that the settings are
-    /// wrong. Producers and queries use the same connection. Errors: none can be reached; names
-    /// each with its address.
+    /// Opens the router connection that producers and queries use, unless it is open. Call it to
+    /// find wrong settings early. The error names each router that was tried.
     pub async fn connect_router(&self) -> Result<(), Error> {
-        let request = |source| Error::Request {
-            what: "connect to a router".to_owned(),
-            source,
-        };
-        let lane = self.inner.lane().map_err(request)?;
-        lane.reach(self.request_timeout()).await.map_err(request)
-    }
-
-    /// Asks a router for both ends of a range. Errors: `UnknownTopic`, `UnknownRange`;
-    /// `Unavailable` or `DeadlineExceeded` when nobody answers within `request_timeout_ms`.
-    pub async fn offsets(&self, topic: &str, range: u32) -> Result<Offsets, Error> {
-        let request = |source| Error::Request {
-            what: format!("offsets of {topic:?}, range {range}"),
-            source,
-        };
-        let lane = self.inner.lane().map_err(request)?;
-        let (timeout, patience) = (self.request_timeout(), query::UNKNOWN_PATIENCE);
-        query::offsets(lane, topic, range, timeout, patience)
+        let connected = async { self.connector()?.connect(self.request_timeout()).await };
+        connected
             .await
-            .map_err(request)
+            .map_err(Error::during("connect to a router"))
     }
 
-    /// Times a consumer's tail heard nothing though records waited for it, and went on at another
-    /// router. Each is logged. Above 0 means that a router does not bring what there is.
+    /// Asks a router for both ends of the range with index `range`. Fails with `UnknownTopic` or
+    /// `UnknownRange`, or with `Unavailable` or `DeadlineExceeded` after `request_timeout_ms`.
+    pub async fn offsets(&self, topic: &str, range: u32) -> Result<Offsets, Error> {
+        Ok(self.find_range(topic, range).await?.1)
+    }
+
+    /// Like [`Client::offsets`], and also returns the range's id.
+    pub(crate) async fn find_range(
+        &self,
+        topic: &str,
+        range: u32,
+    ) -> Result<(RangeId, Offsets), Error> {
+        let query = RangeQuery::new(topic, range, self.request_timeout());
+        let found = async { query.run(self.connector()?).await }.await;
+        found.map_err(Error::during(format!("find {topic:?}, range {range}")))
+    }
+
+    /// Returns how often a consumer of this client left a router that sent nothing although records
+    /// were waiting. Each case is logged. A value above 0 points to a faulty router.
     pub fn tails_stuck_total(&self) -> u64 {
-        self.inner.stuck.load(Ordering::Relaxed)
+        self.inner.tails_stuck.load(Ordering::Relaxed)
+    }
+
+    /// Returns the connector for producers and queries. Fails if the settings name no router.
+    pub(crate) fn connector(&self) -> Result<&RouterConnector, WireError> {
+        let detail = "the settings name no router; add one";
+        let missing = || WireError::refused(ErrorCode::InvalidArgument, detail);
+        self.inner.connector.as_ref().ok_or_else(missing)
     }
 
     pub(crate) fn request_timeout(&self) -> Duration {

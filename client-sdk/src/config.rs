@@ -1,6 +1,6 @@
-//! Where a client finds its cluster and how it proves who it is.
+//! The client's settings: the cluster's addresses, certificates and timeouts.
 
-use crate::error::Error;
+use crate::error::{Error, require};
 use seam_transport::TlsPaths;
 use seam_transport::config::load_toml;
 use seam_transport::quic::QuicConfig;
@@ -8,45 +8,37 @@ use serde::{Deserialize, Serialize};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-/// A process to dial.
+/// A router or a metad member to connect to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Peer {
-    /// As in its certificate: `router-1`, `metad-2`.
+    /// The name in the server's certificate, such as `router-1` or `metad-2`.
     pub name: String,
-    /// `host:port`.
+    /// The server's address, as `host:port`.
     pub addr: String,
 }
 
-/// What a local cluster tells the programs that test it.
+/// Facts about a local cluster. `seam dev up` writes them for test tools such as loadgen.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(default, deny_unknown_fields)]
 pub struct DevConfig {
     /// The directory of the local cluster.
-    #[serde(default)]
     pub dir: Option<PathBuf>,
-    /// A file with the round trip between metad members in milliseconds; the relay reads it again
-    /// when it changes.
-    #[serde(default)]
+    /// A file that holds the simulated round-trip time between metad members, in milliseconds. The
+    /// cluster's relay rereads the file when it changes.
     pub metad_rtt_file: Option<PathBuf>,
-    /// The network namespace from which alone the cluster is reached: `seam dev up --netns`.
-    #[serde(default)]
+    /// The path of the network namespace that `seam dev up --netns` created. A client outside this
+    /// namespace refuses to connect.
     pub netns: Option<PathBuf>,
 }
 
 impl DevConfig {
-    /// Whether this process is in another network than the cluster: what it sent would go to
-    /// strangers, so it sends nothing.
+    /// Whether the cluster has a network namespace and this process is outside it. The cluster's
+    /// addresses would then lead to other hosts.
     pub fn is_elsewhere(&self) -> bool {
-        let number = |path: &Path| {
-            std::fs::metadata(path)
-                .map(|found| (found.dev(), found.ino()))
-                .ok()
-        };
-        self.netns.as_deref().is_some_and(|netns| {
-            let there = number(netns);
-            there.is_none() || there != number(Path::new("/proc/self/ns/net"))
-        })
+        let id = |path: &Path| path.metadata().ok().map(|file| (file.dev(), file.ino()));
+        let differs = |theirs| Some(theirs) != id(Path::new("/proc/self/ns/net"));
+        self.netns.iter().any(|netns| id(netns).is_none_or(differs))
     }
 }
 
@@ -67,22 +59,28 @@ impl DevConfig {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClientConfig {
-    /// Routers, tried in turn from a random one on. Administration does without.
+    /// The routers for producing and consuming. The client starts with a random one and moves to
+    /// the next after a failure. Managing topics and nodes needs no router.
     #[serde(default)]
     pub routers: Vec<Peer>,
-    /// All metad members. At least one.
+    /// The metad members. List all of them; at least one is required.
     #[serde(default)]
     pub metad: Vec<Peer>,
-    /// A certificate of role `client`, and the CA both sides trust.
+    /// The cluster's CA, and a certificate of role `client` with its key. Relative paths start at
+    /// the directory of the settings file.
     pub tls: TlsPaths,
+    /// Tuning of the QUIC connections to routers.
     #[serde(default)]
     pub quic: QuicConfig,
-    /// How long dialing one router may take before the next is tried. Milliseconds.
+    /// How long the client waits for one router to accept a connection before it tries the next, in
+    /// milliseconds. Must be above 0.
     #[serde(default = "default_connect_timeout_ms")]
     pub connect_timeout_ms: u64,
-    /// Deadline of each metadata call and query. Milliseconds.
+    /// The deadline of each metadata call and offset query, retries included, in milliseconds. Must
+    /// be above 0.
     #[serde(default = "default_request_timeout_ms")]
     pub request_timeout_ms: u64,
+    /// Present only for a local cluster; `seam dev up` writes it.
     #[serde(default)]
     pub dev: Option<DevConfig>,
 }
@@ -96,7 +94,7 @@ fn default_request_timeout_ms() -> u64 {
 }
 
 impl ClientConfig {
-    /// Settings with every default.
+    /// Creates settings with the default for everything else.
     pub fn new(routers: Vec<Peer>, metad: Vec<Peer>, tls: TlsPaths) -> Self {
         ClientConfig {
             routers,
@@ -109,51 +107,34 @@ impl ClientConfig {
         }
     }
 
-    /// Reads a TOML file. Relative paths in it are taken from the file's own directory.
-    /// Errors name the file, the line and the remedy.
+    /// Reads a TOML file. Relative paths in it start at the file's directory. Errors name the file
+    /// and the line.
     pub fn load(path: impl AsRef<Path>) -> Result<Self, Error> {
         let path = path.as_ref();
         let mut config: ClientConfig = load_toml(path)?;
         let base = path.parent().unwrap_or(Path::new(""));
         let tls = &mut config.tls;
-        for file in [&mut tls.ca, &mut tls.cert, &mut tls.key] {
-            resolve(base, file);
-        }
+        let mut files = vec![&mut tls.ca, &mut tls.cert, &mut tls.key];
         if let Some(dev) = &mut config.dev {
-            dev.dir
-                .iter_mut()
-                .chain(&mut dev.metad_rtt_file)
-                .for_each(|file| resolve(base, file));
+            files.extend(dev.dir.iter_mut().chain(&mut dev.metad_rtt_file));
         }
+        // `join` leaves an absolute path as it is.
+        files.into_iter().for_each(|file| *file = base.join(&*file));
         Ok(config)
     }
 
-    /// Checks what `TlsMaterial` and the endpoints do not.
+    /// Checks all settings except `tls` and `quic`, which are checked when they are used.
     pub(crate) fn validate(&self) -> Result<(), Error> {
         if self.metad.is_empty() {
             return Err(Error::NoPeers("metad member"));
         }
-        if self.dev.as_ref().is_some_and(DevConfig::is_elsewhere) {
-            let remedy = "start this program with `seam dev exec -- PROGRAM`, as root";
-            return Err(Error::Setting(format!(
-                "the cluster has a network of its own: {remedy}"
-            )));
-        }
-        for (name, value) in [
-            ("connect_timeout_ms", self.connect_timeout_ms),
-            ("request_timeout_ms", self.request_timeout_ms),
-        ] {
-            if value == 0 {
-                return Err(Error::Setting(format!("{name} must be above 0")));
-            }
-        }
-        Ok(())
-    }
-}
-
-fn resolve(base: &Path, file: &mut PathBuf) {
-    if file.is_relative() {
-        *file = base.join(&*file);
+        let is_elsewhere = self.dev.as_ref().is_some_and(DevConfig::is_elsewhere);
+        let remedy = "the cluster has a network of its own: \
+                      start this program with `seam dev exec -- PROGRAM`, as root";
+        require(!is_elsewhere, remedy)?;
+        let positive = |name, ms: u64| require(ms > 0, format!("{name} must be above 0"));
+        positive("connect_timeout_ms", self.connect_timeout_ms)?;
+        positive("request_timeout_ms", self.request_timeout_ms)
     }
 }
 
@@ -162,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_gives_a_client_and_its_paths_start_at_the_file() {
+    fn relative_paths_start_at_the_settings_file() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("client.toml");
         let text = r#"
@@ -194,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_file_is_named_with_its_line() {
+    fn errors_name_the_file_and_the_line() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("client.toml");
         std::fs::write(&path, "routers = []\nrouter = 1\n").unwrap();

@@ -1,42 +1,46 @@
-//! What can go wrong, each with the evidence and the remedy.
+//! The errors of requests, consumers and group administration, and the checks of settings.
 
-use crate::group::GroupError;
+use crate::GroupError;
 use seam_transport::TlsError;
 use seam_transport::config::ConfigError;
 use seam_transport::quic::EndpointError;
 use seam_wire::topic::TopicConfigError;
 use seam_wire::{Certainty, ErrorCode, Offset, WireError};
+use std::fmt::Debug;
+use std::ops::RangeInclusive;
 use thiserror::Error;
 
-/// A client that cannot be made, or a request that failed.
+/// A failure to create a client, a producer or a consumer, or a failed request.
 #[derive(Debug, Error)]
 pub enum Error {
+    /// The settings file cannot be read or parsed.
     #[error(transparent)]
     Config(#[from] ConfigError),
+    /// The settings list no server of the named kind.
     #[error("the settings name no {0}; add at least one to client.toml")]
     NoPeers(&'static str),
     #[error(transparent)]
     Tls(#[from] TlsError),
+    /// The local QUIC endpoint cannot be created.
     #[error(transparent)]
     Endpoint(#[from] EndpointError),
+    /// A topic's name or settings are invalid.
     #[error(transparent)]
     Topic(#[from] TopicConfigError),
-    /// A setting of a builder is out of its bounds.
+    /// A setting or an argument is invalid. Holds the message.
     #[error("{0}")]
     Setting(String),
-    /// The cluster refused or could not answer. The message tells the cause, so that it is no
-    /// `source()` beside.
-    #[error("{what}: {}", told(.source))]
+    /// The cluster refused the operation `what` or did not answer. The message includes the cause,
+    /// so `source()` does not return it again.
+    #[error("{what}: {}", describe(.source))]
     Request { what: String, r#source: WireError },
-    /// The cluster answered something that makes no sense.
-    #[error(
-        "{what}: the answer makes no sense: {detail}; check that client and servers are of one version"
-    )]
+    /// The answer to the operation `what` is malformed.
+    #[error("{what}: invalid answer: {detail}; check that client and servers have one version")]
     Protocol { what: String, detail: String },
 }
 
-/// The error for people. That a failure did not happen need not be said; that it may have must.
-fn told(error: &WireError) -> String {
+/// Formats `error`, with a warning if the request may have taken effect.
+fn describe(error: &WireError) -> String {
     let doubt = match error.certainty {
         Certainty::Definite => "",
         Certainty::Indeterminate => " (it may have happened)",
@@ -44,17 +48,41 @@ fn told(error: &WireError) -> String {
     format!("{}: {}{doubt}", error.code.name(), error.detail)
 }
 
+/// Fails with [`Error::Setting`] and `message` unless `holds` is true.
+pub(crate) fn require(holds: bool, message: impl Into<String>) -> Result<(), Error> {
+    holds.then_some(()).ok_or(Error::Setting(message.into()))
+}
+
+/// Fails with [`Error::Setting`] unless `value`, of the setting `name`, is within `bounds`.
+pub(crate) fn require_in<T>(name: &str, value: T, bounds: RangeInclusive<T>) -> Result<(), Error>
+where
+    T: PartialOrd + Debug,
+{
+    let (min, max) = (bounds.start(), bounds.end());
+    let message = format!("{name} must be {min:?} to {max:?}, not {value:?}");
+    require(bounds.contains(&value), message)
+}
+
+/// Fails with [`Error::Setting`] unless `range` is an index in `topic`, which has `count` ranges.
+pub(crate) fn require_range(topic: &str, range: u32, count: u32) -> Result<(), Error> {
+    let last = count - 1;
+    let message = format!("topic {topic:?} has no range {range}; its ranges are 0 to {last}");
+    require(range < count, message)
+}
+
 impl Error {
-    /// The stable code, where the failure has one.
+    /// Returns a function for `map_err` that names `what` as the operation that failed.
+    pub(crate) fn during(what: impl Into<String>) -> impl FnOnce(WireError) -> Error {
+        let what = what.into();
+        |source| Error::Request { what, source }
+    }
+
+    /// Returns the stable error code of a failed request or an invalid argument.
     pub fn code(&self) -> Option<ErrorCode> {
         match self {
             Error::Request { source, .. } => Some(source.code),
             Error::Topic(_) | Error::Setting(_) => Some(ErrorCode::InvalidArgument),
-            Error::Config(_)
-            | Error::NoPeers(_)
-            | Error::Tls(_)
-            | Error::Endpoint(_)
-            | Error::Protocol { .. } => None,
+            _ => None,
         }
     }
 
@@ -67,41 +95,31 @@ impl Error {
     pub fn certainty(&self) -> Certainty {
         match self {
             Error::Request { source, .. } => source.certainty,
-            Error::Config(_)
-            | Error::NoPeers(_)
-            | Error::Tls(_)
-            | Error::Endpoint(_)
-            | Error::Topic(_)
-            | Error::Setting(_) => Certainty::Definite,
             Error::Protocol { .. } => Certainty::Indeterminate,
+            _ => Certainty::Definite,
         }
     }
 }
 
-/// Why a consumer cannot go on. Broken connections and restarts are not among them: those it
-/// survives by itself.
+/// An error that a consumer yields. `range` is the index of the affected range. A consumer survives
+/// broken connections and server restarts without an error.
 ///
-/// [`ConsumeError::Trimmed`] and [`ConsumeError::Lost`] are no end: they say what the reader
-/// missed, and the consumer goes on after it.
+/// [`ConsumeError::Trimmed`] and [`ConsumeError::Lost`] report missed records, and the consumer
+/// continues after them. Every other error ends the consumer.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ConsumeError {
-    /// Retention deleted the records `[from, start)` of this range before they were read. Told
-    /// once; the next record of the range is that at `start`.
-    #[error(
-        "range {range}: retention deleted offsets {from} to {start} before they were read; reading goes on at {start}"
-    )]
+    /// Retention deleted the records `from..start` before they were read. The consumer reports this
+    /// once and continues at `start`.
+    #[error("range {range}: retention deleted offsets {from} to {start} before they were read")]
     Trimmed {
         range: u32,
         from: Offset,
         start: Offset,
     },
-    /// A gap entry: an operator gave up what `[from, next)` may have held of this range, because
-    /// nobody could tell any more. Records above `from` that were read before are not in the log
-    /// now. Told once; the next record is that at `next`, or above.
-    #[error(
-        "range {range}: an operator gave up what offsets {from} to {next} may have held, which no replica could tell any more; \
-         reading goes on at {next}"
-    )]
+    /// An operator accepted the loss of the offsets `from..next`. Records at these offsets that
+    /// were read earlier are no longer in the log. The consumer reports this once and continues at
+    /// `next`.
+    #[error("range {range}: an operator accepted the loss of offsets {from} to {next}")]
     Lost {
         range: u32,
         from: Offset,
@@ -115,43 +133,66 @@ pub enum ConsumeError {
         range: u32,
         detail: String,
     },
+    /// The start offset is beyond the end of the range.
     #[error("range {range}: {detail}")]
     OffsetOutOfRange { range: u32, detail: String },
+    /// The routers and the client do not accept each other's certificates.
     #[error("not authorized: {0}")]
     NotAuthorized(String),
-    /// The same batch came damaged from every router and replica that was tried.
+    /// The batch at `offset` arrived damaged on every attempt.
     #[error("range {range}, offset {offset}: the batch is damaged: {detail}")]
     Damaged {
         range: u32,
         offset: Offset,
         detail: String,
     },
-    /// Records are missing or out of order in what every router that was tried sent.
-    #[error(
-        "range {range}: offset {expected} was due, but {found} came; the log has a hole, or a router is wrong"
-    )]
+    /// On every attempt the router skipped from offset `expected` to `found`.
+    #[error("range {range}: expected offset {expected}, got {found}; the log or a router is bad")]
     Hole {
         range: u32,
         expected: Offset,
         found: Offset,
     },
-    /// A consumer that does not follow got no record; told within twice `request_timeout_ms`.
-    #[error("range {range}: {}", told(.error))]
+    /// A consumer that does not follow gave up, after at most twice `request_timeout_ms` without a
+    /// record.
+    #[error("range {range}: {}", describe(.error))]
     Unavailable { range: u32, error: WireError },
     /// The cluster refused for another reason.
-    #[error("range {range}: {}", told(.error))]
+    #[error("range {range}: {}", describe(.error))]
     Refused { range: u32, error: WireError },
-    /// A member of a consumer group cannot go on.
+    /// The group member has stopped.
     #[error(transparent)]
     Group(#[from] GroupError),
 }
 
 impl ConsumeError {
-    /// Whether the consumer goes on after this error: something was missed, and nothing is broken.
+    /// Whether the error only reports missed records, so that the consumer continues after it.
     pub fn is_passing(&self) -> bool {
-        matches!(
-            self,
-            ConsumeError::Trimmed { .. } | ConsumeError::Lost { .. }
-        )
+        matches!(self, Self::Trimmed { .. } | Self::Lost { .. })
     }
+}
+
+/// Why a consumer group could not be described or changed.
+#[derive(Debug, Error)]
+pub enum GroupAdminError {
+    #[error("there is no group {group:?}; `seam group list` shows all groups")]
+    Unknown { group: String },
+    /// The group has live members. `members` holds their labels.
+    #[error("group {group:?} is in use by {}; stop its consumers or force it", members.join(", "))]
+    InUse { group: String, members: Vec<String> },
+    /// The group's log cannot be read or written.
+    #[error("group {group:?}: {detail}")]
+    Log { group: String, detail: String },
+    /// The `offset` of a reset is outside `earliest..=latest`, the ends of the range.
+    #[error("range {range} of {topic:?} holds offsets {earliest} to {latest}, not {offset}")]
+    OutOfRange {
+        topic: String,
+        range: u32,
+        offset: u64,
+        earliest: u64,
+        latest: u64,
+    },
+    /// A request failed, or an argument is invalid.
+    #[error(transparent)]
+    Cluster(#[from] Error),
 }

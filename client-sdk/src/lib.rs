@@ -1,12 +1,11 @@
-//! The client of Seamlog: a distributed log whose write head moves from segment to segment
-//! unnoticed.
+//! The Rust client of Seamlog, a distributed log.
 //!
-//! [`Client`] is the way in: [`Client::producer`] writes, [`Client::consumer`] reads,
-//! [`Client::admin`] makes topics and looks at the cluster. Connections are made when needed, kept,
-//! and made again when they break; every call has a deadline; errors say what they know
-//! ([`SendError`], [`ConsumeError`], [`Error`]).
+//! Start with a [`Client`]: [`Client::producer`] writes, [`Client::consumer`] reads, and
+//! [`Client::admin`] manages topics and inspects the cluster. The client connects on demand and
+//! reconnects after failures. Its errors ([`SendError`], [`ConsumeError`], [`Error`]) name the
+//! cause and say whether a write may have taken effect.
 //!
-//! Decisions are taken in the crate `client-core`, which does no I/O; this one carries them out.
+//! The crate `client-core` makes the decisions; this crate does the I/O.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
@@ -14,41 +13,42 @@ mod admin;
 mod client;
 mod clock;
 mod config;
+mod connection;
 mod consumer;
 mod error;
 mod group;
-mod lane;
-mod pacer;
+mod linger;
 mod producer;
 mod query;
 mod record;
-mod trust;
 
 pub use admin::{
     AcceptedLoss, Admin, AlterTopic, NodeInfo, RangeInfo, RecoveryInfo, RollAnnouncement,
     RollRecord, RollRecovery, SegmentInfo, Status, TopicInfo,
 };
 pub use client::{Client, Offsets};
-pub use client_core::SendError;
+pub use client_core::group::{CommitError, GroupError};
+pub use client_core::{Record, SendError};
 pub use config::{ClientConfig, DevConfig, Peer};
 pub use consumer::{BatchConsumer, ConsumedBatch, Consumer, ConsumerBuilder, ReadFrom};
-pub use error::{ConsumeError, Error};
+pub use error::{ConsumeError, Error, GroupAdminError};
 pub use group::{
-    Assignment, CommitError, GroupAdminError, GroupConsumer, GroupConsumerBuilder, GroupError,
-    GroupInfo, GroupMember, GroupRange, GroupTopic, Groups, ResetTo,
+    Assignment, GroupConsumer, GroupConsumerBuilder, GroupInfo, GroupMember, GroupRange,
+    GroupTopic, Groups, ResetTo,
 };
 pub use producer::{Completion, MAX_IN_FLIGHT, Producer, ProducerBuilder, SendHandle};
-pub use record::{Ack, ConsumedRecord, Record};
+pub use record::{Ack, ConsumedRecord};
 pub use seam_transport::TlsPaths;
 pub use seam_transport::quic::QuicConfig;
-/// Logs and traces of a program, by the environment. Programs with a tracer provider of their own
-/// do without.
+/// Sets up logs and traces from environment variables, for programs without a tracer provider.
 pub use seam_transport::telemetry;
 pub use seam_wire::batch::Compression;
 pub use seam_wire::topic::{AckMode, Anticipation, Placement, TopicConfig, is_internal};
 pub use seam_wire::{Certainty, ErrorCode, Offset, WireError};
 
-/// The example a stranger reads first must compile.
+/// Compiles the Rust examples of these pages as doctests.
 #[cfg(doctest)]
 #[doc = include_str!("../../README.md")]
-struct Readme;
+#[doc = include_str!("../../docs/produce.md")]
+#[doc = include_str!("../../docs/consume.md")]
+struct DocPages;

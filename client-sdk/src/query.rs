@@ -1,186 +1,105 @@
-//! Questions to a router: one short stream each, asked again elsewhere until the deadline.
+//! Queries about a topic: the ends of a range, and the number of ranges.
 
 use crate::client::{Client, Offsets};
+use crate::connection::RouterConnector;
 use crate::error::Error;
-use crate::lane::Lane;
-use seam_transport::stream::{FrameReader, FrameWriter};
-use seam_wire::RangeId;
-use seam_wire::error::{ErrorCode, WireError};
-use seam_wire::frame::Frame;
+use client_core::group::state::MAX_RANGES;
 use seam_wire::msg::{FromRouter, ToRouter};
-use std::sync::Arc;
+use seam_wire::{ErrorCode, RangeId, WireError};
 use std::time::Duration;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, timeout};
 
-/// One attempt at one router.
-pub(crate) const ATTEMPT: Duration = Duration::from_secs(3);
-/// Between attempts.
-const PAUSE: Duration = Duration::from_millis(50);
-/// The usual patience.
-pub(crate) const UNKNOWN_PATIENCE: Duration = Duration::from_secs(2);
-/// Ranges of a topic, at most.
-const MAX_RANGES: u32 = 256;
+/// How long one server may take to answer before the client asks another.
+pub(crate) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// Both ends of a range, from any router.
-///
-/// A router may not know the topic, nor the range, for `patience`: news of it may be under way.
-pub(crate) async fn offsets(
-    lane: &Lane,
-    topic: &str,
-    range: u32,
+/// A query for the id and both ends of a range.
+pub(crate) struct RangeQuery {
+    request: ToRouter,
+    /// The time limit for all attempts together.
     timeout: Duration,
-    patience: Duration,
-) -> Result<Offsets, WireError> {
-    find(lane, topic, range, timeout, patience)
-        .await
-        .map(|(_, offsets)| offsets)
+    /// How long to retry while routers do not know the topic or range. Their metadata may lag.
+    pub unknown_patience: Duration,
 }
 
-/// As [`offsets`], with the range's id.
-pub(crate) async fn find(
-    lane: &Lane,
-    topic: &str,
-    range: u32,
-    timeout: Duration,
-    patience: Duration,
-) -> Result<(RangeId, Offsets), WireError> {
-    let (started, deadline) = (Instant::now(), Instant::now() + timeout);
-    let mut avoid = None;
-    loop {
-        let attempt = ATTEMPT.min(deadline.saturating_duration_since(Instant::now()));
-        let mut asked = None;
-        let outcome =
-            tokio::time::timeout(attempt, ask(lane, avoid, topic, range, &mut asked)).await;
-        let error = match outcome {
-            Ok(Ok(found)) => return Ok(found),
-            Ok(Err(error)) => error,
-            Err(_) => match asked {
-                Some((generation, router)) => {
-                    avoid = Some(generation);
-                    let detail =
-                        format!("no answer from {router} within {} ms", attempt.as_millis());
-                    WireError::retry(ErrorCode::DeadlineExceeded, detail)
+impl RangeQuery {
+    pub fn new(topic: &str, range_index: u32, timeout: Duration) -> Self {
+        let topic = topic.to_owned();
+        RangeQuery {
+            request: ToRouter::Offsets { topic, range_index },
+            timeout,
+            unknown_patience: Duration::from_secs(2),
+        }
+    }
+
+    /// Asks until a router answers, an error is final or the time is up. Leaves a silent router.
+    pub async fn run(&self, routers: &RouterConnector) -> Result<(RangeId, Offsets), WireError> {
+        let (started, mut avoid) = (Instant::now(), None);
+        loop {
+            let limit = ATTEMPT_TIMEOUT.min(self.timeout.saturating_sub(started.elapsed()));
+            let mut used = None;
+            let attempt = routers.open_stream(self.request.clone(), avoid, &mut used);
+            let error = match timeout(limit, attempt).await {
+                Ok(Ok((answer, stream))) => match answer {
+                    FromRouter::Offsets {
+                        range,
+                        earliest,
+                        latest,
+                    } => return Ok((range, Offsets { earliest, latest })),
+                    other => {
+                        WireError::refused(ErrorCode::Internal, stream.unexpected(&other).detail)
+                    }
+                },
+                Ok(Err(error)) => error,
+                Err(_) => {
+                    avoid = used.or(avoid);
+                    routers.timeout_error(limit, used)
                 }
-                None => lane.unreached(attempt),
-            },
-        };
-        let unknown = matches!(
-            error.code,
-            ErrorCode::UnknownTopic | ErrorCode::UnknownRange
-        );
-        let patient = unknown && started.elapsed() < patience;
-        let again = Instant::now() + PAUSE;
-        if again >= deadline || !(error.retryable || patient) {
-            return Err(error);
-        }
-        sleep_until(again).await;
-    }
-}
-
-async fn ask(
-    lane: &Lane,
-    avoid: Option<u64>,
-    topic: &str,
-    range: u32,
-    asked: &mut Option<(u64, Arc<str>)>,
-) -> Result<(RangeId, Offsets), WireError> {
-    let (send, recv, live) = lane.open(avoid).await?;
-    *asked = Some((live.generation, Arc::clone(&live.router)));
-    let mut writer = FrameWriter::new(send);
-    let question = Frame::new(ToRouter::Offsets {
-        topic: topic.to_owned(),
-        range_index: range,
-    });
-    writer
-        .write(&question)
-        .await
-        .map_err(|error| live.lost(&error))?;
-    writer.finish().map_err(|error| live.lost(&error))?;
-    let mut reader = FrameReader::new(recv);
-    match live.first_word(&mut reader).await? {
-        Some(FromRouter::Offsets {
-            range,
-            earliest,
-            latest,
-        }) => Ok((range, Offsets { earliest, latest })),
-        Some(FromRouter::Error { error }) => Err(error),
-        None => Err(WireError::retry(
-            ErrorCode::Unavailable,
-            format!("{}: it gave no answer", live.router),
-        )),
-        Some(
-            other @ (FromRouter::ProduceOpened { .. }
-            | FromRouter::AppendAck { .. }
-            | FromRouter::AppendError { .. }
-            | FromRouter::TailOpened { .. }
-            | FromRouter::Records { .. }
-            | FromRouter::TailEnd { .. }),
-        ) => {
-            let detail = format!(
-                "{}: {other:?} is no answer to the question for offsets",
-                live.router
-            );
-            Err(WireError::refused(ErrorCode::Internal, detail))
+            };
+            let is_early = started.elapsed() < self.unknown_patience;
+            let may_retry = error.retryable || (error.code.is_unknown_topic_or_range() && is_early);
+            if !may_retry || started.elapsed() + RETRY_PAUSE >= self.timeout {
+                return Err(error);
+            }
+            sleep(RETRY_PAUSE).await;
         }
     }
 }
 
-/// How many ranges a topic has: from metad, or, when metad does not answer, found out from a
-/// router, since producing and consuming go on without metad. However many are asked, it ends
-/// within `request_timeout_ms`.
-pub(crate) async fn ranges(client: &Client, topic: &str) -> Result<u32, Error> {
+/// Returns the number of ranges of `topic`, within `request_timeout_ms`. Asks metad first and falls
+/// back to a router, because producing and consuming must work while metad is down.
+pub(crate) async fn range_count(client: &Client, topic: &str) -> Result<u32, Error> {
     let deadline = Instant::now() + client.request_timeout();
-    // Half of the time is left for the routers.
-    let metad_timeout = (client.request_timeout() / 2).min(ATTEMPT);
-    let asked = tokio::time::timeout(metad_timeout, client.admin().describe_topic(topic)).await;
-    let why = match asked {
+    let metad_timeout = (client.request_timeout() / 2).min(ATTEMPT_TIMEOUT);
+    let why = match timeout(metad_timeout, client.admin().describe_topic(topic)).await {
         Ok(Ok(info)) => return Ok(info.config.ranges),
         Ok(Err(error)) if !error.is_retryable() => return Err(error),
         Ok(Err(error)) => error.to_string(),
         Err(_) => format!("no answer within {} ms", metad_timeout.as_millis()),
     };
-    tracing::info!(%topic, %why, "metad does not say how many ranges the topic has; asking a router");
-    let probed = probe(client, topic, deadline).await;
-    probed.map_err(|source| Error::Request {
-        what: format!("find topic {topic:?} (metad: {why})"),
-        source,
-    })
+    tracing::info!(%topic, %why, "metad did not give the topic's range count; asking a router");
+    let failed = Error::during(format!("find topic {topic:?} (metad: {why})"));
+    probe(client, topic, deadline).await.map_err(failed)
 }
 
-/// The number of ranges, by asking for their offsets: doubling, then halving the gap.
+/// Finds the number of ranges by an exponential search for the first index that does not exist.
 async fn probe(client: &Client, topic: &str, deadline: Instant) -> Result<u32, WireError> {
-    let exists = async |range: u32| {
-        let patience = if range == 0 {
-            UNKNOWN_PATIENCE
-        } else {
-            Duration::ZERO
-        };
-        let left = deadline.saturating_duration_since(Instant::now());
-        match offsets(client.inner.lane()?, topic, range, left, patience).await {
-            Ok(_) => Ok(true),
-            Err(error) if error.code == ErrorCode::UnknownRange => Ok(false),
-            Err(error) => Err(error),
+    let (mut at_least, mut at_most, mut index) = (0, MAX_RANGES, 0);
+    while at_least < at_most {
+        let mut query = RangeQuery::new(topic, index, deadline - Instant::now());
+        if index > 0 {
+            query.unknown_patience = Duration::ZERO;
         }
-    };
-    if !exists(0).await? {
-        return Err(WireError::refused(
-            ErrorCode::UnknownTopic,
-            format!("topic {topic:?} has no ranges"),
-        ));
-    }
-    let (mut known, mut absent) = (0, MAX_RANGES);
-    let mut next = 1;
-    while absent - known > 1 {
-        if exists(next).await? {
-            known = next
-        } else {
-            absent = next
+        match query.run(client.connector()?).await {
+            Ok(_) => at_least = index + 1,
+            Err(error) if error.code != ErrorCode::UnknownRange => return Err(error),
+            Err(_) if index > 0 => at_most = index,
+            Err(error) => return Err(WireError::refused(ErrorCode::UnknownTopic, error.detail)),
         }
-        next = if absent == MAX_RANGES {
-            (known * 2).min(MAX_RANGES - 1)
-        } else {
-            known.midpoint(absent)
+        index = match at_most {
+            MAX_RANGES => (index * 2).clamp(1, MAX_RANGES - 1),
+            _ => (at_least - 1).midpoint(at_most),
         };
     }
-    Ok(absent)
+    Ok(at_most)
 }

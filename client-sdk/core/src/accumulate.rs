@@ -1,284 +1,181 @@
-//! Which records share a batch, and when a batch goes. Not what becomes of it: that is
-//! [`crate::producer`].
+//! Collects the records of one range into batches. [`crate::producer`] sends them.
 //!
-//! A batch is closed when the next record does not fit, `linger` after its first record, at a
-//! flush, or when its records would be too far apart in time: they share one deadline, the first
-//! one's, so that each keeps its own.
+//! A batch closes when the next record does not fit, when its linger time ends, or at a flush. All
+//! its records share the first record's deadline, so it also closes before a record that comes much
+//! later than the first.
 
+use crate::Record;
+use bytes::Bytes;
 use seam_wire::Tick;
 use seam_wire::batch::{BatchBuilder, BatchError, BatchLimits, Compression};
 use std::collections::VecDeque;
 
-/// Records of one batch may be taken at most this part of the deadline apart.
+/// A batch takes records for `deadline_us / SPREAD_DIVISOR`, or for the linger time if longer.
 const SPREAD_DIVISOR: u64 = 16;
-/// What a record may cost beyond its contents: lengths, deltas, attributes.
+/// Upper bound on the bytes of a record's framing: lengths, deltas and attributes.
 const RECORD_OVERHEAD: usize = 40;
-/// Batches are full at this size until a router has said what it takes: what is closed by then is
-/// sent as it is. Bytes.
-const FULL_UNTOLD: usize = 128 << 10;
+/// Batches close at this size until a router has announced its limit, because a closed batch cannot
+/// be split.
+const INITIAL_BATCH_BYTES: usize = 128 << 10;
 
-/// Limits and waits. Durations in microseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Settings {
-    /// How long a record may wait for company; 0: not at all.
+pub struct BatchSettings {
+    /// How long a batch waits for more records after its first one.
     pub linger_us: u64,
-    /// How long after it was taken a record must have its outcome.
+    /// The time from accepting a record to its outcome, at most.
     pub deadline_us: u64,
-    /// Largest batch, before compression and as it is sent. Bytes.
+    /// The size limit of a batch, both before and after compression.
     pub max_batch_bytes: usize,
     pub compression: Compression,
 }
 
-/// A record's contents, borrowed.
-#[derive(Clone, Copy, Debug)]
-pub struct Contents<'a> {
-    pub timestamp_ms: i64,
-    pub key: Option<&'a [u8]>,
-    pub value: Option<&'a [u8]>,
-    pub headers: &'a [(String, bytes::Bytes)],
+/// Returns an upper bound on the bytes that `record` takes in an uncompressed batch.
+pub fn cost_of(record: &Record) -> usize {
+    let header = |(name, content): &(String, Bytes)| name.len() + content.len() + 10;
+    let body = record.key.iter().chain(&record.value).map(Bytes::len);
+    body.chain(record.headers.iter().map(header)).sum::<usize>() + RECORD_OVERHEAD
 }
 
-impl Contents<'_> {
-    /// About what the record takes in a batch, never less. Bytes.
-    pub fn cost(&self) -> usize {
-        let headers: usize = self
-            .headers
-            .iter()
-            .map(|(name, content)| name.len() + content.len() + 10)
-            .sum();
-        self.key.map_or(0, <[u8]>::len)
-            + self.value.map_or(0, <[u8]>::len)
-            + headers
-            + RECORD_OVERHEAD
-    }
-}
-
-/// A batch that takes no more records.
+/// A batch as the accumulator hands it out, ready to be encoded and sent.
 #[derive(Debug)]
 pub struct ClosedBatch<T> {
-    /// Counts the batches of the accumulator from 0.
+    /// The batch's number. Each accumulator counts from 0.
     pub order: u64,
     pub builder: BatchBuilder,
-    /// One per record, in order.
+    /// The receiver of each record's outcome, in record order.
     pub waiters: Vec<T>,
-    /// Sum of [`Contents::cost`].
+    /// The sum of [`cost_of`] over the records, in bytes.
     pub cost: usize,
-    /// When its records must have their outcome.
+    /// The batch fails at this time unless it is acknowledged.
     pub deadline: Tick,
 }
 
-/// What became of a pushed record.
+/// Where [`Accumulator::push`] put a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pushed {
-    /// It went to the open batch.
+    /// Into the batch that was already open.
     Joined,
-    /// It opened a batch that is due at `due`. `closed`: the batch before it is ready to go now.
+    /// Into a new batch that lingers until `due`. `closed` is true if the push closed the previous
+    /// batch, which is now ready to send.
     Opened { due: Tick, closed: bool },
 }
 
-#[derive(Debug)]
-struct OpenBatch<T> {
-    builder: BatchBuilder,
-    waiters: Vec<T>,
-    cost: usize,
-    first_at: Tick,
-}
-
-/// The records of one range that were taken and are not under way. `T`: who waits for a record's
-/// outcome.
+/// The accepted and not yet sent records of one range. `T` receives a record's outcome.
 #[derive(Debug)]
 pub struct Accumulator<T> {
-    settings: Settings,
-    /// A router has said how large a batch may be.
-    told: bool,
-    open: Option<OpenBatch<T>>,
-    closed: VecDeque<ClosedBatch<T>>,
+    settings: BatchSettings,
+    /// Whether a router has announced its batch size limit.
+    router_limit_known: bool,
+    /// The batches, oldest first. Only the last one can be open.
+    batches: VecDeque<ClosedBatch<T>>,
+    /// When the last batch got its first record. `None` if no batch is open.
+    open_since: Option<Tick>,
+    /// The number that the next new batch gets.
     next_order: u64,
 }
 
 impl<T> Accumulator<T> {
-    pub fn new(settings: Settings) -> Self {
+    pub fn new(settings: BatchSettings) -> Self {
         Accumulator {
             settings,
-            told: false,
-            open: None,
-            closed: VecDeque::new(),
+            router_limit_known: false,
+            batches: VecDeque::new(),
+            open_since: None,
             next_order: 0,
         }
     }
 
-    /// Takes a record. Errors give the waiter back: the record is above a limit by itself.
-    pub fn push(
-        &mut self,
-        now: Tick,
-        contents: Contents<'_>,
-        waiter: T,
-    ) -> Result<Pushed, (BatchError, T)> {
-        let mut closed = false;
-        if self
-            .open
-            .as_ref()
-            .is_some_and(|open| self.is_over(now, open, contents.cost()))
+    /// Adds a record, whose timestamp the caller has set. Fails, and drops `waiter`, if the record
+    /// alone exceeds a limit.
+    pub fn push(&mut self, now: Tick, record: &Record, waiter: T) -> Result<Pushed, BatchError> {
+        let (settings, cost) = (self.settings, cost_of(record));
+        let (key, value) = (record.key.as_deref(), record.value.as_deref());
+        let time = record.timestamp_ms.unwrap_or_default();
+        let spread_us = (settings.deadline_us / SPREAD_DIVISOR).max(settings.linger_us);
+        if self.open_since.is_some_and(|at| now.since(at) <= spread_us)
+            && self.has_room_for(cost)
+            && let Some(open) = self.batches.back_mut()
+            && open.builder.push(time, key, value, &record.headers).is_ok()
         {
-            closed = self.close();
+            open.cost += cost;
+            open.waiters.push(waiter);
+            return Ok(Pushed::Joined);
         }
-        if let Some(open) = &mut self.open {
-            if open.push(&contents).is_ok() {
-                open.took(&contents, waiter);
-                return Ok(Pushed::Joined);
-            }
-            // Whatever the reason, an empty batch shows whether it lies in the record alone.
-            closed = self.close();
-        }
-        let mut open = OpenBatch {
-            builder: BatchBuilder::new(self.settings.compression, None).limits(self.limits()),
-            waiters: Vec::new(),
-            cost: 0,
-            first_at: now,
-        };
-        if let Err(error) = open.push(&contents) {
-            return Err((error, waiter));
-        }
-        open.took(&contents, waiter);
-        self.open = Some(open);
-        Ok(Pushed::Opened {
-            due: now.after_us(self.settings.linger_us),
-            closed,
-        })
-    }
-
-    fn is_over(&self, now: Tick, open: &OpenBatch<T>, cost: usize) -> bool {
-        let spread_us = self
-            .settings
-            .linger_us
-            .max(self.settings.deadline_us / SPREAD_DIVISOR);
-        let full = open.builder.approx_bytes() + cost > self.full_bytes();
-        full || now.since(open.first_at) > spread_us
-    }
-
-    /// With so much in it before compression, a batch takes no more. A larger record goes alone, if
-    /// the builder takes it.
-    fn full_bytes(&self) -> usize {
-        let max = self.settings.max_batch_bytes;
-        let max = match self.settings.compression {
-            Compression::None => max,
-            // What does not compress grows a little: a word per block, and the frame around it.
-            Compression::Lz4 => max.saturating_sub(max / 1024 + 256),
-        };
-        if self.told { max } else { max.min(FULL_UNTOLD) }
-    }
-
-    fn limits(&self) -> BatchLimits {
-        BatchLimits {
-            max_batch_bytes: self.settings.max_batch_bytes,
+        let closed = self.open_since.take().is_some();
+        let mut builder = BatchBuilder::new(settings.compression, None).limits(BatchLimits {
+            max_batch_bytes: settings.max_batch_bytes,
             ..BatchLimits::default()
-        }
-    }
-
-    fn close(&mut self) -> bool {
-        let Some(open) = self.open.take() else {
-            return false;
-        };
-        let OpenBatch {
-            builder,
-            waiters,
-            cost,
-            first_at,
-        } = open;
-        let deadline = first_at.after_us(self.settings.deadline_us);
-        self.closed.push_back(ClosedBatch {
+        });
+        builder.push(time, key, value, &record.headers)?;
+        self.batches.push_back(ClosedBatch {
             order: self.next_order,
             builder,
-            waiters,
+            waiters: vec![waiter],
             cost,
-            deadline,
+            deadline: now.after_us(settings.deadline_us),
         });
         self.next_order += 1;
-        true
+        self.open_since = Some(now);
+        let due = now.after_us(settings.linger_us);
+        Ok(Pushed::Opened { due, closed })
     }
 
-    /// The next batch that is to go: closed, or due now.
+    /// Whether a batch is open and has room for a record of `cost` bytes.
+    pub fn has_room_for(&self, cost: usize) -> bool {
+        let max = self.settings.max_batch_bytes;
+        let mut max = match self.settings.compression {
+            Compression::None => max,
+            // Incompressible data grows by a header for each block and by the LZ4 frame.
+            Compression::Lz4 => max.saturating_sub(max / 1024 + 256),
+        };
+        if !self.router_limit_known {
+            max = max.min(INITIAL_BATCH_BYTES);
+        }
+        let open = self.open_since.and(self.batches.back());
+        open.is_some_and(|open| open.builder.approx_bytes() + cost <= max)
+    }
+
+    /// Removes the oldest batch if it is closed or its linger time has ended.
     pub fn take(&mut self, now: Tick) -> Option<ClosedBatch<T>> {
-        if self.closed.is_empty() && self.due().is_some_and(|due| due <= now) {
-            self.close();
-        }
-        self.closed.pop_front()
+        let has_lingered = |since: Tick| since.after_us(self.settings.linger_us) <= now;
+        self.pop_if(self.batches.len() > 1 || self.open_since.is_none_or(has_lingered))
     }
 
-    /// The next batch whose deadline is over.
+    /// Removes the oldest batch if its deadline has passed.
     pub fn take_expired(&mut self, now: Tick) -> Option<ClosedBatch<T>> {
-        if self.next_deadline().is_some_and(|deadline| deadline <= now) {
-            if self.closed.is_empty() {
-                self.close();
-            }
-            return self.closed.pop_front();
-        }
-        None
+        self.pop_if(self.next_deadline()? <= now)
     }
 
-    /// Closes the open batch. Returns the order below which everything was taken before this call.
+    fn pop_if(&mut self, ready: bool) -> Option<ClosedBatch<T>> {
+        let batch = ready.then(|| self.batches.pop_front())?;
+        self.open_since.take_if(|_| self.batches.is_empty());
+        batch
+    }
+
+    /// Closes the open batch. All records pushed so far are in batches below the returned number.
     pub fn flush(&mut self) -> u64 {
-        self.close();
+        self.open_since = None;
         self.next_order
     }
 
-    /// When the open batch is due.
-    pub fn due(&self) -> Option<Tick> {
-        self.open
-            .as_ref()
-            .map(|open| open.first_at.after_us(self.settings.linger_us))
-    }
-
-    /// When [`Accumulator::take_expired`] has something, if nothing is taken before.
+    /// Returns the deadline of the oldest batch.
     pub fn next_deadline(&self) -> Option<Tick> {
-        let open = || {
-            self.open
-                .as_ref()
-                .map(|open| open.first_at.after_us(self.settings.deadline_us))
-        };
-        self.closed
-            .front()
-            .map(|batch| batch.deadline)
-            .or_else(open)
-    }
-
-    /// Whether a record of this [`Contents::cost`] would join the open batch.
-    pub fn has_room_for(&self, cost: usize) -> bool {
-        let fits = |open: &OpenBatch<T>| open.builder.approx_bytes() + cost <= self.full_bytes();
-        self.open.as_ref().is_some_and(fits)
+        self.batches.front().map(|batch| batch.deadline)
     }
 
     pub fn is_empty(&self) -> bool {
-        self.open.is_none() && self.closed.is_empty()
+        self.batches.is_empty()
     }
 
-    /// The order of the oldest batch here; of the next one if there is none.
+    /// Returns the number of the oldest batch, or of the next new batch if there is none.
     pub fn first_order(&self) -> u64 {
-        self.closed
-            .front()
-            .map_or(self.next_order, |batch| batch.order)
+        self.next_order - self.batches.len() as u64
     }
 
-    /// A router takes batches of this size: those opened from now on are no larger.
+    /// Applies the size limit that a router announced. Never raises the configured limit.
     pub fn limit_batch_bytes(&mut self, max_batch_bytes: usize) {
-        self.told = true;
+        self.router_limit_known = true;
         self.settings.max_batch_bytes = self.settings.max_batch_bytes.min(max_batch_bytes);
-    }
-}
-
-impl<T> OpenBatch<T> {
-    fn push(&mut self, contents: &Contents<'_>) -> Result<(), BatchError> {
-        self.builder.push(
-            contents.timestamp_ms,
-            contents.key,
-            contents.value,
-            contents.headers,
-        )
-    }
-
-    fn took(&mut self, contents: &Contents<'_>, waiter: T) {
-        self.cost += contents.cost();
-        self.waiters.push(waiter);
     }
 }
 
@@ -289,8 +186,8 @@ mod tests {
 
     const MS: u64 = 1_000;
 
-    fn settings(linger_ms: u64) -> Settings {
-        Settings {
+    fn settings(linger_ms: u64) -> BatchSettings {
+        BatchSettings {
             linger_us: linger_ms * MS,
             deadline_us: 16_000 * MS,
             max_batch_bytes: 1_000,
@@ -298,13 +195,12 @@ mod tests {
         }
     }
 
-    fn value(bytes: &[u8]) -> Contents<'_> {
-        Contents {
-            timestamp_ms: 0,
-            key: None,
-            value: Some(bytes),
-            headers: &[],
-        }
+    fn value(bytes: &[u8]) -> Record {
+        Record::new(bytes.to_vec())
+    }
+
+    fn opened(due: Tick, closed: bool) -> Pushed {
+        Pushed::Opened { due, closed }
     }
 
     fn at(ms: u64) -> Tick {
@@ -312,16 +208,11 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_goes_when_its_first_record_has_lingered() {
+    fn a_batch_is_ready_when_its_linger_time_ends() {
         let mut acc = Accumulator::new(settings(5));
-        assert_eq!(
-            acc.push(at(1), value(b"a"), 'a').unwrap(),
-            Pushed::Opened {
-                due: at(6),
-                closed: false
-            }
-        );
-        assert_eq!(acc.push(at(3), value(b"b"), 'b').unwrap(), Pushed::Joined);
+        let pushed = acc.push(at(1), &value(b"a"), 'a').unwrap();
+        assert_eq!(pushed, opened(at(6), false));
+        assert_eq!(acc.push(at(3), &value(b"b"), 'b').unwrap(), Pushed::Joined);
         assert!(acc.take(at(5)).is_none());
         let batch = acc.take(at(6)).unwrap();
         assert_eq!(
@@ -332,50 +223,34 @@ mod tests {
     }
 
     #[test]
-    fn without_linger_what_is_queued_goes_together() {
+    fn without_linger_queued_records_still_share_a_batch() {
         let mut acc = Accumulator::new(settings(0));
-        acc.push(at(1), value(b"a"), 'a').unwrap();
-        acc.push(at(1), value(b"b"), 'b').unwrap();
+        acc.push(at(1), &value(b"a"), 'a').unwrap();
+        acc.push(at(1), &value(b"b"), 'b').unwrap();
         assert_eq!(acc.take(at(1)).unwrap().waiters, ['a', 'b']);
     }
 
     #[test]
     fn a_record_that_does_not_fit_closes_the_batch_before_it() {
         let mut acc = Accumulator::new(settings(5));
-        acc.push(at(0), value(&[0; 600]), 'a').unwrap();
-        assert_eq!(
-            acc.push(at(1), value(&[0; 600]), 'b').unwrap(),
-            Pushed::Opened {
-                due: at(6),
-                closed: true
-            }
-        );
+        acc.push(at(0), &value(&[0; 600]), 'a').unwrap();
+        let pushed = acc.push(at(1), &value(&[0; 600]), 'b').unwrap();
+        assert_eq!(pushed, opened(at(6), true));
         assert_eq!(acc.take(at(1)).unwrap().waiters, ['a']);
         assert!(acc.take(at(1)).is_none());
-        let (error, waiter) = acc.push(at(2), value(&[0; 2_000]), 'c').unwrap_err();
-        assert!(
-            matches!(error, BatchError::TooLarge { .. }) && waiter == 'c',
-            "{error}"
-        );
-        assert_eq!(
-            acc.take(at(2)).unwrap().waiters,
-            ['b'],
-            "the refused record leaves the others alone"
-        );
+        // An oversized record is refused and does not affect the others.
+        let error = acc.push(at(2), &value(&[0; 2_000]), 'c').unwrap_err();
+        assert!(matches!(error, BatchError::TooLarge { .. }), "{error}");
+        assert_eq!(acc.take(at(2)).unwrap().waiters, ['b']);
         assert!(acc.is_empty());
     }
 
     #[test]
     fn records_far_apart_do_not_share_a_deadline() {
         let mut acc = Accumulator::new(settings(0));
-        acc.push(at(0), value(b"a"), 'a').unwrap();
-        assert_eq!(
-            acc.push(at(1_001), value(b"b"), 'b').unwrap(),
-            Pushed::Opened {
-                due: at(1_001),
-                closed: true
-            }
-        );
+        acc.push(at(0), &value(b"a"), 'a').unwrap();
+        let pushed = acc.push(at(1_001), &value(b"b"), 'b').unwrap();
+        assert_eq!(pushed, opened(at(1_001), true));
         assert!(acc.take_expired(at(15_999)).is_none());
         assert_eq!(acc.take_expired(at(16_000)).unwrap().waiters, ['a']);
         assert_eq!(acc.next_deadline(), Some(at(17_001)));
@@ -383,9 +258,9 @@ mod tests {
     }
 
     #[test]
-    fn flush_closes_what_is_open() {
+    fn flush_closes_the_open_batch() {
         let mut acc = Accumulator::new(settings(1_000));
-        acc.push(at(0), value(b"a"), 'a').unwrap();
+        acc.push(at(0), &value(b"a"), 'a').unwrap();
         assert_eq!(acc.flush(), 1);
         assert_eq!(acc.first_order(), 0);
         assert_eq!(acc.take(at(0)).unwrap().order, 0);
@@ -394,21 +269,16 @@ mod tests {
 
     /// Bytes that do not compress.
     fn noise(len: usize) -> Vec<u8> {
-        let mut state = 1u64;
-        let mut next = || {
-            state = state
-                .wrapping_mul(6_364_136_223_846_793_005)
-                .wrapping_add(1_442_695_040_888_963_407);
-            (state >> 56) as u8
-        };
-        (0..len).map(|_| next()).collect()
+        let mut random = seam_wire::mix::SplitMix64(1);
+        (0..len).map(|_| random.next_u64() as u8).collect()
     }
 
-    /// A router whose limit is ours refused such a batch for good: LZ4 had made it a little larger.
+    /// Regression: LZ4 made a full batch slightly larger, and a router with the same limit refused
+    /// it.
     #[test]
-    fn what_does_not_compress_stays_within_the_limit() {
+    fn incompressible_batches_stay_within_the_limit() {
         let max_batch_bytes = seam_wire::batch::MAX_BATCH_BYTES;
-        let mut acc = Accumulator::new(Settings {
+        let mut acc = Accumulator::new(BatchSettings {
             max_batch_bytes,
             compression: Compression::Lz4,
             ..settings(5)
@@ -416,16 +286,11 @@ mod tests {
         acc.limit_batch_bytes(max_batch_bytes);
         let noise = noise(1_000_000);
         for _ in 0..8 {
-            acc.push(at(0), value(&noise), ()).unwrap();
+            acc.push(at(0), &value(&noise), ()).unwrap();
         }
         // Fills the batch to the byte.
-        let used = acc.open.as_ref().unwrap().builder.approx_bytes();
-        acc.push(
-            at(0),
-            value(&noise[..max_batch_bytes - used - RECORD_OVERHEAD]),
-            (),
-        )
-        .unwrap();
+        let left = max_batch_bytes - acc.batches[0].builder.approx_bytes() - RECORD_OVERHEAD;
+        acc.push(at(0), &value(&noise[..left]), ()).unwrap();
         acc.flush();
         let mut records = 0;
         while let Some(batch) = acc.take(at(0)) {
@@ -436,39 +301,31 @@ mod tests {
     }
 
     #[test]
-    fn batches_are_small_until_a_router_says_what_it_takes() {
-        let mut acc = Accumulator::new(Settings {
+    fn batches_are_small_until_a_router_announces_its_limit() {
+        let mut acc = Accumulator::new(BatchSettings {
             max_batch_bytes: 1 << 20,
             ..settings(5)
         });
         let record = [0; 10_000];
-        let mut batches = |told: Option<usize>| {
-            told.into_iter().for_each(|max| acc.limit_batch_bytes(max));
+        let mut batches = |limit: Option<usize>| {
+            limit.into_iter().for_each(|max| acc.limit_batch_bytes(max));
             for _ in 0..60 {
-                acc.push(at(0), value(&record), ()).unwrap();
+                acc.push(at(0), &value(&record), ()).unwrap();
             }
             acc.flush();
             let sizes = std::iter::from_fn(|| acc.take(at(0)))
                 .map(|batch| batch.builder.build().unwrap().len());
             sizes.collect::<Vec<_>>()
         };
-        let untold = batches(None);
-        assert!(
-            untold.len() > 1 && untold.iter().all(|bytes| *bytes <= FULL_UNTOLD),
-            "{untold:?}"
-        );
+        let sizes = batches(None);
+        assert!(sizes.len() > 1 && sizes.iter().all(|bytes| *bytes <= INITIAL_BATCH_BYTES));
         assert_eq!(batches(Some(8 << 20)).len(), 1);
-        let less = batches(Some(50_000));
-        assert!(
-            less.len() > 10 && less.iter().all(|bytes| *bytes <= 50_000),
-            "{less:?}"
-        );
+        let sizes = batches(Some(50_000));
+        assert!(sizes.len() > 10 && sizes.iter().all(|bytes| *bytes <= 50_000));
     }
 
     proptest! {
-        /// Whatever the sizes and times: every record is in exactly one batch, in order, none is
-        /// above the limit, and no batch is older than the linger allows when it is asked for at
-        /// every step.
+        /// Also checks that no batch exceeds the size limit or waits longer than the linger time.
         #[test]
         fn every_record_is_in_one_batch_in_order(
             steps in prop::collection::vec((0usize..900, 0u64..4), 1..200),
@@ -476,7 +333,7 @@ mod tests {
             linger_ms in 0u64..4,
         ) {
             let compression = if lz4 { Compression::Lz4 } else { Compression::None };
-            let mut acc = Accumulator::new(Settings { compression, ..settings(linger_ms) });
+            let mut acc = Accumulator::new(BatchSettings { compression, ..settings(linger_ms) });
             let (mut now, mut seen, mut orders) = (0, Vec::new(), Vec::new());
             let mut check = |batch: ClosedBatch<(usize, u64)>, now: u64| {
                 let first = batch.waiters[0].1;
@@ -494,9 +351,7 @@ mod tests {
                         check(batch, now)?;
                     }
                 }
-                // Bytes that do not compress.
-                let filler: Vec<u8> = (0..*size).map(|n| (n * n * 31 + n * 7 + index) as u8).collect();
-                acc.push(at(now), value(&filler), (index, now)).map_err(|(error, _)| error).unwrap();
+                acc.push(at(now), &value(&noise(*size)), (index, now)).unwrap();
                 while let Some(batch) = acc.take(at(now)) {
                     check(batch, now)?;
                 }

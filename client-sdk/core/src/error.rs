@@ -1,55 +1,40 @@
-//! What an application is told of a record that was not acknowledged.
+//! The error that an application gets for a record that was not acknowledged.
 
 use seam_wire::{Certainty, ErrorCode, WireError};
 use std::fmt;
 use std::sync::Arc;
 use thiserror::Error;
 
-/// A record that was not acknowledged, and what is known of it.
+/// Why a record was not acknowledged.
 ///
-/// The producer has already retried what could be retried, until the record's deadline: an error
-/// here is final for the record. Sending a record again after an [`Certainty::Indeterminate`] error
-/// may write it twice.
+/// The producer has already retried where that could help, so the error is final for the record.
+/// Sending the record again after a [`Certainty::Indeterminate`] error may write it twice.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub struct SendError {
-    /// `Definite`: it is not in the log and never will be. `Indeterminate`: it may be, or may yet.
+    /// `Definite`: the record is not in the log and never will be. `Indeterminate`: the record may
+    /// be in the log, or may still get there.
     pub certainty: Certainty,
-    /// Whether sending the record again later has a chance.
+    /// Whether sending the record again later may succeed.
     pub retryable: bool,
     pub code: ErrorCode,
-    /// The evidence and the remedy, for people. Shared by all records of a batch.
+    /// A human-readable cause and remedy. All records of a batch share the text.
     pub detail: Arc<str>,
 }
 
 impl SendError {
-    /// It did not happen and trying again is pointless.
-    pub fn refused(code: ErrorCode, detail: impl Into<Arc<str>>) -> Self {
-        SendError {
-            certainty: Certainty::Definite,
-            retryable: false,
-            code,
-            detail: detail.into(),
-        }
+    /// Creates the error for a record that was not written and that a retry cannot help.
+    pub fn refused(code: ErrorCode, detail: impl Into<String>) -> Self {
+        WireError::refused(code, detail).into()
     }
 
-    /// It did not happen; later it may.
-    pub fn retry(code: ErrorCode, detail: impl Into<Arc<str>>) -> Self {
-        SendError {
-            certainty: Certainty::Definite,
-            retryable: true,
-            code,
-            detail: detail.into(),
-        }
+    /// Creates the error for a record that was not written but may succeed later.
+    pub fn retry(code: ErrorCode, detail: impl Into<String>) -> Self {
+        WireError::retry(code, detail).into()
     }
 
-    /// It may have happened.
-    pub fn unknown(code: ErrorCode, detail: impl Into<Arc<str>>) -> Self {
-        SendError {
-            certainty: Certainty::Indeterminate,
-            retryable: true,
-            code,
-            detail: detail.into(),
-        }
+    /// Creates the retryable error for a record that may have been written.
+    pub fn unknown(code: ErrorCode, detail: impl Into<String>) -> Self {
+        WireError::unknown(code, detail).into()
     }
 
     /// Whether the record is certainly not in the log.
@@ -60,17 +45,11 @@ impl SendError {
 
 impl From<WireError> for SendError {
     fn from(error: WireError) -> Self {
-        let WireError {
-            code,
-            certainty,
-            retryable,
-            detail,
-        } = error;
         SendError {
-            certainty,
-            retryable,
-            code,
-            detail: detail.into(),
+            certainty: error.certainty,
+            retryable: error.retryable,
+            code: error.code,
+            detail: error.detail.into(),
         }
     }
 }

@@ -1,38 +1,35 @@
-//! Which range a key belongs to. Part of the contract: the same key must give the same range from
-//! every client, for ever.
+//! Maps a key to a range. The mapping must be the same in every client and every release.
 //!
-//! The hash is MurmurHash2, 32 bits, with the seed Kafka's clients use, and the range is the hash's
-//! low 31 bits modulo the number of ranges: so a program that moves over from there finds its keys
-//! together as before. (Austin Appleby's MurmurHash2; KIP-794 for keyless records.)
+//! The range is the low 31 bits of the key's 32-bit MurmurHash2, modulo the number of ranges.
+//! Kafka's clients use the same function and seed, so keys that share a partition there share a
+//! range here.
 
 const SEED: u32 = 0x9747_b28c;
 const MULTIPLIER: u32 = 0x5bd1_e995;
 const SHIFT: u32 = 24;
 
 /// MurmurHash2 of `bytes`.
-pub fn murmur2(bytes: &[u8]) -> u32 {
+fn murmur2(bytes: &[u8]) -> u32 {
     let mix = |word: u32| {
         let word = word.wrapping_mul(MULTIPLIER);
         (word ^ (word >> SHIFT)).wrapping_mul(MULTIPLIER)
     };
-    // Like the original, it takes the length modulo 2^32.
     let (words, rest) = bytes.as_chunks::<4>();
+    // Like Austin Appleby's original, this takes the length modulo 2^32.
     let mut hash = SEED ^ bytes.len() as u32;
     for word in words {
         hash = hash.wrapping_mul(MULTIPLIER) ^ mix(u32::from_le_bytes(*word));
     }
     if !rest.is_empty() {
-        let last = rest
-            .iter()
-            .rev()
-            .fold(0, |word, &byte| word << 8 | u32::from(byte));
-        hash = (hash ^ last).wrapping_mul(MULTIPLIER);
+        let mut last = [0; 4];
+        last[..rest.len()].copy_from_slice(rest);
+        hash = (hash ^ u32::from_le_bytes(last)).wrapping_mul(MULTIPLIER);
     }
     hash = (hash ^ (hash >> 13)).wrapping_mul(MULTIPLIER);
     hash ^ (hash >> 15)
 }
 
-/// The range, of `ranges` (at least 1), that records of `key` go to.
+/// Returns the index of the range for `key`, in a topic with `ranges` ranges.
 pub fn range_of(key: &[u8], ranges: u32) -> u32 {
     (murmur2(key) & 0x7fff_ffff) % ranges.max(1)
 }
@@ -55,12 +52,7 @@ mod tests {
             (b"abc", 479_470_107),
         ];
         for (key, hash) in known {
-            assert_eq!(
-                murmur2(key) as i32,
-                hash,
-                "{}",
-                String::from_utf8_lossy(key)
-            );
+            assert_eq!(murmur2(key) as i32, hash, "{}", key.escape_ascii());
         }
     }
 

@@ -1,55 +1,47 @@
-//! Where in a range records of a moment begin: a binary search by reading single batches, since a
-//! batch tells the largest timestamp in it. No index is kept.
+//! Finds a timestamp in a range by binary search. There is no time index: the caller reads single
+//! batches, and each batch's header has the largest timestamp in it.
 //!
-//! With timestamps in order the result is the earliest offset at or after the moment. Without, it
-//! is a place where they pass it: the batch before holds earlier ones only.
+//! If timestamps rise, the search finds the first batch that reaches the target. Otherwise it finds
+//! some batch that reaches the target while the batch before it does not.
 
 use seam_wire::Offset;
+use std::ops::Range;
 
-/// What to do next.
+/// The caller's next action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SeekStep {
-    /// Read the batch that holds this offset and call [`Seek::saw`].
+    /// Read the batch that holds this offset and call [`Seek::narrow`].
     Read(Offset),
-    /// It begins in the batch that holds this offset, not before it; or at this offset if that is
-    /// the end.
+    /// The record is at or after this offset, in the same batch. If no batch reaches the target,
+    /// this is the end of the searched offsets.
     Found(Offset),
 }
 
-/// One search.
-#[derive(Clone, Copy, Debug)]
+/// The state of one search.
+#[derive(Clone, Debug)]
 pub struct Seek {
-    moment_ms: i64,
-    /// All below is earlier, as far as was seen.
-    low: Offset,
-    /// The batch that begins here is at or after the moment, or it is the end.
-    high: Offset,
+    /// The timestamp to find, in milliseconds since the Unix epoch.
+    pub target_ms: i64,
+    /// The offsets that are still to be searched.
+    pub offsets: Range<Offset>,
 }
 
 impl Seek {
-    /// Over `[earliest, end)`.
-    pub fn new(earliest: Offset, end: Offset, moment_ms: i64) -> Self {
-        Seek {
-            moment_ms,
-            low: earliest,
-            high: end.max(earliest),
-        }
-    }
-
     pub fn step(&self) -> SeekStep {
-        if self.low >= self.high {
-            return SeekStep::Found(self.low);
+        let Range { start, end } = self.offsets;
+        if start >= end {
+            return SeekStep::Found(start);
         }
-        SeekStep::Read(Offset(self.low.0 + (self.high.0 - self.low.0) / 2))
+        SeekStep::Read(Offset(start.0.midpoint(end.0)))
     }
 
-    /// The batch `[base, next)`, which holds the offset asked for, has no record later than
-    /// `max_ms`.
-    pub fn saw(&mut self, base: Offset, next: Offset, max_ms: i64) {
-        if max_ms >= self.moment_ms {
-            self.high = base.clamp(self.low, self.high);
+    /// Narrows the search by the offsets and the largest timestamp of the batch that was read.
+    pub fn narrow(&mut self, batch: Range<Offset>, max_timestamp_ms: i64) {
+        let Range { start, end } = self.offsets;
+        if max_timestamp_ms >= self.target_ms {
+            self.offsets.end = batch.start.clamp(start, end);
         } else {
-            self.low = next.clamp(self.low, self.high);
+            self.offsets.start = batch.end.clamp(start, end);
         }
     }
 }
@@ -59,56 +51,39 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// Batches as their records' timestamps.
-    fn search(batches: &[Vec<i64>], earliest: u64, moment_ms: i64) -> (u64, u32) {
-        let bounds: Vec<u64> = batches.iter().fold(vec![0], |mut bounds, batch| {
-            bounds.push(bounds.last().unwrap() + batch.len() as u64);
-            bounds
-        });
-        let mut seek = Seek::new(Offset(earliest), Offset(*bounds.last().unwrap()), moment_ms);
-        let mut reads = 0;
-        loop {
-            match seek.step() {
-                SeekStep::Found(at) => return (at.0, reads),
-                SeekStep::Read(at) => {
-                    reads += 1;
-                    let index = bounds.partition_point(|bound| *bound <= at.0) - 1;
-                    let max = *batches[index].iter().max().unwrap();
-                    seek.saw(Offset(bounds[index]), Offset(bounds[index + 1]), max);
-                }
-            }
-        }
-    }
-
     proptest! {
         #[test]
-        fn it_finds_where_the_moment_is_passed(
+        fn finds_the_batch_that_reaches_the_target(
             batches in prop::collection::vec(prop::collection::vec(0..50i64, 1..6), 0..40),
             in_order: bool,
-            moment in 0..52i64,
-            earliest in 0..8u64,
+            target_ms in 0..52i64,
+            earliest in 0..8usize,
         ) {
-            let mut batches = batches;
+            let mut times = batches.concat();
             if in_order {
-                let mut all: Vec<i64> = batches.concat();
-                all.sort_unstable();
-                let mut rest = all.into_iter();
-                batches.iter_mut().for_each(|batch| batch.iter_mut().for_each(|it| *it = rest.next().unwrap()));
+                times.sort_unstable();
             }
-            let all = batches.concat();
-            let earliest = earliest.min(all.len() as u64);
-            let (found, reads) = search(&batches, earliest, moment);
-            prop_assert!(reads <= 9, "{} reads for {} records", reads, all.len());
-            prop_assert!(found >= earliest && found <= all.len() as u64);
-            if in_order {
-                let first = (earliest..all.len() as u64).find(|at| all[*at as usize] >= moment).unwrap_or(all.len() as u64);
-                // At the batch's begin, or where reading may begin in it.
-                let base = |at: u64| {
-                    let mut base = 0;
-                    batches.iter().map(|batch| { let was = base; base += batch.len() as u64; was })
-                        .filter(|base| *base <= at).last().unwrap_or(0).max(earliest)
+            let mut bounds = vec![0];
+            batches.iter().for_each(|batch| bounds.push(bounds.last().unwrap() + batch.len()));
+            let batch_of = |at: usize| bounds.partition_point(|bound| *bound <= at) - 1;
+            let offsets = |of: Range<usize>| Offset(of.start as u64)..Offset(of.end as u64);
+            let (earliest, end) = (earliest.min(times.len()), times.len());
+            let mut seek = Seek { target_ms, offsets: offsets(earliest..end) };
+            let mut reads = 0;
+            let found = loop {
+                let index = match seek.step() {
+                    SeekStep::Found(at) => break at.0 as usize,
+                    SeekStep::Read(at) => batch_of(at.0 as usize),
                 };
-                prop_assert_eq!(found, if first == all.len() as u64 { first } else { base(first) });
+                reads += 1;
+                let batch = bounds[index]..bounds[index + 1];
+                seek.narrow(offsets(batch.clone()), *times[batch].iter().max().unwrap());
+            };
+            prop_assert!(reads <= 9, "{reads} reads for {end} records");
+            prop_assert!((earliest..=end).contains(&found));
+            if in_order {
+                let first = (earliest..end).find(|at| times[*at] >= target_ms).unwrap_or(end);
+                prop_assert_eq!(found, bounds[batch_of(first)].max(earliest));
             }
         }
     }

@@ -1,35 +1,35 @@
-//! What of a tail is delivered and where it goes on. Not the bytes: a batch is known by its first
-//! and its next offset.
+//! Reads one range across stream failures. The machine sees only the offsets of each batch; the
+//! shell keeps the bytes.
 //!
-//! T1. Each offset is delivered at most once and in order: what lies below the next offset is
-//! dropped, what begins above it is a hole and is never delivered. T2. After a break the tail goes
-//! on at the offset after the last one delivered. T3. What retention deleted before it was
-//! delivered is told, once, and the tail goes on where the log starts.
+//! - Each offset is delivered at most once and in order. Records below the next offset are dropped.
+//!   A batch that starts above it shows a hole and is never delivered.
+//! - After a failure the tail resumes at the offset after the last delivered record.
+//! - If retention deleted undelivered records, the tail reports that once and resumes at the log
+//!   start.
 
 use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::msg::TailFrom;
 use seam_wire::traps::{self, Trap};
 use seam_wire::{Machine, Offset, Tick, backoff};
 
-/// Waits and bounds. Durations in microseconds.
+/// The timeouts and retry limits of a tail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TailSettings {
-    /// First wait before a broken tail is opened again; doubles to `retry_max_us`. The first try is
-    /// made at once.
+    /// The first backoff before a failed stream is reopened. It doubles up to `retry_max_us`. The
+    /// first reopening after a batch does not wait.
     pub retry_min_us: u64,
     pub retry_max_us: u64,
-    /// How long a router may not know a topic that somebody else knows: news of it may be under
-    /// way.
+    /// How long to retry while routers do not know the topic or range. Their metadata may lag.
     pub unknown_patience_us: u64,
-    /// Times the same offset may come damaged, or a hole be seen at it, before it is believed.
+    /// The tail fails once it has seen this many holes or damaged batches at the same offset.
     pub strikes: u32,
-    /// After so long without a word on an open tail the range's end is asked for; the wait doubles
-    /// to `silence_max_us` while nothing waits.
+    /// After this long without a batch, the tail asks for the range's committed end. The interval
+    /// doubles up to `silence_max_us` while the range has no new records.
     pub silence_us: u64,
     pub silence_max_us: u64,
-    /// When records wait, what is under way has so long to come.
+    /// How long the stream may stay silent once the tail knows that there are new records.
     pub stuck_us: u64,
-    /// Give up when no record came for so long since something first failed; `None`: never.
+    /// The tail fails if no batch comes for this long after a failure. `None` retries forever.
     pub give_up_us: Option<u64>,
 }
 
@@ -48,107 +48,158 @@ impl Default for TailSettings {
     }
 }
 
-/// What happened. `Opened` to `Damaged` are of the tail opened last.
+/// An event for the tail. Stream events refer to the stream that was opened last.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TailInput {
-    /// Open the first tail.
+    /// Opens the first stream.
     Start,
-    /// The router serves from `start` on.
+    /// The router has opened the stream and sends records from `start` on.
     Opened { start: Offset },
-    /// A batch that holds `[base, next)`.
+    /// A batch with the offsets `base..next` arrived.
     Batch { base: Offset, next: Offset },
-    /// The end of a tail that does not follow.
+    /// The router has sent all records below `end`, and ends a stream that does not follow.
     Ended { end: Offset },
-    /// The router ended the stream with a reason, or no router could be reached.
+    /// The router ended the stream with an error, or the shell could not reach a router.
     Refused { error: WireError },
     /// The stream or its connection broke.
     Broken { detail: String },
-    /// A batch cannot be what was written.
+    /// A batch failed its checksum or could not be decoded.
     Damaged { detail: String },
-    /// The answer to `AskEnd`: the offset after the last committed record; `None`: nobody answered.
+    /// The answer to `AskEnd`: the committed end, or `None` if the query failed.
     EndKnown { end: Option<Offset> },
-    /// Time passed; due at [`Tail::next_deadline`].
+    /// The timer fired.
     Tick,
 }
 
-/// What the shell does.
+/// An action for the shell.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TailEffect {
-    /// Open a tail, at another router than the last if `elsewhere`; what is left of the last one is
-    /// of no use.
+    /// Drop the current stream and open a new one. If `elsewhere` is true, avoid the last router.
     Open { from: TailFrom, elsewhere: bool },
-    /// Ask a router for the range's end; `EndKnown` brings the answer.
+    /// Ask a router for the range's committed end, and answer with `EndKnown`.
     AskEnd,
-    /// Hand on the records of the batch from `first` on.
+    /// Give the application the records `first..next` of the batch that just arrived.
     Deliver { first: Offset, next: Offset },
-    /// The records `[from, start)` were deleted before they were delivered. The tail goes on at
+    /// Report that retention deleted the undelivered records `from..start`. The tail resumes at
     /// `start`.
     Trimmed { from: Offset, start: Offset },
-    /// All that was asked for has been delivered.
+    /// The tail has delivered all requested records and stops.
     Finish,
-    /// The tail cannot go on.
+    /// The tail stops with an error.
     Fail(TailFailure),
 }
 
-/// Why a tail cannot go on.
+/// Why a tail stopped early.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TailFailure {
+    /// The error is not retryable, or the retries have lasted for `give_up_us`.
     Refused(WireError),
+    /// Routers repeatedly skipped from offset `expected` to `found`.
     Hole { expected: Offset, found: Offset },
+    /// The batch at offset `at` repeatedly arrived damaged.
     Damaged { at: Offset, detail: String },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
+enum TailPhase {
+    /// `Start` has not come yet.
     New,
     Opening,
-    Open,
-    /// Waiting to open again.
-    Waiting {
+    Open(Silence),
+    /// The stream failed. The tail reopens it at `until`, at another router if `elsewhere`.
+    Backoff {
         until: Tick,
         elsewhere: bool,
     },
-    Over,
+    /// The tail has finished or failed.
+    Stopped,
 }
 
-/// The tail of one range.
+/// The progress of finding out whether a silent stream is idle or stuck. A batch restarts it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Silence {
+    /// The tail asks for the committed end `wait_us` after `since`.
+    Idle { since: Tick, wait_us: u64 },
+    /// The tail has asked, after waiting for `waited_us`.
+    Asking { waited_us: u64 },
+    /// The range has undelivered records. The stream counts as stuck at `until`.
+    Behind { until: Tick },
+}
+
+/// The reader of one range.
 #[derive(Clone, Debug)]
 pub struct Tail {
     settings: TailSettings,
+    /// Where the application asked to start.
     from: TailFrom,
-    state: State,
-    /// Due next; `None` until the first tail told where it starts.
+    phase: TailPhase,
+    /// The next offset to deliver. `None` until a router has resolved `Earliest` or `Latest`.
     next: Option<Offset>,
-    /// A reader from the earliest offset who has got nothing yet: he wants the log's start,
-    /// wherever it moves.
+    /// The reader asked for `Earliest` and has no record yet, so a trim makes it miss nothing.
     at_earliest: bool,
-    /// Tries since something last came.
-    tries: u32,
+    /// Stream failures since the last batch. Each doubles the backoff.
+    failures: u32,
+    /// Holes and damaged batches since the last delivery.
     strikes: u32,
+    /// Since when routers answer that the topic or range is unknown. An opened stream clears it.
     unknown_since: Option<Tick>,
-    /// Since when nothing works.
-    cut_off_since: Option<Tick>,
-    silence: Silence,
-    stuck: u64,
+    /// Time of the first failure since the last batch. `give_up_us` runs from here. Opening a
+    /// stream does not clear it, because a router may open every stream and then send nothing.
+    failing_since: Option<Tick>,
+    /// How many streams the tail has left because they were silent although records were waiting.
+    pub stuck_total: u64,
 }
 
-/// What is known of the silence of an open tail.
-#[derive(Clone, Copy, Debug)]
-struct Silence {
-    since: Tick,
-    wait_us: u64,
-    asked: bool,
-    /// Since when it is known that records wait.
-    waiting: Option<Tick>,
-}
+impl Machine for Tail {
+    type Input = TailInput;
+    type Effect = TailEffect;
+    type Shared = ();
 
-impl Silence {
-    fn new(now: Tick, settings: &TailSettings) -> Self {
-        Silence {
-            since: now,
-            wait_us: settings.silence_us,
-            asked: false,
-            waiting: None,
+    fn take(&mut self, now: Tick, input: TailInput, _: &(), out: &mut Vec<TailEffect>) {
+        let expected = self.next.unwrap_or_default();
+        match input {
+            _ if self.phase == TailPhase::Stopped => {}
+            TailInput::Opened { .. } if self.phase != TailPhase::Opening => {}
+            TailInput::Batch { .. } | TailInput::Ended { .. } if !self.is_open() => {}
+            TailInput::Opened { start: found }
+            | TailInput::Batch { base: found, .. }
+            | TailInput::Ended { end: found }
+                if self.next.is_some() && found > expected =>
+            {
+                self.strike(now, TailFailure::Hole { expected, found }, out);
+            }
+            TailInput::Start => self.open(false, out),
+            TailInput::Opened { start } => {
+                self.next.get_or_insert(start);
+                self.unknown_since = None;
+                self.wait_for_batch(now, self.settings.silence_us);
+            }
+            TailInput::Batch { base, next } => self.on_batch(now, base, next, out),
+            TailInput::Ended { .. } => self.stop(TailEffect::Finish, out),
+            TailInput::Refused { error } => self.on_refused(now, error, out),
+            TailInput::Broken { detail } => {
+                let error = WireError::retry(ErrorCode::Unavailable, detail);
+                self.retry(now, true, error, out);
+            }
+            TailInput::Damaged { detail } => {
+                let at = expected;
+                self.strike(now, TailFailure::Damaged { at, detail }, out);
+            }
+            TailInput::EndKnown { end } => self.on_end_known(now, end),
+            TailInput::Tick if self.next_deadline().is_none_or(|due| now < due) => {}
+            TailInput::Tick => self.on_deadline(now, out),
+        }
+    }
+
+    /// A tail leaves no work for later.
+    fn settle(&mut self, _: Tick, _: &(), _: &mut Vec<TailEffect>) {}
+
+    fn next_deadline(&self) -> Option<Tick> {
+        match self.phase {
+            TailPhase::Backoff { until, .. } => Some(until),
+            TailPhase::Open(Silence::Idle { since, wait_us }) => Some(since.after_us(wait_us)),
+            TailPhase::Open(Silence::Behind { until }) => Some(until),
+            TailPhase::Open(_) | TailPhase::New | TailPhase::Opening | TailPhase::Stopped => None,
         }
     }
 }
@@ -162,295 +213,138 @@ impl Tail {
         Tail {
             settings,
             from,
-            state: State::New,
+            phase: TailPhase::New,
             next,
             at_earliest: from == TailFrom::Earliest,
-            tries: 0,
+            failures: 0,
             strikes: 0,
             unknown_since: None,
-            cut_off_since: None,
-            silence: Silence::new(Tick(0), &settings),
-            stuck: 0,
+            failing_since: None,
+            stuck_total: 0,
         }
     }
 
-    /// The offset due next, once it is known.
+    /// Returns the next offset to deliver, once it is known.
     pub fn next_offset(&self) -> Option<Offset> {
         self.next
     }
 
-    /// Times it heard nothing though records waited, and was opened elsewhere.
-    pub fn stuck(&self) -> u64 {
-        self.stuck
-    }
-
-    /// Whether a tail is open: it is to be read.
+    /// Whether a stream is open, which the shell should read.
     pub fn is_open(&self) -> bool {
-        self.state == State::Open
+        matches!(self.phase, TailPhase::Open(_))
     }
 
     fn open(&mut self, elsewhere: bool, out: &mut Vec<TailEffect>) {
-        self.state = State::Opening;
-        // T2
-        let again = u64::from(traps::active(Trap::TailRepeats));
+        self.phase = TailPhase::Opening;
+        let repeated = u64::from(traps::active(Trap::TailRepeats));
         let from = self.next.map_or(self.from, |next| {
-            TailFrom::Offset(Offset(next.0.saturating_sub(again)))
+            TailFrom::Offset(Offset(next.0.saturating_sub(repeated)))
         });
         out.push(TailEffect::Open { from, elsewhere });
     }
 
-    fn on_opened(&mut self, now: Tick, start: Offset, out: &mut Vec<TailEffect>) {
-        if self.state != State::Opening {
-            return;
-        }
-        let expected = *self.next.get_or_insert(start);
-        if start > expected {
-            return self.strike(
-                now,
-                TailFailure::Hole {
-                    expected,
-                    found: start,
-                },
-                out,
-            );
-        }
-        self.state = State::Open;
-        self.silence = Silence::new(now, &self.settings);
-        self.unknown_since = None;
-        // A tail that must come to an end has not heard anything yet: a router may open it and be
-        // silent, time and again.
-        if self.settings.give_up_us.is_none() {
-            self.cut_off_since = None;
-        }
+    fn wait_for_batch(&mut self, since: Tick, wait_us: u64) {
+        self.phase = TailPhase::Open(Silence::Idle { since, wait_us });
     }
 
     fn on_batch(&mut self, now: Tick, base: Offset, next: Offset, out: &mut Vec<TailEffect>) {
-        let (State::Open, Some(expected)) = (self.state, self.next) else {
-            return;
-        };
-        if base > expected {
-            return self.strike(
-                now,
-                TailFailure::Hole {
-                    expected,
-                    found: base,
-                },
-                out,
-            );
+        let first = self.next.expect("an open tail knows its offset");
+        self.failures = 0;
+        self.failing_since = None;
+        self.wait_for_batch(now, self.settings.silence_us);
+        if traps::active(Trap::TailRepeats) && base < first {
+            let next = next.min(first);
+            out.push(TailEffect::Deliver { first: base, next });
         }
-        self.tries = 0;
-        self.silence = Silence::new(now, &self.settings);
-        self.cut_off_since = None;
-        if traps::active(Trap::TailRepeats) && base < expected {
-            out.push(TailEffect::Deliver {
-                first: base,
-                next: next.min(expected),
-            });
-        }
-        if next > expected {
-            // T1: nothing below `expected`, nothing skipped.
+        if next > first {
             self.next = Some(next);
             self.at_earliest = false;
             self.strikes = 0;
-            out.push(TailEffect::Deliver {
-                first: expected,
-                next,
-            });
+            out.push(TailEffect::Deliver { first, next });
         }
-    }
-
-    fn on_ended(&mut self, now: Tick, end: Offset, out: &mut Vec<TailEffect>) {
-        let (State::Open, Some(expected)) = (self.state, self.next) else {
-            return;
-        };
-        if end > expected {
-            return self.strike(
-                now,
-                TailFailure::Hole {
-                    expected,
-                    found: end,
-                },
-                out,
-            );
-        }
-        self.state = State::Over;
-        out.push(TailEffect::Finish);
-    }
-
-    /// T3. The log starts at `start` now, above what is due. Who wants the earliest offset misses
-    /// nothing by that. He goes on at the start that was told all the same, not at whatever a
-    /// router takes for it: that may not have heard yet.
-    fn on_trimmed(
-        &mut self,
-        now: Tick,
-        start: Offset,
-        error: WireError,
-        out: &mut Vec<TailEffect>,
-    ) {
-        match self.next {
-            None if !self.at_earliest => return self.again(now, true, error, out),
-            // It does not concern what is due: a router that is confused, or behind.
-            Some(from) if from >= start => return self.again(now, true, error, out),
-            Some(from) if !self.at_earliest => out.push(TailEffect::Trimmed { from, start }),
-            Some(_) | None => {}
-        }
-        self.next = Some(start);
-        self.tries = 0;
-        self.again(now, false, error, out);
     }
 
     fn on_refused(&mut self, now: Tick, error: WireError, out: &mut Vec<TailEffect>) {
-        if self.state == State::Over {
-            return;
-        }
         if let ErrorCode::Trimmed { start } = error.code {
-            return self.on_trimmed(now, start, error, out);
-        }
-        let unknown = matches!(
-            error.code,
-            ErrorCode::UnknownTopic | ErrorCode::UnknownRange
-        );
-        if unknown {
-            let since = *self.unknown_since.get_or_insert(now);
-            if now.since(since) < self.settings.unknown_patience_us {
-                return self.again(now, false, error, out);
+            // A log start that is not above our offset comes from a router that is wrong or lags.
+            let applies = self.next.map_or(self.at_earliest, |next| next < start);
+            if applies {
+                if let Some(from) = self.next.filter(|_| !self.at_earliest) {
+                    out.push(TailEffect::Trimmed { from, start });
+                }
+                // A reader from `Earliest` also resumes at this exact offset, because the router
+                // may still resolve `Earliest` to the old log start.
+                self.next = Some(start);
+                self.failures = 0;
             }
+            return self.retry(now, !applies, error, out);
         }
-        if error.retryable {
-            return self.again(now, true, error, out);
+        let router_may_lag = error.code.is_unknown_topic_or_range() && {
+            let since = *self.unknown_since.get_or_insert(now);
+            now.since(since) < self.settings.unknown_patience_us
+        };
+        if router_may_lag || error.retryable {
+            return self.retry(now, !router_may_lag, error, out);
         }
-        self.fail(TailFailure::Refused(error), out);
+        self.stop(TailEffect::Fail(TailFailure::Refused(error)), out);
     }
 
-    /// Nothing came for a while: asks whether there is anything, or leaves a router that does not
-    /// bring what there is.
-    fn mind_silence(&mut self, now: Tick, out: &mut Vec<TailEffect>) {
-        if self.next_deadline().is_none_or(|due| now < due) {
-            return;
+    fn on_deadline(&mut self, now: Tick, out: &mut Vec<TailEffect>) {
+        match self.phase {
+            TailPhase::Backoff { elsewhere, .. } => self.open(elsewhere, out),
+            TailPhase::Open(Silence::Idle { wait_us, .. }) => {
+                self.phase = TailPhase::Open(Silence::Asking { waited_us: wait_us });
+                out.push(TailEffect::AskEnd);
+            }
+            TailPhase::Open(Silence::Behind { .. }) => {
+                self.stuck_total += 1;
+                let detail = "the router sent nothing although records are waiting".to_owned();
+                self.take(now, TailInput::Broken { detail }, &(), out);
+            }
+            TailPhase::Open(_) | TailPhase::New | TailPhase::Opening | TailPhase::Stopped => {}
         }
-        if self.silence.waiting.is_some() {
-            self.stuck += 1;
-            let error = WireError::retry(
-                ErrorCode::Unavailable,
-                "a tail heard nothing though records wait",
-            );
-            return self.again(now, true, error, out);
-        }
-        self.silence.asked = true;
-        out.push(TailEffect::AskEnd);
     }
 
     fn on_end_known(&mut self, now: Tick, end: Option<Offset>) {
-        if self.state != State::Open || !self.silence.asked {
-            return; // Something came meanwhile.
-        }
-        self.silence.asked = false;
+        let TailPhase::Open(Silence::Asking { waited_us }) = self.phase else {
+            return; // A batch or a failure came meanwhile.
+        };
         if end > self.next {
-            self.silence.waiting = Some(now);
+            let until = now.after_us(self.settings.stuck_us);
+            self.phase = TailPhase::Open(Silence::Behind { until });
         } else {
-            self.silence.since = now;
-            self.silence.wait_us = self
-                .silence
-                .wait_us
-                .saturating_mul(2)
-                .min(self.settings.silence_max_us);
+            self.wait_for_batch(now, backoff(waited_us, self.settings.silence_max_us, 1));
         }
     }
 
-    /// Something that no correct cluster sends: believed only when it comes again and again.
+    /// Counts a hole or a damaged batch. One router may be at fault, so the tail tries others
+    /// first.
     fn strike(&mut self, now: Tick, failure: TailFailure, out: &mut Vec<TailEffect>) {
         self.strikes += 1;
         if self.strikes >= self.settings.strikes {
-            return self.fail(failure, out);
+            return self.stop(TailEffect::Fail(failure), out);
         }
         let error = WireError::retry(ErrorCode::Internal, format!("{failure:?}"));
-        self.again(now, true, error, out);
+        self.retry(now, true, error, out);
     }
 
-    fn again(
-        &mut self,
-        now: Tick,
-        elsewhere: bool,
-        mut error: WireError,
-        out: &mut Vec<TailEffect>,
-    ) {
-        if self.state == State::Over {
-            return;
+    /// Starts a backoff, or fails with `error` if `give_up_us` has passed.
+    fn retry(&mut self, now: Tick, elsewhere: bool, error: WireError, out: &mut Vec<TailEffect>) {
+        let failing_us = now.since(*self.failing_since.get_or_insert(now));
+        if self.settings.give_up_us.is_some_and(|us| failing_us >= us) {
+            let detail = format!("no records for {} ms: {}", failing_us / 1_000, error.detail);
+            let failure = TailFailure::Refused(WireError { detail, ..error });
+            return self.stop(TailEffect::Fail(failure), out);
         }
-        let since = *self.cut_off_since.get_or_insert(now);
-        if let Some(give_up_us) = self.settings.give_up_us
-            && now.since(since) >= give_up_us
-        {
-            error.detail = format!(
-                "nothing came for {} ms: {}",
-                now.since(since) / 1_000,
-                error.detail
-            );
-            return self.fail(TailFailure::Refused(error), out);
-        }
-        let (first, most) = (self.settings.retry_min_us, self.settings.retry_max_us);
-        let wait_us = self
-            .tries
-            .checked_sub(1)
-            .map_or(0, |doublings| backoff(first, most, doublings));
-        self.tries = self.tries.saturating_add(1);
-        self.state = State::Waiting {
-            until: now.after_us(wait_us),
-            elsewhere,
-        };
+        let (min_us, max_us) = (self.settings.retry_min_us, self.settings.retry_max_us);
+        let doublings = self.failures.checked_sub(1);
+        let until = now.after_us(doublings.map_or(0, |count| backoff(min_us, max_us, count)));
+        self.failures = self.failures.saturating_add(1);
+        self.phase = TailPhase::Backoff { until, elsewhere };
     }
 
-    fn fail(&mut self, failure: TailFailure, out: &mut Vec<TailEffect>) {
-        if self.state != State::Over {
-            self.state = State::Over;
-            out.push(TailEffect::Fail(failure));
-        }
-    }
-}
-
-impl Machine for Tail {
-    type Input = TailInput;
-    type Effect = TailEffect;
-    type Shared = ();
-
-    fn take(&mut self, now: Tick, input: TailInput, _: &(), out: &mut Vec<TailEffect>) {
-        match input {
-            TailInput::Start => self.open(false, out),
-            TailInput::Opened { start } => self.on_opened(now, start, out),
-            TailInput::Batch { base, next } => self.on_batch(now, base, next, out),
-            TailInput::Ended { end } => self.on_ended(now, end, out),
-            TailInput::Refused { error } => self.on_refused(now, error, out),
-            TailInput::Broken { detail } => {
-                let error = WireError::retry(ErrorCode::Unavailable, detail);
-                self.again(now, true, error, out);
-            }
-            TailInput::Damaged { detail } => {
-                let at = self.next.unwrap_or_default();
-                self.strike(now, TailFailure::Damaged { at, detail }, out);
-            }
-            TailInput::EndKnown { end } => self.on_end_known(now, end),
-            TailInput::Tick => match self.state {
-                State::Waiting { until, elsewhere } if until <= now => self.open(elsewhere, out),
-                State::Open => self.mind_silence(now, out),
-                State::Waiting { .. } | State::New | State::Opening | State::Over => {}
-            },
-        }
-    }
-
-    fn settle(&mut self, _now: Tick, _: &(), _out: &mut Vec<TailEffect>) {}
-
-    fn next_deadline(&self) -> Option<Tick> {
-        match self.state {
-            State::Waiting { until, .. } => Some(until),
-            State::Open => match self.silence {
-                Silence {
-                    waiting: Some(since),
-                    ..
-                } => Some(since.after_us(self.settings.stuck_us)),
-                Silence { asked: true, .. } => None,
-                Silence { since, wait_us, .. } => Some(since.after_us(wait_us)),
-            },
-            State::New | State::Opening | State::Over => None,
-        }
+    fn stop(&mut self, last_effect: TailEffect, out: &mut Vec<TailEffect>) {
+        self.phase = TailPhase::Stopped;
+        out.push(last_effect);
     }
 }

@@ -1,5 +1,4 @@
-//! When a producer starts over: told case by case, where `producer_world` only says that it does no
-//! harm.
+//! The cases in which a producer starts a new epoch. `producer_world` checks that doing so is safe.
 
 #![allow(clippy::unwrap_used)]
 
@@ -16,9 +15,13 @@ const DEADLINE: Tick = Tick(30_000_000);
 
 struct Rig {
     machine: RangeProducer<u64>,
+    /// The stream that the machine opened last.
     stream: StreamId,
-    sent: Vec<(u64, Bytes)>,
+    /// The batches that were sent since the last call of `take_sent`.
+    sent: Vec<Bytes>,
+    /// The number and the outcome of each completed batch.
     done: Vec<(u64, Result<Offset, SendError>)>,
+    /// The number of the next batch to submit.
     next_order: u64,
 }
 
@@ -34,12 +37,7 @@ impl Rig {
             next_order: 0,
         };
         (0..batches).for_each(|_| rig.submit());
-        rig.input(
-            NOW,
-            Input::Opened {
-                stream: StreamId(0),
-            },
-        );
+        rig.input(NOW, Input::Opened { stream: rig.stream });
         rig
     }
 
@@ -64,7 +62,7 @@ impl Rig {
         for effect in out {
             match effect {
                 Effect::Open { stream, .. } => self.stream = stream,
-                Effect::Send { seq, payload, .. } => self.sent.push((seq, payload)),
+                Effect::Send { payload, .. } => self.sent.push(payload),
                 Effect::Close { .. } => {}
                 Effect::Done {
                     waiters, result, ..
@@ -74,69 +72,50 @@ impl Rig {
     }
 
     fn ack(&mut self, seq: u64) {
-        self.input(
-            NOW,
-            Input::Ack {
-                stream: self.stream,
-                seq,
-                base_offset: Offset(seq * 2),
-            },
-        );
+        let ack = Input::Ack {
+            stream: self.stream,
+            seq,
+            base_offset: Offset(seq * 2),
+        };
+        self.input(NOW, ack);
     }
 
     fn fail(&mut self, seq: u64, code: ErrorCode) {
-        let error = WireError::refused(code, "on purpose");
-        self.input(
-            NOW,
-            Input::Failed {
-                stream: self.stream,
-                seq,
-                error,
-            },
-        );
+        let (stream, error) = (self.stream, WireError::refused(code, "on purpose"));
+        self.input(NOW, Input::Failed { stream, seq, error });
     }
 
-    /// Id, epoch and base sequence of what was sent since this was last asked.
-    fn producers(&mut self) -> Vec<(u64, i16, i32)> {
-        let sent = std::mem::take(&mut self.sent);
-        let producer = |bytes: &Bytes| BatchHeader::parse(bytes).unwrap().producer.unwrap();
-        sent.iter()
-            .map(|(_, bytes)| producer(bytes))
-            .map(|(id, epoch, base)| (id.0, epoch, base))
-            .collect()
+    /// Returns the producer id, epoch and base sequence of each batch sent since the last call.
+    fn take_sent(&mut self) -> Vec<(u64, i16, i32)> {
+        let stamp = |bytes: Bytes| BatchHeader::parse(&bytes).unwrap().producer.unwrap();
+        let plain = |(ProducerId(id), epoch, base)| (id, epoch, base);
+        self.sent.drain(..).map(stamp).map(plain).collect()
     }
 }
 
 #[test]
 fn a_producer_that_segd_forgot_starts_over() {
     let mut rig = Rig::with_in_flight(3);
-    assert_eq!(rig.producers(), [(7, 0, 0), (7, 0, 2), (7, 0, 4)]);
+    assert_eq!(rig.take_sent(), [(7, 0, 0), (7, 0, 2), (7, 0, 4)]);
     rig.ack(0);
     rig.fail(1, ErrorCode::OutOfSequence);
-    assert!(rig.producers().is_empty(), "the third is not settled yet");
+    assert_eq!(rig.take_sent(), [], "the third batch is still in flight");
     rig.fail(2, ErrorCode::OutOfSequence);
-    assert_eq!(
-        rig.producers(),
-        [(7, 1, 0), (7, 1, 2)],
-        "all copies were refused: nothing can be written twice"
-    );
+    // Every copy was refused, so a resend in the next epoch cannot write a duplicate.
+    assert_eq!(rig.take_sent(), [(7, 1, 0), (7, 1, 2)]);
     rig.ack(3);
     rig.ack(4);
-    assert!(
-        rig.done.iter().all(|(_, result)| result.is_ok()) && rig.done.len() == 3,
-        "{:?}",
-        rig.done
-    );
+    assert!(matches!(rig.done[..], [(0, Ok(_)), (1, Ok(_)), (2, Ok(_))]));
 }
 
 #[test]
 fn behind_a_refused_batch_the_others_start_over() {
     let mut rig = Rig::with_in_flight(3);
-    rig.producers();
+    rig.take_sent();
     rig.fail(0, ErrorCode::BadBatch);
     rig.fail(1, ErrorCode::OutOfSequence);
     rig.fail(2, ErrorCode::OutOfSequence);
-    assert_eq!(rig.producers(), [(7, 1, 0), (7, 1, 2)]);
+    assert_eq!(rig.take_sent(), [(7, 1, 0), (7, 1, 2)]);
     let [(0, Err(error))] = &rig.done[..] else {
         panic!("{:?}", rig.done)
     };
@@ -144,56 +123,44 @@ fn behind_a_refused_batch_the_others_start_over() {
 }
 
 #[test]
-fn a_copy_under_way_keeps_a_batch_in_its_epoch() {
+fn a_possibly_written_batch_stays_in_its_epoch() {
     let mut rig = Rig::with_in_flight(2);
-    rig.producers();
-    rig.input(
-        NOW,
-        Input::Broken {
-            stream: rig.stream,
-            detail: "broken".to_owned(),
-        },
-    );
+    rig.take_sent();
+    let (stream, detail) = (rig.stream, "broken".to_owned());
+    rig.input(NOW, Input::Broken { stream, detail });
     rig.input(NOW, Input::Tick);
     rig.input(NOW, Input::Opened { stream: rig.stream });
-    assert_eq!(
-        rig.producers(),
-        [(7, 0, 0), (7, 0, 2)],
-        "the same batches, the same sequences"
-    );
+    // The batches are resent with the same sequences. When refused, they fail as indeterminate.
+    assert_eq!(rig.take_sent(), [(7, 0, 0), (7, 0, 2)]);
     rig.fail(0, ErrorCode::OutOfSequence);
     rig.fail(1, ErrorCode::OutOfSequence);
-    assert!(rig.producers().is_empty());
-    assert!(
-        rig.done
-            .iter()
-            .all(|(_, result)| !result.as_ref().unwrap_err().is_definite())
-            && rig.done.len() == 2
-    );
+    assert!(rig.take_sent().is_empty());
+    let errors = rig.done.drain(..).map(|(_, result)| result.unwrap_err());
+    assert!(errors.map(|error| error.is_definite()).eq([false, false]));
     rig.submit();
-    assert_eq!(rig.producers(), [(7, 1, 0)]);
+    assert_eq!(rig.take_sent(), [(7, 1, 0)]);
 }
 
 #[test]
-fn after_a_deadline_in_doubt_the_next_epoch_begins() {
+fn a_batch_that_expires_in_flight_ends_the_epoch() {
     let mut rig = Rig::with_in_flight(1);
-    rig.producers();
+    rig.take_sent();
     rig.input(DEADLINE, Input::Tick);
     let [(0, Err(error))] = &rig.done[..] else {
         panic!("{:?}", rig.done)
     };
     assert!(!error.is_definite() && error.code == ErrorCode::DeadlineExceeded);
     rig.submit();
-    assert_eq!(rig.producers(), [(7, 1, 0)]);
+    assert_eq!(rig.take_sent(), [(7, 1, 0)]);
 }
 
 #[test]
-fn an_id_that_somebody_else_has_is_given_up() {
+fn a_fenced_producer_takes_a_new_id() {
     let mut rig = Rig::with_in_flight(2);
-    rig.producers();
+    rig.take_sent();
     rig.fail(0, ErrorCode::ProducerFenced);
     rig.fail(1, ErrorCode::ProducerFenced);
-    let sent = rig.producers();
+    let sent = rig.take_sent();
     let [(id, 0, 0), (same, 0, 2)] = sent[..] else {
         panic!("{sent:?}")
     };
@@ -201,31 +168,18 @@ fn an_id_that_somebody_else_has_is_given_up() {
 }
 
 #[test]
-fn a_refusal_brings_one_pause_whatever_is_behind_it() {
+fn a_run_of_refusals_causes_one_backoff() {
     let mut rig = Rig::with_in_flight(8);
-    rig.producers();
+    rig.take_sent();
     for seq in 0..8 {
         let error = WireError::retry(ErrorCode::Overloaded, "on purpose");
-        rig.input(
-            NOW,
-            Input::Failed {
-                stream: rig.stream,
-                seq,
-                error,
-            },
-        );
+        let stream = rig.stream;
+        rig.input(NOW, Input::Failed { stream, seq, error });
     }
     let resume_at = rig.machine.next_deadline().unwrap();
-    assert_eq!(
-        resume_at,
-        NOW.after_us(ProducerSettings::default().retry_min_us)
-    );
+    let backoff_us = ProducerSettings::default().retry_min_us;
+    assert_eq!(resume_at, NOW.after_us(backoff_us));
     rig.input(resume_at, Input::Tick);
-    assert_eq!(
-        rig.producers()
-            .iter()
-            .map(|(_, epoch, base)| (*epoch, *base / 2))
-            .collect::<Vec<_>>(),
-        { (0..8).map(|n| (0, n)).collect::<Vec<_>>() }
-    );
+    let in_order = Vec::from_iter((0..8).map(|n| (7, 0, n * 2)));
+    assert_eq!(rig.take_sent(), in_order);
 }

@@ -1,9 +1,13 @@
-//! The producer machine against a model of routers and segd, with everything going wrong that may:
-//! streams break with copies left behind in them, copies land late, answers get lost or come in any
-//! order, appends are refused, time passes. Whatever happens, P1 to P5 hold as an application and
-//! the log would see them.
+//! Runs the producer against a model of routers and segd. Streams break with batches still in them,
+//! copies arrive late, answers are lost or reordered, and appends are refused. The rules in
+//! `client_core::producer` must hold as the application and the log see them.
+//!
+//! Records are numbered from 0, and each has its number as its value.
 
 #![allow(clippy::unwrap_used)]
+
+#[path = "model/producer_table.rs"]
+mod producer_table;
 
 use bytes::Bytes;
 use client_core::SendError;
@@ -15,106 +19,83 @@ use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::{Machine, Offset, ProducerId, Tick};
 use std::collections::{BTreeMap, VecDeque};
 
-const REMEMBERED: usize = 16;
 const DEADLINE_US: u64 = 30_000_000;
 
-#[derive(Default)]
-struct Session {
-    epoch: i16,
-    batches: VecDeque<(i32, u32, u64)>,
+fn record_numbers(batch: &Bytes) -> Vec<u32> {
+    let number = |value: Bytes| u32::from_le_bytes(value[..].try_into().unwrap());
+    let records = records(batch).unwrap().into_iter();
+    records.map(|it| number(it.value.unwrap())).collect()
 }
 
-/// A range's log with the producer table's rules.
+/// The storage of one range.
 #[derive(Default)]
 struct Segd {
-    sessions: BTreeMap<ProducerId, Session>,
+    table: producer_table::ModelTable,
+    /// The number of the record at each offset.
     log: Vec<u32>,
 }
 
 impl Segd {
     fn append(&mut self, batch: &Bytes) -> Result<Offset, WireError> {
-        let header = BatchHeader::parse(batch).unwrap();
-        let (id, epoch, base) = header.producer.unwrap();
-        let session = self.sessions.entry(id).or_default();
-        if epoch < session.epoch {
-            return Err(WireError::refused(ErrorCode::ProducerFenced, "old epoch"));
+        let end = Offset(self.log.len() as u64);
+        let offset = self.table.admit(&BatchHeader::parse(batch).unwrap(), end)?;
+        if offset == end {
+            self.log.extend(record_numbers(batch));
         }
-        if epoch == session.epoch
-            && let Some((_, _, offset)) = session
-                .batches
-                .iter()
-                .find(|(first, count, _)| (*first, *count) == (base, header.record_count))
-        {
-            return Ok(Offset(*offset));
-        }
-        let expected = match session.batches.back() {
-            Some((first, count, _)) if epoch == session.epoch => sequence_after(*first, *count),
-            Some(_) | None => 0,
-        };
-        if base != expected {
-            return Err(WireError::refused(
-                ErrorCode::OutOfSequence,
-                format!("{expected} was due, {base} came"),
-            ));
-        }
-        if epoch > session.epoch {
-            session.batches.clear();
-            session.epoch = epoch;
-        }
-        let offset = self.log.len() as u64;
-        session
-            .batches
-            .push_back((base, header.record_count, offset));
-        if session.batches.len() > REMEMBERED {
-            session.batches.pop_front();
-        }
-        let ids = records(batch)
-            .unwrap()
-            .into_iter()
-            .map(|record| u32::from_le_bytes(record.value.unwrap()[..4].try_into().unwrap()));
-        self.log.extend(ids);
-        Ok(Offset(offset))
+        Ok(offset)
     }
 }
 
 struct Stream {
     id: StreamId,
+    /// The router has confirmed the stream.
     opened: bool,
-    /// The client still has it.
+    /// The client has not lost or closed the stream.
     alive: bool,
+    /// The appends that have not reached segd, each with its `seq`.
     copies: VecDeque<(u64, Bytes)>,
+    /// The answers that have not reached the client, each with its `seq`.
     answers: VecDeque<(u64, Result<Offset, WireError>)>,
-    /// An append was refused for want of room: what was sent behind it is too, up to this sequence
-    /// so far.
+    /// The base sequence of the last batch refused as overloaded. Later sequences are refused too.
     refused: Option<i32>,
 }
 
-#[derive(Clone, Debug)]
+/// One random event. An index counts modulo the number of candidates.
+#[derive(Clone, Copy, Debug)]
 enum Step {
-    Submit {
-        records: u8,
-    },
-    Wait {
-        us: u64,
-    },
-    Open {
-        refuse: bool,
-    },
-    /// A copy on a stream, alive or dead, reaches segd, or not.
-    Land {
-        stream: u8,
-        fate: u8,
-    },
-    Answer {
-        index: u8,
-    },
-    Break {
-        drop_copies: bool,
-    },
-    /// A copy that somebody kept lands.
-    LandStray {
-        index: u8,
-    },
+    /// Submits a batch with this many records.
+    Submit(u32),
+    /// Lets this many microseconds pass.
+    Wait(u64),
+    /// The router confirms or refuses the stream that is opening.
+    Open { refuse: bool },
+    /// The oldest append on the stream with this index, alive or dead, meets its fate.
+    Land(usize, Fate),
+    /// The client receives the waiting answer with this index.
+    Answer(usize),
+    /// The stream breaks. Its appends can still land unless `drop_copies` is set.
+    Break { drop_copies: bool },
+    /// The stray copy with this index reaches segd.
+    LandStray(usize),
+}
+
+/// What happens to an append.
+#[derive(Clone, Copy, Debug)]
+enum Fate {
+    /// segd judges the append, and the router passes the answer on.
+    Normal,
+    /// The router refuses this append as overloaded.
+    Overloaded,
+    /// The router refuses this append and those behind it as overloaded.
+    OverloadedRun,
+    /// The router answers that the outcome is unknown, and a copy may reach segd later.
+    Stray,
+    /// segd judges the append, but the answer is lost.
+    AnswerLost,
+    /// The append vanishes.
+    Lost,
+    /// The router refuses the append with a final error.
+    Bad,
 }
 
 /// Base sequence, first record, number of records.
@@ -125,13 +106,16 @@ struct World {
     machine: RangeProducer<u32>,
     settings: ProducerSettings,
     segd: Segd,
+    /// Every stream that the machine has opened, oldest first.
     streams: Vec<Stream>,
+    /// Copies of batches that a router lost track of.
     strays: Vec<Bytes>,
     next_order: u64,
     next_record: u32,
+    /// The deadline of each record without an outcome, by record number.
     deadlines: BTreeMap<u32, Tick>,
     outcomes: BTreeMap<u32, Result<Offset, SendError>>,
-    /// What was first sent under each id and epoch, in order.
+    /// The distinct batches sent under each producer id and epoch, in order.
     sent: BTreeMap<(ProducerId, i16), Vec<FirstSend>>,
 }
 
@@ -163,20 +147,14 @@ impl World {
         for effect in out {
             self.carry_out(effect);
         }
-        let due = self
-            .deadlines
-            .iter()
-            .find(|(_, deadline)| **deadline < self.now);
-        assert_eq!(due, None, "P1: past its deadline without an outcome");
+        let overdue = self.deadlines.iter().find(|(_, due)| **due < self.now);
+        assert_eq!(overdue, None, "no outcome by the deadline");
     }
 
     fn carry_out(&mut self, effect: Effect<u32>) {
         match effect {
             Effect::Open { stream, .. } => {
-                assert!(
-                    self.streams.iter().all(|other| !other.alive),
-                    "two streams at a time"
-                );
+                assert!(self.alive().is_none(), "two streams at a time");
                 let (copies, answers) = (VecDeque::new(), VecDeque::new());
                 self.streams.push(Stream {
                     id: stream,
@@ -193,16 +171,9 @@ impl World {
                 payload,
             } => {
                 self.check_send(&payload);
-                let stream = self
-                    .streams
-                    .iter_mut()
-                    .find(|other| other.id == stream)
-                    .unwrap();
-                assert!(
-                    stream.alive && stream.opened,
-                    "sent on a stream that is not open"
-                );
-                stream.copies.push_back((seq, payload));
+                let open = self.alive().filter(|it| it.id == stream && it.opened);
+                let open = open.expect("batches go to the open stream");
+                open.copies.push_back((seq, payload));
             }
             Effect::Close { stream } => self.kill(stream, false),
             Effect::Done {
@@ -214,45 +185,27 @@ impl World {
                 for (index, record) in waiters.into_iter().enumerate() {
                     let result = result.clone().map(|base| base.plus(index as u64));
                     assert!(self.deadlines.remove(&record).is_some());
-                    assert!(
-                        self.outcomes.insert(record, result).is_none(),
-                        "P1: two outcomes of {record}"
-                    );
+                    assert_eq!(self.outcomes.insert(record, result), None);
                 }
             }
         }
     }
 
-    /// P2: in each epoch, what is new follows what was sent before; what is sent again is the same.
+    /// Checks that sequences are consecutive, a resend has the same content, and the window holds.
     fn check_send(&mut self, payload: &Bytes) {
         let header = BatchHeader::parse(payload).unwrap();
         let (id, epoch, base) = header.producer.unwrap();
-        let first = records(payload).unwrap()[0].value.clone().unwrap();
-        let first = u32::from_le_bytes(first[..4].try_into().unwrap());
+        let this = (base, record_numbers(payload)[0], header.record_count);
         let sent = self.sent.entry((id, epoch)).or_default();
-        match sent.iter().find(|(known, _, _)| *known == base) {
-            Some((_, record, count)) => assert_eq!(
-                (*record, *count),
-                (first, header.record_count),
-                "P2: two contents"
-            ),
-            None => {
-                let expected = sent
-                    .last()
-                    .map_or(0, |(base, _, count)| sequence_after(*base, *count));
-                assert_eq!(base, expected, "P2: a gap in epoch {epoch}");
-                sent.push((base, first, header.record_count));
-            }
+        if let Some(original) = sent.iter().find(|(known, _, _)| *known == base) {
+            assert_eq!(*original, this, "one sequence has two contents");
+        } else {
+            let (last, _, count) = sent.last().copied().unwrap_or_default();
+            assert_eq!(base, sequence_after(last, count), "a gap in epoch {epoch}");
+            sent.push(this);
         }
-        // P3
-        let outstanding = sent
-            .iter()
-            .filter(|(_, record, _)| self.deadlines.contains_key(record))
-            .count();
-        assert!(
-            outstanding <= self.settings.max_in_flight,
-            "P3: {outstanding} in flight"
-        );
+        let is_pending = |(_, record, _): &&FirstSend| self.deadlines.contains_key(record);
+        assert!(sent.iter().filter(is_pending).count() <= self.settings.max_in_flight);
     }
 
     fn kill(&mut self, id: StreamId, drop_copies: bool) {
@@ -302,7 +255,7 @@ impl World {
                     let next = self.machine.next_deadline();
                     assert!(
                         self.now > before || next.is_none_or(|next| next > self.now),
-                        "a tick that is due at once"
+                        "the machine asks for ticks in a busy loop"
                     );
                 }
                 Some(_) | None => {
@@ -333,110 +286,76 @@ impl World {
         }
     }
 
-    fn land(&mut self, which: usize, fate: u8) {
-        let with_copies: Vec<usize> = (0..self.streams.len())
-            .filter(|index| !self.streams[*index].copies.is_empty())
-            .collect();
-        if with_copies.is_empty() {
+    fn land(&mut self, which: usize, fate: Fate) {
+        let mut busy = Vec::from_iter(self.streams.iter_mut().filter(|it| !it.copies.is_empty()));
+        let Some(index) = which.checked_rem(busy.len()) else {
             return;
-        }
-        let stream = &mut self.streams[with_copies[which % with_copies.len()]];
+        };
+        let stream = &mut busy[index];
         let (seq, payload) = stream.copies.pop_front().unwrap();
         let (_, _, base) = BatchHeader::parse(&payload).unwrap().producer.unwrap();
         let behind_refused = stream.refused.is_some_and(|last| base > last);
-        let answer = match fate {
-            0 => Some(Err(WireError::retry(ErrorCode::Overloaded, "no room"))),
-            1 => {
+        let overloaded = Err(WireError::retry(ErrorCode::Overloaded, "no room"));
+        let answer = match (fate, behind_refused) {
+            (Fate::Overloaded, _) => overloaded,
+            (Fate::OverloadedRun, _) | (_, true) => {
                 stream.refused = Some(base);
-                Some(Err(WireError::retry(ErrorCode::Overloaded, "no room")))
+                overloaded
             }
-            _ if behind_refused => {
-                stream.refused = Some(base);
-                Some(Err(WireError::retry(
-                    ErrorCode::Overloaded,
-                    "that one first",
-                )))
-            }
-            // The router lost track of it and somebody still has a copy.
-            2 => {
+            (Fate::Stray, _) => {
                 self.strays.push(payload);
-                Some(Err(WireError::unknown(
-                    ErrorCode::Unavailable,
-                    "the stream to segd broke",
-                )))
+                Err(WireError::unknown(ErrorCode::Unavailable, "upstream broke"))
             }
-            // Written, or not, and nobody says so.
-            3 => {
-                let _ = self.segd.append(&payload);
-                None
-            }
-            4 => None,
-            5 => Some(Err(WireError::refused(
-                ErrorCode::BadBatch,
-                "refused for good",
-            ))),
-            _ => {
+            (Fate::AnswerLost, _) => return drop(self.segd.append(&payload)),
+            (Fate::Lost, _) => return,
+            (Fate::Bad, _) => Err(WireError::refused(ErrorCode::BadBatch, "final")),
+            (Fate::Normal, _) => {
                 stream.refused = None;
-                Some(self.segd.append(&payload))
+                self.segd.append(&payload)
             }
         };
-        if let Some(answer) = answer
-            && stream.alive
-        {
-            stream.answers.push_back((seq, answer));
-        }
+        stream.answers.push_back((seq, answer));
     }
 
     fn answer(&mut self, index: usize) {
-        let Some(stream) = self.alive() else {
+        let Some(open) = self.alive().filter(|stream| !stream.answers.is_empty()) else {
             return;
         };
-        if stream.answers.is_empty() {
-            return;
-        }
-        let (seq, answer) = stream.answers.remove(index % stream.answers.len()).unwrap();
-        let id = stream.id;
-        match answer {
-            Ok(base_offset) => self.input(Input::Ack {
-                stream: id,
+        let (seq, answer) = open.answers.remove(index % open.answers.len()).unwrap();
+        let stream = open.id;
+        self.input(match answer {
+            Ok(base_offset) => Input::Ack {
+                stream,
                 seq,
                 base_offset,
-            }),
-            Err(error) => self.input(Input::Failed {
-                stream: id,
-                seq,
-                error,
-            }),
-        }
+            },
+            Err(error) => Input::Failed { stream, seq, error },
+        });
     }
 
     fn step(&mut self, step: &Step) {
-        match step {
-            Step::Submit { records } => self.submit(u32::from(*records) + 1, DEADLINE_US),
-            Step::Wait { us } => self.wait(*us),
-            Step::Open { refuse } => self.open(*refuse),
-            Step::Land { stream, fate } => self.land(usize::from(*stream), *fate),
-            Step::Answer { index } => self.answer(usize::from(*index)),
+        match *step {
+            Step::Submit(records) => self.submit(records, DEADLINE_US),
+            Step::Wait(us) => self.wait(us),
+            Step::Open { refuse } => self.open(refuse),
+            Step::Land(stream, fate) => self.land(stream, fate),
+            Step::Answer(index) => self.answer(index),
             Step::Break { drop_copies } => {
-                if let Some(stream) = self.alive() {
-                    let id = stream.id;
-                    self.kill(id, *drop_copies);
-                    self.input(Input::Broken {
-                        stream: id,
-                        detail: "broken".to_owned(),
-                    });
+                if let Some(open) = self.alive() {
+                    let (stream, detail) = (open.id, "broken".to_owned());
+                    self.kill(stream, drop_copies);
+                    self.input(Input::Broken { stream, detail });
                 }
             }
-            Step::LandStray { index } => {
-                if !self.strays.is_empty() {
-                    let index = usize::from(*index) % self.strays.len();
+            Step::LandStray(index) => {
+                if let Some(index) = index.checked_rem(self.strays.len()) {
                     let _ = self.segd.append(&self.strays.swap_remove(index));
                 }
             }
         }
     }
 
-    /// Everything works again: all has its outcome, and a new record is written.
+    /// Lets all deadlines pass, and checks that a new record is written once the faults have ended.
     fn heal(&mut self) {
         self.wait(DEADLINE_US + 1);
         let last = self.next_record;
@@ -447,61 +366,42 @@ impl World {
             }
             self.wait(1_000);
             self.open(false);
-            let dead: Vec<usize> = (0..self.streams.len())
-                .filter(|index| !self.streams[*index].alive)
-                .collect();
-            dead.into_iter()
-                .for_each(|index| self.streams[index].copies.clear());
-            self.land(0, 9);
+            self.streams.retain(|stream| stream.alive);
+            self.land(0, Fate::Normal);
             self.answer(0);
         }
-        assert!(
-            matches!(self.outcomes.get(&last), Some(Ok(_))),
-            "not healed: {:?}",
-            self.outcomes.get(&last)
-        );
+        self.outcomes[&last]
+            .as_ref()
+            .expect("the producer recovers");
     }
 
     fn check_end(&mut self) {
-        assert!(
-            self.deadlines.is_empty(),
-            "P1: without an outcome: {:?}",
-            self.deadlines
-        );
+        assert_eq!(self.deadlines, BTreeMap::new(), "outcomes are missing");
         assert_eq!(self.outcomes.len() as u32, self.next_record);
         let log = &self.segd.log;
-        assert!(
-            log.is_sorted_by(|a, b| a < b),
-            "twice or out of order: {log:?}"
-        );
+        assert!(log.is_sorted_by(|a, b| a < b), "not once in order: {log:?}");
         for (record, outcome) in &self.outcomes {
             match outcome {
-                Ok(offset) => assert_eq!(
-                    log.get(offset.0 as usize),
-                    Some(record),
-                    "acked at the wrong place"
-                ),
-                Err(error) if error.is_definite() => {
-                    assert!(
-                        !log.contains(record),
-                        "P5: {record} is in the log, but: {error}"
-                    );
-                }
-                Err(_) => {}
+                Ok(offset) => assert_eq!(log.get(offset.0 as usize), Some(record)),
+                Err(error) => assert!(!error.is_definite() || !log.contains(record), "{error}"),
             }
         }
     }
 }
 
 fn step() -> impl Strategy<Value = Step> {
+    use Fate::*;
+    let faults = &[Overloaded, OverloadedRun, Stray, AnswerLost, Lost, Bad];
+    let fate = prop_oneof![9 => Just(Normal), 1 => prop::sample::select(faults)];
+    let wait_us = prop_oneof![3 => 0u64..20_000, 2 => 0u64..6_000_000, 1 => 0u64..40_000_000];
     prop_oneof![
-        6 => (0u8..4).prop_map(|records| Step::Submit { records }),
-        2 => prop_oneof![3 => 0u64..20_000, 2 => 0u64..6_000_000, 1 => 0u64..40_000_000].prop_map(|us| Step::Wait { us }),
+        6 => (1u32..5).prop_map(Step::Submit),
+        2 => wait_us.prop_map(Step::Wait),
         4 => prop::bool::weighted(0.2).prop_map(|refuse| Step::Open { refuse }),
-        10 => (0u8..4, 0u8..60).prop_map(|(stream, fate)| Step::Land { stream, fate }),
-        10 => prop_oneof![4 => Just(0u8), 1 => 0u8..8].prop_map(|index| Step::Answer { index }),
+        10 => (0usize..4, fate).prop_map(|(stream, fate)| Step::Land(stream, fate)),
+        10 => prop_oneof![4 => Just(0), 1 => 0usize..8].prop_map(Step::Answer),
         1 => any::<bool>().prop_map(|drop_copies| Step::Break { drop_copies }),
-        1 => any::<u8>().prop_map(|index| Step::LandStray { index }),
+        1 => (0usize..256).prop_map(Step::LandStray),
     ]
 }
 
@@ -515,23 +415,11 @@ proptest! {
     ) {
         let mut world = World::new(max_in_flight);
         steps.iter().for_each(|step| world.step(step));
-        // Copies left behind land before, or after, all is well again: neither may do harm.
-        let leftovers = |world: &mut World| {
-            for index in 0..world.streams.len() {
-                let copies: Vec<_> = world.streams[index].copies.iter().map(|(_, payload)| payload.clone()).collect();
-                copies.iter().for_each(|payload| drop(world.segd.append(payload)));
-            }
-            let strays = std::mem::take(&mut world.strays);
-            strays.iter().for_each(|payload| drop(world.segd.append(payload)));
-        };
-        let kept: Vec<Bytes> = world
-            .streams
-            .iter()
-            .flat_map(|stream| stream.copies.iter().map(|(_, payload)| payload.clone()))
-            .chain(world.strays.iter().cloned())
-            .collect();
+        // Leftover copies must do no harm, whether they land before or after the recovery.
+        let copies = world.streams.iter().flat_map(|stream| stream.copies.clone());
+        let kept = Vec::from_iter(copies.map(|(_, payload)| payload).chain(world.strays.clone()));
         if stray_first {
-            leftovers(&mut world);
+            kept.iter().for_each(|payload| drop(world.segd.append(payload)));
         }
         world.heal();
         kept.iter().for_each(|payload| drop(world.segd.append(payload)));
@@ -539,34 +427,27 @@ proptest! {
     }
 }
 
-/// A batch finds no room and its time is over before it comes again: those behind it are not
-/// refused for its sake, but start over, though their own time is long.
+/// A batch is refused as overloaded and expires before its resend. The batches behind it have time
+/// left and must be written in the next epoch.
 #[test]
-fn a_refused_batch_that_expires_takes_none_along() {
+fn a_refused_batch_that_expires_does_not_fail_later_batches() {
     let mut world = World::new(4);
     world.submit(1, 5_000);
     world.submit(1, DEADLINE_US);
     world.submit(1, DEADLINE_US);
     world.wait(1);
     world.open(false);
-    // The first finds no room, the others are behind it.
-    for fate in [1, 9, 9] {
+    for fate in [Fate::OverloadedRun, Fate::Normal, Fate::Normal] {
         world.land(0, fate);
     }
     for _ in 0..3 {
         world.answer(0);
     }
     world.wait(5_000);
-    assert!(
-        world.outcomes[&0]
-            .as_ref()
-            .is_err_and(SendError::is_definite),
-        "{:?}",
-        world.outcomes
-    );
+    assert!(world.outcomes[&0].as_ref().unwrap_err().is_definite());
     for _ in 0..8 {
         world.wait(ProducerSettings::default().retry_min_us);
-        world.land(0, 9);
+        world.land(0, Fate::Normal);
         world.answer(0);
     }
     assert_eq!(world.segd.log, [1, 2]);

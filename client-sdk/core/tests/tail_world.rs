@@ -1,6 +1,5 @@
-//! The tail machine against a log served by routers that break off, repeat themselves, refuse,
-//! damage and skip, and that retention shortens: every offset is delivered once and in order,
-//! whatever they do (T1, T2), or told once as deleted (T3).
+//! Runs the tail against routers that break, repeat, refuse, damage and skip, and a log that
+//! retention trims. Every offset must be delivered once and in order, or reported once as trimmed.
 
 #![allow(clippy::unwrap_used)]
 
@@ -14,15 +13,19 @@ use seam_wire::{Machine, Offset, Tick};
 enum Step {
     /// Serve the next batch.
     Serve,
-    /// The batch before it once more.
+    /// Serve the previous batch again.
     Repeat,
+    /// Break the stream.
     Break,
+    /// End the stream with a retryable error.
     Refuse,
     /// Leave out a batch.
     Skip,
+    /// Serve a damaged batch.
     Damage,
-    /// Retention deletes so many batches of what is left.
+    /// Retention deletes this many batches.
     Trim(usize),
+    /// Advance the time to the tail's next deadline.
     Wait,
 }
 
@@ -44,12 +47,15 @@ struct World {
     tail: Tail,
     /// Offsets at which batches begin; the last is the end.
     bounds: Vec<u64>,
-    /// The batch to serve next, while a tail is open.
+    /// The index of the next batch to serve. `None` while no stream is open.
     serving: Option<usize>,
-    /// The batch the log starts with.
+    /// The index of the first batch that the log still has.
     log_start: usize,
+    /// The offsets that the tail delivered, in order.
     delivered: Vec<u64>,
+    /// The offsets that the tail reported as trimmed.
     missed: Vec<u64>,
+    /// Where each stream was asked to start.
     opens: Vec<TailFrom>,
     finished: bool,
     failed: Option<TailFailure>,
@@ -68,7 +74,7 @@ impl World {
                 }
                 TailEffect::Deliver { first, next } => self.delivered.extend(first.0..next.0),
                 TailEffect::Trimmed { from, start } => {
-                    assert_eq!(start.0, self.bounds[self.log_start], "told as it is");
+                    assert_eq!(start.0, self.bounds[self.log_start]);
                     self.missed.extend(from.0..start.0);
                 }
                 TailEffect::Finish => self.finished = true,
@@ -81,24 +87,18 @@ impl World {
         self.opens.push(from);
         let earliest = self.bounds[self.log_start];
         let start = match from {
-            TailFrom::Offset(offset) if offset.0 < earliest => return self.is_trimmed(),
+            TailFrom::Offset(offset) if offset.0 < earliest => return self.refuse_as_trimmed(),
             TailFrom::Earliest => earliest,
             TailFrom::Latest => *self.bounds.last().unwrap(),
             TailFrom::Offset(offset) => offset.0,
         };
-        // The batch that holds it begins at or below it.
-        self.serving = Some(
-            self.bounds
-                .iter()
-                .rposition(|bound| *bound <= start)
-                .unwrap(),
-        );
+        self.serving = self.bounds.iter().rposition(|bound| *bound <= start);
         self.input(TailInput::Opened {
             start: Offset(start),
         });
     }
 
-    fn is_trimmed(&mut self) {
+    fn refuse_as_trimmed(&mut self) {
         self.serving = None;
         let start = Offset(self.bounds[self.log_start]);
         let error = WireError::trimmed(self.tail.next_offset().unwrap_or_default(), start);
@@ -120,15 +120,16 @@ impl World {
             self.log_start = (self.log_start + count).min(self.bounds.len() - 1);
             return;
         }
-        // segd or the router notices at the next word.
+        // The router notices the trim when it next has something to send.
         if serving < self.log_start {
-            return self.is_trimmed();
+            return self.refuse_as_trimmed();
         }
         let left = match step {
             Step::Serve => {
                 self.serving = Some((serving + 1).min(self.bounds.len() - 1));
                 self.batch(serving);
-                return self.wait_if_broken();
+                self.serving.take_if(|_| !self.tail.is_open());
+                return;
             }
             Step::Repeat => return self.batch(serving.saturating_sub(1)),
             Step::Skip => {
@@ -136,9 +137,7 @@ impl World {
                 return;
             }
             Step::Wait | Step::Trim(_) => return self.wait(),
-            Step::Break => TailInput::Broken {
-                detail: "broken".to_owned(),
-            },
+            Step::Break => broken(),
             Step::Refuse => TailInput::Refused {
                 error: WireError::retry(ErrorCode::Unavailable, "not now"),
             },
@@ -150,17 +149,11 @@ impl World {
         self.input(left);
     }
 
-    /// Delivered or told as deleted, in order; twice where it was both.
+    /// Returns the offsets that were delivered or reported as trimmed, sorted and with duplicates.
     fn known(&self) -> Vec<u64> {
         let mut known = [self.delivered.as_slice(), self.missed.as_slice()].concat();
         known.sort_unstable();
         known
-    }
-
-    fn wait_if_broken(&mut self) {
-        if !self.tail.is_open() {
-            self.serving = None;
-        }
     }
 
     fn wait(&mut self) {
@@ -171,8 +164,13 @@ impl World {
     }
 }
 
-fn world(bounds: Vec<u64>, from: TailFrom, settings: TailSettings) -> World {
-    let tail = Tail::new(from, settings);
+fn broken() -> TailInput {
+    let detail = "broken".to_owned();
+    TailInput::Broken { detail }
+}
+
+fn world(bounds: Vec<u64>, from: TailFrom) -> World {
+    let tail = Tail::new(from, TailSettings::default());
     let mut world = World {
         now: Tick(1),
         tail,
@@ -201,17 +199,17 @@ proptest! {
         sizes.iter().for_each(|size| bounds.push(bounds.last().unwrap() + size));
         let end = *bounds.last().unwrap();
         let start = start.min(end);
-        let mut world = world(bounds, TailFrom::Offset(Offset(start)), TailSettings::default());
+        let mut world = world(bounds, TailFrom::Offset(Offset(start)));
         steps.iter().for_each(|step| world.step(step));
         let known = world.known();
-        prop_assert!(known.iter().copied().eq(start..start + known.len() as u64), "{:?} {:?}", world.delivered, world.missed);
+        prop_assert_eq!(Vec::from_iter(start..start + known.len() as u64), known);
         if world.failed.is_some() {
             return Ok(()); // Damaged or skipped too often at one place.
         }
-        // All is well again: the rest comes, and the end. (A router that left out the last batch is
-        // not found out before the next one.)
+        // The faults end, and the rest must arrive. The stream is reopened first, because only a
+        // later batch would reveal that the last one was skipped.
         world.serving = None;
-        world.input(TailInput::Broken { detail: "broken".to_owned() });
+        world.input(broken());
         for _ in 0..1_000 {
             if world.tail.next_offset() == Some(Offset(end)) && world.tail.is_open() {
                 break;
@@ -219,7 +217,7 @@ proptest! {
             world.wait();
             world.step(&Step::Serve);
         }
-        prop_assert!(world.known().into_iter().eq(start..end), "{:?} {:?}", world.delivered, world.missed);
+        prop_assert_eq!(world.known(), Vec::from_iter(start..end));
         prop_assert!(world.delivered.is_sorted_by(|a, b| a < b), "{:?}", world.delivered);
         world.input(TailInput::Ended { end: Offset(end) });
         prop_assert!(world.finished);
@@ -227,146 +225,101 @@ proptest! {
 }
 
 #[test]
-fn goes_on_where_latest_was_even_if_nothing_came() {
-    let mut world = world(vec![0, 5], TailFrom::Latest, TailSettings::default());
+fn a_reader_from_latest_misses_nothing_that_was_written_during_a_break() {
+    let mut world = world(vec![0, 5], TailFrom::Latest);
     assert_eq!(world.tail.next_offset(), Some(Offset(5)));
     world.bounds.push(9);
-    world.input(TailInput::Broken {
-        detail: "broken".to_owned(),
-    });
+    world.input(broken());
     world.wait();
     assert_eq!(world.opens, [TailFrom::Latest, TailFrom::Offset(Offset(5))]);
     world.step(&Step::Serve);
-    assert_eq!(
-        world.delivered,
-        [5, 6, 7, 8],
-        "what was written meanwhile is not missed"
-    );
+    assert_eq!(world.delivered, [5, 6, 7, 8]);
 }
 
 #[test]
-fn a_tail_that_hears_nothing_though_records_wait_goes_on_elsewhere() {
-    let mut world = world(vec![0, 5, 9], TailFrom::Earliest, TailSettings::default());
+fn a_router_that_withholds_records_is_left() {
+    let mut world = world(vec![0, 5, 9], TailFrom::Earliest);
     world.step(&Step::Serve);
-    // It asks, and what is under way gets its time.
+    // The tail asks for the end, and then gives the records time to arrive.
     world.wait();
-    assert_eq!((world.tail.stuck(), world.opens.len()), (0, 1));
+    assert_eq!((world.tail.stuck_total, world.opens.len()), (0, 1));
     world.wait();
     world.wait();
-    assert_eq!((world.tail.stuck(), world.opens.len()), (1, 2));
+    assert_eq!((world.tail.stuck_total, world.opens.len()), (1, 2));
     world.step(&Step::Serve);
     assert_eq!(world.delivered, (0..9).collect::<Vec<_>>());
-    // Nothing waits now: it asks ever less often, and stays.
+    // On an idle range the tail asks less and less often, and keeps its stream.
     let asked_at = world.now;
     for _ in 0..5 {
         world.wait();
     }
     assert!(world.now.since(asked_at) >= 31 * TailSettings::default().silence_us);
-    assert_eq!((world.tail.stuck(), world.opens.len()), (1, 2));
+    assert_eq!((world.tail.stuck_total, world.opens.len()), (1, 2));
 }
 
 #[test]
-fn a_hole_is_believed_when_all_say_so() {
-    let settings = TailSettings {
-        strikes: 3,
-        ..TailSettings::default()
-    };
-    let mut world = world(vec![0, 5, 9], TailFrom::Earliest, settings);
-    for _ in 0..3 {
+fn a_hole_fails_the_tail_only_when_it_repeats() {
+    let mut world = world(vec![0, 5, 9], TailFrom::Earliest);
+    for _ in 0..TailSettings::default().strikes {
         assert_eq!(world.failed, None);
         world.wait();
-        world.input(TailInput::Batch {
-            base: Offset(5),
-            next: Offset(9),
-        });
+        world.batch(1);
     }
-    assert_eq!(
-        world.failed,
-        Some(TailFailure::Hole {
-            expected: Offset(0),
-            found: Offset(5)
-        })
-    );
+    let (expected, found) = (Offset(0), Offset(5));
+    assert_eq!(world.failed, Some(TailFailure::Hole { expected, found }));
     assert!(world.delivered.is_empty());
 }
 
 #[test]
-fn an_unknown_topic_is_believed_after_a_while() {
-    let unknown = || TailInput::Refused {
-        error: WireError::refused(ErrorCode::UnknownTopic, "no such topic"),
-    };
-    let mut world = world(vec![0, 5], TailFrom::Earliest, TailSettings::default());
+fn an_unknown_topic_fails_the_tail_only_after_a_while() {
+    let error = || WireError::refused(ErrorCode::UnknownTopic, "no such topic");
+    let unknown = || TailInput::Refused { error: error() };
+    let mut world = world(vec![0, 5], TailFrom::Earliest);
     world.tail = Tail::new(TailFrom::Earliest, TailSettings::default());
     world.input(unknown());
     assert_eq!(world.failed, None);
-    world.now = world
-        .now
-        .after_us(TailSettings::default().unknown_patience_us);
+    world.now.0 += TailSettings::default().unknown_patience_us;
     world.input(unknown());
-    assert!(
-        matches!(&world.failed, Some(TailFailure::Refused(error)) if error.code == ErrorCode::UnknownTopic)
-    );
+    assert_eq!(world.failed, Some(TailFailure::Refused(error())));
 }
 
 #[test]
-fn gives_up_only_when_told_to() {
-    let settings = TailSettings {
-        give_up_us: Some(1_000_000),
-        ..TailSettings::default()
-    };
-    let mut patient = Tail::new(TailFrom::Earliest, TailSettings::default());
-    let mut hasty = Tail::new(TailFrom::Earliest, settings);
-    let mut now = Tick(0);
-    let mut gave_up = false;
-    for _ in 0..40 {
-        let mut out = Vec::new();
-        let broken = || TailInput::Broken {
-            detail: "nobody there".to_owned(),
+fn a_tail_gives_up_only_if_it_has_a_limit() {
+    let failure = |give_up_us| {
+        let settings = TailSettings {
+            give_up_us,
+            ..TailSettings::default()
         };
-        patient.step(now, broken(), &(), &mut out);
-        assert!(
-            !out.iter()
-                .any(|effect| matches!(effect, TailEffect::Fail(_)))
-        );
-        hasty.step(now, broken(), &(), &mut out);
-        gave_up |= out
-            .iter()
-            .any(|effect| matches!(effect, TailEffect::Fail(TailFailure::Refused(_))));
-        now = patient.next_deadline().unwrap().max(now);
-        patient.step(now, TailInput::Tick, &(), &mut out);
-        hasty.step(now, TailInput::Tick, &(), &mut out);
-    }
-    assert!(gave_up);
+        let mut world = world(vec![0], TailFrom::Earliest);
+        world.tail = Tail::new(TailFrom::Earliest, settings);
+        for _ in 0..40 {
+            world.input(broken());
+            world.wait();
+        }
+        world.failed
+    };
+    assert_eq!(failure(None), None);
+    let limited = failure(Some(1_000_000));
+    assert!(matches!(limited, Some(TailFailure::Refused(_))));
 }
 
 #[test]
-fn what_retention_deleted_is_told_once_and_reading_goes_on() {
-    let mut world = world(
-        vec![0, 3, 5, 9],
-        TailFrom::Offset(Offset(0)),
-        TailSettings::default(),
-    );
+fn trimmed_records_are_reported_once_and_reading_resumes_at_the_log_start() {
+    let mut world = world(vec![0, 3, 5, 9], TailFrom::Offset(Offset(0)));
     world.step(&Step::Serve);
     world.step(&Step::Trim(2));
     world.step(&Step::Serve);
     assert_eq!(world.missed, [3, 4]);
     world.wait();
-    assert_eq!(
-        world.opens.last(),
-        Some(&TailFrom::Offset(Offset(5))),
-        "at once, where the log starts"
-    );
+    assert_eq!(world.opens.last(), Some(&TailFrom::Offset(Offset(5))));
     world.step(&Step::Serve);
-    assert_eq!(
-        (world.delivered, world.missed),
-        (vec![0, 1, 2, 5, 6, 7, 8], vec![3, 4])
-    );
+    assert_eq!(world.delivered, [0, 1, 2, 5, 6, 7, 8]);
+    assert_eq!(world.missed, [3, 4]);
 }
 
-/// Who asked for the earliest offset, and has got nothing, misses nothing.
 #[test]
-fn earliest_means_where_the_log_starts_when_the_first_record_comes() {
-    let mut world = world(vec![0, 3, 5], TailFrom::Earliest, TailSettings::default());
+fn a_trim_before_the_first_record_is_no_loss_for_a_reader_from_earliest() {
+    let mut world = world(vec![0, 3, 5], TailFrom::Earliest);
     world.step(&Step::Trim(1));
     world.step(&Step::Serve);
     world.wait();
@@ -378,9 +331,8 @@ fn earliest_means_where_the_log_starts_when_the_first_record_comes() {
     assert_eq!((world.delivered, world.missed), (vec![3, 4], vec![]));
 }
 
-/// A router that has not heard of a trim opens at the old start, and the node says where the log
-/// starts now. The tail used to ask that router for the earliest offset again, at once, and for
-/// ever.
+/// Regression: a router that had not seen a trim resolved `Earliest` to the old log start, and segd
+/// refused that offset. The tail then asked the same router for `Earliest` again, forever.
 #[test]
 fn earliest_gets_past_a_router_that_knows_an_old_start() {
     let mut tail = Tail::new(TailFrom::Earliest, TailSettings::default());
@@ -408,21 +360,13 @@ fn earliest_gets_past_a_router_that_knows_an_old_start() {
     );
 }
 
-/// A router that says "deleted" of what is not below what is due is left for another, and nothing
-/// is skipped for it.
 #[test]
-fn a_start_below_what_is_due_moves_nothing() {
-    let mut world = world(
-        vec![0, 3, 5],
-        TailFrom::Offset(Offset(3)),
-        TailSettings::default(),
-    );
+fn a_log_start_below_the_next_offset_skips_nothing() {
+    let mut world = world(vec![0, 3, 5], TailFrom::Offset(Offset(3)));
     let error = WireError::trimmed(Offset(1), Offset(2));
     world.input(TailInput::Refused { error });
-    assert_eq!(
-        (world.tail.next_offset(), &world.failed),
-        (Some(Offset(3)), &None)
-    );
+    assert_eq!(world.tail.next_offset(), Some(Offset(3)));
+    assert_eq!(world.failed, None);
     world.wait();
     world.step(&Step::Serve);
     assert_eq!((world.delivered, world.missed), (vec![3, 4], vec![]));

@@ -1,106 +1,96 @@
-//! Reading records.
+//! The consumers that read without a group: record by record, or batch by batch.
 
-mod attendance;
 mod builder;
-pub(crate) mod range;
+mod pausing_clock;
+mod range;
 mod seek;
-pub(crate) mod tails;
+mod topic;
 
-pub(crate) use builder::Settings;
 pub use builder::{ConsumerBuilder, ReadFrom};
 pub(crate) use seek::resolve;
+pub(crate) use topic::TopicReader;
 
-use crate::client::Client;
-use crate::error::{ConsumeError, Error};
+use crate::error::ConsumeError;
 use crate::record::ConsumedRecord;
 use bytes::Bytes;
-use futures::Stream;
-use range::Chunk;
+use futures::{Stream, StreamExt};
 use seam_wire::Offset;
 use seam_wire::batch::{self, Record};
 use std::fmt;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
-use tails::Tails;
 
-/// A whole batch as it lies in the log, its checksum verified.
+/// A whole batch as the log stores it. Its checksum is verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsumedBatch {
     /// Index of the range in its topic, from 0.
     pub range: u32,
-    /// The first record to deliver; above the batch's own base only where reading began within it.
+    /// The offset of the first record to deliver. It is above the batch's base offset only if
+    /// reading started inside the batch.
     pub first: Offset,
     /// The offset after the last record.
     pub next: Offset,
-    /// The record batch; [`ConsumedBatch::records`] decodes it.
+    /// The encoded batch. [`ConsumedBatch::records`] decodes it.
     pub bytes: Bytes,
 }
 
 impl ConsumedBatch {
-    /// The records from `first` on. Errors: `Damaged`. Memory is bounded by the batch limits.
+    /// Decodes the records from `first` on. Fails with [`ConsumeError::Damaged`].
     pub fn records(&self) -> Result<Vec<ConsumedRecord>, ConsumeError> {
-        let records = batch::records(&self.bytes).map_err(|error| {
-            let (range, offset) = (self.range, self.first);
-            ConsumeError::Damaged {
-                range,
-                offset,
-                detail: error.to_string(),
-            }
+        let records = batch::records(&self.bytes).map_err(|error| ConsumeError::Damaged {
+            range: self.range,
+            offset: self.first,
+            detail: error.to_string(),
         })?;
-        Ok(records
-            .into_iter()
-            .filter(|record| record.offset >= self.first)
-            .map(|it| consumed(self.range, it))
-            .collect())
+        Ok(Chunk::new(self.clone(), records).collect())
     }
 }
 
-pub(crate) fn consumed(range: u32, record: Record) -> ConsumedRecord {
-    let Record {
-        offset,
-        timestamp_ms,
-        key,
-        value,
-        headers,
-    } = record;
-    ConsumedRecord {
-        range,
-        offset,
-        timestamp_ms,
-        key,
-        value,
-        headers,
+/// A batch, and an iterator over those of its records that are still to be delivered.
+pub(crate) struct Chunk {
+    pub batch: ConsumedBatch,
+    /// Empty from the start if the consumer does not decode batches.
+    records: std::vec::IntoIter<Record>,
+}
+
+impl Chunk {
+    /// Drops the `records` below `batch.first`.
+    fn new(batch: ConsumedBatch, mut records: Vec<Record>) -> Self {
+        records.drain(..records.partition_point(|record| record.offset < batch.first));
+        let records = records.into_iter();
+        Chunk { batch, records }
+    }
+
+    /// Returns the offset of the record that the iterator yields next.
+    pub fn peek_offset(&self) -> Option<Offset> {
+        Some(self.records.as_slice().first()?.offset)
     }
 }
 
-/// Reads a topic batch by batch: the fast way for programs that copy or count.
-pub struct BatchConsumer {
-    tails: Tails,
-}
+impl Iterator for Chunk {
+    type Item = ConsumedRecord;
 
-impl fmt::Debug for BatchConsumer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("BatchConsumer")
-            .field("topic", &self.tails.topic())
-            .finish_non_exhaustive()
-    }
-}
-
-impl BatchConsumer {
-    pub(crate) async fn start(
-        client: Client,
-        topic: String,
-        settings: Settings,
-    ) -> Result<Self, Error> {
-        Ok(BatchConsumer {
-            tails: Tails::start(client, topic, settings, false).await?,
+    fn next(&mut self) -> Option<ConsumedRecord> {
+        self.records.next().map(|record| ConsumedRecord {
+            range: self.batch.range,
+            offset: record.offset,
+            timestamp_ms: record.timestamp_ms,
+            key: record.key,
+            value: record.value,
+            headers: record.headers,
         })
     }
+}
 
-    /// The next batch; `None` when all that was asked for has come. Goes on after an error that
+/// Reads a topic batch by batch. This is the fast way for programs that copy or count records.
+#[derive(Debug)]
+pub struct BatchConsumer(TopicReader);
+
+impl BatchConsumer {
+    /// Returns the next batch, or `None` at the end. An error ends the consumer unless it
     /// [`is_passing`](ConsumeError::is_passing). Cancel safe.
     pub async fn next(&mut self) -> Option<Result<ConsumedBatch, ConsumeError>> {
-        std::future::poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
+        StreamExt::next(self).await
     }
 }
 
@@ -108,36 +98,21 @@ impl Stream for BatchConsumer {
     type Item = Result<ConsumedBatch, ConsumeError>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let next = ready!(self.tails.poll_next(cx));
-        Poll::Ready(next.map(|chunk| {
-            let (
-                range,
-                Chunk {
-                    first, next, bytes, ..
-                },
-            ) = chunk?;
-            Ok(ConsumedBatch {
-                range,
-                first,
-                next,
-                bytes,
-            })
-        }))
+        self.0.poll_next(cx).map_ok(|chunk| chunk.batch)
     }
 }
 
-/// Reads a topic record by record: each exactly once and, within a range, in order. It survives
-/// broken connections and goes on after the last record it delivered. An error ends it, but for
-/// [`ConsumeError::Trimmed`], which says, once, which records retention deleted before this reader
-/// got to them, and [`ConsumeError::Lost`], which says what an operator gave up; the next record is
-/// the first one there is.
+/// Reads a topic record by record: each exactly once and, within a range, in order. After a broken
+/// connection it resumes behind the last delivered record. Every error ends the consumer except
+/// [`ConsumeError::Trimmed`] and [`ConsumeError::Lost`], which report missed records.
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 /// use seamlog::{Client, ClientConfig, ReadFrom};
 ///
 /// let client = Client::connect(ClientConfig::load("client.toml")?)?;
-/// let mut consumer = client.consumer("events").from(ReadFrom::Earliest).follow(false).build().await?;
+/// let builder = client.consumer("events").from(ReadFrom::Earliest).follow(false);
+/// let mut consumer = builder.build().await?;
 /// while let Some(record) = consumer.next().await {
 ///     let record = record?;
 ///     println!("{}/{}: {:?}", record.range, record.offset, record.value);
@@ -146,40 +121,24 @@ impl Stream for BatchConsumer {
 /// # }
 /// ```
 ///
-/// It is a `Stream` too, for those who prefer combinators.
+/// The consumer also implements [`Stream`].
 pub struct Consumer {
-    tails: Tails,
-    /// The rest of the batch in hand.
-    range: u32,
-    records: std::vec::IntoIter<Record>,
+    reader: TopicReader,
+    /// The batch whose records are being delivered.
+    chunk: Option<Chunk>,
 }
 
 impl fmt::Debug for Consumer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Consumer")
-            .field("topic", &self.tails.topic())
-            .finish_non_exhaustive()
+        write!(f, "Consumer({:?})", self.reader)
     }
 }
 
 impl Consumer {
-    pub(crate) async fn start(
-        client: Client,
-        topic: String,
-        settings: Settings,
-    ) -> Result<Self, Error> {
-        let tails = Tails::start(client, topic, settings, true).await?;
-        Ok(Consumer {
-            tails,
-            range: 0,
-            records: Vec::new().into_iter(),
-        })
-    }
-
-    /// The next record; `None` when all that was asked for has come. Goes on after an error that
+    /// Returns the next record, or `None` at the end. An error ends the consumer unless it
     /// [`is_passing`](ConsumeError::is_passing). Cancel safe.
     pub async fn next(&mut self) -> Option<Result<ConsumedRecord, ConsumeError>> {
-        std::future::poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
+        StreamExt::next(self).await
     }
 }
 
@@ -188,16 +147,14 @@ impl Stream for Consumer {
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         loop {
-            if let Some(record) = self.records.next() {
-                return Poll::Ready(Some(Ok(consumed(self.range, record))));
+            if let Some(record) = self.chunk.as_mut().and_then(Chunk::next) {
+                return Poll::Ready(Some(Ok(record)));
             }
-            match ready!(self.tails.poll_next(cx)) {
+            // Free the finished batch before waiting for the next one.
+            self.chunk = None;
+            match ready!(self.reader.poll_next(cx)?) {
                 None => return Poll::Ready(None),
-                Some(Err(error)) => return Poll::Ready(Some(Err(error))),
-                Some(Ok((range, chunk))) => {
-                    self.range = range;
-                    self.records = chunk.into_records();
-                }
+                chunk => self.chunk = chunk,
             }
         }
     }

@@ -1,218 +1,132 @@
-//! Where a consumer starts, as an offset: ends are asked of a router, a moment is searched for by
-//! reading single batches.
+//! Turns a [`ReadFrom`] into an offset: asks a router for the range's ends, or searches for a
+//! timestamp by reading single batches. `range` is always an index in the topic.
 
-use super::builder::ReadFrom;
-use super::range::{RangeTail, Step};
+use super::range::{RangeReader, ReadEvent};
+use super::topic::TopicSource;
+use super::{Chunk, ReadFrom};
 use crate::client::Offsets;
-use crate::lane::Lane;
-use crate::query;
+use crate::query::RangeQuery;
 use client_core::seek::{Seek, SeekStep};
-use client_core::tail::{Tail, TailFailure, TailSettings};
-use seam_transport::clock::Clock;
-use seam_wire::Offset;
-use seam_wire::batch::{BatchHeader, Record};
-use seam_wire::error::{ErrorCode, WireError};
+use client_core::tail::TailFailure;
+use seam_wire::batch::BatchHeader;
 use seam_wire::msg::TailFrom;
+use seam_wire::{ErrorCode, Offset, WireError};
+use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-/// What tails of one topic have in common.
-#[derive(Clone)]
-pub(crate) struct Source {
-    pub lane: Arc<Lane>,
-    pub clock: Clock,
-    pub topic: String,
-    pub machine: TailSettings,
-    /// Of one question.
-    pub timeout: Duration,
-    /// Counts tails that heard nothing though records waited.
-    pub stuck: Arc<AtomicU64>,
-}
-
-impl Source {
-    pub fn tail(&self, range: u32, from: TailFrom, decode: bool) -> RangeTail {
-        RangeTail::new(self, range, decode, Tail::new(from, self.machine))
-    }
-
-    /// Both ends of a range. Who follows asks until somebody answers.
-    async fn ends(&self, range: u32) -> Result<Offsets, WireError> {
-        loop {
-            let asked = query::offsets(
-                &self.lane,
-                &self.topic,
-                range,
-                self.timeout,
-                query::UNKNOWN_PATIENCE,
-            )
-            .await;
-            match asked {
-                Err(error) if error.retryable && self.machine.give_up_us.is_none() => {
-                    tracing::debug!(topic = %self.topic, range, %error, "where it starts cannot be told yet");
-                    tokio::time::sleep(Duration::from_millis(100)).await;
-                }
-                answered => return answered,
-            }
-        }
-    }
-
-    /// The batch that holds `at`, below `end`. A gap entry has no time: it is taken together with
-    /// the batch behind it.
-    async fn batch(&self, range: u32, at: Offset, end: Offset) -> Result<Probe, WireError> {
-        // The first batch is all that is wanted; the tail is dropped with what came behind it.
-        let mut tail = self.tail(range, TailFrom::Offset(at), true);
-        let mut gap = None;
-        loop {
-            match tail.next(true).await {
-                Step::Chunk(chunk) => {
-                    let header = BatchHeader::parse(&chunk.bytes).expect("it was decoded");
-                    let base = gap.unwrap_or(header.base_offset);
-                    let (next, max_timestamp_ms) = (header.next_offset(), header.max_timestamp_ms);
-                    return Ok(Probe {
-                        base,
-                        next,
-                        max_timestamp_ms,
-                        records: chunk.into_records(),
-                    });
-                }
-                Step::Lost { from, next } if next >= end => {
-                    let (base, records) = (gap.unwrap_or(from), Vec::new().into_iter());
-                    return Ok(Probe {
-                        base,
-                        next,
-                        max_timestamp_ms: i64::MAX,
-                        records,
-                    });
-                }
-                Step::Lost { from, .. } => gap = gap.or(Some(from)),
-                Step::Trimmed { from, start } => {
-                    let detail = format!("the log starts at {start} now, above {from}");
-                    return Err(WireError::refused(ErrorCode::Trimmed { start }, detail));
-                }
-                Step::Finished => {
-                    return Err(WireError::retry(
-                        ErrorCode::Internal,
-                        "a tail that follows came to an end",
-                    ));
-                }
-                Step::Failed(TailFailure::Refused(error)) => return Err(error),
-                Step::Failed(
-                    failure @ (TailFailure::Hole { .. } | TailFailure::Damaged { .. }),
-                ) => {
-                    return Err(WireError::refused(
-                        ErrorCode::Internal,
-                        format!("{failure:?}"),
-                    ));
-                }
-            }
-        }
-    }
-}
-
-/// What was found at an offset.
-struct Probe {
-    base: Offset,
-    next: Offset,
-    max_timestamp_ms: i64,
-    /// What of it begins at or above the offset.
-    records: std::vec::IntoIter<Record>,
-}
-
-/// As a tail takes it: only a moment has to be searched for.
-pub(crate) async fn place(
-    source: &Source,
-    range: u32,
-    from: ReadFrom,
-) -> Result<TailFrom, WireError> {
-    Ok(match from {
-        ReadFrom::Earliest => TailFrom::Earliest,
-        ReadFrom::Latest => TailFrom::Latest,
-        ReadFrom::Offset(offset) => TailFrom::Offset(offset),
-        ReadFrom::Last(count) => TailFrom::Offset(last(source.ends(range).await?, count)),
-        ReadFrom::Timestamp(moment_ms) => TailFrom::Offset(search(source, range, moment_ms).await?),
-    })
-}
-
-/// As a number, fixed now.
+/// Returns the offset that `from` stands for at this moment.
 pub(crate) async fn resolve(
-    source: &Source,
+    source: &Arc<TopicSource>,
     range: u32,
     from: ReadFrom,
 ) -> Result<Offset, WireError> {
+    let locator = Locator { source, range };
     Ok(match from {
-        ReadFrom::Earliest => source.ends(range).await?.earliest,
-        ReadFrom::Latest => source.ends(range).await?.latest,
+        ReadFrom::Earliest => locator.ends().await?.earliest,
+        ReadFrom::Latest => locator.ends().await?.latest,
         ReadFrom::Offset(offset) => offset,
-        ReadFrom::Last(count) => last(source.ends(range).await?, count),
-        ReadFrom::Timestamp(moment_ms) => search(source, range, moment_ms).await?,
+        ReadFrom::Last(count) => last(locator.ends().await?, count),
+        ReadFrom::Timestamp(target_ms) => locator.search(target_ms).await?,
     })
 }
 
+/// Returns the offset `count` before the end, but at least the log start.
 fn last(ends: Offsets, count: u64) -> Offset {
     Offset(ends.latest.0.saturating_sub(count)).max(ends.earliest)
 }
 
-/// The earliest offset whose record is at or after the moment, or the end.
-async fn search(source: &Source, range: u32, moment_ms: i64) -> Result<Offset, WireError> {
-    let mut low = Offset(0);
-    loop {
-        let ends = source.ends(range).await?;
-        match search_in(
-            source,
-            range,
-            moment_ms,
-            low.max(ends.earliest),
-            ends.latest,
-        )
-        .await
-        {
-            // Retention took the log's beginning meanwhile: it is looked for above.
-            Err(error)
-                if matches!(
-                    error.code,
-                    ErrorCode::OffsetOutOfRange | ErrorCode::Trimmed { .. }
-                ) =>
-            {
-                let earliest = source.ends(range).await?.earliest;
-                if earliest <= low.max(ends.earliest) {
-                    return Err(error);
-                }
-                low = earliest;
-            }
-            found => return found,
-        }
-    }
+/// The offsets of a batch together with the gap entries before it, its largest timestamp, and its
+/// records. Gap entries at the end of the range have the timestamp `i64::MAX` and no records.
+type ProbedBatch = (Range<Offset>, i64, Option<Chunk>);
+
+/// Looks offsets up in one range.
+struct Locator<'s> {
+    source: &'s Arc<TopicSource>,
+    range: u32,
 }
 
-async fn search_in(
-    source: &Source,
-    range: u32,
-    moment_ms: i64,
-    mut low: Offset,
-    end: Offset,
-) -> Result<Offset, WireError> {
-    loop {
-        let mut seek = Seek::new(low, end, moment_ms);
-        let found = loop {
+impl Locator<'_> {
+    /// Asks for both ends of the range. A consumer that follows retries until a router answers.
+    async fn ends(&self) -> Result<Offsets, WireError> {
+        let Locator { source, range } = *self;
+        let query = RangeQuery::new(&source.topic, range, source.request_timeout);
+        loop {
+            match query.run(&source.connector).await {
+                Err(error) if error.retryable && source.follow => {
+                    tracing::debug!(topic = %source.topic, range, %error, "no start offset yet");
+                    tokio::time::sleep(Duration::from_millis(100)).await;
+                }
+                answer => return answer.map(|(_, ends)| ends),
+            }
+        }
+    }
+
+    /// Returns the offset of the first record at or after `target_ms`, or the end of the range.
+    async fn search(&self, target_ms: i64) -> Result<Offset, WireError> {
+        use ErrorCode::{OffsetOutOfRange, Trimmed};
+        let mut ends = self.ends().await?;
+        loop {
+            match self.search_in(ends, target_ms).await {
+                // If retention has moved the log start meanwhile, search again above it.
+                Err(error) if matches!(error.code, OffsetOutOfRange | Trimmed { .. }) => {
+                    let old = std::mem::replace(&mut ends, self.ends().await?);
+                    if ends.earliest <= old.earliest {
+                        return Err(error);
+                    }
+                }
+                found => return found,
+            }
+        }
+    }
+
+    async fn search_in(&self, ends: Offsets, target_ms: i64) -> Result<Offset, WireError> {
+        let (offsets, end) = (ends.earliest..ends.latest, ends.latest);
+        let mut seek = Seek { target_ms, offsets };
+        loop {
             match seek.step() {
-                SeekStep::Found(at) => break at,
                 SeekStep::Read(at) => {
-                    let probe = source.batch(range, at, end).await?;
-                    seek.saw(probe.base, probe.next, probe.max_timestamp_ms);
+                    let (offsets, max_timestamp_ms, _) = self.probe(at..end).await?;
+                    seek.narrow(offsets, max_timestamp_ms);
+                }
+                SeekStep::Found(at) if at >= end => return Ok(at),
+                SeekStep::Found(at) => {
+                    let (offsets, _, chunk) = self.probe(at..end).await?;
+                    let mut records = chunk.into_iter().flatten();
+                    match records.find(|record| record.timestamp_ms >= target_ms) {
+                        Some(record) => return Ok(record.offset),
+                        // The batch's late records lie below the searched offsets.
+                        None => seek.offsets = offsets.end..end,
+                    }
                 }
             }
-        };
-        if found >= end {
-            return Ok(found);
         }
-        let mut probe = source.batch(range, found, end).await?;
-        match probe
-            .records
-            .find(|record| record.timestamp_ms >= moment_ms)
-        {
-            Some(record) => return Ok(record.offset),
-            // What is late in this batch lies below where reading may begin.
-            None => low = probe.next,
+    }
+
+    /// Reads the first batch of `within`.
+    async fn probe(&self, within: Range<Offset>) -> Result<ProbedBatch, WireError> {
+        let from = TailFrom::Offset(within.start);
+        let mut reader = RangeReader::new(Arc::clone(self.source), self.range, from);
+        reader.is_probe = true;
+        let mut gap_start = None;
+        loop {
+            let event = reader.next().await.map_err(|failure| match failure {
+                TailFailure::Refused(error) => error,
+                other => WireError::refused(ErrorCode::Internal, format!("{other:?}")),
+            })?;
+            let ended = || WireError::retry(ErrorCode::Internal, "a following tail ended");
+            match event.ok_or_else(ended)? {
+                ReadEvent::Chunk(chunk) => {
+                    let header = BatchHeader::parse(&chunk.batch.bytes)?;
+                    let offsets = gap_start.unwrap_or(header.base_offset)..header.next_offset();
+                    return Ok((offsets, header.max_timestamp_ms, Some(chunk)));
+                }
+                ReadEvent::Lost { from, next } if next >= within.end => {
+                    return Ok((gap_start.unwrap_or(from)..next, i64::MAX, None));
+                }
+                ReadEvent::Lost { from, .. } => gap_start = gap_start.or(Some(from)),
+                ReadEvent::Trimmed { from, start } => return Err(WireError::trimmed(from, start)),
+            }
         }
     }
 }
@@ -222,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_ones_are_no_more_than_there_are() {
+    fn last_stops_at_the_log_start() {
         let ends = Offsets {
             earliest: Offset(90),
             latest: Offset(100),

@@ -1,51 +1,52 @@
-//! Looking at groups and changing them, from outside: an operator is no member.
+//! Lists, describes, resets and deletes consumer groups, without joining them.
 
-use super::error::GroupAdminError;
 use super::log;
-use crate::client::{Client, Offsets};
-use crate::consumer::tails::Tails;
-use crate::consumer::{Consumer, ReadFrom, resolve};
-use crate::error::{ConsumeError, Error};
-use crate::query;
-use crate::record::Record;
-use client_core::group::entry::{Entry, MemberId};
+use crate::consumer::{Consumer, ReadFrom, TopicReader, resolve};
+use crate::error::{ConsumeError, Error, GroupAdminError, require_range};
+use crate::{Client, Offsets, Record};
+use client_core::group::entry::Entry;
+use client_core::group::liveness::FailureDetector;
 use client_core::group::replay::{Folded, Replay};
-use client_core::group::state::{Group, Outcome};
-use client_core::group::watch::Watch;
+use client_core::group::state::{Group, MemberInfo, Outcome, TopicShares};
 use client_core::group::{group_of, topic_of};
-use seam_wire::{ErrorCode, Offset, RangeId, WireError};
+use seam_wire::{ErrorCode, Offset, WireError};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
-/// How often an operator looks whether the members it waits for still live.
-const GLANCE: Duration = Duration::from_millis(200);
+/// How often a reset or a deletion checks whether a silent member's session has timed out.
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A member of a group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupMember {
+    /// The member's unique id, as it appears in [`GroupRange::owner`].
     pub id: String,
+    /// The name that the application gave the member.
     pub label: String,
     pub session_timeout_ms: u64,
+    /// The names of the topics that the member consumes.
     pub topics: Vec<String>,
 }
 
-/// A range as a group sees it.
+/// A group's progress in one range.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupRange {
+    /// The index of the range in its topic.
     pub range: u32,
-    /// The member that delivers it.
+    /// The id of the member that reads the range, if any.
     pub owner: Option<String>,
-    /// The member it is being handed over to.
+    /// The id of the member to which the range is being handed over, if any.
     pub moving_to: Option<String>,
-    /// All below is done.
+    /// The offset after the last processed record. `None` if the group has committed nothing since
+    /// the topic was created.
     pub committed: Option<u64>,
-    /// The first offset there is, and the one after the last record. `None`: the range cannot be
-    /// asked, or the topic is gone.
+    /// The log start. `None` if the topic or the range no longer exists.
     pub earliest: Option<u64>,
+    /// The offset after the range's last record. `None` as for `earliest`.
     pub end: Option<u64>,
-    /// Records that are not committed.
+    /// The number of retained records from `committed` to `end`. `None` as for `earliest`.
     pub lag: Option<u64>,
 }
 
@@ -56,11 +57,12 @@ pub struct GroupTopic {
     pub ranges: Vec<GroupRange>,
 }
 
-/// A consumer group, as its log says. A member that was killed stands here until others have
-/// evicted it, or, where there are none, until somebody joins or resets.
+/// The state of a consumer group. A member that was killed stays listed until another member or a
+/// reset evicts it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupInfo {
     pub name: String,
+    /// The number of joins, leaves, evictions and resets so far.
     pub generation: u64,
     pub members: Vec<GroupMember>,
     pub topics: Vec<GroupTopic>,
@@ -70,119 +72,72 @@ pub struct GroupInfo {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ResetTo(pub ReadFrom);
 
-/// The consumer groups of a cluster. Cheap to clone.
+/// Manages the consumer groups of a cluster. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Groups {
-    client: Client,
-}
-
-/// A group's log, read to its end and followed.
-struct Reading {
-    group: String,
-    replay: Replay,
-    reader: Consumer,
+    pub(crate) client: Client,
 }
 
 impl Groups {
-    pub(crate) fn new(client: Client) -> Self {
-        Groups { client }
-    }
-
-    /// The names of all groups, in order.
+    /// Returns the names of all groups, sorted.
     pub async fn list(&self) -> Result<Vec<String>, Error> {
         let topics = self.client.admin().list_topics().await?;
-        Ok(topics
-            .iter()
-            .filter_map(|topic| group_of(&topic.name))
-            .map(str::to_owned)
-            .collect())
+        let groups = topics.iter().filter_map(|topic| group_of(&topic.name));
+        Ok(groups.map(str::to_owned).collect())
     }
 
-    /// A group with its members, ranges, committed offsets and lags.
+    /// Returns a group's members, and its owner, committed offset and lag in each range.
     pub async fn describe(&self, group: &str) -> Result<GroupInfo, GroupAdminError> {
-        let reading = self.read(group).await?;
-        let state = reading.group()?;
+        let log = GroupLog::read(&self.client, group).await?;
         let mut topics = Vec::new();
-        for (name, topic) in state.topics() {
-            let mut ranges = Vec::new();
-            let mut is_another = false;
-            for (range, share) in (0u32..).zip(&topic.shares) {
-                let found = self.find(name, range).await?;
-                if range == 0 {
-                    // Positions in a topic that was deleted say nothing of one that has its name
-                    // now.
-                    is_another = found.is_some_and(|(id, _)| id != topic.first_range);
-                }
-                let ends = found.map(|(_, ends)| ends);
-                let done = share.committed.filter(|_| !is_another);
-                let committed = done.map(|offset| offset.0);
-                let unread = |ends: &Offsets| {
-                    done.unwrap_or(ends.earliest)
-                        .max(ends.earliest)
-                        .until(ends.latest)
-                };
-                ranges.push(GroupRange {
-                    range,
-                    owner: share.owner.map(|it| it.to_string()),
-                    moving_to: share.heir.map(|it| it.to_string()),
-                    committed,
-                    earliest: ends.map(|ends| ends.earliest.0),
-                    end: ends.map(|ends| ends.latest.0),
-                    lag: ends.as_ref().map(unread),
-                });
-            }
-            topics.push(GroupTopic {
-                topic: name.clone(),
-                ranges,
-            });
+        for (name, topic) in log.state().topics() {
+            topics.push(self.describe_topic(name.clone(), topic).await?);
         }
-        let members = state.members().iter().map(|(id, member)| GroupMember {
+        let members = log.state().members().iter().map(|(id, it)| GroupMember {
             id: id.to_string(),
-            label: member.label.clone(),
-            session_timeout_ms: member.session_timeout_ms,
-            topics: member.topics.iter().cloned().collect(),
+            label: it.label.clone(),
+            session_timeout_ms: it.session_timeout_ms,
+            topics: it.topics.iter().cloned().collect(),
         });
         Ok(GroupInfo {
             name: group.to_owned(),
-            generation: state.generation(),
+            generation: log.state().generation(),
             members: members.collect(),
             topics,
         })
     }
 
-    /// A range's id and both ends; `None` where the topic is gone.
-    async fn find(&self, topic: &str, range: u32) -> Result<Option<(RangeId, Offsets)>, Error> {
-        let request = |source| Error::Request {
-            what: format!("offsets of {topic:?}, range {range}"),
-            source,
-        };
-        let lane = self.client.inner.lane().map_err(request)?;
-        match query::find(
-            lane,
-            topic,
-            range,
-            self.client.request_timeout(),
-            query::UNKNOWN_PATIENCE,
-        )
-        .await
-        {
-            Ok(found) => Ok(Some(found)),
-            Err(error)
-                if matches!(
-                    error.code,
-                    ErrorCode::UnknownTopic | ErrorCode::UnknownRange
-                ) =>
-            {
-                Ok(None)
-            }
-            Err(error) => Err(request(error)),
+    async fn describe_topic(&self, topic: String, of: &TopicShares) -> Result<GroupTopic, Error> {
+        let (mut ranges, mut was_recreated) = (Vec::new(), false);
+        for (range, share) in (0u32..).zip(&of.shares) {
+            let (id, ends) = match self.client.find_range(&topic, range).await {
+                Err(Error::Request { source, .. }) if source.code.is_unknown_topic_or_range() => {
+                    (None, None)
+                }
+                found => Some(found?).unzip(),
+            };
+            // The offsets of a deleted topic do not apply to a new topic with the same name.
+            was_recreated |= range == 0 && id.is_some_and(|id| id != of.first_range);
+            let committed = share.committed.filter(|_| !was_recreated);
+            let resume_at = |ends: Offsets| committed.unwrap_or_default().max(ends.earliest);
+            ranges.push(GroupRange {
+                range,
+                owner: share.owner.map(|id| id.to_string()),
+                moving_to: share.next_owner.map(|id| id.to_string()),
+                committed: committed.map(|offset| offset.0),
+                earliest: ends.map(|ends| ends.earliest.0),
+                end: ends.map(|ends| ends.latest.0),
+                lag: ends.map(|ends| resume_at(ends).until(ends.latest)),
+            });
         }
+        Ok(GroupTopic { topic, ranges })
     }
 
-    /// Moves the group's committed offsets in `topic`, in all ranges or in those of `only`. Returns
-    /// them. Refused while members consume the topic, unless `force`: then they go on from there.
-    /// Members that show no life for their session timeout are evicted, so this may take as long.
-    /// `Earliest` and `Latest` are those of now.
+    /// Sets the group's committed offsets in the ranges `only` of `topic`, or in all ranges if
+    /// `only` is empty. Returns the new offsets by range index.
+    ///
+    /// Without `force`, fails while a live member consumes the topic, and may take a session
+    /// timeout to evict dead members. With `force`, running members continue from the new offsets.
     pub async fn reset(
         &self,
         group: &str,
@@ -192,73 +147,56 @@ impl Groups {
         force: bool,
     ) -> Result<BTreeMap<u32, Offset>, GroupAdminError> {
         let subscription = log::subscription(&self.client, topic).await?;
-        let mut reading = self.read(group).await?;
+        let mut log = GroupLog::read(&self.client, group).await?;
         if !force {
-            self.wait_until_idle(&mut reading, Some(topic)).await?;
+            log.wait_until_idle(Some(topic)).await?;
         }
-        let offsets = self.resolve(topic, to, only, subscription.ranges).await?;
-        let ticket = rand::random();
-        let moved = offsets
-            .iter()
-            .map(|(range, offset)| (*range, *offset))
-            .collect();
+        for range in only {
+            require_range(topic, *range, subscription.ranges)?;
+        }
+        let mut ranges = Vec::from_iter(0..subscription.ranges);
+        ranges.retain(|range| only.is_empty() || only.contains(range));
+        let offsets = self.resolve(topic, to.0, ranges).await?;
         let reset = Entry::Reset {
-            ticket,
+            ticket: rand::random(),
             force,
             topic: subscription,
-            offsets: moved,
+            offsets: offsets.clone().into_iter().collect(),
         };
-        self.append(group, &reset).await?;
-        let outcome = reading.until(self.deadline(), |folded| match &folded.entry {
-            Some(Entry::Reset { ticket: of, .. }) if *of == ticket => Some(folded.outcome.clone()),
-            _ => None,
-        });
-        match outcome.await? {
-            Outcome::Counted => Ok(offsets),
-            Outcome::InUse(_) => Err(reading.in_use(Some(topic))),
-            other @ (Outcome::NotAMember
-            | Outcome::Fenced(_)
-            | Outcome::Stale
-            | Outcome::Full(_)) => {
-                Err(reading.broken(format!("the reset did not count: {other:?}")))
-            }
+        log.append(&reset).await?;
+        let deadline = log.deadline();
+        loop {
+            let (folded, _) = log.fold_next(deadline).await?;
+            return match folded.iter().find(|(entry, _)| *entry == reset) {
+                None => continue,
+                Some((_, Outcome::Applied)) => Ok(offsets),
+                Some((_, Outcome::InUse(_))) => Err(log.in_use(Some(topic))),
+                Some((_, other)) => Err(log.error(format!("the reset did not apply: {other:?}"))),
+            };
         }
     }
 
+    /// Returns the offset that `to` stands for in each of `ranges`.
     async fn resolve(
         &self,
         topic: &str,
-        to: ResetTo,
-        only: &[u32],
-        ranges: u32,
+        to: ReadFrom,
+        ranges: Vec<u32>,
     ) -> Result<BTreeMap<u32, Offset>, GroupAdminError> {
-        if let Some(range) = only.iter().find(|range| **range >= ranges) {
-            let text = format!(
-                "topic {topic:?} has no range {range}; its ranges are 0 to {}",
-                ranges - 1
-            );
-            return Err(Error::Setting(text).into());
-        }
-        let settings = self.client.consumer(topic).follow(false).settings();
-        let tails = Tails::connect(&self.client, topic.to_owned(), &settings, true).await?;
+        let reader = TopicReader::connect(&self.client.consumer(topic).follow(false), true).await?;
         let mut offsets = BTreeMap::new();
-        for range in (0..ranges).filter(|range| only.is_empty() || only.contains(range)) {
-            let failed = |source| Error::Request {
-                what: format!("find where to reset range {range} to"),
-                source,
-            };
-            let offset = resolve(tails.source(), range, to.0).await.map_err(failed)?;
-            if let ReadFrom::Offset(_) = to.0 {
+        for range in ranges {
+            let failed = Error::during(format!("find the new offset of range {range}"));
+            let offset = resolve(&reader.source, range, to).await.map_err(failed)?;
+            if let ReadFrom::Offset(_) = to {
                 let Offsets { earliest, latest } = self.client.offsets(topic, range).await?;
                 if offset < earliest || offset > latest {
-                    let (topic, offset) = (topic.to_owned(), offset.0);
-                    let (earliest, latest) = (earliest.0, latest.0);
                     return Err(GroupAdminError::OutOfRange {
-                        topic,
+                        topic: topic.to_owned(),
                         range,
-                        offset,
-                        earliest,
-                        latest,
+                        offset: offset.0,
+                        earliest: earliest.0,
+                        latest: latest.0,
                     });
                 }
             }
@@ -267,175 +205,121 @@ impl Groups {
         Ok(offsets)
     }
 
-    /// Deletes a group with its committed offsets. Refused while it has members that show life,
-    /// unless `force`: they end with an error.
+    /// Deletes a group and its committed offsets. Without `force`, fails while the group has a live
+    /// member. With `force`, running members stop with an error.
     pub async fn delete(&self, group: &str, force: bool) -> Result<(), GroupAdminError> {
-        let mut reading = self.read(group).await?;
+        let mut log = GroupLog::read(&self.client, group).await?;
         if !force {
-            self.wait_until_idle(&mut reading, None).await?;
+            log.wait_until_idle(None).await?;
         }
-        self.client
-            .admin()
-            .delete_internal_topic(&topic_of(group))
-            .await?;
-        Ok(())
+        let admin = self.client.admin();
+        Ok(admin.delete_internal_topic(&topic_of(group)).await?)
+    }
+}
+
+/// An operator's access to one group's log. A `topic` of `None` means any topic.
+struct GroupLog<'c> {
+    client: &'c Client,
+    /// The group's name.
+    group: String,
+    replay: Replay,
+    reader: Consumer,
+}
+
+impl<'c> GroupLog<'c> {
+    /// Opens the log and folds it up to its current end.
+    async fn read(client: &'c Client, group: &str) -> Result<Self, GroupAdminError> {
+        let (topic, group) = (log::topic(group)?, group.to_owned());
+        if !log::exists(client, &topic).await? {
+            return Err(GroupAdminError::Unknown { group });
+        }
+        let end = client.offsets(&topic, 0).await?.latest;
+        let mut log = GroupLog {
+            client,
+            group,
+            replay: Replay::new(),
+            reader: log::reader(client, &topic).await?,
+        };
+        let mut next = Offset(0);
+        while next < end {
+            (_, next) = log.fold_next(log.deadline()).await?;
+        }
+        match log.replay.at_end() {
+            Ok(_) => Ok(log),
+            Err(error) => Err(log.error(error)),
+        }
     }
 
+    fn state(&self) -> &Group {
+        self.replay.group().expect("`read` has reached the end")
+    }
+
+    /// Returns the deadline of a request that starts now.
     fn deadline(&self) -> Instant {
         Instant::now() + self.client.request_timeout()
     }
 
-    /// Reads the group's log to its end of now.
-    async fn read(&self, group: &str) -> Result<Reading, GroupAdminError> {
-        let topic = log::topic(group)?;
-        if !log::exists(&self.client, &topic).await? {
-            return Err(GroupAdminError::Unknown {
-                group: group.to_owned(),
-            });
+    /// Reads one record or gap entry. Returns the entries that it folded, and the next offset.
+    async fn fold_next(&mut self, by: Instant) -> Result<(Vec<Folded>, Offset), GroupAdminError> {
+        let next = timeout_at(by, self.reader.next()).await.map_err(|_| {
+            let source = WireError::unknown(ErrorCode::DeadlineExceeded, "no record came in time");
+            Error::during(format!("read group {:?}", self.group))(source)
+        })?;
+        match next.ok_or_else(|| self.error("the stream of the group's log ended"))? {
+            Ok(record) => match self.replay.take(record.offset, record.value.as_deref()) {
+                Ok(folded) => Ok((folded, record.offset.plus(1))),
+                Err(error) => Err(self.error(error)),
+            },
+            Err(ConsumeError::Lost { from, next, .. }) if self.replay.skip(from, next) => {
+                Ok((Vec::new(), next))
+            }
+            Err(error) if error.is_passing() => Err(self.error(format!("{error}; try again"))),
+            Err(error) => Err(self.error(error)),
         }
-        let end = self.client.offsets(&topic, 0).await?.latest;
-        let reader = log::reader(&self.client, &topic, true).await?;
-        let mut reading = Reading {
-            group: group.to_owned(),
-            replay: Replay::new(),
-            reader,
-        };
-        let mut next = Offset(0);
-        while next < end {
-            next = reading.step(self.deadline()).await?.1;
-        }
-        let ended = reading.replay.at_end().map(drop);
-        ended.map_err(|error| reading.broken(error.to_string()))?;
-        Ok(reading)
     }
 
-    async fn append(&self, group: &str, entry: &Entry) -> Result<(), GroupAdminError> {
-        let producer = log::writer(
-            &self.client,
-            &topic_of(group),
-            self.client.request_timeout(),
-        )
-        .await?;
+    async fn append(&mut self, entry: &Entry) -> Result<(), GroupAdminError> {
+        let deadline = self.client.request_timeout();
+        let producer = log::writer(self.client, &topic_of(&self.group), deadline).await?;
         let written = producer.submit(Record::new(entry.encode())).await;
-        producer.close().await;
-        written.map(drop).map_err(|error| GroupAdminError::Log {
-            group: group.to_owned(),
-            detail: error.to_string(),
-        })
+        written.map(drop).map_err(|error| self.error(error))
     }
 
-    /// Waits until nobody consumes the topic (or anything), evicting whoever is silent for its
-    /// session timeout. Errors: a member shows life.
-    async fn wait_until_idle(
-        &self,
-        reading: &mut Reading,
-        topic: Option<&str>,
-    ) -> Result<(), GroupAdminError> {
-        let clock = self.client.inner.clock;
-        let mut watch = Watch::default();
-        let start = reading.group()?.next();
+    /// Waits until `topic` has no subscriber, and evicts members whose session times out. Fails as
+    /// soon as a subscriber appends an entry.
+    async fn wait_until_idle(&mut self, topic: Option<&str>) -> Result<(), GroupAdminError> {
+        let (mut detector, start) = (FailureDetector::default(), self.state().next());
         loop {
-            let state = reading.group()?;
-            let users = users(state, topic);
-            if users.is_empty() {
-                return Ok(());
+            match self.subscribers(topic).map(|it| it.last_seen).max() {
+                None => return Ok(()),
+                Some(newest) if newest >= start => return Err(self.in_use(topic)),
+                Some(_) => {}
             }
-            if users.iter().any(|(_, last_seen)| *last_seen >= start) {
-                return Err(reading.in_use(topic));
+            let now = self.client.inner.clock.now();
+            detector.observe(now, self.state());
+            for eviction in detector.evictions(now, self.state(), None) {
+                self.append(&eviction).await?;
             }
-            watch.look(clock.now(), state);
-            for (member, last_seen) in watch.suspects(clock.now(), state, None) {
-                self.append(&reading.group, &Entry::Evict { member, last_seen })
-                    .await?;
-            }
-            // Silence is what is waited for here.
-            if let Ok(stepped) =
-                timeout_at(Instant::now() + GLANCE, reading.step(self.deadline())).await
-            {
-                stepped?;
+            if let Ok(folded) = timeout(CHECK_INTERVAL, self.fold_next(self.deadline())).await {
+                folded?;
             }
         }
     }
-}
 
-fn users(state: &Group, topic: Option<&str>) -> Vec<(MemberId, Offset)> {
-    let uses = state
-        .members()
-        .iter()
-        .filter(|(_, member)| topic.is_none_or(|topic| member.topics.contains(topic)));
-    uses.map(|(id, member)| (*id, member.last_seen)).collect()
-}
-
-impl Reading {
-    fn group(&self) -> Result<&Group, GroupAdminError> {
-        self.replay
-            .group()
-            .ok_or_else(|| self.broken("its log has no beginning".to_owned()))
-    }
-
-    /// The next record, folded, and the offset after it.
-    async fn step(&mut self, deadline: Instant) -> Result<(Vec<Folded>, Offset), GroupAdminError> {
-        let record = match timeout_at(deadline, self.reader.next()).await {
-            Ok(Some(Ok(record))) => record,
-            Ok(Some(Err(ConsumeError::Lost { from, next, .. }))) => {
-                if !self.replay.skip(from, next) {
-                    return Err(self.broken(format!(
-                        "what lay above offset {from} was given up meanwhile; try again"
-                    )));
-                }
-                return Ok((Vec::new(), next));
-            }
-            Ok(Some(Err(error))) => return Err(self.broken(error.to_string())),
-            Ok(None) => return Err(self.broken("its log came to an end".to_owned())),
-            Err(_) => {
-                let source =
-                    WireError::unknown(ErrorCode::DeadlineExceeded, "nothing more came of its log");
-                return Err(Error::Request {
-                    what: format!("read group {:?}", self.group),
-                    source,
-                }
-                .into());
-            }
-        };
-        let folded = self.replay.take(record.offset, record.value.as_deref());
-        Ok((
-            folded.map_err(|error| self.broken(error.to_string()))?,
-            record.offset.plus(1),
-        ))
-    }
-
-    async fn until<T>(
-        &mut self,
-        deadline: Instant,
-        mut wanted: impl FnMut(&Folded) -> Option<T>,
-    ) -> Result<T, GroupAdminError> {
-        loop {
-            let (folded, _) = self.step(deadline).await?;
-            if let Some(found) = folded.iter().find_map(&mut wanted) {
-                return Ok(found);
-            }
-        }
+    fn subscribers(&self, topic: Option<&str>) -> impl Iterator<Item = &MemberInfo> {
+        let members = self.state().members().values();
+        members.filter(move |member| topic.is_none_or(|topic| member.topics.contains(topic)))
     }
 
     fn in_use(&self, topic: Option<&str>) -> GroupAdminError {
-        let state = self.replay.group();
-        let uses = state.map(|state| users(state, topic)).unwrap_or_default();
-        let label = |id: &MemberId| {
-            state
-                .and_then(|state| state.members().get(id))
-                .map(|member| member.label.clone())
-        };
-        let members = uses.iter().filter_map(|(id, _)| label(id)).collect();
         GroupAdminError::InUse {
             group: self.group.clone(),
-            members,
+            members: self.subscribers(topic).map(|it| it.label.clone()).collect(),
         }
     }
 
-    fn broken(&self, detail: String) -> GroupAdminError {
-        GroupAdminError::Log {
-            group: self.group.clone(),
-            detail,
-        }
+    fn error(&self, detail: impl ToString) -> GroupAdminError {
+        let (group, detail) = (self.group.clone(), detail.to_string());
+        GroupAdminError::Log { group, detail }
     }
 }

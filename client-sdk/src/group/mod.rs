@@ -1,65 +1,52 @@
-//! Consumers that resume: members of a group share out a topic's ranges and go on where the group
-//! has committed.
+//! The group consumer. Members of a group share a topic's ranges and resume at committed offsets.
 
 mod admin;
-mod board;
 mod builder;
-mod error;
 mod log;
-mod task;
+mod member_loop;
+mod ownership;
 
 pub use admin::{GroupInfo, GroupMember, GroupRange, GroupTopic, Groups, ResetTo};
 pub use builder::GroupConsumerBuilder;
-pub use error::{CommitError, GroupAdminError, GroupError};
 
-use crate::consumer::tails::Tails;
-use crate::consumer::{ReadFrom, consumed, resolve};
-use crate::error::ConsumeError;
-use crate::record::ConsumedRecord;
-use board::{Board, Verdict};
-use client_core::group::member::Claim;
-use futures::Stream;
-use seam_transport::clock::Clock;
+use crate::consumer::{Chunk, ReadFrom, TopicReader, resolve};
+use crate::{CommitError, ConsumeError, ConsumedRecord, GroupError};
+use client_core::group::member::Claims;
+use futures::{Stream, StreamExt};
+use member_loop::{CommitReply, MemberRequest};
+use ownership::{AssignedRange, MemberShared, Permission};
 use seam_wire::Offset;
-use seam_wire::batch::Record;
 use seam_wire::msg::TailFrom;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
-use task::Request;
+use std::task::{Context, Poll, ready};
 use tokio::sync::{mpsc, oneshot};
 
-/// What a member has at this moment.
+/// A member's status and ranges at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Assignment {
-    /// Whether it is a member yet, or again.
+    /// False until the member's join is confirmed, and again while it rejoins.
     pub joined: bool,
-    /// Counts the changes of who has what in the group.
+    /// The number of joins, leaves, evictions and resets in the group so far.
     pub generation: u64,
-    /// Its ranges by index, each with the offset that is handed out next, once that is known.
+    /// The member's ranges by index, each with the next offset to deliver once that is known.
     pub ranges: BTreeMap<u32, Option<Offset>>,
-    /// Ranges it gets as soon as their owners are done with them.
+    /// The number of ranges that other members are handing over to this one.
     pub waiting: u32,
-    /// Times the others took it for dead.
+    /// How often the member had to rejoin, because it was evicted or lost its place in the group's
+    /// log.
     pub evictions: u64,
 }
 
-/// The rest of the batch in hand.
-struct InHand {
-    range: u32,
-    term: u64,
-    records: std::vec::IntoIter<Record>,
-}
-
-/// A member of a consumer group. It reads its share of a topic's ranges, each in order, from where
-/// the group has committed. Each record is delivered to some member at least once; again only what
-/// was not committed when its range moved, because its member was killed, was silent for the
-/// session timeout, or did not come back from its records in time.
+/// A member of a consumer group. It reads its share of a topic's ranges, each in order, from the
+/// group's committed offsets. Some member gets each record at least once. A record is delivered
+/// again only if it was uncommitted when its range moved: because its member died, was silent for
+/// the session timeout, or did not finish the record in time.
 ///
-/// By default it commits in the background what the application came back from by asking for the
-/// next record.
+/// Asking for a record marks the previous one as processed. By default the member commits processed
+/// records in the background.
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
@@ -77,205 +64,141 @@ struct InHand {
 /// # }
 /// ```
 ///
-/// It is a `Stream` too. It stays a member, and keeps its ranges, while nobody polls it. Dropping
-/// it leaves the group, with what the application came back from committed; what it was handed last
-/// is delivered again.
+/// The consumer also implements [`Stream`]. It keeps its ranges while nobody polls it. Dropping it
+/// leaves the group; auto commit then covers all records except the last one delivered.
 pub struct GroupConsumer {
+    /// The group's name.
     group: String,
+    /// Where to start in a range without a committed offset.
     from: ReadFrom,
-    tails: Tails,
-    board: Arc<Board>,
-    asks: mpsc::Sender<Request>,
-    clock: Clock,
-    /// The board's version that `reading` is brought up to.
-    seen: u64,
-    /// The term of each range that is read.
-    reading: BTreeMap<u32, u64>,
-    in_hand: Option<InHand>,
-    /// The range and term of the record that was handed out last.
-    last: Option<(u32, u64)>,
-    /// Handed out and not committed by `commit`.
-    dirty: BTreeMap<u32, (u64, Offset)>,
-    over: bool,
+    reader: TopicReader,
+    shared: Arc<MemberShared>,
+    /// The queue to the member's background task. Dropping it makes the member leave.
+    requests: mpsc::Sender<(MemberRequest, CommitReply)>,
+    /// The ranges in `reader` by index, each with the ownership term for which it was added.
+    terms: BTreeMap<u32, u64>,
+    /// The batch whose records are being delivered.
+    chunk: Option<Chunk>,
+    /// The range index and term of the record that the next poll marks as processed.
+    last_delivered: Option<(u32, u64)>,
+    /// The progress since the last [`GroupConsumer::commit`]. Auto commit does not clear it.
+    uncommitted: Claims,
+    /// The stream has yielded a final error, and yields `None` from now on.
+    ended: bool,
 }
 
 impl fmt::Debug for GroupConsumer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (topic, group) = (self.tails.topic(), &self.group);
-        f.debug_struct("GroupConsumer")
-            .field("topic", &topic)
-            .field("group", group)
-            .finish_non_exhaustive()
+        write!(f, "GroupConsumer({:?}, {:?})", self.reader, self.group)
     }
 }
 
 impl GroupConsumer {
-    fn new(
-        group: String,
-        from: ReadFrom,
-        tails: Tails,
-        board: Arc<Board>,
-        asks: mpsc::Sender<Request>,
-        clock: Clock,
-    ) -> Self {
-        GroupConsumer {
-            group,
-            from,
-            tails,
-            board,
-            asks,
-            clock,
-            seen: 0,
-            reading: BTreeMap::new(),
-            in_hand: None,
-            last: None,
-            dirty: BTreeMap::new(),
-            over: false,
-        }
-    }
-
-    /// The next record of the member's ranges; waits while there is none. Asking for it says that
-    /// the application is done with the one before. Ends only after an error. Cancel safe.
+    /// Marks the previous record as processed, and waits for the next record of the member's
+    /// ranges. Returns `None` only after an error that is not [passing](ConsumeError::is_passing).
+    /// Cancel safe.
     pub async fn next(&mut self) -> Option<Result<ConsumedRecord, ConsumeError>> {
-        std::future::poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
+        StreamExt::next(self).await
     }
 
-    /// Commits the positions of all records handed out so far, and returns once the group counts
-    /// them. Errors: other members have some of the ranges already; no confirmation within the
-    /// commit timeout; the member is over. Cancel safe.
+    /// Commits all records delivered so far, and waits until the group's log confirms it. Cancel
+    /// safe.
     pub async fn commit(&mut self) -> Result<(), CommitError> {
-        let claims: Vec<Claim> = self
-            .dirty
-            .iter()
-            .map(|(range, (term, offset))| Claim {
-                range: *range,
-                term: *term,
-                offset: *offset,
-            })
-            .collect();
-        let (answer, outcome) = oneshot::channel();
-        let asked = self
-            .asks
-            .send(Request::Commit {
-                claims: claims.clone(),
-                answer,
-            })
-            .await;
-        let result = match asked {
-            Ok(()) => outcome.await.unwrap_or_else(|_| Err(self.over())),
-            Err(_) => Err(self.over()),
-        };
-        if let Ok(()) | Err(CommitError::Fenced { .. }) = &result {
-            for Claim {
-                range,
-                term,
-                offset,
-            } in claims
-            {
-                self.dirty
-                    .retain(|dirty, at| *dirty != range || *at != (term, offset));
-            }
+        let claims = self.uncommitted.clone();
+        let result = self.request(MemberRequest::Commit(claims)).await;
+        if let Ok(()) | Err(CommitError::Fenced { .. }) = result {
+            self.uncommitted.clear();
         }
         result
     }
 
-    /// Leaves the group. With auto commit, all that was handed out is committed first; without,
-    /// nothing. Errors: as [`GroupConsumer::commit`]; it has left then too, or the others notice
-    /// within the session timeout.
-    pub async fn close(self) -> Result<(), CommitError> {
-        let (answer, outcome) = oneshot::channel();
-        match self.asks.send(Request::Close { answer }).await {
-            Ok(()) => outcome.await.unwrap_or_else(|_| Err(self.over())),
-            Err(_) => Err(self.over()),
-        }
+    /// Leaves the group. With auto commit, first commits all delivered records. After an error the
+    /// member has left anyway, or the others evict it after its session timeout.
+    pub async fn close(mut self) -> Result<(), CommitError> {
+        self.request(MemberRequest::Close).await
     }
 
-    /// What it has at this moment.
+    /// Returns the member's current status and ranges.
     pub fn assignment(&self) -> Assignment {
-        let standing = self.board.standing();
+        let ownership = self.shared.ownership.lock();
+        let ranges = ownership.ranges.iter();
         Assignment {
-            joined: standing.joined,
-            generation: standing.generation,
-            ranges: self.board.reading().into_iter().collect(),
-            waiting: standing.waiting,
-            evictions: standing.evictions,
+            ranges: ranges.map(|(index, range)| (*index, range.next)).collect(),
+            ..ownership.status
         }
     }
 
-    fn over(&self) -> CommitError {
-        let (group, detail) = (self.group.clone(), "the member is over".to_owned());
-        CommitError::Over(
-            self.board
-                .failure()
-                .unwrap_or(GroupError::Log { group, detail }),
-        )
+    async fn request(&mut self, request: MemberRequest) -> Result<(), CommitError> {
+        let (reply, result) = oneshot::channel();
+        // If the task has ended, this drops `reply`.
+        let _ = self.requests.send((request, reply)).await;
+        result.await.map_err(|_| {
+            let (group, detail) = (self.group.clone(), "the member has stopped".to_owned());
+            let failure = self.shared.ownership.lock().failure.clone();
+            CommitError::Stopped(failure.unwrap_or(GroupError::Log { group, detail }))
+        })?
     }
 
-    /// Begins and ends tails as the board says.
-    fn follow_board(&mut self) {
-        let Some(slots) = self.board.changes(&mut self.seen) else {
+    /// Adds and removes readers, so that exactly the owned ranges that are not paused are read.
+    fn sync_readers(&mut self) {
+        let mut ownership = self.shared.ownership.lock();
+        if !std::mem::take(&mut ownership.ranges_changed) {
             return;
-        };
-        let gone = |(range, term): (&u32, &u64)| {
-            slots
-                .get(range)
-                .is_none_or(|slot| slot.term != *term)
-                .then_some(*range)
-        };
-        for range in self.reading.iter().filter_map(gone).collect::<Vec<_>>() {
-            self.reading.remove(&range);
-            self.tails.end(range);
-            self.in_hand.take_if(|in_hand| in_hand.range == range);
         }
-        for (range, slot) in slots
-            .into_iter()
-            .filter(|(range, _)| !self.reading.contains_key(range))
-            .collect::<Vec<_>>()
-        {
-            self.reading.insert(range, slot.term);
-            let (board, source, from) = (
-                Arc::clone(&self.board),
-                self.tails.source().clone(),
-                self.from,
-            );
-            self.tails.begin(
-                range,
-                Box::pin(async move {
-                    let start = match slot.from {
-                        Some(committed) => committed,
-                        None => resolve(&source, range, from).await?,
-                    };
-                    board.started(range, slot.term, start);
-                    Ok(TailFrom::Offset(start))
-                }),
-            );
+        let mut ranges = ownership.ranges.clone();
+        drop(ownership);
+        ranges.retain(|_, range| !range.paused);
+        for (range, term) in self.terms.clone() {
+            if ranges.get(&range).is_none_or(|owned| owned.term != term) {
+                self.remove_reader(range);
+            }
+        }
+        ranges.retain(|range, _| !self.terms.contains_key(range));
+        for (range, AssignedRange { term, next, .. }) in ranges {
+            self.terms.insert(range, term);
+            let (shared, source) = (Arc::clone(&self.shared), Arc::clone(&self.reader.source));
+            let from = next.map_or(self.from, ReadFrom::Offset);
+            self.reader.add(range, async move {
+                let start = resolve(&source, range, from).await?;
+                shared.ownership.lock().set_start(range, term, start);
+                shared.progressed.notify_one();
+                Ok(TailFrom::Offset(start))
+            });
         }
     }
 
-    /// The next record of the batch in hand, if it may be handed out.
-    fn hand_out(&mut self) -> Option<ConsumedRecord> {
-        let InHand {
-            range,
-            term,
-            records,
-        } = self.in_hand.as_mut()?;
-        let (range, term) = (*range, *term);
-        let offset = records.as_slice().first()?.offset;
-        match self.board.hand(self.clock.now(), range, term, offset) {
-            Verdict::Given => {
-                self.last = Some((range, term));
-                self.dirty.insert(range, (term, offset.plus(1)));
-                records.next().map(|record| consumed(range, record))
+    fn remove_reader(&mut self, range: u32) {
+        self.terms.remove(&range);
+        self.reader.remove(range);
+        self.chunk.take_if(|chunk| chunk.batch.range == range);
+    }
+
+    /// Polls for a record that the member may deliver. While the member has no lease or no range,
+    /// the background task wakes the caller.
+    fn poll_record(&mut self, cx: &mut Context<'_>) -> Poll<Result<ConsumedRecord, ConsumeError>> {
+        loop {
+            self.sync_readers();
+            let Some(offset) = self.chunk.as_ref().and_then(Chunk::peek_offset) else {
+                self.chunk = None;
+                match ready!(self.reader.poll_next(cx)?) {
+                    None => return Poll::Pending,
+                    chunk => self.chunk = chunk,
+                }
+                continue;
+            };
+            let chunk = self.chunk.as_mut().expect("it has a record");
+            let (now, range) = (self.reader.source.clock.now(), chunk.batch.range);
+            let (ownership, term) = (&self.shared.ownership, self.terms[&range]);
+            let permission = ownership.lock().try_deliver(now, range, term, offset);
+            match permission {
+                Permission::Granted => {
+                    self.last_delivered = Some((range, term));
+                    self.uncommitted.insert(range, (term, offset.plus(1)));
+                    return Poll::Ready(Ok(chunk.next().expect("it has a record")));
+                }
+                Permission::Revoked => self.remove_reader(range),
+                Permission::NoLease => return Poll::Pending,
             }
-            Verdict::Dropped => {
-                self.in_hand = None;
-                self.reading.remove(&range);
-                self.tails.end(range);
-                // If it is ours all the same by now, it is read anew from where it was.
-                self.seen = u64::MAX;
-                None
-            }
-            Verdict::Later => None,
         }
     }
 }
@@ -284,51 +207,21 @@ impl Stream for GroupConsumer {
     type Item = Result<ConsumedRecord, ConsumeError>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let this = &mut *self;
-        if this.over {
+        if self.ended {
             return Poll::Ready(None);
         }
-        this.board.register(cx.waker());
-        if let Some((range, term)) = this.last.take() {
-            this.board.came_back(range, term);
+        self.shared.consumer_waker.register(cx.waker());
+        if let Some((range, term)) = self.last_delivered.take()
+            && self.shared.ownership.lock().mark_processed(range, term)
+        {
+            self.shared.progressed.notify_one();
         }
-        if let Some(failure) = this.board.failure() {
-            this.over = true;
-            return Poll::Ready(Some(Err(ConsumeError::Group(failure))));
-        }
-        loop {
-            this.follow_board();
-            if let Some(record) = this.hand_out() {
-                return Poll::Ready(Some(Ok(record)));
-            }
-            if this
-                .in_hand
-                .as_ref()
-                .is_some_and(|in_hand| !in_hand.records.as_slice().is_empty())
-            {
-                // Held back: the board wakes us when that changes.
-                return Poll::Pending;
-            }
-            match this.tails.poll_next(cx) {
-                Poll::Ready(Some(Ok((range, chunk)))) => {
-                    let term = this
-                        .reading
-                        .get(&range)
-                        .copied()
-                        .expect("tails of other ranges were ended");
-                    this.in_hand = Some(InHand {
-                        range,
-                        term,
-                        records: chunk.into_records(),
-                    });
-                }
-                Poll::Ready(Some(Err(error))) => {
-                    this.over = !error.is_passing();
-                    return Poll::Ready(Some(Err(error)));
-                }
-                // It has no range now, or none has anything.
-                Poll::Ready(None) | Poll::Pending => return Poll::Pending,
-            }
-        }
+        let failure = self.shared.ownership.lock().failure.clone();
+        let next = match failure {
+            Some(failure) => Err(failure.into()),
+            None => ready!(self.poll_record(cx)),
+        };
+        self.ended = next.as_ref().is_err_and(|error| !error.is_passing());
+        Poll::Ready(Some(next))
     }
 }

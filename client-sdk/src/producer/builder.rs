@@ -1,8 +1,8 @@
-//! Settings of a producer, their defaults and bounds.
+//! The settings of a producer, with their defaults and bounds.
 
 use super::{Completion, Producer};
 use crate::client::Client;
-use crate::error::Error;
+use crate::error::{Error, require, require_in};
 use seam_wire::batch::{Compression, MAX_BATCH_BYTES};
 use seam_wire::table::REMEMBERED_BATCHES;
 use seam_wire::topic::validate_user_name;
@@ -10,90 +10,40 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Batches that may be in flight per range: as many as segd remembers of a producer.
+/// The upper bound for `max_in_flight`: the number of a producer's batches that segd remembers.
 pub const MAX_IN_FLIGHT: usize = REMEMBERED_BATCHES;
 
 const MAX_DEADLINE: Duration = Duration::from_secs(24 * 60 * 60);
-
-pub(crate) type CompletionSink = Arc<dyn Fn(Completion) + Send + Sync>;
-
-/// Settings of a producer.
-#[derive(Clone)]
-pub(crate) struct Settings {
-    /// Every record goes to this range; `None`: by key.
-    pub range: Option<u32>,
-    pub linger: Duration,
-    pub max_batch_bytes: usize,
-    pub max_in_flight: usize,
-    pub max_buffer_bytes: usize,
-    pub compression: Compression,
-    pub deadline: Duration,
-    pub on_complete: Option<CompletionSink>,
-    pub trace_share: f64,
-}
-
-impl Settings {
-    /// Every bound. Errors name the setting.
-    pub fn validate(&self) -> Result<(), Error> {
-        let setting = |text: String| Err(Error::Setting(text));
-        if !(1..=MAX_IN_FLIGHT).contains(&self.max_in_flight) {
-            return setting(format!(
-                "max_in_flight must be 1 to {MAX_IN_FLIGHT}, not {}",
-                self.max_in_flight
-            ));
-        }
-        if !(1 << 10..=MAX_BATCH_BYTES).contains(&self.max_batch_bytes) {
-            return setting(format!(
-                "max_batch_bytes must be 1024 to {MAX_BATCH_BYTES}, not {}",
-                self.max_batch_bytes
-            ));
-        }
-        if self.max_buffer_bytes == 0 {
-            return setting("max_buffer_bytes must be above 0".to_owned());
-        }
-        if self.deadline.is_zero() || self.deadline > MAX_DEADLINE {
-            return setting(format!(
-                "deadline must be above 0 and at most {} s",
-                MAX_DEADLINE.as_secs()
-            ));
-        }
-        if !(0.0..=1.0).contains(&self.trace_share) {
-            return setting(format!(
-                "trace_share must be 0 to 1, not {}",
-                self.trace_share
-            ));
-        }
-        if self.linger >= self.deadline {
-            return setting(
-                "linger must be below deadline: a record would end before it is sent".to_owned(),
-            );
-        }
-        Ok(())
-    }
-}
 
 /// Configures a [`Producer`].
 #[derive(Clone)]
 #[must_use = "a builder does nothing until it is built"]
 pub struct ProducerBuilder {
-    client: Client,
-    topic: String,
-    settings: Settings,
-    /// It writes what Seamlog keeps for itself.
-    internal: bool,
+    pub(super) client: Client,
+    pub(super) topic: String,
+    // The setter of the same name explains each of the following fields.
+    pub(super) range: Option<u32>,
+    pub(super) linger: Duration,
+    pub(super) max_batch_bytes: usize,
+    pub(super) max_in_flight: usize,
+    pub(super) max_buffer_bytes: usize,
+    pub(super) compression: Compression,
+    pub(super) deadline: Duration,
+    pub(super) on_complete: Option<Arc<dyn Fn(Completion) + Send + Sync>>,
+    pub(super) trace_share: f64,
 }
 
 impl fmt::Debug for ProducerBuilder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ProducerBuilder")
-            .field("topic", &self.topic)
-            .finish_non_exhaustive()
+        write!(f, "ProducerBuilder({:?})", self.topic)
     }
 }
 
 impl ProducerBuilder {
     pub(crate) fn new(client: Client, topic: String) -> Self {
-        let settings = Settings {
+        ProducerBuilder {
+            client,
+            topic,
             range: None,
             linger: Duration::from_millis(1),
             max_batch_bytes: 1 << 20,
@@ -103,95 +53,89 @@ impl ProducerBuilder {
             deadline: Duration::from_secs(30),
             on_complete: None,
             trace_share: 0.0,
-        };
-        ProducerBuilder {
-            client,
-            topic,
-            settings,
-            internal: false,
         }
     }
 
-    /// Writes every record to the range of this index, whatever its key. Default: by key.
+    /// Writes every record to the range with this index. By default the key selects the range.
     pub fn range(mut self, index: u32) -> Self {
-        self.settings.range = Some(index);
+        self.range = Some(index);
         self
     }
 
-    /// How long a record may wait for others to share its batch. 0: none waits, what is queued goes
-    /// together. Default 1 ms.
+    /// Sets how long a batch waits for more records. With 0, only records that are already queued
+    /// share a batch. Default: 1 ms.
     pub fn linger(mut self, linger: Duration) -> Self {
-        self.settings.linger = linger;
+        self.linger = linger;
         self
     }
 
-    /// Largest batch, before compression. 1 KiB to 8 MiB, default 1 MiB. A larger single record is
-    /// refused. A record takes at most 1 MiB, whatever this says.
+    /// Sets the size limit of a batch before compression: 1 KiB to 8 MiB, default 1 MiB. The
+    /// producer refuses a record that is larger than this limit or than 1 MiB.
     pub fn max_batch_bytes(mut self, bytes: usize) -> Self {
-        self.settings.max_batch_bytes = bytes;
+        self.max_batch_bytes = bytes;
         self
     }
 
-    /// Batches in flight per range, 1 to [`MAX_IN_FLIGHT`], default 8.
+    /// Sets how many batches of each range may be unacknowledged: 1 to [`MAX_IN_FLIGHT`], default
+    /// 8.
     pub fn max_in_flight(mut self, batches: usize) -> Self {
-        self.settings.max_in_flight = batches;
+        self.max_in_flight = batches;
         self
     }
 
-    /// Bytes taken and not acknowledged yet, all ranges together. At the limit `send` waits and the
-    /// others refuse. Default 64 MiB.
+    /// Sets how many bytes of records may wait for their outcome, over all ranges. At the limit
+    /// `send` waits, and `submit` and `send_due` fail. Default: 64 MiB.
     pub fn max_buffer_bytes(mut self, bytes: usize) -> Self {
-        self.settings.max_buffer_bytes = bytes;
+        self.max_buffer_bytes = bytes.min(tokio::sync::Semaphore::MAX_PERMITS);
         self
     }
 
-    /// Default none.
+    /// Sets the compression of batches. Default: none.
     pub fn compression(mut self, compression: Compression) -> Self {
-        self.settings.compression = compression;
+        self.compression = compression;
         self
     }
 
-    /// How long after it was taken a record has its outcome at the latest, whatever happens.
-    /// Default 30 s.
+    /// Sets the longest time from accepting a record to its outcome, retries included. At most 24
+    /// hours, default 30 s.
     pub fn deadline(mut self, deadline: Duration) -> Self {
-        self.settings.deadline = deadline;
+        self.deadline = deadline;
         self
     }
 
-    /// Share of batches that begin a trace, followed through router and segd; 0 to 1, default 0.
-    /// Traces go where the process sends them (`OTEL_EXPORTER_OTLP_ENDPOINT`, or a provider of its
-    /// own), if its sampler keeps them. Rolls are traced whatever this says.
+    /// Sets the fraction of batches that start a trace through router and segd: 0 to 1, default 0.
+    /// The spans go to the process's tracer provider (see `OTEL_EXPORTER_OTLP_ENDPOINT`), subject
+    /// to its sampler. This setting does not affect the traces of rolls.
     pub fn trace_share(mut self, share: f64) -> Self {
-        self.settings.trace_share = share;
+        self.trace_share = share;
         self
     }
 
-    /// Called with the outcome of each record sent with [`Producer::send_due`], on a task of the
-    /// producer: it must not block. If it panics, or the runtime that built the producer is shut
-    /// down, that task is over: it is not called any more, and the producer is closed for the
-    /// ranges concerned.
-    pub fn on_complete(mut self, sink: impl Fn(Completion) + Send + Sync + 'static) -> Self {
-        self.settings.on_complete = Some(Arc::new(sink));
+    /// Sets the callback for the outcomes of [`Producer::send_due`]. It runs on the task of the
+    /// record's range and must not block. If it panics or the runtime shuts down, the producer
+    /// closes that range and reports no more of the range's outcomes.
+    pub fn on_complete(mut self, callback: impl Fn(Completion) + Send + Sync + 'static) -> Self {
+        self.on_complete = Some(Arc::new(callback));
         self
     }
 
-    pub(crate) fn internal(mut self) -> Self {
-        self.internal = true;
-        self
-    }
-
-    /// Asks metad how many ranges the topic has, and starts the producer. Streams to routers are
-    /// opened at once, but not waited for.
+    /// Looks up the number of ranges and starts the producer. The producer opens its streams to a
+    /// router in the background.
     pub async fn build(self) -> Result<Producer, Error> {
-        let ProducerBuilder {
-            client,
-            topic,
-            settings,
-            internal,
-        } = self;
-        if !internal {
-            validate_user_name(&topic)?;
-        }
-        Producer::start(client, topic, settings).await
+        validate_user_name(&self.topic)?;
+        self.build_internal().await
+    }
+
+    /// Like [`Self::build`], but also accepts the names of Seamlog's internal topics.
+    pub(crate) async fn build_internal(self) -> Result<Producer, Error> {
+        require_in("max_in_flight", self.max_in_flight, 1..=MAX_IN_FLIGHT)?;
+        let batch_sizes = 1 << 10..=MAX_BATCH_BYTES;
+        require_in("max_batch_bytes", self.max_batch_bytes, batch_sizes)?;
+        require(self.max_buffer_bytes > 0, "max_buffer_bytes must not be 0")?;
+        let deadlines = Duration::from_nanos(1)..=MAX_DEADLINE;
+        require_in("deadline", self.deadline, deadlines)?;
+        require_in("trace_share", self.trace_share, 0.0..=1.0)?;
+        require(self.linger < self.deadline, "linger must be below deadline")?;
+        Producer::start(self).await
     }
 }

@@ -1,51 +1,47 @@
-//! How a producer tells the outcome of a record: a future, or a callback.
+//! The two ways in which a producer reports a record's outcome: a future or a callback.
 
 use crate::record::Ack;
 use client_core::SendError;
 use seam_wire::ErrorCode;
-use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Instant;
 use tokio::sync::oneshot;
 
-/// The outcome of one record that was sent with a token.
+/// The outcome of a record that was sent with [`send_due`](crate::Producer::send_due).
 #[derive(Clone, Debug)]
 pub struct Completion {
-    /// As given to `send_due`.
+    /// The caller's id for the record, as passed to `send_due`.
     pub token: u64,
-    /// As given to `send_due`.
+    /// When the caller meant to send the record, as passed to `send_due`. It serves to measure
+    /// latency.
     pub due: Instant,
-    /// When the outcome was known to the producer, before anything is delivered.
+    /// When the producer learned the outcome, before it ran any callback of the batch.
     pub done: Instant,
     pub result: Result<Ack, SendError>,
 }
 
-/// The outcome of one record, to be awaited. Dropping it changes nothing for the record. It ends
-/// within the producer's deadline, whatever happens to the cluster.
+/// The receiver of one record's outcome.
 #[derive(Debug)]
-#[must_use = "an outcome nobody looks at is a lost record nobody misses"]
-pub struct SendHandle {
-    state: State,
+pub(super) enum Waiter {
+    /// The other end of a [`SendHandle`].
+    Handle(oneshot::Sender<Result<Ack, SendError>>),
+    /// The `on_complete` callback, which gets these values in its [`Completion`].
+    Callback { token: u64, due: Instant },
 }
 
+/// A future for the outcome of one record. It completes within the producer's deadline. Dropping it
+/// does not cancel the write.
 #[derive(Debug)]
-enum State {
-    Failed(Option<SendError>),
-    Waiting(oneshot::Receiver<Result<Ack, SendError>>),
-}
+#[must_use = "a failed record goes unnoticed unless its handle is awaited"]
+pub struct SendHandle(pub(super) oneshot::Receiver<Result<Ack, SendError>>);
 
 impl SendHandle {
-    pub(crate) fn failed(error: SendError) -> Self {
-        SendHandle {
-            state: State::Failed(Some(error)),
-        }
-    }
-
-    pub(crate) fn waiting(outcome: oneshot::Receiver<Result<Ack, SendError>>) -> Self {
-        SendHandle {
-            state: State::Waiting(outcome),
-        }
+    /// Creates a handle that yields `error` at once.
+    pub(super) fn failed(error: SendError) -> Self {
+        let (sender, outcome) = oneshot::channel();
+        let _ = sender.send(Err(error));
+        SendHandle(outcome)
     }
 }
 
@@ -53,14 +49,9 @@ impl Future for SendHandle {
     type Output = Result<Ack, SendError>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        match &mut self.state {
-            State::Failed(error) => Poll::Ready(Err(error.take().expect("a handle is not polled after it is done"))),
-            State::Waiting(outcome) => Pin::new(outcome).poll(cx).map(|outcome| {
-                outcome.unwrap_or_else(|_| {
-                    let detail = "the producer's runtime was shut down, or its callback panicked, while the record was under way";
-                    Err(SendError::unknown(ErrorCode::Unavailable, detail))
-                })
-            }),
-        }
+        let detail = "the producer's runtime shut down or its callback panicked";
+        let stopped = |_| Err(SendError::unknown(ErrorCode::Unavailable, detail));
+        let outcome = Pin::new(&mut self.0).poll(cx);
+        outcome.map(|outcome| outcome.unwrap_or_else(stopped))
     }
 }

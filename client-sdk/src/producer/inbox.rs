@@ -1,126 +1,51 @@
-//! What the application's threads and a range's driver share: records that were taken, and requests
-//! to flush.
+//! The queue between the application's threads and the task of one range.
 
-use super::completion::{Completion, SendHandle};
-use crate::record::Ack;
-use client_core::SendError;
-use client_core::accumulate::Accumulator;
+use super::completion::Waiter;
+use client_core::accumulate::{Accumulator, BatchSettings};
 use parking_lot::Mutex;
-use seam_wire::Tick;
 use std::sync::Arc;
-use std::time::Instant;
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::{Notify, watch};
 
-/// Who waits for a record's outcome.
-#[derive(Debug)]
-pub(super) enum Waiter {
-    Handle(oneshot::Sender<Result<Ack, SendError>>),
-    /// The callback, with a token and the due time.
-    Due {
-        token: u64,
-        due: Instant,
-    },
-}
-
-impl Waiter {
-    pub fn handle() -> (Waiter, SendHandle) {
-        let (sender, outcome) = oneshot::channel();
-        (Waiter::Handle(sender), SendHandle::waiting(outcome))
-    }
-
-    pub fn tell(
-        self,
-        done: Instant,
-        result: Result<Ack, SendError>,
-        sink: Option<&(dyn Fn(Completion) + Send + Sync)>,
-    ) {
-        match self {
-            // The application may have dropped its handle.
-            Waiter::Handle(outcome) => drop(outcome.send(result)),
-            Waiter::Due { token, due } => {
-                if let Some(sink) = sink {
-                    sink(Completion {
-                        token,
-                        due,
-                        done,
-                        result,
-                    });
-                }
-            }
-        }
-    }
-}
-
-#[derive(Debug)]
-pub(super) struct Contents {
+/// The records that wait for the range's task.
+pub(super) struct SendQueue {
     pub records: Accumulator<Waiter>,
-    /// No more records are taken.
+    /// The queue accepts no more records. The task ends once all records have their outcome.
     pub closed: bool,
-    /// The driver has ended: everything has its outcome.
-    pub done: bool,
-    /// Told when all batches below the order have their outcome.
-    pub flushes: Vec<(u64, oneshot::Sender<()>)>,
 }
 
-/// The inbox of one range.
-#[derive(Debug)]
+/// What the application and one range's task share.
 pub(super) struct Inbox {
-    contents: Mutex<Contents>,
-    /// Wakes the driver.
+    pub queue: Mutex<SendQueue>,
+    /// Wakes the range's task.
     pub wake: Arc<Notify>,
+    /// All batches below this number have their outcome. `u64::MAX` once the task has ended.
+    pub completed_below: watch::Sender<u64>,
 }
 
 impl Inbox {
-    pub fn new(records: Accumulator<Waiter>) -> Self {
-        let contents = Contents {
-            records,
-            closed: false,
-            done: false,
-            flushes: Vec::new(),
-        };
+    pub fn new(settings: BatchSettings) -> Self {
         Inbox {
-            contents: Mutex::new(contents),
+            queue: Mutex::new(SendQueue {
+                records: Accumulator::new(settings),
+                closed: false,
+            }),
             wake: Arc::default(),
+            completed_below: watch::Sender::new(0),
         }
     }
 
-    pub fn lock(&self) -> parking_lot::MutexGuard<'_, Contents> {
-        self.contents.lock()
-    }
-
-    /// Sends what lingers; resolves when everything taken so far has its outcome.
-    pub fn flush(&self) -> oneshot::Receiver<()> {
-        let (sender, done) = oneshot::channel();
-        let mut contents = self.lock();
-        let below = contents.records.flush();
-        if !contents.done {
-            contents.flushes.push((below, sender));
-        }
-        drop(contents);
+    /// Ends the open batch's linger time now. The returned future completes when all records
+    /// accepted before this call have their outcome.
+    pub fn flush(&self) -> impl Future<Output = ()> + use<> {
+        let end = self.queue.lock().records.flush();
         self.wake.notify_one();
-        done
+        let mut completed = self.completed_below.subscribe();
+        async move { drop(completed.wait_for(|below| *below >= end).await) }
     }
 
-    /// Takes no more records and sends what lingers.
+    /// Refuses further records, and ends the open batch's linger time.
     pub fn close(&self) {
-        let mut contents = self.lock();
-        contents.closed = true;
-        contents.records.flush();
-        drop(contents);
-        self.wake.notify_one();
-    }
-
-    /// The driver is gone, whatever ended it: no more records are taken, and nobody is left waiting
-    /// for those there are. Returns their cost.
-    pub fn abandon(&self) -> usize {
-        let mut contents = self.lock();
-        (contents.closed, contents.done) = (true, true);
-        contents.records.flush();
-        let left: Vec<_> = std::iter::from_fn(|| contents.records.take(Tick(0))).collect();
-        let flushes = std::mem::take(&mut contents.flushes);
-        drop(contents);
-        // Whoever waits on a channel is told by its end.
-        drop(flushes);
-        left.into_iter().map(|batch| batch.cost).sum()
+        self.queue.lock().closed = true;
+        drop(self.flush());
     }
 }

@@ -1,40 +1,34 @@
-//! Writing records.
+//! The producer's public handle: it accepts records and queues each for the task of its range.
 
 mod builder;
-mod cause;
 mod completion;
-mod driver;
+mod diagnosis;
 mod inbox;
-mod open;
-mod room;
+mod producer_loop;
 mod traces;
 
 pub use builder::{MAX_IN_FLIGHT, ProducerBuilder};
 pub use completion::{Completion, SendHandle};
 
-use crate::client::Client;
 use crate::clock::{micros, timestamp_ms};
-use crate::error::Error;
-use crate::query;
-use crate::record::Record;
-use builder::Settings;
-use client_core::SendError;
-use client_core::accumulate::{Accumulator, Contents, Pushed, Settings as AccumulatorSettings};
+use crate::error::{Error, require_range};
+use crate::{Record, SendError, query};
+use client_core::accumulate::{BatchSettings, Pushed, cost_of};
 use client_core::partition::range_of;
 use client_core::producer::{ProducerSettings, RangeProducer};
-use driver::{Common, Driver};
-use inbox::{Inbox, Waiter};
-use room::Room;
+use completion::Waiter;
+use inbox::Inbox;
+use producer_loop::ProducerLoop;
 use seam_wire::batch::BatchError;
 use seam_wire::{ErrorCode, ProducerId, WireError};
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
-use tokio::sync::watch;
+use std::time::Instant;
+use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
 
-/// Writes records to a topic. Cheap to clone; clones share everything. Always idempotent: what it
-/// retries is written once.
+/// Writes records to a topic. Clones are cheap and share the buffer and the streams. The producer
+/// is always idempotent: its own retries never write a record twice.
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
@@ -52,294 +46,224 @@ use tokio::sync::watch;
 /// ```
 #[derive(Clone)]
 pub struct Producer {
-    core: Arc<Core>,
+    shared: Arc<ProducerShared>,
+    _close_on_drop: Arc<CloseOnDrop>,
 }
 
-/// Dropped with the last clone of its producer.
-struct Core {
-    common: Arc<Common>,
-    inboxes: Vec<Arc<Inbox>>,
-    /// Every record goes here; `None`: by key.
-    range: Option<usize>,
-    linger: Duration,
-    deadline: Duration,
-    /// The range of the open batch of records without a key.
-    keyless: AtomicUsize,
+/// The state that a producer's handles and the tasks of its ranges share.
+struct ProducerShared {
+    settings: ProducerBuilder,
+    /// One inbox for each range, by range index.
+    inboxes: Vec<Inbox>,
+    /// Has one permit for each free byte of `max_buffer_bytes`. A record that is larger than the
+    /// whole buffer takes all permits, so it waits for an empty buffer and is then alone in it.
+    buffer: Semaphore,
+    /// The index of the range whose open batch takes the records without a key.
+    keyless_range: AtomicUsize,
 }
 
-impl Drop for Core {
-    /// Records that were taken still go, and their handles still get an outcome.
+impl ProducerShared {
+    /// Returns the permits of records that together cost `bytes` to the buffer.
+    fn free(&self, bytes: usize) {
+        let permits = bytes.min(self.settings.max_buffer_bytes);
+        self.buffer.add_permits(permits);
+    }
+}
+
+/// Closes the producer when its last clone is dropped. Accepted records are still sent.
+struct CloseOnDrop(Arc<ProducerShared>);
+
+impl Drop for CloseOnDrop {
     fn drop(&mut self) {
-        self.inboxes.iter().for_each(|inbox| inbox.close());
+        self.0.inboxes.iter().for_each(Inbox::close);
     }
 }
 
 impl fmt::Debug for Producer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Producer")
-            .field("topic", &self.core.common.topic)
-            .finish_non_exhaustive()
+        write!(f, "Producer({:?})", self.shared.settings.topic)
     }
 }
 
 impl Producer {
-    pub(crate) async fn start(
-        client: Client,
-        topic: String,
-        settings: Settings,
-    ) -> Result<Producer, Error> {
-        settings.validate()?;
-        let no_router = |source| Error::Request {
-            what: format!("produce to {topic:?}"),
-            source,
-        };
-        let peers = client.inner.lane().map_err(no_router)?.peers();
-        let ranges = query::ranges(&client, &topic).await?;
-        if let Some(range) = settings.range.filter(|range| *range >= ranges) {
-            return Err(Error::Setting(format!(
-                "topic {topic:?} has no range {range}; its ranges are 0 to {}",
-                ranges - 1
-            )));
-        }
-        let accumulator = AccumulatorSettings {
+    /// Looks the topic up and spawns one task for each of its ranges.
+    async fn start(settings: ProducerBuilder) -> Result<Producer, Error> {
+        let ProducerBuilder { client, topic, .. } = &settings;
+        let failed = Error::during(format!("produce to {topic:?}"));
+        let router_names = client.connector().map_err(failed)?.router_names();
+        let ranges = query::range_count(client, topic).await?;
+        require_range(topic, settings.range.unwrap_or(0), ranges)?;
+        let batching = BatchSettings {
             linger_us: micros(settings.linger),
             deadline_us: micros(settings.deadline),
             max_batch_bytes: settings.max_batch_bytes,
             compression: settings.compression,
         };
-        let machine = ProducerSettings {
+        let sending = ProducerSettings {
             max_in_flight: settings.max_in_flight,
             ..ProducerSettings::default()
         };
-        let room = Room::new(settings.max_buffer_bytes);
-        let running = watch::Sender::new(ranges as usize);
-        let common = Arc::new(Common {
-            client,
-            topic,
-            room,
-            sink: settings.on_complete,
-            trace_share: settings.trace_share,
-            running,
+        let shared = Arc::new(ProducerShared {
+            inboxes: (0..ranges).map(|_| Inbox::new(batching)).collect(),
+            buffer: Semaphore::new(settings.max_buffer_bytes),
+            keyless_range: AtomicUsize::new(0),
+            settings,
         });
-        let inboxes: Vec<Arc<Inbox>> = (0..ranges)
-            .map(|_| Arc::new(Inbox::new(Accumulator::new(accumulator))))
-            .collect();
-        for (inbox, index) in inboxes.iter().zip(0u32..) {
-            let machine =
-                RangeProducer::new(ProducerId(rand::random()), machine).peers(peers.clone());
-            tokio::spawn(Driver::new(Arc::clone(&common), Arc::clone(inbox), index, machine).run());
+        for range in 0..ranges {
+            let mut machine = RangeProducer::new(ProducerId(rand::random()), sending);
+            machine.router_names.clone_from(&router_names);
+            tokio::spawn(ProducerLoop::new(Arc::clone(&shared), range, machine).run());
         }
-        let range = settings.range.map(|range| range as usize);
-        let (linger, deadline) = (settings.linger, settings.deadline);
         Ok(Producer {
-            core: Arc::new(Core {
-                common,
-                inboxes,
-                range,
-                linger,
-                deadline,
-                keyless: AtomicUsize::new(0),
-            }),
+            _close_on_drop: Arc::new(CloseOnDrop(Arc::clone(&shared))),
+            shared,
         })
     }
 
-    /// Takes a record, waiting for room in the buffer where it must (at most the deadline). The
-    /// handle has the outcome. Records of one key, sent one after the other, are written in that
-    /// order. Errors: the record is too large; the buffer had no room within the deadline; the
+    /// Queues a record and returns a handle for its outcome. If the buffer is full, waits for room
+    /// behind earlier callers. Records with the same key are written in the order in which they
+    /// were queued.
+    ///
+    /// Fails if the record is too large, the buffer stays full for the whole deadline, or the
     /// producer is closed.
     pub async fn send(&self, record: Record) -> Result<SendHandle, SendError> {
-        let deadline = tokio::time::Instant::now() + self.core.deadline;
-        if !self.core.common.room.take(cost(&record), deadline).await {
-            return Err(self.no_room());
+        let mut room = self.try_reserve(&record);
+        if room.is_none() {
+            let waiting = self.shared.buffer.acquire_many(self.permits(&record));
+            let waited = tokio::time::timeout(self.shared.settings.deadline, waiting).await;
+            room = waited.ok().and_then(Result::ok);
         }
-        let (waiter, handle) = Waiter::handle();
-        self.push(record, waiter).map(|()| handle)
+        let (sender, outcome) = oneshot::channel();
+        self.push(room, record, Waiter::Handle(sender))?;
+        Ok(SendHandle(outcome))
     }
 
-    /// Takes a record without ever waiting: for open loops. All that fails, a full buffer too,
-    /// comes out of the handle. May be called from any thread.
+    /// Queues a record without waiting. The handle reports every failure, including a full buffer.
+    /// Any thread may call this, also outside a runtime.
     pub fn submit(&self, record: Record) -> SendHandle {
-        if !self.core.common.room.try_take(cost(&record)) {
-            return SendHandle::failed(self.no_room());
-        }
-        let (waiter, handle) = Waiter::handle();
-        match self.push(record, waiter) {
-            Ok(()) => handle,
-            Err(error) => SendHandle::failed(error),
-        }
+        let (sender, outcome) = oneshot::channel();
+        let pushed = self.push(self.try_reserve(&record), record, Waiter::Handle(sender));
+        pushed.map_or_else(SendHandle::failed, |()| SendHandle(outcome))
     }
 
-    /// As [`Producer::submit`], without a future: the outcome goes to `on_complete` with `token`
-    /// and `due`. The cheapest way. Errors mean that the record was not taken and the callback is
-    /// not called.
+    /// Like [`Producer::submit`], but cheaper: the outcome goes to the `on_complete` callback. The
+    /// producer only passes `due` and `token` on to it, and does not wait for `due`. After an error
+    /// the record is not queued and the callback is not called.
     pub fn send_due(&self, record: Record, due: Instant, token: u64) -> Result<(), SendError> {
-        if self.core.common.sink.is_none() {
+        if self.shared.settings.on_complete.is_none() {
             let detail = "the producer has no callback; set one with on_complete when building it";
             return Err(SendError::refused(ErrorCode::InvalidArgument, detail));
         }
-        if !self.core.common.room.try_take(cost(&record)) {
-            return Err(self.no_room());
-        }
-        self.push(record, Waiter::Due { token, due })
+        let waiter = Waiter::Callback { token, due };
+        self.push(self.try_reserve(&record), record, waiter)
     }
 
-    /// Sends what lingers and waits until every record taken before has its outcome.
+    /// Sends the open batches now, and waits until every record queued so far has its outcome.
     pub async fn flush(&self) {
-        let flushes: Vec<_> = self
-            .core
-            .inboxes
-            .iter()
-            .map(|inbox| inbox.flush())
-            .collect();
-        for flushed in flushes {
-            // An error means that the driver is done: it was closed, and everything has its
-            // outcome.
-            let _ = flushed.await;
-        }
+        futures::future::join_all(self.shared.inboxes.iter().map(Inbox::flush)).await;
     }
 
-    /// Takes no more records, sends what lingers, waits for every outcome, and ends the streams.
-    /// All clones are closed.
+    /// Refuses further records, on all clones, and then flushes. The streams end afterwards.
     pub async fn close(&self) {
-        self.core.inboxes.iter().for_each(|inbox| inbox.close());
-        let mut running = self.core.common.running.subscribe();
-        // An error is impossible: the sender is in `self`.
-        let _ = running.wait_for(|running| *running == 0).await;
+        self.shared.inboxes.iter().for_each(Inbox::close);
+        self.flush().await;
     }
 
-    /// How many ranges the topic has.
+    /// Returns the number of ranges of the topic.
     pub fn ranges(&self) -> u32 {
-        u32::try_from(self.core.inboxes.len()).expect("it was a u32")
+        self.shared.inboxes.len() as u32
     }
 
-    /// Bytes taken and not acknowledged yet.
+    /// Returns the bytes of the buffer that are taken by records without an outcome, or reserved
+    /// for a waiting [`Producer::send`].
     pub fn buffered_bytes(&self) -> usize {
-        self.core.common.room.used()
+        self.shared.settings.max_buffer_bytes - self.shared.buffer.available_permits()
     }
 
-    /// The room for the record has been taken.
-    fn push(&self, record: Record, waiter: Waiter) -> Result<(), SendError> {
-        let Record {
-            key,
-            value,
-            headers,
-            timestamp_ms: stamp,
-        } = &record;
-        let contents = Contents {
-            timestamp_ms: stamp.unwrap_or_else(timestamp_ms),
-            key: key.as_deref(),
-            value: value.as_deref(),
-            headers,
+    /// Returns how many permits of the buffer `record` takes.
+    fn permits(&self, record: &Record) -> u32 {
+        let bytes = cost_of(record).min(self.shared.settings.max_buffer_bytes);
+        u32::try_from(bytes).unwrap_or(u32::MAX)
+    }
+
+    fn try_reserve(&self, record: &Record) -> Option<SemaphorePermit<'_>> {
+        let permits = self.permits(record);
+        self.shared.buffer.try_acquire_many(permits).ok()
+    }
+
+    /// Queues `record` in its range's inbox. `room` is its reservation, or `None` if the buffer is
+    /// full.
+    fn push(
+        &self,
+        room: Option<SemaphorePermit<'_>>,
+        mut record: Record,
+        waiter: Waiter,
+    ) -> Result<(), SendError> {
+        let (settings, client) = (&self.shared.settings, &self.shared.settings.client.inner);
+        let Some(room) = room else {
+            let max = settings.max_buffer_bytes;
+            let detail = format!("max_buffer_bytes ({max}) is used up; send slower or raise it");
+            return Err(SendError::retry(ErrorCode::Overloaded, detail));
         };
-        let range = match (self.core.range, key) {
-            (Some(fixed), _) => fixed,
-            (None, Some(key)) => range_of(key, self.ranges()) as usize,
-            (None, None) => self.keyless_range(contents.cost()),
-        };
-        let pushed = self.push_to(range, contents, waiter);
-        if pushed.is_err() {
-            self.core.common.room.give_back(contents.cost());
+        record.timestamp_ms.get_or_insert_with(timestamp_ms);
+        let inbox = &self.shared.inboxes[self.choose_range(&record)];
+        let mut queue = inbox.queue.lock();
+        if queue.closed {
+            let detail = "the producer is closed";
+            return Err(SendError::refused(ErrorCode::Unavailable, detail));
         }
-        pushed
+        // Reading the clock under the lock keeps the accumulator's time from going back.
+        let pushed = queue.records.push(client.clock.now(), &record, waiter);
+        drop(queue);
+        if let Pushed::Opened { due, closed } = pushed.map_err(refusal)? {
+            if closed || settings.linger.is_zero() {
+                inbox.wake.notify_one();
+            }
+            if !settings.linger.is_zero() {
+                let due = client.clock.instant(due).into_std();
+                client.linger_timer.wake_at(due, &inbox.wake);
+            }
+        }
+        // The range's task frees the permits of the whole batch at once.
+        room.forget();
+        Ok(())
     }
 
-    /// Records without a key stay with a range while it fills a batch, then go on to the next
-    /// (sticky round robin).
-    fn keyless_range(&self, cost: usize) -> usize {
-        let keyless = &self.core.keyless;
+    /// Records without a key stay with one range for one batch, and then move to the next range.
+    fn choose_range(&self, record: &Record) -> usize {
+        let by_key = || Some(range_of(record.key.as_ref()?, self.ranges()));
+        if let Some(range) = self.shared.settings.range.or_else(by_key) {
+            return range as usize;
+        }
+        let (inboxes, keyless) = (&self.shared.inboxes, &self.shared.keyless_range);
         let current = keyless.load(Ordering::Relaxed);
-        if self.core.inboxes.len() == 1
-            || self.core.inboxes[current].lock().records.has_room_for(cost)
-        {
+        let queue = &inboxes[current].queue;
+        if inboxes.len() == 1 || queue.lock().records.has_room_for(cost_of(record)) {
             return current;
         }
-        let next = (current + 1) % self.core.inboxes.len();
+        let next = (current + 1) % inboxes.len();
         keyless.store(next, Ordering::Relaxed);
         next
     }
-
-    fn push_to(
-        &self,
-        range: usize,
-        contents: Contents<'_>,
-        waiter: Waiter,
-    ) -> Result<(), SendError> {
-        let inner = &self.core.common.client.inner;
-        let inbox = &self.core.inboxes[range];
-        let mut held = inbox.lock();
-        if held.closed {
-            return Err(SendError::refused(
-                ErrorCode::Unavailable,
-                "the producer is closed",
-            ));
-        }
-        // Read under the lock: the ticks of an accumulator never go back.
-        let pushed = held.records.push(inner.clock.now(), contents, waiter);
-        drop(held);
-        match pushed {
-            Ok(Pushed::Joined) => Ok(()),
-            Ok(Pushed::Opened { due, closed }) => {
-                if closed || self.core.linger.is_zero() {
-                    inbox.wake.notify_one();
-                }
-                if !self.core.linger.is_zero() {
-                    inner
-                        .pacer
-                        .wake_at(inner.clock.instant(due).into_std(), &inbox.wake);
-                }
-                Ok(())
-            }
-            Err((error, _)) => Err(refusal(error)),
-        }
-    }
-
-    fn no_room(&self) -> SendError {
-        let max_bytes = self.core.common.room.max_bytes();
-        let detail = format!(
-            "{max_bytes} bytes wait to be acknowledged, as many as max_buffer_bytes allows; send slower or raise it"
-        );
-        SendError::retry(ErrorCode::Overloaded, detail)
-    }
 }
 
-/// A record that no batch takes: which limit it is decides what helps.
+/// Converts the error for a record that fits no batch, and adds the remedy for the exceeded limit.
 fn refusal(error: BatchError) -> SendError {
-    let detail = match error {
-        BatchError::TooLarge {
-            what: "bytes of the record",
-            actual,
-            limit,
-        } => {
-            format!(
-                "it takes {actual} bytes with key, headers and framing, and no record may take more than {limit}; split it"
-            )
-        }
-        BatchError::TooLarge {
-            what: "bytes of the batch",
-            actual,
-            limit,
-        } => format!(
-            "it needs a batch of {actual} bytes, and {limit} are allowed; split it, or raise max_batch_bytes, here or at the routers"
-        ),
-        other => return WireError::from(other).into(),
+    let BatchError::TooLarge {
+        what,
+        actual,
+        limit,
+    } = error
+    else {
+        return WireError::from(error).into();
     };
+    let remedy = match what {
+        "bytes of the record" => "the record includes key, headers and framing; split it",
+        "bytes of the batch" => "split the record, or raise max_batch_bytes here or at the routers",
+        _ => return WireError::from(error).into(),
+    };
+    let detail = format!("{what}: {actual} is above the limit of {limit}; {remedy}");
     SendError::refused(ErrorCode::BatchTooLarge, detail)
-}
-
-fn cost(record: &Record) -> usize {
-    let Record {
-        key,
-        value,
-        headers,
-        timestamp_ms: _,
-    } = record;
-    Contents {
-        timestamp_ms: 0,
-        key: key.as_deref(),
-        value: value.as_deref(),
-        headers,
-    }
-    .cost()
 }
 
 #[cfg(test)]
@@ -348,7 +272,7 @@ mod tests {
     use seam_wire::batch::{BatchBuilder, BatchLimits, Compression, MAX_RECORD_BYTES};
 
     #[test]
-    fn a_record_that_is_too_large_is_told_what_helps() {
+    fn the_error_for_an_oversized_record_names_the_remedy() {
         let refused = |value_bytes: usize, max_batch_bytes: usize| {
             let limits = BatchLimits {
                 max_batch_bytes,
@@ -362,7 +286,7 @@ mod tests {
         };
         let record = refused(MAX_RECORD_BYTES, 8 << 20);
         assert!(
-            record.contains("split it") && !record.contains("raise"),
+            record.contains("split") && !record.contains("raise"),
             "no setting raises this limit: {record}"
         );
         let batch = refused(3 << 10, 2 << 10);

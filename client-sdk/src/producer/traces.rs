@@ -1,80 +1,37 @@
-//! Spans of a producer's range: of sampled appends, and of the first ack out of the successor of a
-//! traced roll.
+//! Records a producer's spans: one for each sampled append, and one for the first ack from the new
+//! segment of a traced roll.
 
-use client_core::producer::StreamId;
-use seam_transport::telemetry::{OpenSpan, Step};
+use seam_transport::telemetry::OpenSpan;
 use seam_wire::TraceContext;
-use std::collections::VecDeque;
+use std::collections::BTreeMap;
 use std::time::Instant;
 
-/// A batch on its way.
-struct Sent {
-    stream: StreamId,
-    seq: u64,
-    at: Instant,
-    span: Option<OpenSpan>,
+/// The spans of one produce stream.
+#[derive(Default)]
+pub(super) struct AppendSpans {
+    /// For each unanswered append, by `seq`: when it was sent, and its span if it is sampled.
+    in_flight: BTreeMap<u64, (Instant, Option<OpenSpan>)>,
 }
 
-pub(super) struct Traces {
-    /// Share of batches that begin a trace, 0 to 1.
-    share: f64,
-    /// In order; as many as may be in flight.
-    sent: VecDeque<Sent>,
-}
-
-impl Traces {
-    pub fn new(share: f64) -> Self {
-        Traces {
-            share,
-            sent: VecDeque::new(),
-        }
-    }
-
-    /// A batch is sent; the context it carries if it is sampled.
-    pub fn sent(&mut self, stream: StreamId, seq: u64) -> Option<TraceContext> {
-        let at = Instant::now();
-        let sampled = self.share > 0.0 && rand::random::<f64>() < self.share;
-        let span = sampled
-            .then(|| OpenSpan::root("producer.append", at))
-            .flatten();
+impl AppendSpans {
+    /// Notes that the append `seq` is being sent, and samples it with the probability `share`.
+    /// Returns the trace context for its frame if it is sampled.
+    pub fn on_send(&mut self, seq: u64, share: f64) -> Option<TraceContext> {
+        let now = Instant::now();
+        let sampled_at = Some(now).filter(|_| share > 0.0 && rand::random::<f64>() < share);
+        let span = sampled_at.and_then(|at| OpenSpan::root("producer.append", at));
         let context = span.as_ref().map(OpenSpan::context);
-        self.sent.push_back(Sent {
-            stream,
-            seq,
-            at,
-            span,
-        });
+        self.in_flight.insert(seq, (now, span));
         context
     }
 
-    /// Its answer came, with the trace of a roll where it is the first ack out of a successor.
-    pub fn answered(&mut self, stream: StreamId, seq: u64, first: Option<TraceContext>) {
-        let Some(index) = self
-            .sent
-            .iter()
-            .position(|sent| (sent.stream, sent.seq) == (stream, seq))
-        else {
+    /// Ends the span of the append `seq`. `roll` is the roll's trace if this answer is the first
+    /// ack from a new segment.
+    pub fn on_answer(&mut self, seq: u64, roll: Option<TraceContext>) {
+        let Some((from, span)) = self.in_flight.remove(&seq) else {
             return;
         };
-        let Some(sent) = self.sent.remove(index) else {
-            return;
-        };
-        if let Some(trace) = first {
-            Step {
-                name: "producer.first_ack",
-                parent: &trace,
-                from: sent.at,
-                to: Instant::now(),
-            }
-            .record(&[]);
-        }
-        if let Some(span) = sent.span {
-            span.end();
-        }
-    }
-
-    /// A new stream is opened: what was on the last one is sent again.
-    pub fn clear(&mut self) {
-        self.sent.clear();
+        let first_ack = roll.and_then(|roll| OpenSpan::child("producer.first_ack", &roll, from));
+        first_ack.into_iter().chain(span).for_each(OpenSpan::end);
     }
 }

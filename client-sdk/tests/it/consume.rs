@@ -1,26 +1,15 @@
-//! Consuming: order, exactly once, over breaks and damage.
+//! Consumers deliver each record once and in order, despite broken streams and damaged batches.
 
 use crate::double::{Cluster, TOPIC, TailFate};
-use crate::produce::number;
+use crate::helpers::*;
 use seamlog::{Client, ConsumeError, Offset, ReadFrom, Record};
 use std::time::Duration;
 
+/// Writes the numbered records `from..to` in small batches.
 async fn fill(cluster: &Cluster, from: u32, to: u32) {
-    let producer = cluster
-        .client()
-        .producer(TOPIC)
-        .linger(Duration::ZERO)
-        .max_batch_bytes(1 << 10)
-        .build()
-        .await
-        .unwrap();
+    let producer = start_producer(cluster.producer().max_batch_bytes(1 << 10)).await;
     for n in from..to {
-        drop(
-            producer
-                .send(Record::new(number(n)).key("k"))
-                .await
-                .unwrap(),
-        );
+        drop(producer.submit(Record::new(number(n)).key("k")));
     }
     producer.flush().await;
 }
@@ -29,7 +18,7 @@ async fn fill(cluster: &Cluster, from: u32, to: u32) {
 async fn each_record_comes_once_and_in_order_whatever_breaks() {
     let mut cluster = Cluster::start(1, 2).await;
     fill(&cluster, 0, 3_000).await;
-    assert!(cluster.ranges[0].batches() > 30);
+    assert!(cluster.ranges[0].batch_count() > 30);
     cluster.on_tail(|count| match count {
         3 | 70 => TailFate::Broken,
         7 => TailFate::Refused,
@@ -39,21 +28,19 @@ async fn each_record_comes_once_and_in_order_whatever_breaks() {
         _ => TailFate::Served,
     });
     let client = Client::connect(cluster.hasty_config()).unwrap();
-    let mut consumer = client.consumer(TOPIC).range(0).build().await.unwrap();
+    let mut consumer = start_consumer(client.consumer(TOPIC).range(0)).await;
     for n in 0..3_000u32 {
         if n == 1_500 {
             cluster.kill(0);
         }
         let record = consumer.next().await.unwrap().unwrap();
-        assert_eq!(
-            (record.offset, record.value.unwrap()),
-            (Offset(n.into()), number(n))
-        );
+        assert_eq!(record.offset, Offset(n.into()));
+        assert_eq!(record.value.unwrap(), number(n));
         if n == 2_000 {
             cluster.revive(0).await;
         }
     }
-    // It follows.
+    // The consumer also gets records that are written later.
     fill(&cluster, 3_000, 3_100).await;
     for n in 3_000..3_100u32 {
         assert_eq!(
@@ -64,7 +51,7 @@ async fn each_record_comes_once_and_in_order_whatever_breaks() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn batches_come_whole_and_start_within_one_where_asked() {
+async fn a_batch_consumer_can_start_inside_a_batch() {
     let cluster = Cluster::start(1, 1).await;
     fill(&cluster, 0, 500).await;
     let builder = cluster
@@ -78,10 +65,8 @@ async fn batches_come_whole_and_start_within_one_where_asked() {
         let batch = batch.unwrap();
         assert_eq!(batch.first, Offset(next));
         for record in batch.records().unwrap() {
-            assert_eq!(
-                (record.offset.0, record.value.unwrap()),
-                (next, number(next as u32))
-            );
+            assert_eq!(record.offset.0, next);
+            assert_eq!(record.value.unwrap(), number(next as u32));
             next += 1;
         }
         assert_eq!(batch.next, Offset(next));
@@ -90,21 +75,16 @@ async fn batches_come_whole_and_start_within_one_where_asked() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn latest_begins_with_what_comes_next() {
+async fn latest_reads_only_new_records() {
     let cluster = Cluster::start(1, 1).await;
     fill(&cluster, 0, 100).await;
     let client = cluster.client();
-    let mut consumer = client
-        .consumer(TOPIC)
-        .from(ReadFrom::Latest)
-        .build()
-        .await
-        .unwrap();
+    let mut consumer = start_consumer(client.consumer(TOPIC).from(ReadFrom::Latest)).await;
     let offsets = client.offsets(TOPIC, 0).await.unwrap();
     assert_eq!((offsets.earliest, offsets.latest), (Offset(0), Offset(100)));
     let reading = tokio::spawn(async move { consumer.next().await.unwrap().unwrap() });
     while !reading.is_finished() {
-        let end = *cluster.ranges[0].end().borrow() as u32;
+        let end = cluster.ranges[0].end.borrow().0 as u32;
         fill(&cluster, end, end + 1).await;
     }
     let record = reading.await.unwrap();
@@ -116,25 +96,17 @@ async fn latest_begins_with_what_comes_next() {
 async fn all_ranges_are_read_and_each_in_its_order() {
     let cluster = Cluster::start(4, 2).await;
     let client = cluster.client();
-    let producer = client
-        .producer(TOPIC)
-        .max_batch_bytes(1 << 10)
-        .build()
-        .await
-        .unwrap();
+    let producer = start_producer(client.producer(TOPIC).max_batch_bytes(1 << 10)).await;
     for n in 0..2_000 {
         drop(producer.send(Record::new(number(n))).await.unwrap());
     }
     producer.close().await;
-    cluster.on_tail(|count| {
-        if count % 37 == 20 {
-            TailFate::Broken
-        } else {
-            TailFate::Served
-        }
+    cluster.on_tail(|count| match count % 37 {
+        20 => TailFate::Broken,
+        _ => TailFate::Served,
     });
     let mut next = [0; 4];
-    let mut consumer = client.consumer(TOPIC).follow(false).build().await.unwrap();
+    let mut consumer = start_consumer(client.consumer(TOPIC).follow(false)).await;
     while let Some(record) = consumer.next().await {
         let record = record.unwrap();
         assert_eq!(record.offset.0, next[record.range as usize]);
@@ -144,25 +116,15 @@ async fn all_ranges_are_read_and_each_in_its_order() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_damaged_everywhere_is_told_and_not_delivered() {
+async fn a_batch_that_is_always_damaged_is_reported_and_not_delivered() {
     let cluster = Cluster::start(1, 2).await;
     fill(&cluster, 0, 300).await;
-    let batches = cluster.ranges[0].batches() as u64;
-    assert!(batches > 3);
-    cluster.on_tail(|count| {
-        if count >= 2 {
-            TailFate::Damaged
-        } else {
-            TailFate::Served
-        }
+    assert!(cluster.ranges[0].batch_count() > 3);
+    cluster.on_tail(|count| match count {
+        0 | 1 => TailFate::Served,
+        _ => TailFate::Damaged,
     });
-    let mut consumer = cluster
-        .client()
-        .consumer(TOPIC)
-        .range(0)
-        .build()
-        .await
-        .unwrap();
+    let mut consumer = start_consumer(cluster.client().consumer(TOPIC).range(0)).await;
     let mut next = 0;
     let error = loop {
         match consumer.next().await.unwrap() {
@@ -184,32 +146,12 @@ async fn what_is_damaged_everywhere_is_told_and_not_delivered() {
 async fn a_slow_consumer_holds_up_nobody_else() {
     let cluster = Cluster::start(1, 1).await;
     let client = cluster.client();
-    let producer = client
-        .producer(TOPIC)
-        .max_batch_bytes(64 << 10)
-        .build()
-        .await
-        .unwrap();
-    let mut slow = client
-        .consumer(TOPIC)
-        .max_buffer_bytes(64 << 10)
-        .build()
-        .await
-        .unwrap();
-    let mut quick = client
-        .consumer(TOPIC)
-        .max_buffer_bytes(64 << 10)
-        .build()
-        .await
-        .unwrap();
+    let producer = start_producer(client.producer(TOPIC).max_batch_bytes(64 << 10)).await;
+    let mut slow = start_consumer(client.consumer(TOPIC).max_buffer_bytes(64 << 10)).await;
+    let mut quick = start_consumer(client.consumer(TOPIC).max_buffer_bytes(64 << 10)).await;
     let value = vec![7; 10_000];
     for n in 0..300u64 {
-        producer
-            .send(Record::new(value.clone()))
-            .await
-            .unwrap()
-            .await
-            .unwrap();
+        write(&producer, value.clone()).await.unwrap();
         assert_eq!(quick.next().await.unwrap().unwrap().offset.0, n);
         if n == 0 {
             assert_eq!(slow.next().await.unwrap().unwrap().offset.0, 0);
@@ -220,41 +162,34 @@ async fn a_slow_consumer_holds_up_nobody_else() {
     }
 }
 
-/// While the application is busy with one range's records nobody reads the others', and their
-/// routers cannot send: that silence used to be held against them, until the consumer gave up.
+/// Regression: while the application was busy, nobody read the other ranges' streams. The consumer
+/// counted that silence against the routers and gave up.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_slow_application_gets_to_the_end_of_all_ranges() {
     const RANGES: u32 = 6;
     let cluster = Cluster::start(RANGES as usize, 2).await;
     for range in 0..RANGES {
-        let producer = cluster
-            .client()
-            .producer(TOPIC)
-            .range(range)
-            .linger(Duration::ZERO)
-            .build()
-            .await
-            .unwrap();
+        let producer = start_producer(
+            cluster
+                .client()
+                .producer(TOPIC)
+                .range(range)
+                .linger(Duration::ZERO),
+        )
+        .await;
         for _ in 0..2 {
-            producer
-                .send(Record::new(vec![7; 200_000]))
-                .await
-                .unwrap()
-                .await
-                .unwrap();
+            write(&producer, vec![7; 200_000]).await.unwrap();
         }
     }
-    let mut config = cluster.config();
-    config.request_timeout_ms = 1_000;
-    let client = seamlog::Client::connect(config).unwrap();
-    // No record fits in here: each has to be read while it comes.
-    let mut consumer = client
-        .consumer(TOPIC)
-        .follow(false)
-        .max_buffer_bytes(64 << 10)
-        .build()
-        .await
-        .unwrap();
+    let client = cluster.client_with_timeout(1_000);
+    // Each record is larger than the window, so it can only arrive while the consumer reads.
+    let mut consumer = start_consumer(
+        client
+            .consumer(TOPIC)
+            .follow(false)
+            .max_buffer_bytes(64 << 10),
+    )
+    .await;
     let mut records = 0;
     while let Some(record) = consumer.next().await {
         record.unwrap();

@@ -1,24 +1,19 @@
 //! Producing while connections break, answers get lost, appends are refused and routers hang.
 
-use crate::double::{Cluster, Fate, PATIENCE, TOPIC};
-use crate::produce::number;
-use seamlog::{Certainty, Client, ErrorCode, Producer, Record, SendHandle};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use crate::double::{Cluster, Fate, TOPIC};
+use crate::helpers::*;
+use seamlog::Certainty::{Definite, Indeterminate};
+use seamlog::ErrorCode::DeadlineExceeded;
+use seamlog::{Client, ErrorCode, Producer, Record, SendHandle};
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-/// Of records that are to fail. Less than the silence after which a producer tries another stream.
+/// The deadline of records that must fail. It is shorter than the producer's stall timeout.
 const DEADLINE: Duration = Duration::from_secs(3);
 
-/// Has the producer open its stream: on a busy machine that alone could take the deadline of the
-/// first record.
+/// Writes one record to open the stream. On a busy machine that could use up a whole deadline.
 async fn warm(producer: &Producer) {
-    producer
-        .send(Record::new("warm"))
-        .await
-        .unwrap()
-        .await
-        .unwrap();
+    write(producer, "warm").await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -31,11 +26,7 @@ async fn every_record_is_written_once_and_in_order_whatever_breaks() {
         _ if count % 41 == 40 => Fate::Overloaded,
         _ => Fate::Written,
     });
-    let builder = cluster
-        .client()
-        .producer(TOPIC)
-        .linger(Duration::ZERO)
-        .max_batch_bytes(1 << 10);
+    let builder = cluster.producer().max_batch_bytes(1 << 10);
     let producer = builder.max_in_flight(16).build().await.unwrap();
     let mut handles: Vec<SendHandle> = Vec::new();
     for n in 0..5_000 {
@@ -48,7 +39,7 @@ async fn every_record_is_written_once_and_in_order_whatever_breaks() {
     assert!(values.iter().zip(0..).all(|(value, n)| *value == number(n)) && values.len() == 5_000);
     assert!(
         cluster.plan.appends.load(Ordering::Relaxed) > 100,
-        "the plan was not met"
+        "too few appends to trigger all faults"
     );
     assert_eq!(cluster.ranges[0].epochs(), [0], "nothing was in doubt");
 }
@@ -57,12 +48,7 @@ async fn every_record_is_written_once_and_in_order_whatever_breaks() {
 async fn routers_may_die_and_come_back() {
     let mut cluster = Cluster::start(1, 2).await;
     let client = Client::connect(cluster.hasty_config()).unwrap();
-    let producer = client
-        .producer(TOPIC)
-        .linger(Duration::ZERO)
-        .build()
-        .await
-        .unwrap();
+    let producer = start_producer(client.producer(TOPIC).linger(Duration::ZERO)).await;
     for n in 0..60u32 {
         match n % 20 {
             5 => cluster.kill(0),
@@ -71,108 +57,61 @@ async fn routers_may_die_and_come_back() {
             18 => cluster.revive(1).await,
             _ => {}
         }
-        let ack = producer
-            .send(Record::new(number(n)))
-            .await
-            .unwrap()
-            .await
-            .unwrap();
+        let ack = write(&producer, number(n)).await.unwrap();
         assert_eq!(ack.offset.0, u64::from(n));
     }
     assert_eq!(cluster.ranges[0].values().len(), 60);
 }
 
-/// P5 and the epoch, as an application sees them.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_silent_cluster_ends_every_record_within_its_deadline_and_the_next_epoch_goes_on() {
+async fn unanswered_records_fail_as_indeterminate_and_the_next_epoch_continues() {
     let cluster = Cluster::start(1, 1).await;
-    let silent = Arc::new(AtomicBool::new(true));
-    cluster.on_append({
-        let silent = Arc::clone(&silent);
-        move |count| match count {
-            _ if count == 0 || !silent.load(Ordering::Relaxed) => Fate::Written,
-            1 => Fate::WrittenSilently,
-            _ => Fate::Ignored,
-        }
+    cluster.on_append(|count| match count {
+        0 => Fate::Written,
+        1 => Fate::WrittenSilently,
+        _ => Fate::Ignored,
     });
-    let builder = cluster
-        .client()
-        .producer(TOPIC)
-        .linger(Duration::ZERO)
-        .max_in_flight(2)
-        .deadline(DEADLINE);
+    let builder = cluster.producer().max_in_flight(2).deadline(DEADLINE);
     let producer = builder.build().await.unwrap();
     warm(&producer).await;
     let first = producer.submit(Record::new("first"));
-    // One a batch: each waits until the one before has left.
-    cluster.taken(2).await;
+    // Waiting for each append puts the records into separate batches.
+    cluster.wait_for_appends(2).await;
     let second = producer.submit(Record::new("second"));
-    cluster.taken(3).await;
+    cluster.wait_for_appends(3).await;
     for handle in [first, second] {
         let error = handle.await.unwrap_err();
-        assert_eq!(
-            (error.code, error.certainty),
-            (ErrorCode::DeadlineExceeded, Certainty::Indeterminate),
-            "{error}"
-        );
+        assert_failed(&error, DeadlineExceeded, Indeterminate);
     }
-    silent.store(false, Ordering::Relaxed);
-    producer
-        .send(Record::new("after"))
-        .await
-        .unwrap()
-        .await
-        .unwrap();
+    cluster.on_append(|_| Fate::Written);
+    write(&producer, "after").await.unwrap();
     assert_eq!(cluster.ranges[0].values(), ["warm", "first", "after"]);
     assert_eq!(cluster.ranges[0].epochs(), [1]);
 }
 
-/// What is in doubt stays in doubt, and is written at most once, whenever its copy arrives.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_that_arrives_late_is_written_before_the_next_epoch_or_never() {
     for before in [true, false] {
         let cluster = Cluster::start(1, 1).await;
-        let given_up = Arc::new(AtomicBool::new(false));
-        cluster.on_append({
-            let given_up = Arc::clone(&given_up);
-            move |count| match count {
-                _ if count == 0 || given_up.load(Ordering::Relaxed) => Fate::Written,
-                1 => Fate::UnderWay,
-                // Another copy, where a pause of the machine let the stream seem dead.
-                _ => Fate::Ignored,
-            }
+        cluster.on_append(|count| match count {
+            0 => Fate::Written,
+            1 => Fate::Withheld,
+            // A busy machine may cause a resend.
+            _ => Fate::Ignored,
         });
-        let builder = cluster
-            .client()
-            .producer(TOPIC)
-            .linger(Duration::ZERO)
-            .deadline(DEADLINE);
+        let builder = cluster.producer().deadline(DEADLINE);
         let producer = builder.build().await.unwrap();
         warm(&producer).await;
-        let error = producer
-            .send(Record::new("late"))
-            .await
-            .unwrap()
-            .await
-            .unwrap_err();
-        assert_eq!(error.certainty, Certainty::Indeterminate, "{error}");
-        given_up.store(true, Ordering::Relaxed);
-        let late = cluster.plan.under_way.lock().pop().unwrap();
+        let error = write(&producer, "late").await.unwrap_err();
+        assert_eq!(error.certainty, Indeterminate, "{error}");
+        cluster.on_append(|_| Fate::Written);
+        let late = cluster.plan.withheld.lock().pop().unwrap();
         if before {
             cluster.ranges[0].append(&late).unwrap();
         }
-        producer
-            .send(Record::new("after"))
-            .await
-            .unwrap()
-            .await
-            .unwrap();
+        write(&producer, "after").await.unwrap();
         let again = cluster.ranges[0].append(&late).unwrap_err();
-        assert_eq!(
-            (again.code, again.certainty),
-            (ErrorCode::ProducerFenced, Certainty::Definite),
-            "{again}"
-        );
+        assert_failed(&again.into(), ErrorCode::ProducerFenced, Definite);
         let written: &[&str] = if before {
             &["warm", "late", "after"]
         } else {
@@ -184,33 +123,20 @@ async fn a_copy_that_arrives_late_is_written_before_the_next_epoch_or_never() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_always_refused_certainly_did_not_happen() {
+async fn a_record_that_was_always_refused_fails_as_definite() {
     let cluster = Cluster::start(1, 1).await;
     cluster.on_append(|_| Fate::Overloaded);
-    let builder = cluster
-        .client()
-        .producer(TOPIC)
-        .linger(Duration::ZERO)
-        .deadline(DEADLINE);
+    let builder = cluster.producer().deadline(DEADLINE);
     let producer = builder.build().await.unwrap();
-    let error = producer
-        .send(Record::new("x"))
-        .await
-        .unwrap()
-        .await
-        .unwrap_err();
-    assert_eq!(
-        (error.code, error.certainty),
-        (ErrorCode::DeadlineExceeded, Certainty::Definite),
-        "{error}"
-    );
+    let error = write(&producer, "x").await.unwrap_err();
+    assert_failed(&error, DeadlineExceeded, Definite);
     assert!(
         error.retryable && error.detail.contains("on purpose"),
         "{error}"
     );
     assert!(
         cluster.plan.appends.load(Ordering::Relaxed) > 2,
-        "it was not tried again"
+        "the producer did not retry"
     );
 }
 
@@ -218,28 +144,19 @@ async fn what_was_always_refused_certainly_did_not_happen() {
 async fn a_refused_batch_does_not_hold_up_the_ones_behind_it() {
     let cluster = Cluster::start(1, 1).await;
     cluster.on_append(|count| if count == 1 { Fate::Bad } else { Fate::Written });
-    let producer = cluster
-        .client()
-        .producer(TOPIC)
-        .linger(Duration::ZERO)
-        .build()
-        .await
-        .unwrap();
+    let producer = start_producer(cluster.producer()).await;
     let mut outcomes = Vec::new();
     for n in 0..6 {
         let handle = producer.submit(Record::new(number(n)));
-        cluster.taken(u64::from(n).min(1) + 1).await;
+        cluster.wait_for_appends(u64::from(n).min(1) + 1).await;
         outcomes.push(handle);
     }
     for (handle, n) in outcomes.into_iter().zip(0..) {
         match handle.await {
             Ok(_) => assert_ne!(n, 1),
             Err(error) => {
-                assert_eq!(
-                    (n, error.code, error.certainty),
-                    (1, ErrorCode::BadBatch, Certainty::Definite),
-                    "{error}"
-                );
+                assert_eq!(n, 1, "{error}");
+                assert_failed(&error, ErrorCode::BadBatch, Definite);
             }
         }
     }
@@ -248,26 +165,16 @@ async fn a_refused_batch_does_not_hold_up_the_ones_behind_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nobody_there_is_told_in_time_with_names() {
+async fn without_routers_a_record_fails_at_its_deadline_and_names_them() {
     let mut cluster = Cluster::start(1, 2).await;
     let client = Client::connect(cluster.hasty_config()).unwrap();
-    let producer = client
-        .producer(TOPIC)
-        .deadline(DEADLINE)
-        .build()
-        .await
-        .unwrap();
+    let producer = start_producer(client.producer(TOPIC).deadline(DEADLINE)).await;
     cluster.kill(0);
     cluster.kill(1);
     let started = Instant::now();
-    let error = producer
-        .send(Record::new("x"))
-        .await
-        .unwrap()
-        .await
-        .unwrap_err();
+    let error = write(&producer, "x").await.unwrap_err();
     assert!(started.elapsed() >= DEADLINE);
-    assert_eq!(error.code, ErrorCode::DeadlineExceeded, "{error}");
+    assert_eq!(error.code, DeadlineExceeded, "{error}");
     assert!(
         error.retryable && error.detail.contains("router"),
         "{error}"
@@ -277,89 +184,56 @@ async fn nobody_there_is_told_in_time_with_names() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_buffer_refuses_or_waits_and_never_grows() {
     let cluster = Cluster::start(1, 1).await;
-    let open = Arc::new(AtomicBool::new(false));
-    cluster.on_append({
-        let open = Arc::clone(&open);
-        move |_| {
-            if open.load(Ordering::Relaxed) {
-                Fate::Written
-            } else {
-                Fate::Overloaded
-            }
-        }
-    });
-    let producer = cluster
-        .client()
-        .producer(TOPIC)
-        .max_buffer_bytes(10_000)
-        .build()
-        .await
-        .unwrap();
-    let taken: Vec<SendHandle> = (0..9)
-        .map(|_| producer.submit(Record::new(vec![0; 1_000])))
-        .collect();
-    let error = producer
-        .submit(Record::new(vec![0; 1_000]))
-        .await
-        .unwrap_err();
-    assert_eq!(
-        (error.code, error.is_definite(), error.retryable),
-        (ErrorCode::Overloaded, true, true),
-        "{error}"
-    );
-    assert!(producer.buffered_bytes() <= 10_000);
-    let waiting = {
-        let producer = producer.clone();
-        tokio::spawn(async move {
-            producer
-                .send(Record::new(vec![0; 1_000]))
-                .await
-                .unwrap()
-                .await
-        })
-    };
-    assert!(!waiting.is_finished());
-    open.store(true, Ordering::Relaxed);
+    cluster.on_append(|_| Fate::Overloaded);
+    let producer = start_producer(cluster.client().producer(TOPIC).max_buffer_bytes(10_000)).await;
+    let submit = |bytes| producer.submit(Record::new(vec![0; bytes]));
+    let taken = [1_000; 9].map(submit);
+    let error = submit(1_000).await.unwrap_err();
+    assert_failed(&error, ErrorCode::Overloaded, Definite);
+    assert!(error.retryable && producer.buffered_bytes() <= 10_000);
+    // A record larger than the buffer waits for it to empty, and a small one cannot overtake it.
+    let mut waiting = Box::pin(write(&producer, vec![0; 25_000]));
+    assert!(futures::FutureExt::now_or_never(&mut waiting).is_none());
+    assert_eq!(submit(1).await.unwrap_err().code, ErrorCode::Overloaded);
+    cluster.on_append(|_| Fate::Written);
     for handle in taken {
         handle.await.unwrap();
     }
-    waiting.await.unwrap().unwrap();
+    waiting.await.unwrap();
+    assert_eq!(producer.buffered_bytes(), 0);
     assert_eq!(cluster.ranges[0].values().len(), 10);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_router_that_does_not_know_the_topic_yet_is_waited_for() {
+async fn send_waits_for_room_no_longer_than_the_deadline() {
     let cluster = Cluster::start(1, 1).await;
-    cluster.plan.unaware.store(2, Ordering::Relaxed);
-    let producer = cluster.client().producer(TOPIC).build().await.unwrap();
-    assert_eq!(
-        producer
-            .send(Record::new("early"))
-            .await
-            .unwrap()
-            .await
-            .unwrap()
-            .offset
-            .0,
-        0
-    );
-    assert_eq!(
-        cluster.plan.unaware.load(Ordering::Relaxed),
-        0,
-        "it was told so"
-    );
+    cluster.on_append(|_| Fate::Overloaded);
+    let producer = start_producer(cluster.producer().max_buffer_bytes(1).deadline(DEADLINE)).await;
+    // Each record fills the buffer until it expires, so the third cannot get in.
+    let send = || producer.send(Record::new("x"));
+    let _first = send().await.unwrap();
+    tokio::time::sleep(DEADLINE / 2).await;
+    let (_second, third) = futures::future::join(send(), send()).await;
+    assert_failed(&third.unwrap_err(), ErrorCode::Overloaded, Definite);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn producing_does_without_metad() {
+async fn the_producer_waits_for_a_router_to_learn_the_topic() {
+    let cluster = Cluster::start(1, 1).await;
+    cluster.plan.unaware.store(2, Ordering::Relaxed);
+    let producer = start_producer(cluster.client().producer(TOPIC)).await;
+    assert_eq!(write(&producer, "early").await.unwrap().offset.0, 0);
+    assert_eq!(cluster.plan.unaware.load(Ordering::Relaxed), 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn producing_works_while_metad_is_down() {
     for ranges in [1, 5, 8] {
         let cluster = Cluster::start(ranges, 1).await;
         cluster.kill_metad();
-        let mut config = cluster.config();
-        config.request_timeout_ms = 1_000;
-        let client = Client::connect(config).unwrap();
+        let client = cluster.client_with_timeout(1_000);
         let started = Instant::now();
-        // A busy machine may take longer than that for all questions.
+        // On a busy machine the queries together may exceed the request timeout.
         let producer = loop {
             match client.producer(TOPIC).build().await {
                 Ok(producer) => break producer,
@@ -370,88 +244,53 @@ async fn producing_does_without_metad() {
             }
         };
         assert_eq!(producer.ranges() as usize, ranges);
-        producer
-            .send(Record::new("x"))
-            .await
-            .unwrap()
-            .await
-            .unwrap();
+        write(&producer, "x").await.unwrap();
     }
 }
 
-async fn in_time<T>(what: &str, call: impl Future<Output = T>) -> T {
-    tokio::time::timeout(Duration::from_secs(20), call)
-        .await
-        .unwrap_or_else(|_| panic!("{what} does not end"))
-}
-
-/// The task that sends the records dies of it. Nobody may wait for that task then.
+/// The panic ends the range's task, so no call may wait for that task.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_callback_that_panics_leaves_nobody_waiting() {
     let cluster = Cluster::start(1, 1).await;
-    cluster.on_append(|count| {
-        if count == 0 {
-            Fate::WrittenSilently
-        } else {
-            Fate::Written
-        }
+    cluster.on_append(|count| match count {
+        0 => Fate::WrittenSilently,
+        _ => Fate::Written,
     });
-    let builder = cluster
-        .client()
-        .producer(TOPIC)
-        .linger(Duration::ZERO)
-        .on_complete(|_| panic!("on purpose"));
+    let builder = cluster.producer().on_complete(|_| panic!("on purpose"));
     let producer = builder.build().await.unwrap();
-    let under_way = producer.submit(Record::new("a"));
-    cluster.taken(1).await;
+    let in_flight = producer.submit(Record::new("a"));
+    cluster.wait_for_appends(1).await;
     producer
         .send_due(Record::new("b"), Instant::now(), 0)
         .unwrap();
-    let error = in_time("a record under way", under_way).await.unwrap_err();
-    assert_eq!(
-        (error.code, error.certainty),
-        (ErrorCode::Unavailable, Certainty::Indeterminate),
-        "{error}"
-    );
-    let error = in_time("a record sent later", producer.submit(Record::new("c")))
+    let error = in_time(in_flight).await.unwrap_err();
+    assert_failed(&error, ErrorCode::Unavailable, Indeterminate);
+    let error = in_time(producer.submit(Record::new("c")))
         .await
         .unwrap_err();
-    assert_eq!(
-        (error.code, error.certainty),
-        (ErrorCode::Unavailable, Certainty::Definite),
-        "{error}"
-    );
-    in_time("flush", producer.flush()).await;
-    in_time("close", producer.close()).await;
+    assert_failed(&error, ErrorCode::Unavailable, Definite);
+    in_time(producer.flush()).await;
+    in_time(producer.close()).await;
     assert_eq!(producer.buffered_bytes(), 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_producer_outlives_its_runtime_and_says_so() {
+async fn a_producer_whose_runtime_has_shut_down_refuses_records() {
     let cluster = Cluster::start(2, 1).await;
     let config = cluster.config();
     let building = tokio::task::spawn_blocking(move || {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()
-            .unwrap();
-        runtime.block_on(async {
+        own_runtime().block_on(async {
             let client = Client::connect(config).unwrap();
-            client
-                .producer(TOPIC)
-                .linger(Duration::from_secs(20))
-                .build()
-                .await
-                .unwrap()
+            start_producer(client.producer(TOPIC).linger(Duration::from_secs(20))).await
         })
     });
-    // The runtime is gone with the closure.
+    // The runtime shuts down when the closure returns.
     let producer = building.await.unwrap();
-    let error = in_time("a record", producer.submit(Record::new("a")))
+    let error = in_time(producer.submit(Record::new("a")))
         .await
         .unwrap_err();
     assert_eq!(error.code, ErrorCode::Unavailable, "{error}");
-    in_time("flush", producer.flush()).await;
-    in_time("close", producer.close()).await;
+    in_time(producer.flush()).await;
+    in_time(producer.close()).await;
     assert_eq!(producer.buffered_bytes(), 0);
 }

@@ -1,25 +1,18 @@
-//! Consumer groups: who gets what, what is committed, and what is delivered again.
+//! Consumer groups: the sharing of ranges, commits, redelivery, and resets by an operator.
 
 use crate::double::{Cluster, TOPIC, TailFate};
-use crate::produce::number;
+use crate::helpers::*;
 use seamlog::{CommitError, GroupAdminError, GroupConsumer, Offset, ReadFrom, Record, ResetTo};
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 const RANGES: u32 = 4;
-const PATIENCE: Duration = Duration::from_secs(60);
 
+/// Writes the numbered records `from..to` to each range.
 async fn fill(cluster: &Cluster, from: u32, to: u32) {
-    let client = cluster.client();
     for range in 0..RANGES {
-        let producer = client
-            .producer(TOPIC)
-            .range(range)
-            .linger(Duration::ZERO)
-            .build()
-            .await
-            .unwrap();
+        let producer = start_producer(cluster.producer().range(range)).await;
         for n in from..to {
             drop(producer.send(Record::new(number(n))).await.unwrap());
         }
@@ -27,31 +20,42 @@ async fn fill(cluster: &Cluster, from: u32, to: u32) {
     }
 }
 
-async fn soon<T>(what: &str, of: impl Future<Output = T>) -> T {
-    tokio::time::timeout(PATIENCE, of)
-        .await
-        .unwrap_or_else(|_| panic!("{what} did not come about"))
-}
-
+/// Returns the range index and the offset of the next record.
 async fn take(consumer: &mut GroupConsumer) -> (u32, u64) {
-    let record = soon("a record", consumer.next()).await.unwrap().unwrap();
+    let record = in_time(consumer.next()).await.unwrap().unwrap();
     assert_eq!(record.value.unwrap(), number(record.offset.0 as u32));
     (record.range, record.offset.0)
 }
 
-/// Polls all until their shares, in whatever order, are these and nothing is under way; what comes
-/// is collected.
+/// Takes records until it has `count` different ones.
+async fn take_distinct(consumer: &mut GroupConsumer, count: u32) -> BTreeSet<(u32, u64)> {
+    let mut seen = BTreeSet::new();
+    while seen.len() < count as usize {
+        seen.insert(take(consumer).await);
+    }
+    seen
+}
+
+/// Returns the committed offset and the lag of each range of the group "g".
+async fn progress(client: &seamlog::Client) -> Vec<(Option<u64>, Option<u64>)> {
+    let group = client.groups().describe("g").await.unwrap();
+    let ranges = group.topics.iter().flat_map(|topic| &topic.ranges);
+    ranges.map(|range| (range.committed, range.lag)).collect()
+}
+
+/// Polls each consumer briefly, and adds any record's range index and offset to `taken`.
+async fn poll_all(consumers: &mut [GroupConsumer], taken: &mut Vec<(u32, u64)>) {
+    for consumer in consumers {
+        taken.extend(tokio::time::timeout(Duration::from_millis(5), take(consumer)).await);
+    }
+}
+
+/// Polls until no hand-over is pending and the consumers' range counts, largest first, are
+/// `counts`.
 async fn settle(consumers: &mut [GroupConsumer], counts: &[usize], taken: &mut Vec<(u32, u64)>) {
     let reached = async {
         loop {
-            for consumer in &mut *consumers {
-                if let Ok(record) =
-                    tokio::time::timeout(Duration::from_millis(10), consumer.next()).await
-                {
-                    let record = record.unwrap().unwrap();
-                    taken.push((record.range, record.offset.0));
-                }
-            }
+            poll_all(consumers, taken).await;
             let mut has: Vec<usize> = consumers
                 .iter()
                 .map(|it| it.assignment().ranges.len())
@@ -62,11 +66,11 @@ async fn settle(consumers: &mut [GroupConsumer], counts: &[usize], taken: &mut V
             }
         }
     };
-    soon("an even share", reached).await;
+    in_time(reached).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_group_goes_on_where_it_was() {
+async fn a_new_member_resumes_at_the_committed_offsets() {
     let cluster = Cluster::start(RANGES as usize, 2).await;
     fill(&cluster, 0, 50).await;
     let client = cluster.client();
@@ -84,16 +88,9 @@ async fn a_group_goes_on_where_it_was() {
     assert_eq!(seen.len(), 200);
     consumer.commit().await.unwrap();
     let group = client.groups().describe("g").await.unwrap();
-    let lags: Vec<_> = group.topics[0]
-        .ranges
-        .iter()
-        .map(|range| (range.committed, range.lag))
-        .collect();
-    assert_eq!(lags, [(Some(50), Some(0)); RANGES as usize]);
-    assert_eq!(
-        (group.members.len(), client.groups().list().await.is_ok()),
-        (1, true)
-    );
+    assert_eq!(group.members.len(), 1);
+    assert_eq!(progress(&client).await, [(Some(50), Some(0)); 4]);
+    client.groups().list().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -106,74 +103,40 @@ async fn members_share_and_a_range_moves_without_a_repeat() {
     settle(&mut consumers, &[4], &mut taken).await;
     consumers.push(build().await);
     settle(&mut consumers, &[2, 2], &mut taken).await;
-    let has = |consumer: &GroupConsumer| {
-        consumer
-            .assignment()
-            .ranges
-            .into_keys()
-            .collect::<BTreeSet<_>>()
-    };
+    let has = |it: &GroupConsumer| BTreeSet::from_iter(it.assignment().ranges.into_keys());
     let before = [has(&consumers[0]), has(&consumers[1])];
     consumers.push(build().await);
     settle(&mut consumers, &[2, 1, 1], &mut taken).await;
-    // Which of the two gives one up is drawn; nothing else moves.
-    assert!(
-        before
-            .iter()
-            .zip(&consumers)
-            .all(|(before, consumer)| has(consumer).is_subset(before))
-    );
+    // One of the first two gives up a range, and no other range moves.
+    assert!((0..2).all(|n| has(&consumers[n]).is_subset(&before[n])));
     // One leaves: the others take its share.
     consumers.remove(1).close().await.unwrap();
     settle(&mut consumers, &[2, 2], &mut taken).await;
     let rest = async {
         while taken.len() < 400 * RANGES as usize {
-            for consumer in &mut consumers {
-                if let Ok(record) =
-                    tokio::time::timeout(Duration::from_millis(5), consumer.next()).await
-                {
-                    let record = record.unwrap().unwrap();
-                    taken.push((record.range, record.offset.0));
-                }
-            }
+            poll_all(&mut consumers, &mut taken).await;
         }
     };
-    soon("everything", rest).await;
+    in_time(rest).await;
     let once: BTreeSet<_> = taken.iter().collect();
-    assert_eq!(
-        once.len(),
-        taken.len(),
-        "hand-overs between live members repeat nothing"
-    );
+    assert_eq!(once.len(), taken.len(), "a hand-over repeated records");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_not_committed_comes_again_and_a_zombie_commits_nothing() {
+async fn uncommitted_records_are_redelivered_and_an_evicted_member_cannot_commit() {
     let cluster = Cluster::start(RANGES as usize, 1).await;
     fill(&cluster, 0, 10).await;
     let client = cluster.client();
-    let group = || {
-        client
-            .consumer(TOPIC)
-            .group("g")
-            .auto_commit(None)
-            .session_timeout(Duration::from_secs(2))
+    let join = async |client: &seamlog::Client| {
+        let builder = client.consumer(TOPIC).group("g").auto_commit(None);
+        let builder = builder.session_timeout(Duration::from_secs(2));
+        builder.build().await.unwrap()
     };
-    // A client of its own, on a runtime that is stopped: the zombie.
-    let config = cluster.config();
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .unwrap();
+    // The zombie takes 20 records and commits 10. Then nobody drives its runtime.
+    let (config, runtime) = (cluster.config(), own_runtime());
     let (mut zombie, runtime) = tokio::task::spawn_blocking(move || {
         let zombie = runtime.block_on(async {
-            let client = seamlog::Client::connect(config).unwrap();
-            let builder = client.consumer(TOPIC).group("g").auto_commit(None);
-            let mut zombie = builder
-                .session_timeout(Duration::from_secs(2))
-                .build()
-                .await
-                .unwrap();
+            let mut zombie = join(&seamlog::Client::connect(config).unwrap()).await;
             for n in 0..20 {
                 take(&mut zombie).await;
                 if n == 9 {
@@ -186,116 +149,73 @@ async fn what_was_not_committed_comes_again_and_a_zombie_commits_nothing() {
     })
     .await
     .unwrap();
-    let committed: u64 = {
-        let described = client.groups().describe("g").await.unwrap();
-        described.topics[0]
-            .ranges
-            .iter()
-            .filter_map(|range| range.committed)
-            .sum()
-    };
-    assert_eq!(committed, 10);
-    let mut heir = group().build().await.unwrap();
+    let committed = progress(&client).await.into_iter().filter_map(|(at, _)| at);
+    assert_eq!(committed.sum::<u64>(), 10);
+    let mut new_owner = join(&client).await;
     let mut again = BTreeSet::new();
     while again.len() < 30 {
-        assert!(again.insert(take(&mut heir).await), "twice to the heir");
+        assert!(again.insert(take(&mut new_owner).await), "a duplicate");
     }
-    heir.commit().await.unwrap();
-    // The zombie wakes: what it had was others' by then.
-    let verdict = tokio::task::spawn_blocking(move || {
-        runtime.block_on(async { soon("an answer", zombie.commit()).await })
-    });
-    let verdict = verdict.await.unwrap();
+    new_owner.commit().await.unwrap();
+    // The zombie wakes up and finds that its ranges have moved.
+    let result = tokio::task::spawn_blocking(move || runtime.block_on(in_time(zombie.commit())));
+    let result = result.await.unwrap();
     assert!(
-        matches!(&verdict, Err(CommitError::Fenced { ranges }) if !ranges.is_empty()),
-        "{verdict:?}"
+        matches!(&result, Err(CommitError::Fenced { ranges }) if !ranges.is_empty()),
+        "{result:?}"
     );
-    let described = client.groups().describe("g").await.unwrap();
-    assert!(
-        described.topics[0]
-            .ranges
-            .iter()
-            .all(|range| range.lag == Some(0)),
-        "{described:?}"
-    );
+    assert_eq!(progress(&client).await, [(Some(10), Some(0)); 4]);
 }
 
-/// The group's log cannot be read on, and the member joins again. Whoever waits for a commit then
-/// is told that it is in doubt: he used to hear that the member was over.
+/// Regression: when a member lost its place in the group's log and rejoined, a pending commit
+/// failed as `Stopped` instead of `Unknown`.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_commit_is_in_doubt_when_its_member_joins_again() {
     let cluster = Cluster::start(RANGES as usize, 1).await;
     fill(&cluster, 0, 10).await;
-    // So long that nothing but the commit is written meanwhile.
+    // With this timeout, no heartbeat is appended during the test.
     let quiet = Duration::from_secs(60);
-    let builder = cluster
-        .client()
-        .consumer(TOPIC)
-        .group("g")
-        .auto_commit(None)
-        .session_timeout(quiet);
+    let builder = cluster.client().consumer(TOPIC).group("g");
+    let builder = builder.auto_commit(None).session_timeout(quiet);
     let mut consumer = builder.build().await.unwrap();
-    let mut seen = BTreeSet::new();
-    while seen.len() < 10 * RANGES as usize {
-        if seen.len() == 10 * RANGES as usize - 1 {
-            soon("a commit", consumer.commit()).await.unwrap();
-        }
-        seen.insert(take(&mut consumer).await);
-    }
-    let mut is_first = true;
-    *cluster.groups.plan.tail.lock() = Box::new(move |_| {
-        if std::mem::take(&mut is_first) {
-            TailFate::Trimmed
-        } else {
-            TailFate::Served
-        }
-    });
-    let verdict = soon("an answer", consumer.commit()).await;
+    take_distinct(&mut consumer, 10 * RANGES - 1).await;
+    in_time(consumer.commit()).await.unwrap();
+    take(&mut consumer).await;
+    let mut next = TailFate::Trimmed;
+    let trim_once = move |_| std::mem::replace(&mut next, TailFate::Served);
+    *cluster.groups.plan.tail.lock() = Box::new(trim_once);
+    let result = in_time(consumer.commit()).await;
     assert!(
-        matches!(verdict, Err(CommitError::Unknown { .. })),
-        "{verdict:?}"
+        matches!(result, Err(CommitError::Unknown { .. })),
+        "{result:?}"
     );
-    let again = soon("another answer", consumer.commit()).await;
-    assert!(!matches!(again, Err(CommitError::Over(_))), "{again:?}");
+    let again = in_time(consumer.commit()).await;
+    assert!(!matches!(again, Err(CommitError::Stopped(_))), "{again:?}");
+    assert_eq!(consumer.assignment().evictions, 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_start_without_a_commit_is_kept() {
+async fn the_first_members_start_offsets_are_committed() {
     let cluster = Cluster::start(RANGES as usize, 1).await;
     fill(&cluster, 0, 10).await;
     let client = cluster.client();
     let group = || client.consumer(TOPIC).group("g").from(ReadFrom::Latest);
     let mut first = group().build().await.unwrap();
     let pinned = async {
-        loop {
+        while progress(&client).await != [(Some(10), Some(0)); 4] {
             let _ = tokio::time::timeout(Duration::from_millis(20), first.next()).await;
-            let described = client.groups().describe("g").await.unwrap();
-            let is_known = !described.topics.is_empty();
-            if is_known
-                && described
-                    .topics
-                    .iter()
-                    .flat_map(|topic| &topic.ranges)
-                    .all(|range| range.committed == Some(10))
-            {
-                return;
-            }
         }
     };
-    soon("the starts' commits", pinned).await;
+    in_time(pinned).await;
     drop(first);
     fill(&cluster, 10, 12).await;
     let mut second = group().build().await.unwrap();
-    let mut seen = BTreeSet::new();
-    while seen.len() < 2 * RANGES as usize {
-        let (range, offset) = take(&mut second).await;
-        assert!(offset >= 10);
-        seen.insert((range, offset));
-    }
+    let seen = take_distinct(&mut second, 2 * RANGES).await;
+    assert!(seen.iter().all(|(_, offset)| *offset >= 10));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_operator_moves_an_idle_group_and_not_a_live_one() {
+async fn a_reset_needs_an_idle_group_or_force() {
     let cluster = Cluster::start(RANGES as usize, 1).await;
     fill(&cluster, 0, 10).await;
     let (client, groups) = (cluster.client(), cluster.client().groups());
@@ -303,17 +223,9 @@ async fn an_operator_moves_an_idle_group_and_not_a_live_one() {
         groups.describe("g").await,
         Err(GroupAdminError::Unknown { .. })
     ));
-    let mut consumer = client
-        .consumer(TOPIC)
-        .group("g")
-        .label("me")
-        .build()
-        .await
-        .unwrap();
-    let mut seen = BTreeSet::new();
-    while seen.len() < 10 * RANGES as usize {
-        seen.insert(take(&mut consumer).await);
-    }
+    let builder = client.consumer(TOPIC).group("g").label("me");
+    let mut consumer = builder.build().await.unwrap();
+    take_distinct(&mut consumer, 10 * RANGES).await;
     consumer.commit().await.unwrap();
     let to = ResetTo(ReadFrom::Offset(Offset(4)));
     let refused = groups.reset("g", TOPIC, to, &[], false).await;
@@ -321,42 +233,26 @@ async fn an_operator_moves_an_idle_group_and_not_a_live_one() {
         matches!(&refused, Err(GroupAdminError::InUse { members, .. }) if members == &["me"]),
         "{refused:?}"
     );
-    // Forced: the member goes on from there.
+    // After a forced reset the running member continues from the new offset.
     groups.reset("g", TOPIC, to, &[1], true).await.unwrap();
     for offset in 4..10 {
         assert_eq!(take(&mut consumer).await, (1, offset));
     }
     consumer.close().await.unwrap();
-    let beyond = groups
-        .reset(
-            "g",
-            TOPIC,
-            ResetTo(ReadFrom::Offset(Offset(11))),
-            &[],
-            false,
-        )
-        .await;
+    let reset = |to| groups.reset("g", TOPIC, ResetTo(to), &[], false);
+    let beyond = reset(ReadFrom::Offset(Offset(11))).await;
     assert!(
         matches!(beyond, Err(GroupAdminError::OutOfRange { .. })),
         "{beyond:?}"
     );
-    let moved = groups
-        .reset("g", TOPIC, ResetTo(ReadFrom::Earliest), &[], false)
-        .await
-        .unwrap();
-    assert_eq!(
-        moved.values().collect::<Vec<_>>(),
-        [&Offset(0); RANGES as usize]
-    );
+    let moved = reset(ReadFrom::Earliest).await.unwrap();
+    assert_eq!(Vec::from_iter(moved.into_values()), [Offset(0); 4]);
     let mut again = client.consumer(TOPIC).group("g").build().await.unwrap();
-    let mut seen = BTreeSet::new();
-    while seen.len() < 10 * RANGES as usize {
-        seen.insert(take(&mut again).await);
-    }
+    take_distinct(&mut again, 10 * RANGES).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn names_of_the_house_are_refused() {
+async fn reserved_names_and_invalid_group_settings_are_refused() {
     let cluster = Cluster::start(1, 1).await;
     let client = cluster.client();
     let create = client
@@ -375,27 +271,16 @@ async fn names_of_the_house_are_refused() {
             "{error}"
         );
     }
-    let error = client
-        .consumer(TOPIC)
-        .group("no spaces")
-        .build()
-        .await
-        .unwrap_err();
+    let bad_name = client.consumer(TOPIC).group("no spaces");
+    let error = bad_name.build().await.unwrap_err();
     assert!(error.to_string().contains("a-z"), "{error}");
-    let error = client
-        .consumer(TOPIC)
-        .range(0)
-        .group("g")
-        .build()
-        .await
-        .unwrap_err();
+    let with_range = client.consumer(TOPIC).range(0).group("g");
+    let error = with_range.build().await.unwrap_err();
     assert!(error.to_string().contains("leave out range"), "{error}");
 }
 
-/// Positions are those of a topic, not of its name: a member that joins again begins anew, and so
-/// does the description.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_committed_in_a_deleted_topic_is_not_shown_of_the_next_of_its_name() {
+async fn describe_hides_the_offsets_of_a_topic_that_was_recreated() {
     let cluster = Cluster::start(RANGES as usize, 1).await;
     fill(&cluster, 0, 10).await;
     let client = cluster.client();
@@ -404,15 +289,7 @@ async fn what_was_committed_in_a_deleted_topic_is_not_shown_of_the_next_of_its_n
         take(&mut consumer).await;
     }
     consumer.close().await.unwrap();
-    let shown = async || {
-        let group = client.groups().describe("g").await.unwrap();
-        group.topics[0]
-            .ranges
-            .iter()
-            .map(|range| (range.committed, range.lag))
-            .collect::<Vec<_>>()
-    };
-    assert_eq!(shown().await, [(Some(10), Some(0)); RANGES as usize]);
+    assert_eq!(progress(&client).await, [(Some(10), Some(0)); 4]);
     cluster.plan.first_range.store(70, Ordering::Relaxed);
-    assert_eq!(shown().await, [(None, Some(10)); RANGES as usize]);
+    assert_eq!(progress(&client).await, [(None, Some(10)); 4]);
 }

@@ -1,5 +1,5 @@
-//! The SDK over real QUIC and gRPC with mutual TLS, against doubles of a router and of metad that
-//! fail on demand.
+//! Tests the SDK over real QUIC and gRPC with mutual TLS, against doubles of the routers and of
+//! metad that fail on demand.
 
 #![allow(clippy::unwrap_used)]
 
@@ -9,7 +9,7 @@ mod deadlines;
 mod double;
 mod faults;
 mod groups;
-mod log;
+mod helpers;
 mod produce;
 mod refusals;
 mod seek;

@@ -1,29 +1,26 @@
-//! Producing when all is well.
+//! Producing without faults: batching, keys, callbacks, closing and size limits.
 
-use crate::double::{At, Cluster, How, TOPIC};
+use crate::double::{Cluster, Failure, FaultPoint, TOPIC};
+use crate::helpers::*;
 use bytes::Bytes;
 use client_core::partition::range_of;
-use seamlog::{Ack, Completion, Compression, ErrorCode, Offset, ReadFrom, Record};
+use seamlog::{Completion, Compression, ErrorCode, Offset, Record};
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 
-pub fn number(n: u32) -> Bytes {
-    Bytes::from(format!("record {n:06}"))
-}
-
 #[tokio::test(flavor = "multi_thread")]
-async fn records_come_back_as_they_went() {
+async fn records_are_read_back_unchanged() {
     for compression in [Compression::None, Compression::Lz4] {
         let cluster = Cluster::start(3, 2).await;
         let client = cluster.client();
-        let producer = client
-            .producer(TOPIC)
-            .compression(compression)
-            .max_batch_bytes(4 << 10)
-            .build()
-            .await
-            .unwrap();
+        let producer = start_producer(
+            client
+                .producer(TOPIC)
+                .compression(compression)
+                .max_batch_bytes(4 << 10),
+        )
+        .await;
         assert_eq!(producer.ranges(), 3);
         let mut handles = Vec::new();
         for n in 0..2_000 {
@@ -33,12 +30,9 @@ async fn records_come_back_as_they_went() {
                 .timestamp_ms(n.into());
             handles.push(producer.send(record).await.unwrap());
         }
-        let mut acks = Vec::new();
-        for handle in handles {
-            acks.push(handle.await.unwrap());
-        }
+        let acks = futures::future::try_join_all(handles).await.unwrap();
         assert_eq!(producer.buffered_bytes(), 0);
-        let mut consumer = client.consumer(TOPIC).follow(false).build().await.unwrap();
+        let mut consumer = start_consumer(client.consumer(TOPIC).follow(false)).await;
         let mut read = Vec::new();
         while let Some(record) = consumer.next().await {
             read.push(record.unwrap());
@@ -46,27 +40,18 @@ async fn records_come_back_as_they_went() {
         assert_eq!(read.len(), 2_000);
         for record in read {
             let n = record.timestamp_ms as usize;
-            assert_eq!(
-                acks[n],
-                Ack {
-                    range: record.range,
-                    offset: record.offset
-                }
-            );
+            assert_eq!(acks[n].range, record.range);
+            assert_eq!(acks[n].offset, record.offset);
             assert_eq!(record.value.unwrap(), number(n as u32));
             let key = record.key.unwrap();
             assert_eq!(key, format!("key-{}", n % 7));
             assert_eq!(record.range, range_of(&key, 3));
             assert_eq!(record.headers, [("h".to_owned(), Bytes::from("content"))]);
         }
-        // Of one key, in the order of sending.
+        // Each range has its records in the order of sending.
         for range in 0..3 {
-            let offsets: Vec<Offset> = acks
-                .iter()
-                .filter(|ack| ack.range == range)
-                .map(|ack| ack.offset)
-                .collect();
-            assert!(offsets.is_sorted(), "range {range}");
+            let of_range = acks.iter().filter(|ack| ack.range == range);
+            assert!(of_range.is_sorted_by_key(|ack| ack.offset), "range {range}");
         }
     }
 }
@@ -74,25 +59,15 @@ async fn records_come_back_as_they_went() {
 #[tokio::test(flavor = "multi_thread")]
 async fn records_without_a_key_share_batches_and_use_all_ranges() {
     let cluster = Cluster::start(3, 1).await;
-    let producer = cluster
-        .client()
-        .producer(TOPIC)
-        .max_batch_bytes(1 << 10)
-        .build()
-        .await
-        .unwrap();
+    let producer = start_producer(cluster.client().producer(TOPIC).max_batch_bytes(1 << 10)).await;
     for n in 0..1_000 {
         drop(producer.send(Record::new(number(n))).await.unwrap());
     }
     producer.flush().await;
-    let counts: Vec<usize> = cluster
-        .ranges
-        .iter()
-        .map(|log| log.values().len())
-        .collect();
+    let counts = Vec::from_iter(cluster.ranges.iter().map(|log| log.values().len()));
     assert_eq!(counts.iter().sum::<usize>(), 1_000);
     assert!(counts.iter().all(|count| *count > 100), "{counts:?}");
-    let batches: usize = cluster.ranges.iter().map(|log| log.batches()).sum();
+    let batches: usize = cluster.ranges.iter().map(|log| log.batch_count()).sum();
     assert!(batches < 300, "{batches} batches of 1000 small records");
 }
 
@@ -108,7 +83,7 @@ async fn outcomes_come_by_callback_with_their_token() {
     let due = Instant::now();
     let sending = {
         let producer = producer.clone();
-        // Any thread will do.
+        // `send_due` needs no runtime on the calling thread.
         std::thread::spawn(move || {
             (0..500).for_each(|n| {
                 producer
@@ -124,7 +99,7 @@ async fn outcomes_come_by_callback_with_their_token() {
         assert!(completion.done > due);
     }
     sending.join().unwrap();
-    let silent = cluster.client().producer(TOPIC).build().await.unwrap();
+    let silent = start_producer(cluster.client().producer(TOPIC)).await;
     assert_eq!(
         silent.send_due(Record::new("x"), due, 0).unwrap_err().code,
         ErrorCode::InvalidArgument
@@ -132,45 +107,30 @@ async fn outcomes_come_by_callback_with_their_token() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lone_record_lingers_as_long_as_told_and_no_flush_waits_for_it() {
+async fn a_record_waits_for_the_linger_time_unless_it_is_flushed() {
     let cluster = Cluster::start(1, 1).await;
     let client = cluster.client();
     let linger = Duration::from_millis(300);
-    let patient = client.producer(TOPIC).linger(linger).build().await.unwrap();
-    let hasty = client
-        .producer(TOPIC)
-        .linger(Duration::ZERO)
-        .build()
-        .await
-        .unwrap();
+    let patient = start_producer(client.producer(TOPIC).linger(linger)).await;
+    let hasty = start_producer(client.producer(TOPIC).linger(Duration::ZERO)).await;
     let started = Instant::now();
-    patient.send(Record::new("a")).await.unwrap().await.unwrap();
+    write(&patient, "a").await.unwrap();
     let lingered = started.elapsed();
     assert!(lingered >= linger, "{lingered:?}");
     let started = Instant::now();
-    hasty.send(Record::new("b")).await.unwrap().await.unwrap();
+    write(&hasty, "b").await.unwrap();
     assert!(started.elapsed() < lingered, "{:?}", started.elapsed());
-    let forever = client
-        .producer(TOPIC)
-        .linger(Duration::from_secs(20))
-        .build()
-        .await
-        .unwrap();
+    let forever = start_producer(client.producer(TOPIC).linger(Duration::from_secs(20))).await;
     let handle = forever.send(Record::new("c")).await.unwrap();
     forever.flush().await;
     assert_eq!(handle.await.unwrap().offset, Offset(2));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn closed_and_dropped_producers_leave_nothing_behind() {
+async fn closing_or_dropping_a_producer_still_sends_its_records() {
     let cluster = Cluster::start(2, 1).await;
     let client = cluster.client();
-    let producer = client
-        .producer(TOPIC)
-        .linger(Duration::from_secs(20))
-        .build()
-        .await
-        .unwrap();
+    let producer = start_producer(client.producer(TOPIC).linger(Duration::from_secs(20))).await;
     let handle = producer.submit(Record::new("a").key("k"));
     let clone = producer.clone();
     producer.close().await;
@@ -184,52 +144,28 @@ async fn closed_and_dropped_producers_leave_nothing_behind() {
     clone.close().await;
     clone.flush().await;
 
-    let dropped = client
-        .producer(TOPIC)
-        .linger(Duration::from_secs(20))
-        .build()
-        .await
-        .unwrap();
+    let dropped = start_producer(client.producer(TOPIC).linger(Duration::from_secs(20))).await;
     let handle = dropped.submit(Record::new("b").key("k"));
     drop(dropped);
-    assert_eq!(
-        handle.await.unwrap(),
-        Ack {
-            range,
-            offset: Offset(1)
-        }
-    );
+    let ack = handle.await.unwrap();
+    assert_eq!((ack.range, ack.offset), (range, Offset(1)));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_batch_holds_no_more_than_told_and_a_record_no_more_than_allowed() {
+async fn batches_and_records_stay_within_max_batch_bytes() {
     let cluster = Cluster::start(1, 1).await;
     let client = cluster.client();
-    let producer = client
-        .producer(TOPIC)
-        .max_batch_bytes(1 << 10)
-        .build()
-        .await
-        .unwrap();
+    let producer = start_producer(client.producer(TOPIC).max_batch_bytes(1 << 10)).await;
     let error = producer
         .submit(Record::new(vec![0; 2_000]))
         .await
         .unwrap_err();
     assert_eq!(error.code, ErrorCode::BatchTooLarge, "{error}");
     assert!(error.is_definite() && !error.retryable);
-    let acks: Vec<_> = (0..8)
-        .map(|n| producer.submit(Record::new(vec![n; 500])))
-        .collect();
-    for ack in acks {
-        ack.await.unwrap();
-    }
-    let mut batches = client
-        .consumer(TOPIC)
-        .from(ReadFrom::Earliest)
-        .follow(false)
-        .build_batches()
-        .await
-        .unwrap();
+    let acks = (0..8).map(|n| producer.submit(Record::new(vec![n; 500])));
+    futures::future::try_join_all(acks).await.unwrap();
+    let builder = client.consumer(TOPIC).follow(false);
+    let mut batches = builder.build_batches().await.unwrap();
     while let Some(batch) = batches.next().await {
         assert!(batch.unwrap().bytes.len() <= 1 << 10);
     }
@@ -242,27 +178,26 @@ async fn a_batch_holds_no_more_than_told_and_a_record_no_more_than_allowed() {
     }
 }
 
-/// Records come faster than the first router says what it takes. Batches closed by then used to be
-/// as large as the producer's own limit, and were refused for good.
+/// Regression: batches that closed before the first router announced its size limit were as large
+/// as the producer's own limit, and the router refused them.
 #[tokio::test(flavor = "multi_thread")]
-async fn records_sent_before_a_router_told_its_limit_are_taken() {
+async fn records_queued_before_the_router_announces_its_limit_are_written() {
     let cluster = Cluster::start(1, 1).await;
     cluster
         .plan
         .max_batch_bytes
         .store(200_000, Ordering::Relaxed);
-    *cluster.plan.wrong.lock() = vec![(At::ProduceOpen, How::Delay(Duration::from_millis(300)))];
-    let producer = cluster
-        .client()
-        .producer(TOPIC)
-        .linger(Duration::from_millis(200))
-        .build()
-        .await
-        .unwrap();
-    let handles: Vec<_> = (0..1_500)
-        .map(|_| producer.submit(Record::new(vec![0; 1_000])))
-        .collect();
-    for handle in handles {
-        handle.await.unwrap();
-    }
+    cluster.inject(&[(
+        FaultPoint::ProduceOpen,
+        Failure::Delay(Duration::from_millis(300)),
+    )]);
+    let producer = start_producer(
+        cluster
+            .client()
+            .producer(TOPIC)
+            .linger(Duration::from_millis(200)),
+    )
+    .await;
+    let acks = (0..1_500).map(|_| producer.submit(Record::new(vec![0; 1_000])));
+    futures::future::try_join_all(acks).await.unwrap();
 }

@@ -1,14 +1,15 @@
-//! What is refused, and how it is told.
+//! The errors for unknown topics, untrusted certificates, bad settings and unreachable servers.
 
 use crate::double::{Cluster, TOPIC, TailFate};
+use crate::helpers::*;
 use seam_transport::pki::DevCa;
 use seam_transport::quic::{self, Acceptor, QuicConfig};
 use seam_transport::{Role, TlsMaterial};
-use seamlog::{Client, ConsumeError, Error, ErrorCode, Offset, ReadFrom, Record};
+use seamlog::{Client, ConsumeError, Error, ErrorCode, Offset, ReadFrom};
 use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_not_there_is_named() {
+async fn errors_name_the_missing_topic_range_or_offset() {
     let cluster = Cluster::start(2, 1).await;
     let client = cluster.client();
     let error = client.producer("nothing").build().await.unwrap_err();
@@ -18,25 +19,25 @@ async fn what_is_not_there_is_named() {
     let error = client.offsets(TOPIC, 9).await.unwrap_err();
     assert_eq!(error.code(), Some(ErrorCode::UnknownRange), "{error}");
 
-    let mut nothing = client.consumer("nothing").range(0).build().await.unwrap();
+    let mut nothing = start_consumer(client.consumer("nothing").range(0)).await;
     let error = nothing.next().await.unwrap().unwrap_err();
     assert!(
         matches!(&error, ConsumeError::UnknownTopic { topic, .. } if topic == "nothing"),
         "{error}"
     );
-    let mut no_range = client.consumer(TOPIC).range(9).build().await.unwrap();
+    let mut no_range = start_consumer(client.consumer(TOPIC).range(9)).await;
     let error = no_range.next().await.unwrap().unwrap_err();
     assert!(
         matches!(error, ConsumeError::UnknownRange { range: 9, .. }),
         "{error}"
     );
-    let mut too_high = client
-        .consumer(TOPIC)
-        .range(0)
-        .from(ReadFrom::Offset(Offset(5)))
-        .build()
-        .await
-        .unwrap();
+    let mut too_high = start_consumer(
+        client
+            .consumer(TOPIC)
+            .range(0)
+            .from(ReadFrom::Offset(Offset(5))),
+    )
+    .await;
     let error = too_high.next().await.unwrap().unwrap_err();
     assert!(
         matches!(error, ConsumeError::OffsetOutOfRange { range: 0, .. }),
@@ -46,16 +47,16 @@ async fn what_is_not_there_is_named() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_certificate_of_another_authority_gets_nowhere_and_is_told_so() {
+async fn a_certificate_from_another_ca_is_not_authorized() {
     let cluster = Cluster::start(1, 2).await;
     let other = DevCa::create(cluster.dir.path().join("other")).unwrap();
     other.issue("client", Role::Client).unwrap();
-    // A certificate that the cluster's CA does not vouch for is told before anybody is dialed.
+    // The client finds out before dialing that its own CA did not sign its certificate.
     let mut config = cluster.config();
     config.tls.cert = other.paths("client").cert;
     config.tls.key = other.paths("client").key;
     assert!(matches!(Client::connect(config), Err(Error::Tls(_))));
-    // With another CA on both sides it is the handshake that fails.
+    // If the client also trusts only the other CA, the handshake fails.
     let mut config = cluster.config();
     config.tls = other.paths("client");
     let client = Client::connect(config).unwrap();
@@ -66,10 +67,10 @@ async fn a_certificate_of_another_authority_gets_nowhere_and_is_told_so() {
     assert!(cluster.ranges[0].values().is_empty());
 }
 
-/// A router whose authority is not ours takes the dial and says no a moment later. It is left for
-/// another, and believed when all say so.
+/// A router with another CA accepts the dial and rejects the client a moment later. The client
+/// tries the next router, and fails only when all have rejected it.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_single_router_that_refuses_the_certificate_ends_nothing() {
+async fn one_router_that_rejects_the_certificate_is_skipped() {
     let cluster = Cluster::start(1, 1).await;
     let other = DevCa::create(cluster.dir.path().join("other")).unwrap();
     other.issue("router-9", Role::Router).unwrap();
@@ -82,52 +83,25 @@ async fn a_single_router_that_refuses_the_certificate_ends_nothing() {
     let both =
         [cluster.ca.ca_cert(), other.ca_cert()].map(|path| std::fs::read_to_string(path).unwrap());
     std::fs::write(&config.tls.ca, both.concat()).unwrap();
-    let addr = strange.local_addr().unwrap().to_string();
-    config.routers.push(seamlog::Peer {
-        name: "router-9".to_owned(),
-        addr,
-    });
-    // Each begins with a router at random.
+    let addr = strange.local_addr().unwrap();
+    config.routers.push(peer("router-9", addr));
+    // Each client starts with a random router.
     for n in 0..8 {
         let client = Client::connect(config.clone()).unwrap();
-        let producer = client
-            .producer(TOPIC)
-            .linger(Duration::ZERO)
-            .build()
-            .await
-            .unwrap();
-        assert_eq!(
-            producer
-                .send(Record::new("x"))
-                .await
-                .unwrap()
-                .await
-                .unwrap()
-                .offset,
-            Offset(n)
-        );
-        let mut consumer = client
-            .consumer(TOPIC)
-            .range(0)
-            .follow(false)
-            .build()
-            .await
-            .unwrap();
+        let producer = start_producer(client.producer(TOPIC).linger(Duration::ZERO)).await;
+        assert_eq!(write(&producer, "x").await.unwrap().offset, Offset(n));
+        let mut consumer = start_consumer(client.consumer(TOPIC).range(0).follow(false)).await;
         assert_eq!(consumer.next().await.unwrap().unwrap().offset, Offset(0));
     }
     config.routers.retain(|router| router.name == "router-9");
-    let error = Client::connect(config)
-        .unwrap()
-        .offsets(TOPIC, 0)
-        .await
-        .unwrap_err();
+    let client = Client::connect(config).unwrap();
+    let error = client.offsets(TOPIC, 0).await.unwrap_err();
     assert_eq!(error.code(), Some(ErrorCode::NotAuthorized), "{error}");
 }
 
-/// Certificates that one side does not take: administration says so at once, where it used to try
-/// until its deadline. Whom we do not trust was asked nothing, and that is said. Who does not trust
-/// us says so after the handshake, and his word can be lost with the connection: the next try hears
-/// it, and what became of the first is not claimed to be known.
+/// Regression: admin calls retried a rejected certificate until their deadline. If the client
+/// rejects metad, it has sent nothing and the error is definite. metad rejects the client only
+/// after the handshake, and that alert can be lost, so this error may be indeterminate.
 #[tokio::test(flavor = "multi_thread")]
 async fn administration_without_trust_fails_at_once() {
     let cluster = Cluster::start(1, 1).await;
@@ -135,7 +109,7 @@ async fn administration_without_trust_fails_at_once() {
     other.issue("client", Role::Client).unwrap();
     let mut distrusting = cluster.config();
     distrusting.tls = other.paths("client");
-    // Trusts both authorities, but is vouched for by the one that metad does not know.
+    // This client trusts both CAs, but metad does not know the CA that signed its certificate.
     let mut distrusted = distrusting.clone();
     distrusted.tls.ca = cluster.dir.path().join("both.crt");
     let both =
@@ -146,10 +120,7 @@ async fn administration_without_trust_fails_at_once() {
         config.request_timeout_ms = 600_000;
         let admin = Client::connect(config).unwrap().admin();
         let call = admin.create_topic("new", seamlog::TopicConfig::default());
-        let error = tokio::time::timeout(Duration::from_secs(60), call)
-            .await
-            .expect("at once")
-            .unwrap_err();
+        let error = in_time(call).await.unwrap_err();
         assert_eq!(error.code(), Some(ErrorCode::NotAuthorized), "{error}");
         assert!(
             remedy == refused || error.certainty() == seamlog::Certainty::Definite,
@@ -164,24 +135,16 @@ async fn administration_without_trust_fails_at_once() {
     }
 }
 
-/// Nobody listens: nothing can have happened, and the error names everybody who was asked.
 #[tokio::test(flavor = "multi_thread")]
-async fn administration_that_nobody_listens_to_names_all_addresses() {
+async fn an_unreachable_metad_gives_a_definite_error_with_all_addresses() {
     let cluster = Cluster::start(1, 1).await;
     let mut config = cluster.config();
     config.request_timeout_ms = 5_000;
-    // Taken and let go: nobody listens there now.
-    let addrs: Vec<String> = (0..3)
-        .map(|_| std::net::TcpListener::bind("127.0.0.1:0").unwrap())
-        .collect::<Vec<_>>()
-        .iter()
-        .map(|free| free.local_addr().unwrap().to_string())
-        .collect();
-    let member = |(at, addr): (usize, &String)| seamlog::Peer {
-        name: format!("metad-{}", at + 1),
-        addr: addr.clone(),
-    };
-    config.metad = addrs.iter().enumerate().map(member).collect();
+    // Binding ports and dropping the listeners gives addresses on which nobody listens.
+    let listeners = [(); 3].map(|()| std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+    let addrs = listeners.map(|listener| listener.local_addr().unwrap());
+    let member = |(id, addr)| peer(&format!("metad-{id}"), addr);
+    config.metad = (1..).zip(addrs).map(member).collect();
     let admin = Client::connect(config).unwrap().admin();
     let error = admin
         .create_topic("new", seamlog::TopicConfig::default())
@@ -190,7 +153,7 @@ async fn administration_that_nobody_listens_to_names_all_addresses() {
     assert_eq!(error.certainty(), seamlog::Certainty::Definite, "{error}");
     assert!(error.is_retryable(), "{error}");
     for addr in addrs {
-        assert!(error.to_string().contains(&addr), "{error}");
+        assert!(error.to_string().contains(&addr.to_string()), "{error}");
     }
 }
 
@@ -205,65 +168,31 @@ async fn settings_that_cannot_work_are_refused_at_once() {
     no_file.tls.cert = cluster.dir.path().join("absent.crt");
     let error = Client::connect(no_file).unwrap_err().to_string();
     assert!(error.contains("absent.crt"), "{error}");
-    // Administration does without routers; the rest says what is missing.
+    // Admin calls need no router, but a producer does.
     let mut no_router = good;
     no_router.routers.clear();
     let client = Client::connect(no_router).unwrap();
     client.admin().status().await.unwrap();
-    let error = client
-        .producer(TOPIC)
-        .build()
-        .await
-        .unwrap_err()
-        .to_string();
-    assert!(error.contains("router"), "{error}");
+    let error = client.producer(TOPIC).build().await.unwrap_err();
+    assert!(error.to_string().contains("router"), "{error}");
 }
 
-/// Routers open the tail, bring what they can, and then refuse or fall silent, again and again:
-/// what there is is delivered, then the consumer that wants an end gets the reason, in time. It
-/// used to wait for ever, since an open tail counted as a living one.
+/// Regression: routers opened each stream and then refused or fell silent. Every opening reset the
+/// time limit, so a consumer that does not follow waited forever.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_consumer_that_does_not_follow_gives_up_on_a_tail_that_brings_nothing() {
     for fate in [TailFate::Refused, TailFate::Silent] {
         let cluster = Cluster::start(1, 2).await;
-        let producer = cluster
-            .client()
-            .producer(TOPIC)
-            .linger(Duration::ZERO)
-            .build()
-            .await
-            .unwrap();
+        let producer = start_producer(cluster.producer()).await;
         for n in 0..2 {
-            producer
-                .send(Record::new(n.to_string()))
-                .await
-                .unwrap()
-                .await
-                .unwrap();
+            write(&producer, n.to_string()).await.unwrap();
         }
         cluster.on_tail(move |count| if count == 0 { TailFate::Served } else { fate });
-        let mut config = cluster.config();
-        config.request_timeout_ms = 5_000;
-        let mut bounded = Client::connect(config)
-            .unwrap()
-            .consumer(TOPIC)
-            .range(0)
-            .follow(false)
-            .build()
-            .await
-            .unwrap();
-        let within = Duration::from_secs(60);
-        let first = tokio::time::timeout(within, bounded.next())
-            .await
-            .unwrap()
-            .unwrap()
-            .unwrap();
+        let client = cluster.client_with_timeout(5_000);
+        let mut bounded = start_consumer(client.consumer(TOPIC).range(0).follow(false)).await;
+        let first = in_time(bounded.next()).await.unwrap().unwrap();
         assert_eq!(first.offset, Offset(0), "the readable part comes first");
-        let error = tokio::time::timeout(within, bounded.next())
-            .await
-            .unwrap()
-            .unwrap()
-            .unwrap_err();
+        let error = in_time(bounded.next()).await.unwrap().unwrap_err();
         let why = if fate == TailFate::Refused {
             "on purpose"
         } else {
@@ -277,28 +206,17 @@ async fn a_consumer_that_does_not_follow_gives_up_on_a_tail_that_brings_nothing(
     }
 }
 
-/// A consumer that wants an end is told when there is nobody; one that follows waits.
+/// A consumer that follows waits for the cluster to return instead.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_consumer_that_does_not_follow_gives_up_on_a_dead_cluster() {
     let mut cluster = Cluster::start(1, 1).await;
-    let producer = cluster.client().producer(TOPIC).build().await.unwrap();
-    producer
-        .send(Record::new("x"))
-        .await
-        .unwrap()
-        .await
-        .unwrap();
+    let producer = start_producer(cluster.client().producer(TOPIC)).await;
+    write(&producer, "x").await.unwrap();
     let mut config = cluster.hasty_config();
     config.request_timeout_ms = 1_000;
     let client = Client::connect(config).unwrap();
-    let mut bounded = client
-        .consumer(TOPIC)
-        .range(0)
-        .follow(false)
-        .build()
-        .await
-        .unwrap();
-    let mut following = client.consumer(TOPIC).range(0).build().await.unwrap();
+    let mut bounded = start_consumer(client.consumer(TOPIC).range(0).follow(false)).await;
+    let mut following = start_consumer(client.consumer(TOPIC).range(0)).await;
     cluster.kill(0);
     let error = bounded.next().await.unwrap().unwrap_err();
     assert!(

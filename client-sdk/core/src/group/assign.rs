@@ -1,92 +1,53 @@
-//! Who gets which range: balanced to within one, and no range moves that does not have to.
+//! Assigns a topic's ranges to members evenly, and moves as few ranges as possible.
 
 use super::entry::MemberId;
+use super::state::Share;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// A member that wants ranges of the topic, and how many it has of other topics.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Candidate {
-    pub member: MemberId,
-    pub elsewhere: usize,
-}
-
-/// Where a range is.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Held {
-    /// Who delivers it now.
-    pub owner: Option<MemberId>,
-    /// Who is to have it: the owner, or whoever the owner hands it to.
-    pub target: Option<MemberId>,
-}
-
-/// The target of each range. Counts differ by one at most; the number of ranges whose target is a
-/// candidate and changes is the least possible. `candidates` must not be empty nor name a member
-/// twice.
-pub fn assign(candidates: &[Candidate], held: &[Held]) -> Vec<MemberId> {
-    let mut quotas = quotas(candidates, held);
-    let mut targets: Vec<Option<MemberId>> = vec![None; held.len()];
-    let mut place =
-        |range: usize, member: Option<MemberId>, targets: &mut Vec<Option<MemberId>>| {
-            if let Some(left) = member
-                .and_then(|member| quotas.get_mut(&member))
-                .filter(|left| **left > 0)
-                && targets[range].is_none()
-            {
+/// Returns the member that should own each range of `shares`. Range counts differ by at most one.
+///
+/// `subscribers` must not be empty. It maps each member that consumes the topic to the number of
+/// ranges that it has in other topics, which breaks ties.
+pub fn assign(subscribers: &BTreeMap<MemberId, usize>, shares: &[Share]) -> Vec<MemberId> {
+    let mut quotas = quotas(subscribers, shares);
+    let mut targets = vec![None; shares.len()];
+    // Within its quota a member keeps first the ranges that it owns and was to keep, then those
+    // that it waits for, then those that it was about to hand over.
+    let staying = |share: &Share| share.owner.filter(|_| share.owner == share.target());
+    for preferred in [staying, Share::target, |share: &Share| share.owner] {
+        for (share, target) in shares.iter().zip(&mut targets) {
+            let member = preferred(share).filter(|_| target.is_none());
+            if let Some(left @ 1..) = member.and_then(|member| quotas.get_mut(&member)) {
                 *left -= 1;
-                targets[range] = member;
+                *target = member;
             }
-        };
-    let all = || 0..held.len();
-    // What a member delivers stays before what it only waits for, and what is about to leave a
-    // member may come back.
-    for range in all().filter(|range| held[*range].owner == held[*range].target) {
-        place(range, held[range].target, &mut targets);
+        }
     }
-    for range in all() {
-        place(range, held[range].target, &mut targets);
-    }
-    for range in all() {
-        place(range, held[range].owner, &mut targets);
-    }
-    let free =
-        |(member, left): (&MemberId, &usize)| (*left > 0).then_some((*left, Reverse(*member)));
-    for target in targets.iter_mut().filter(|target| target.is_none()) {
-        let (_, Reverse(member)) = quotas
-            .iter()
-            .filter_map(free)
-            .max()
-            .expect("quotas add up to the number of ranges");
-        *quotas.get_mut(&member).expect("just found") -= 1;
-        *target = Some(member);
-    }
-    targets
-        .into_iter()
-        .map(|target| target.expect("each range was placed"))
-        .collect()
+    let mut most_room = || {
+        let found = quotas.iter_mut().min_by_key(|(_, left)| Reverse(**left));
+        let (member, left) = found.expect("the topic has a subscriber");
+        *left -= 1;
+        *member
+    };
+    let fill = |target: Option<MemberId>| target.unwrap_or_else(&mut most_room);
+    targets.into_iter().map(fill).collect()
 }
 
-/// How many ranges each gets. The larger shares go to those who have most already: any other choice
-/// moves more.
-fn quotas(candidates: &[Candidate], held: &[Held]) -> BTreeMap<MemberId, usize> {
-    assert!(!candidates.is_empty(), "ranges are shared among somebody");
-    let has = |member: MemberId| {
-        held.iter()
-            .filter(|range| range.target == Some(member))
-            .count()
-    };
-    let mut order: Vec<(Reverse<usize>, usize, MemberId)> = candidates
-        .iter()
-        .map(|it| (Reverse(has(it.member)), it.elsewhere, it.member))
-        .collect();
-    order.sort_unstable();
-    let (base, larger) = (held.len() / order.len(), held.len() % order.len());
-    let share = |index: usize| base + usize::from(index < larger);
-    order
-        .iter()
-        .enumerate()
-        .map(|(index, (_, _, member))| (*member, share(index)))
-        .collect()
+/// Returns how many ranges each member gets. The remainder goes to the members that have the most
+/// ranges already, because any other choice moves more.
+fn quotas(subscribers: &BTreeMap<MemberId, usize>, shares: &[Share]) -> BTreeMap<MemberId, usize> {
+    let mut order: Vec<MemberId> = subscribers.keys().copied().collect();
+    order.sort_by_cached_key(|id| (Reverse(assigned_count(shares, *id)), subscribers[id], *id));
+    let (base, remainder) = (shares.len() / order.len(), shares.len() % order.len());
+    let quotas = (0..).map(|rank| base + usize::from(rank < remainder));
+    order.into_iter().zip(quotas).collect()
+}
+
+/// Returns how many of `shares` belong to `member` once all pending hand-overs are complete.
+pub fn assigned_count(shares: &[Share], member: MemberId) -> usize {
+    let is_assigned = |share: &&Share| share.target() == Some(member);
+    shares.iter().filter(is_assigned).count()
 }
 
 #[cfg(test)]
@@ -94,108 +55,71 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn member(n: u64) -> MemberId {
+    fn member(session: u64) -> MemberId {
         MemberId {
-            session: n,
-            life: 0,
+            session,
+            rejoins: 0,
         }
     }
 
-    /// The fewest ranges that must leave the candidate they are targeted at, by trying every choice
-    /// of larger shares.
-    fn fewest_moves(members: u64, held: &[Held]) -> usize {
-        let ranges = held.len();
-        let (base, larger) = (ranges / members as usize, ranges % members as usize);
-        let has = |n: u64| {
-            held.iter()
-                .filter(|range| range.target == Some(member(n)))
-                .count()
-        };
-        let over = |chosen: u32| {
-            let quota = |n: u64| base + usize::from(chosen & (1 << n) != 0);
-            (0..members)
-                .map(|n| has(n).saturating_sub(quota(n)))
-                .sum::<usize>()
-        };
-        (0..1u32 << members)
-            .filter(|chosen| chosen.count_ones() as usize == larger)
-            .map(over)
-            .min()
-            .unwrap()
+    fn share(owner: Option<u64>, next_owner: Option<u64>) -> Share {
+        Share {
+            owner: owner.map(member),
+            next_owner: next_owner.map(member),
+            ..Share::default()
+        }
     }
 
-    fn holder() -> impl Strategy<Value = Option<MemberId>> {
-        // Some are held by members that are gone, some by nobody.
-        prop_oneof![1 => Just(None), 4 => (0..8u64).prop_map(|n| Some(member(n)))]
+    /// Finds the fewest ranges that must move, by trying every way to hand out the remainder.
+    fn fewest_moves(members: u64, shares: &[Share]) -> usize {
+        let (base, remainder) = (shares.len() as u64 / members, shares.len() as u64 % members);
+        let moves = |chosen: u64| {
+            let quota = |n: u64| (base + (chosen >> n & 1)) as usize;
+            let excess = |n| assigned_count(shares, member(n)).saturating_sub(quota(n));
+            (0..members).map(excess).sum::<usize>()
+        };
+        let choices = (0..1u64 << members).filter(|it| u64::from(it.count_ones()) == remainder);
+        choices.map(moves).min().unwrap()
+    }
+
+    /// Some of the drawn members have left the group.
+    fn any_share() -> impl Strategy<Value = Share> {
+        let holder = || prop::option::weighted(0.8, 0..8u64);
+        (holder(), holder()).prop_map(|(owner, next_owner)| share(owner, next_owner))
     }
 
     proptest! {
         #[test]
-        fn it_is_balanced_and_only_what_must_move_moves(
+        fn the_assignment_is_balanced_and_moves_the_fewest_ranges(
             members in 1..6u64,
-            held in prop::collection::vec((holder(), holder()), 0..20),
+            shares in prop::collection::vec(any_share(), 0..20),
         ) {
-            let held: Vec<Held> = held.into_iter().map(|(owner, target)| Held { owner, target }).collect();
-            let candidates: Vec<Candidate> =
-                (0..members).map(|n| Candidate { member: member(n), elsewhere: 0 }).collect();
-            let targets = assign(&candidates, &held);
-            prop_assert_eq!(targets.len(), held.len());
-            let counts: Vec<usize> =
-                (0..members).map(|n| targets.iter().filter(|target| **target == member(n)).count()).collect();
+            let targets = assign(&(0..members).map(|n| (member(n), 0)).collect(), &shares);
+            prop_assert_eq!(targets.len(), shares.len());
+            let count = |n| targets.iter().filter(|target| **target == member(n)).count();
+            let counts: Vec<usize> = (0..members).map(count).collect();
             let (least, most) = (counts.iter().min().unwrap(), counts.iter().max().unwrap());
             prop_assert!(most - least <= 1, "{:?}", counts);
-            prop_assert_eq!(counts.iter().sum::<usize>(), held.len());
-            let known = |target: Option<MemberId>| target.filter(|target| target.session < members);
-            let moved = held.iter().zip(&targets).filter(|(held, target)| known(held.target).is_some_and(|it| it != **target));
-            prop_assert_eq!(moved.count(), fewest_moves(members, &held));
+            prop_assert_eq!(counts.iter().sum::<usize>(), shares.len());
+            let moved = shares.iter().zip(&targets).filter(|(share, new)| {
+                share.target().is_some_and(|old| old.session < members && old != **new)
+            });
+            prop_assert_eq!(moved.count(), fewest_moves(members, &shares));
         }
     }
 
     #[test]
-    fn a_range_on_its_way_goes_back_to_its_owner_when_its_heir_is_gone() {
-        let held = [
-            Held {
-                owner: Some(member(0)),
-                target: Some(member(0)),
-            },
-            Held {
-                owner: Some(member(0)),
-                target: Some(member(9)),
-            },
-            Held {
-                owner: Some(member(1)),
-                target: Some(member(1)),
-            },
-        ];
-        let candidates = [0, 1].map(|n| Candidate {
-            member: member(n),
-            elsewhere: 0,
-        });
-        assert_eq!(
-            assign(&candidates, &held),
-            [member(0), member(0), member(1)]
-        );
+    fn a_moving_range_stays_with_its_owner_when_the_next_owner_has_left() {
+        let moving = share(Some(0), Some(9));
+        let shares = [share(Some(0), None), moving, share(Some(1), None)];
+        let subscribers = [(member(0), 0), (member(1), 0)].into();
+        assert_eq!(assign(&subscribers, &shares), [0, 0, 1].map(member));
     }
 
     #[test]
-    fn the_larger_shares_of_several_topics_go_to_different_members() {
-        let candidates = [
-            Candidate {
-                member: member(0),
-                elsewhere: 2,
-            },
-            Candidate {
-                member: member(1),
-                elsewhere: 1,
-            },
-        ];
-        let targets = assign(&candidates, &[Held::default(); 3]);
-        assert_eq!(
-            targets
-                .iter()
-                .filter(|target| **target == member(1))
-                .count(),
-            2
-        );
+    fn the_remainder_goes_to_the_member_with_fewer_ranges_in_other_topics() {
+        let subscribers = [(member(0), 2), (member(1), 1)].into();
+        let targets = assign(&subscribers, &[Share::default(); 3]);
+        assert_eq!(targets, [1, 0, 1].map(member));
     }
 }

@@ -1,7 +1,7 @@
-//! What stands in a group's log: one entry a record, in its value. A format byte, then postcard.
+//! The entries of a group's log. Each is the value of one record: a format byte, then postcard.
 //!
-//! An entry of an unknown format is not skipped: a reader that skipped what others count would see
-//! another group than they. A value that is no entry at all is skipped by everybody alike.
+//! A reader stops at an entry of a newer format, because skipping it would give the reader a
+//! different state than newer readers have. All readers skip a value that is not an entry.
 
 use super::state::Group;
 use seam_wire::{Offset, RangeId};
@@ -12,55 +12,60 @@ use thiserror::Error;
 /// The format this version writes, and the newest one it reads.
 const FORMAT: u8 = 1;
 
-/// A member in one of its lives. `session` is drawn at random by its process; `life` counts up when
-/// it was evicted and joins again, so that nothing it wrote in an earlier life can count in a later
-/// one.
+/// Identifies a member from its join until it leaves or is evicted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct MemberId {
+    /// A random number that the member's process draws.
     pub session: u64,
-    pub life: u32,
+    /// How often this session has joined again after an eviction. The new id fences the entries
+    /// that the member wrote before.
+    pub rejoins: u32,
 }
 
 impl fmt::Display for MemberId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:016x}.{}", self.session, self.life)
+        write!(f, "{:016x}.{}", self.session, self.rejoins)
     }
 }
 
-/// A topic as a member found it. Range ids are never reused, so the first one tells a topic from a
-/// later one of its name.
+/// A topic to consume, as the entry's author looked it up.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Subscription {
     pub topic: String,
+    /// The id of range 0. Ids only rise, so a re-created topic of the same name has a higher one.
     pub first_range: RangeId,
-    /// 1 to 256.
+    /// The number of ranges: 1 to 256.
     pub ranges: u32,
 }
 
-/// A position in a range: the offset after the last record that is done with.
+/// An offset to commit in one range.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Place {
+pub struct RangeOffset {
     pub topic: String,
+    /// The index of the range in its topic.
     pub range: u32,
+    /// The offset after the last processed record.
     pub offset: Offset,
 }
 
-/// What a member does.
+/// An action of a member. Every action also counts as a heartbeat. `generation` is the group's
+/// generation as the member knew it when it wrote the entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Act {
-    /// From here on it is a member. `label` is for people.
+pub enum Action {
+    /// Joins the group. `label` is a name for operators.
     Join {
         label: String,
         session_timeout_ms: u64,
         topics: Vec<Subscription>,
     },
-    /// It lives.
-    Beat,
-    /// It is no member any more.
+    Heartbeat,
     Leave,
-    /// It is done with all below these offsets. `generation` is the one it knows.
-    Commit { generation: u64, places: Vec<Place> },
-    /// It delivers no more of a range that is to go to another; `offset` is committed with it.
+    /// Commits offsets in ranges that the member owns.
+    Commit {
+        generation: u64,
+        offsets: Vec<RangeOffset>,
+    },
+    /// Hands the range with index `range` over to its next owner, and commits `offset` if given.
     Release {
         generation: u64,
         topic: String,
@@ -72,44 +77,46 @@ pub enum Act {
 /// One record of a group's log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Entry {
-    /// `seq` counts the entries of this member, so that it knows its own when it reads them.
+    /// An action of `member`. `seq` numbers the entries of its session, so that the member can
+    /// match them when it reads them back.
     Member {
         member: MemberId,
         seq: u64,
-        act: Act,
+        act: Action,
     },
-    /// Somebody heard nothing of `member` for its session timeout. Counts only if its last entry is
-    /// still the one at `last_seen`: whoever is slow to read evicts nobody.
+    /// Removes a member that was silent for its session timeout. Applies only if the member's
+    /// latest entry is still at `last_seen`, so an author that lags behind evicts nobody.
     Evict { member: MemberId, last_seen: Offset },
-    /// An operator moves committed offsets. Counts only while nobody is subscribed to the topic,
-    /// unless forced.
+    /// An operator sets committed offsets. Without `force`, applies only while the topic has no
+    /// subscriber.
     Reset {
+        /// A random number by which the author recognizes the entry.
         ticket: u64,
         force: bool,
         topic: Subscription,
+        /// Pairs of range index and new committed offset.
         offsets: Vec<(u32, Offset)>,
     },
-    /// The group as all entries below `at` made it: where a reader may begin.
+    /// The state after all entries below offset `at`. A reader can start from it.
     Snapshot { at: Offset, group: Group },
 }
 
-/// Why a record's value is no entry.
+/// Why a record's value cannot be decoded as an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum EntryError {
-    /// Written by a newer version: reading on would see another group than its members see.
-    #[error("an entry of format {0}; this version knows formats up to {FORMAT}: update it")]
+    /// A newer version wrote the entry, with this format byte. The reader must stop.
+    #[error("the entry has format {0}, but this client reads formats up to {FORMAT}; update it")]
     Newer(u8),
-    /// Not written by a member. Everybody skips it.
-    #[error("no entry of a group")]
+    /// The value is not an entry at all. Every reader skips it.
+    #[error("the record is not a group entry")]
     Foreign,
 }
 
 impl Entry {
     pub fn encode(&self) -> Vec<u8> {
-        postcard::to_extend(self, vec![FORMAT]).expect("plain data without maps of unknown length")
+        postcard::to_extend(self, vec![FORMAT]).expect("postcard can encode every entry")
     }
 
-    /// Errors: see [`EntryError`].
     pub fn decode(value: &[u8]) -> Result<Entry, EntryError> {
         match value.split_first() {
             Some((&FORMAT, body)) => postcard::from_bytes(body).map_err(|_| EntryError::Foreign),
@@ -124,12 +131,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_entry_comes_back_and_what_is_none_is_told_apart() {
+    fn entries_round_trip_and_other_values_are_classified() {
         let member = MemberId {
             session: 7,
-            life: 1,
+            rejoins: 1,
         };
-        let release = Act::Release {
+        let release = Action::Release {
             generation: 3,
             topic: "t".into(),
             range: 2,

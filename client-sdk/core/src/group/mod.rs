@@ -1,31 +1,35 @@
-//! Consumer groups. A group is a log: a topic of one range in which members write what they do, and
-//! which each of them folds into the same state. There is no coordinator that could fail.
+//! Consumer groups. Each group has a log, a topic with one range. Members append their actions to
+//! the log, and each member folds the log into the same state. No coordinator exists that could
+//! fail.
 //!
-//! | module | is |
+//! | module | contents |
 //! | --- | --- |
-//! | [`entry`] | what stands in the log |
-//! | [`state`] | the fold: members, generation, owners, committed offsets |
-//! | [`assign`] | who gets which range |
-//! | [`replay`] | the fold from a log whose beginning may be gone |
-//! | [`watch`] | who was silent for too long |
-//! | [`member`] | one member: joins, lives, commits, hands over, leaves |
+//! | [`entry`] | the entries of the log |
+//! | [`state`] | the folded state: members, generation, owners, committed offsets |
+//! | `assign` | the assignment of ranges to members |
+//! | [`replay`] | rebuilding the state from a log that retention may have trimmed |
+//! | [`liveness`] | detecting members that have stopped sending heartbeats |
+//! | [`member`] | one member: joins, commits, hands ranges over, leaves |
 
-pub mod assign;
+mod assign;
 pub mod entry;
+mod error;
+pub mod liveness;
 pub mod member;
 pub mod replay;
 pub mod state;
-pub mod watch;
 
-/// Names of the topics that hold groups begin so; the group's name follows.
+pub use error::{CommitError, GroupError};
+
+/// The name of a group's log is this prefix followed by the group's name.
 pub const TOPIC_PREFIX: &str = "seam.group.";
 
-/// The topic that holds the group's log.
+/// Returns the name of the topic that holds the group's log.
 pub fn topic_of(group: &str) -> String {
     format!("{TOPIC_PREFIX}{group}")
 }
 
-/// The group whose log the topic holds, if it holds one.
+/// Returns the name of the group whose log is `topic`, or `None` for any other topic.
 pub fn group_of(topic: &str) -> Option<&str> {
     topic.strip_prefix(TOPIC_PREFIX)
 }

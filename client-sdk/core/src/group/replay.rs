@@ -1,47 +1,43 @@
-//! From records to the group: the fold over a log of which the beginning may be gone. Then the
-//! first snapshot that was taken at or above the log's start is the base, and what came between its
-//! position and itself is folded onto it.
+//! Rebuilds a group's state from its log. If retention has trimmed the log, the replay starts from
+//! the first snapshot that was taken at or above the log start. It then folds the entries that were
+//! appended between the taking of the snapshot and the snapshot's own record.
 
 use super::entry::{Entry, EntryError};
 use super::state::{Group, Outcome};
 use seam_wire::Offset;
 use thiserror::Error;
 
-/// Records that may come before a usable snapshot. Members write one every thousand records or so.
-const MAX_HELD: usize = 1_000_000;
+/// The most records to buffer in search of a snapshot. Members write one about every 1,000.
+const MAX_BUFFERED: usize = 1_000_000;
 
 /// Why a log cannot be replayed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ReplayError {
     #[error("offset {offset} of the group's log: {error}")]
     Unreadable { offset: Offset, error: EntryError },
-    #[error(
-        "the group's log begins at {start}, and no snapshot follows: its beginning was trimmed too early"
-    )]
-    NoBase { start: Offset },
+    #[error("the group's log was trimmed to offset {start}, and no usable snapshot follows")]
+    NoSnapshot { start: Offset },
 }
 
-/// An entry and what it brought about.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Folded {
-    pub offset: Offset,
-    /// `None`: the record is no entry.
-    pub entry: Option<Entry>,
-    pub outcome: Outcome,
-}
+/// An entry and the outcome of folding it.
+pub type Folded = (Entry, Outcome);
 
+/// A record of the log that is not folded yet.
 #[derive(Clone, Debug)]
-struct Held {
+struct BufferedRecord {
     offset: Offset,
+    /// The length of the record's value.
     bytes: usize,
+    /// `None` if the value is not an entry.
     entry: Option<Entry>,
 }
 
-/// A group being read.
+/// Folds the records of a group's log, from the log start on.
 #[derive(Clone, Debug, Default)]
 pub struct Replay {
-    /// What came before the base, from the log's start on.
-    held: Vec<Held>,
+    /// The records that were read while `group` is `None`.
+    buffered: Vec<BufferedRecord>,
+    /// `None` until the replay has seen offset 0 or a usable snapshot.
     group: Option<Group>,
 }
 
@@ -50,103 +46,67 @@ impl Replay {
         Replay::default()
     }
 
-    /// The group, once its base was found.
+    /// Returns the state, or `None` while the replay still looks for its starting point.
     pub fn group(&self) -> Option<&Group> {
         self.group.as_ref()
     }
 
-    /// Says that the log ends here. Errors: there were records, but no base.
+    /// Declares that the whole log has been read, and returns the state. An empty log gives an
+    /// empty group. Fails if a trimmed log had no usable snapshot.
     pub fn at_end(&mut self) -> Result<&Group, ReplayError> {
-        if let (None, Some(first)) = (&self.group, self.held.first()) {
-            return Err(ReplayError::NoBase {
-                start: first.offset,
-            });
+        match self.buffered.first().map(|first| first.offset) {
+            Some(start) => Err(ReplayError::NoSnapshot { start }),
+            None => Ok(self.group.get_or_insert_default()),
         }
-        Ok(self.group.get_or_insert_with(Group::default))
     }
 
-    /// An operator gave up what `[from, next)` of the log may have held. What was folded stands,
-    /// and all who read the log agree on it. False: what is folded here is not in the log any more,
-    /// so begin anew.
+    /// Skips the offsets `from..next` of a gap entry. Returns false if the replay has already
+    /// folded some of the lost records; the caller must then start a new replay.
     #[must_use]
     pub fn skip(&mut self, from: Offset, next: Offset) -> bool {
-        self.held.clear();
-        if self.group.is_none() && from == Offset(0) {
-            self.group = Some(Group::default());
+        self.buffered.clear();
+        if from == Offset(0) {
+            self.group.get_or_insert_default();
         }
-        self.group
-            .as_mut()
-            .is_none_or(|group| group.skip(from, next))
+        self.group.as_mut().is_none_or(|it| it.skip(from, next))
     }
 
-    /// Takes the next record of the log. What is folded by it comes back: several entries where it
-    /// is the base, none while there is no base yet.
-    pub fn take(
-        &mut self,
-        offset: Offset,
-        value: Option<&[u8]>,
-    ) -> Result<Vec<Folded>, ReplayError> {
+    /// Takes the next record of the log and returns the entries that this call folded: none before
+    /// the starting snapshot, possibly several at that snapshot, and at most one afterwards.
+    pub fn take(&mut self, at: Offset, value: Option<&[u8]>) -> Result<Vec<Folded>, ReplayError> {
         let value = value.unwrap_or_default();
         let entry = match Entry::decode(value) {
             Ok(entry) => Some(entry),
             Err(EntryError::Foreign) => None,
-            Err(error @ EntryError::Newer(_)) => {
-                return Err(ReplayError::Unreadable { offset, error });
-            }
+            Err(error) => return Err(ReplayError::Unreadable { offset: at, error }),
         };
-        let record = Held {
-            offset,
+        let start = self.buffered.first().map_or(at, |first| first.offset);
+        let is_starting = self.group.is_none();
+        if is_starting {
+            self.group = match &entry {
+                // A snapshot from below the log start would need entries that are trimmed.
+                Some(Entry::Snapshot { at: taken, group }) if start > Offset(0) => {
+                    (group.next() == *taken && (start..=at).contains(taken)).then(|| group.clone())
+                }
+                _ => (start == Offset(0)).then(Group::default),
+            };
+        }
+        self.buffered.push(BufferedRecord {
+            offset: at,
             bytes: value.len(),
             entry,
+        });
+        let group = match &mut self.group {
+            Some(group) => group,
+            None if self.buffered.len() <= MAX_BUFFERED => return Ok(Vec::new()),
+            None => return Err(ReplayError::NoSnapshot { start }),
         };
-        if self.group.is_none() && self.held.is_empty() && offset == Offset(0) {
-            self.group = Some(Group::default());
-        }
-        if let Some(group) = &mut self.group {
-            return Ok(vec![record.fold(group)]);
-        }
-        let base = match &record.entry {
-            // One taken below the log's start lacks what came between.
-            Some(Entry::Snapshot { at, group }) => {
-                let start = self.held.first().map_or(offset, |first| first.offset);
-                (group.next() == *at && (start..=offset).contains(at)).then(|| group.clone())
-            }
-            Some(Entry::Member { .. } | Entry::Evict { .. } | Entry::Reset { .. }) | None => None,
-        };
-        self.held.push(record);
-        let Some(mut group) = base else {
-            let start = self.held[0].offset;
-            return if self.held.len() > MAX_HELD {
-                Err(ReplayError::NoBase { start })
-            } else {
-                Ok(Vec::new())
-            };
-        };
-        let held = std::mem::take(&mut self.held)
-            .into_iter()
-            .filter(|record| record.offset >= group.next());
-        let folded = held
-            .collect::<Vec<_>>()
-            .into_iter()
-            .map(|record| record.fold(&mut group))
-            .collect();
-        self.group = Some(group);
-        Ok(folded)
-    }
-}
-
-impl Held {
-    fn fold(self, group: &mut Group) -> Folded {
-        let Held {
-            offset,
-            bytes,
-            entry,
-        } = self;
-        let outcome = group.fold(offset, bytes, entry.as_ref());
-        Folded {
-            offset,
-            entry,
-            outcome,
-        }
+        let mut records = std::mem::take(&mut self.buffered);
+        records.retain(|record| !is_starting || record.offset >= group.next());
+        let folded = records.into_iter().filter_map(|record| {
+            let outcome = group.fold(record.offset, record.bytes, record.entry.as_ref());
+            Some((record.entry?, outcome))
+        });
+        Ok(folded.collect())
     }
 }

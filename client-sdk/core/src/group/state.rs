@@ -1,110 +1,131 @@
-//! The group: a fold over its log and nothing else. No clock, no randomness: whoever has read the
-//! log up to an offset knows the same members, the same generation, the same owner of each range
-//! and the same committed offsets.
+//! The state of a consumer group, a pure function of the group's log. All readers at the same
+//! offset agree on the members, the generation, the owners and the committed offsets.
 //!
-//! G1. A range has one owner at most, and only its owner's commits count. G2. Ranges are shared out
-//! evenly among those subscribed to their topic, to within one; only what must move moves. G3. A
-//! range that moves between live members changes hands at its owner's `Release`, not before. G4.
-//! Committed offsets only grow, but for an operator's reset.
+//! - A range has at most one owner, and only the owner's commits apply.
+//! - The subscribers of a topic get equally many of its ranges, to within one.
+//! - A range moves between live members only at its owner's `Release`.
+//! - Committed offsets only rise, unless an operator resets them.
 
-use super::assign::{Candidate, Held, assign};
-use super::entry::{Act, Entry, MemberId, Place, Subscription};
+use super::assign::{assign, assigned_count};
+use super::entry::{Action, Entry, MemberId, RangeOffset, Subscription};
 use seam_wire::{Offset, RangeId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Bounds of a group, so that its state fits a record.
+// These limits keep a snapshot small enough for one record.
 pub const MAX_MEMBERS: usize = 512;
 pub const MAX_TOPICS: usize = 64;
+/// The most ranges of one topic.
 pub const MAX_RANGES: u32 = 256;
 pub const MAX_LABEL_BYTES: usize = 128;
 
-/// A member, as the log knows it.
+/// What the log says about one member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Member {
+pub struct MemberInfo {
+    /// A name for operators.
     pub label: String,
-    /// Silent for so long, it may be evicted.
+    /// Others may evict the member after it has been silent for this long.
     pub session_timeout_ms: u64,
+    /// The names of the topics that the member consumes.
     pub topics: BTreeSet<String>,
-    /// Offset of its last entry.
+    /// The offset of the member's latest entry in the group's log.
     pub last_seen: Offset,
 }
 
-/// A range, as the group knows it.
+/// The ownership and the committed offset of one range.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Share {
-    /// Who delivers it.
+    /// The member that reads the range. `None` while the topic has no subscriber.
     pub owner: Option<MemberId>,
-    /// Who gets it when the owner has released it.
-    pub heir: Option<MemberId>,
-    /// The generation in which the owner got it. What was written in an older one does not count.
+    /// The member that gets the range when the owner releases it. `None` if no hand-over is
+    /// pending.
+    pub next_owner: Option<MemberId>,
+    /// The generation in which the owner got the range or an operator reset it. Commits and
+    /// releases from older generations do not apply.
     pub term: u64,
-    /// The generation in which the owner was asked to release it, while there is an heir.
-    pub asked: u64,
-    /// All below it is done.
+    /// The generation in which the pending hand-over began. Older releases do not apply.
+    pub handover_generation: u64,
+    /// The offset after the last processed record. `None` before the first commit.
     pub committed: Option<Offset>,
 }
 
-/// A topic's ranges, by index.
+/// The group's state for one topic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Topic {
+pub struct TopicShares {
+    /// The id of range 0, which tells the topic from a re-created one of the same name.
     pub first_range: RangeId,
+    /// One share for each range, by range index.
     pub shares: Vec<Share>,
 }
 
-/// What an entry brought about.
+/// The result of folding one record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    Counted,
-    /// Its author is no member (any more).
+    Applied,
+    /// Ignored, because the author is not a member.
     NotAMember,
-    /// A commit: these places are not its author's in the generation it named. The others counted.
-    Fenced(Vec<Place>),
-    /// Overtaken by what came before it in the log.
+    /// A commit did not apply to the ranges with these indices, because its author does not own
+    /// them or wrote it before their current term. It applied to its other ranges.
+    Fenced(Vec<u32>),
+    /// Ignored, because earlier entries made it obsolete or the record is not an entry.
     Stale,
-    /// A reset: so many members are subscribed to the topic.
+    /// A reset was ignored, because this many members consume the topic.
     InUse(usize),
-    /// A bound of the group.
+    /// Ignored, because the entry would exceed the named limit.
     Full(&'static str),
 }
 
-/// A consumer group at one position of its log.
+/// The state of a consumer group at one offset of its log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Group {
+    /// The offset of the next record to fold.
     next: Offset,
+    /// Rises with each join, leave, eviction and reset.
     generation: u64,
-    members: BTreeMap<MemberId, Member>,
-    topics: BTreeMap<String, Topic>,
+    members: BTreeMap<MemberId, MemberInfo>,
+    /// Every topic that the group has ever consumed, by name.
+    topics: BTreeMap<String, TopicShares>,
     records_since_snapshot: u64,
     bytes_since_snapshot: u64,
 }
 
 impl Group {
-    /// The offset of the entry to be folded next.
+    /// Returns the offset of the next record to fold.
     pub fn next(&self) -> Offset {
         self.next
     }
 
-    /// Counts the changes of who is a member and who owns what.
+    /// Returns the number of joins, leaves, evictions and resets so far.
     pub fn generation(&self) -> u64 {
         self.generation
     }
 
-    pub fn members(&self) -> &BTreeMap<MemberId, Member> {
+    pub fn members(&self) -> &BTreeMap<MemberId, MemberInfo> {
         &self.members
     }
 
-    pub fn topics(&self) -> &BTreeMap<String, Topic> {
+    pub fn topics(&self) -> &BTreeMap<String, TopicShares> {
         &self.topics
     }
 
-    /// Records and bytes of the log since the last snapshot.
+    /// Returns the shares of `topic` by range index. Empty if the group does not know the topic.
+    pub fn shares(&self, topic: &str) -> &[Share] {
+        self.topics.get(topic).map_or(&[], |topic| &topic.shares)
+    }
+
+    /// Returns the members that consume `topic`.
+    fn subscribers(&self, topic: &str) -> Vec<MemberId> {
+        let consumes = |id: &MemberId| self.members[id].topics.contains(topic);
+        self.members.keys().copied().filter(consumes).collect()
+    }
+
+    /// Returns the number of records and of value bytes in the log since the last snapshot.
     pub fn since_snapshot(&self) -> (u64, u64) {
         (self.records_since_snapshot, self.bytes_since_snapshot)
     }
 
-    /// Goes on at `next` where the log has a gap entry at `from`. False, and nothing changes: the
-    /// group was folded beyond it.
+    /// Skips the offsets `from..next` of a gap entry. Returns false, and changes nothing, unless
+    /// `from` is the next offset to fold.
     #[must_use]
     pub fn skip(&mut self, from: Offset, next: Offset) -> bool {
         let fits = self.next == from;
@@ -114,19 +135,15 @@ impl Group {
         fits
     }
 
-    /// Folds the next record of the log, `bytes` long; `None`: it is no entry. `offset` must be
-    /// [`Group::next`].
+    /// Applies the record at `offset`, which must be [`Group::next`]. `bytes` is the length of the
+    /// record's value, and `entry` is `None` if the value is not an entry.
     pub fn fold(&mut self, offset: Offset, bytes: usize, entry: Option<&Entry>) -> Outcome {
-        assert_eq!(offset, self.next, "a group's log is folded without a hole");
+        assert_eq!(offset, self.next, "records must be folded in order");
         self.next = offset.plus(1);
         self.records_since_snapshot += 1;
         self.bytes_since_snapshot += bytes as u64;
         match entry {
-            Some(Entry::Member {
-                member,
-                seq: _,
-                act,
-            }) => self.act(offset, *member, act),
+            Some(Entry::Member { member, act, .. }) => self.apply(offset, *member, act),
             Some(Entry::Evict { member, last_seen }) => match self.members.get(member) {
                 Some(suspect) if suspect.last_seen == *last_seen => self.remove(*member),
                 Some(_) | None => Outcome::Stale,
@@ -140,169 +157,120 @@ impl Group {
             Some(Entry::Snapshot { .. }) => {
                 self.records_since_snapshot = 0;
                 self.bytes_since_snapshot = 0;
-                Outcome::Counted
+                Outcome::Applied
             }
             None => Outcome::Stale,
         }
     }
 
-    fn act(&mut self, offset: Offset, member: MemberId, act: &Act) -> Outcome {
-        if let Act::Join {
-            label,
-            session_timeout_ms,
-            topics,
-        } = act
-        {
-            return self.join(offset, member, label, *session_timeout_ms, topics);
-        }
-        let Some(known) = self.members.get_mut(&member) else {
-            return Outcome::NotAMember;
-        };
-        known.last_seen = offset;
-        match act {
-            Act::Join { .. } | Act::Beat => Outcome::Counted,
-            Act::Leave => self.remove(member),
-            Act::Commit { generation, places } => self.commit(member, *generation, places),
-            Act::Release {
+    fn apply(&mut self, at: Offset, id: MemberId, action: &Action) -> Outcome {
+        let is_member = self.members.contains_key(&id);
+        self.members.entry(id).and_modify(|it| it.last_seen = at);
+        match action {
+            Action::Join {
+                label,
+                session_timeout_ms,
+                topics,
+            } if !is_member => {
+                let member = MemberInfo {
+                    label: label.clone(),
+                    session_timeout_ms: *session_timeout_ms,
+                    topics: topics.iter().map(|it| it.topic.clone()).collect(),
+                    last_seen: at,
+                };
+                self.join(id, member, topics)
+            }
+            _ if !is_member => Outcome::NotAMember,
+            Action::Join { .. } | Action::Heartbeat => Outcome::Applied,
+            Action::Leave => self.remove(id),
+            Action::Commit {
+                generation,
+                offsets,
+            } => self.commit(id, *generation, offsets),
+            Action::Release {
                 generation,
                 topic,
                 range,
                 offset,
-            } => self.release(member, *generation, topic, *range, *offset),
+            } => {
+                let current = self.generation;
+                // A release from before `handover_generation` belongs to a cancelled hand-over,
+                // after which its author has resumed reading.
+                if let Some(share) = self.share_mut(topic, *range)
+                    && share.is_owned_by(id, *generation)
+                    && *generation >= share.handover_generation
+                    && let Some(next_owner) = share.next_owner
+                {
+                    share.committed = share.committed.max(*offset);
+                    share.pass_to(next_owner, current);
+                    return Outcome::Applied;
+                }
+                Outcome::Stale
+            }
         }
     }
 
-    fn join(
-        &mut self,
-        offset: Offset,
-        member: MemberId,
-        label: &str,
-        timeout_ms: u64,
-        topics: &[Subscription],
-    ) -> Outcome {
-        if let Some(known) = self.members.get_mut(&member) {
-            known.last_seen = offset;
-            return Outcome::Counted;
-        }
-        let new = topics
-            .iter()
-            .filter(|it| !self.topics.contains_key(&it.topic))
-            .count();
+    fn join(&mut self, id: MemberId, member: MemberInfo, topics: &[Subscription]) -> Outcome {
+        let is_new = |it: &&Subscription| !self.topics.contains_key(&it.topic);
         if self.members.len() >= MAX_MEMBERS {
             return Outcome::Full("members");
         }
-        if self.topics.len() + new > MAX_TOPICS {
+        if self.topics.len() + topics.iter().filter(is_new).count() > MAX_TOPICS {
             return Outcome::Full("topics");
         }
-        if label.len() > MAX_LABEL_BYTES
-            || topics
-                .iter()
-                .any(|it| it.ranges == 0 || it.ranges > MAX_RANGES)
-        {
+        let fits = |topic: &Subscription| (1..=MAX_RANGES).contains(&topic.ranges);
+        if member.label.len() > MAX_LABEL_BYTES || !topics.iter().all(fits) {
             return Outcome::Full("ranges of a topic, or bytes of a label");
         }
-        let names: BTreeSet<String> = topics.iter().map(|it| it.topic.clone()).collect();
-        let joined = Member {
-            label: label.to_owned(),
-            session_timeout_ms: timeout_ms,
-            topics: names,
-            last_seen: offset,
-        };
-        self.members.insert(member, joined);
+        self.members.insert(id, member);
         self.generation += 1;
-        for subscription in topics {
-            self.learn(subscription);
-            self.share_out(&subscription.topic);
-        }
-        Outcome::Counted
+        topics.iter().for_each(|topic| self.add_topic(topic));
+        Outcome::Applied
     }
 
-    /// A topic made again under its old name has none of the old one's offsets.
-    fn learn(&mut self, found: &Subscription) {
-        let known = self.topics.get(&found.topic).map(|topic| topic.first_range);
-        if known.is_none_or(|known| known < found.first_range) {
-            let shares = vec![Share::default(); found.ranges as usize];
-            self.topics.insert(
-                found.topic.clone(),
-                Topic {
-                    first_range: found.first_range,
-                    shares,
-                },
-            );
+    /// Adds the topic if it is new, and rebalances it. A re-created topic starts without offsets.
+    fn add_topic(&mut self, found: &Subscription) {
+        let known = self.topics.get(&found.topic);
+        if known.is_none_or(|known| known.first_range < found.first_range) {
+            let topic = TopicShares {
+                first_range: found.first_range,
+                shares: vec![Share::default(); found.ranges as usize],
+            };
+            self.topics.insert(found.topic.clone(), topic);
         }
+        self.rebalance(&found.topic);
     }
 
-    fn remove(&mut self, member: MemberId) -> Outcome {
-        let Some(gone) = self.members.remove(&member) else {
-            return Outcome::NotAMember;
-        };
+    fn remove(&mut self, id: MemberId) -> Outcome {
+        let member = self.members.remove(&id).expect("the caller found it");
         self.generation += 1;
-        for topic in &gone.topics {
-            self.share_out(topic);
-        }
-        Outcome::Counted
+        member.topics.iter().for_each(|topic| self.rebalance(topic));
+        Outcome::Applied
     }
 
-    fn commit(&mut self, member: MemberId, generation: u64, places: &[Place]) -> Outcome {
+    fn commit(&mut self, id: MemberId, generation: u64, offsets: &[RangeOffset]) -> Outcome {
         let mut fenced = Vec::new();
-        for place in places {
-            // G1
-            match self.share_of(member, generation, &place.topic, place.range) {
-                Some(share) => share.commit(place.offset),
-                None => fenced.push(place.clone()),
+        for commit in offsets {
+            let share = self.share_mut(&commit.topic, commit.range);
+            match share.filter(|share| share.is_owned_by(id, generation)) {
+                Some(share) => share.committed = share.committed.max(Some(commit.offset)),
+                None => fenced.push(commit.range),
             }
         }
         if fenced.is_empty() {
-            Outcome::Counted
-        } else {
-            Outcome::Fenced(fenced)
+            return Outcome::Applied;
         }
+        Outcome::Fenced(fenced)
     }
 
-    fn release(
-        &mut self,
-        member: MemberId,
-        generation: u64,
-        topic: &str,
-        range: u32,
-        offset: Option<Offset>,
-    ) -> Outcome {
-        let now = self.generation;
-        let Some(share) = self.share_of(member, generation, topic, range) else {
-            return Outcome::Stale;
-        };
-        // One sent before the range was asked for anew is of a hand-over that was called off: its
-        // author delivers again.
-        let Some(heir) = share.heir.filter(|_| generation >= share.asked) else {
-            return Outcome::Stale;
-        };
-        if let Some(offset) = offset {
-            share.commit(offset);
-        }
-        share.pass_to(heir, now);
-        Outcome::Counted
-    }
-
-    /// The range, if it is the member's in this generation.
-    fn share_of(
-        &mut self,
-        member: MemberId,
-        generation: u64,
-        topic: &str,
-        range: u32,
-    ) -> Option<&mut Share> {
-        let share = self.topics.get_mut(topic)?.shares.get_mut(range as usize)?;
-        (share.owner == Some(member) && generation >= share.term).then_some(share)
+    fn share_mut(&mut self, topic: &str, range: u32) -> Option<&mut Share> {
+        self.topics.get_mut(topic)?.shares.get_mut(range as usize)
     }
 
     fn reset(&mut self, force: bool, topic: &Subscription, offsets: &[(u32, Offset)]) -> Outcome {
-        let users = self
-            .members
-            .values()
-            .filter(|member| member.topics.contains(&topic.topic))
-            .count();
-        if users > 0 && !force {
-            return Outcome::InUse(users);
+        let subscribers = self.subscribers(&topic.topic).len();
+        if subscribers > 0 && !force {
+            return Outcome::InUse(subscribers);
         }
         if self.topics.len() >= MAX_TOPICS && !self.topics.contains_key(&topic.topic) {
             return Outcome::Full("topics");
@@ -311,151 +279,92 @@ impl Group {
             return Outcome::Full("ranges of a topic");
         }
         self.generation += 1;
-        self.learn(topic);
-        self.share_out(&topic.topic);
-        let shares = &mut self
-            .topics
-            .get_mut(&topic.topic)
-            .expect("just learnt")
-            .shares;
+        self.add_topic(topic);
+        let generation = self.generation;
         for (range, offset) in offsets {
-            if let Some(share) = shares.get_mut(*range as usize) {
+            if let Some(share) = self.share_mut(&topic.topic, *range) {
                 share.committed = Some(*offset);
-                // G4: a new term; its owner begins again at the offset, and commits under way do
-                // not count.
-                share.term = self.generation;
-                share.asked = self.generation;
+                // The new term restarts the owner at the offset and fences its commits in flight.
+                share.term = generation;
+                share.handover_generation = generation;
             }
         }
-        Outcome::Counted
+        Outcome::Applied
     }
 
-    /// Shares a topic's ranges out among its subscribers.
-    fn share_out(&mut self, name: &str) {
-        let load = |member: MemberId| {
-            let others = self
-                .topics
-                .iter()
-                .filter(|(topic, _)| topic.as_str() != name);
-            others
-                .flat_map(|(_, topic)| &topic.shares)
-                .filter(|share| share.target() == Some(member))
-                .count()
+    /// Distributes the ranges of the topic `name` among its subscribers.
+    fn rebalance(&mut self, name: &str) {
+        let with_other_load = |id| {
+            let others = self.topics.iter().filter(|(topic, _)| *topic != name);
+            let counts = others.map(|(_, topic)| assigned_count(&topic.shares, id));
+            (id, counts.sum())
         };
-        let subscribed = self
-            .members
-            .iter()
-            .filter(|(_, member)| member.topics.contains(name));
-        let candidates: Vec<Candidate> = subscribed
-            .map(|(id, _)| Candidate {
-                member: *id,
-                elsewhere: load(*id),
-            })
-            .collect();
-        let is_candidate = |id: &MemberId| candidates.iter().any(|it| it.member == *id);
-        let generation = self.generation;
+        let loads = BTreeMap::from_iter(self.subscribers(name).into_iter().map(with_other_load));
         let Some(topic) = self.topics.get_mut(name) else {
             return;
         };
         for share in &mut topic.shares {
-            share.heir = share.heir.filter(is_candidate);
-            share.owner = share.owner.filter(is_candidate);
-            if let (None, Some(heir)) = (share.owner, share.heir) {
-                share.pass_to(heir, generation);
+            share.next_owner = share.next_owner.filter(|id| loads.contains_key(id));
+            share.owner = share.owner.filter(|id| loads.contains_key(id));
+            if let (None, Some(next_owner)) = (share.owner, share.next_owner) {
+                share.pass_to(next_owner, self.generation);
             }
         }
-        if candidates.is_empty() {
-            return;
-        }
-        let held: Vec<Held> = topic
-            .shares
-            .iter()
-            .map(|share| Held {
-                owner: share.owner,
-                target: share.target(),
-            })
-            .collect();
-        for (share, target) in topic.shares.iter_mut().zip(assign(&candidates, &held)) {
-            share.aim(target, generation);
+        if !loads.is_empty() {
+            let targets = assign(&loads, &topic.shares);
+            for (share, target) in topic.shares.iter_mut().zip(targets) {
+                share.set_target(target, self.generation);
+            }
         }
     }
 
-    /// What must hold at every position. Panics naming the rule.
+    /// Panics if the state breaks a rule that must hold at every offset.
     pub fn assert_invariants(&self) {
-        for (name, topic) in &self.topics {
-            let subscribed = |id: &MemberId| {
-                self.members
-                    .get(id)
-                    .is_some_and(|member| member.topics.contains(name))
-            };
-            let users: Vec<MemberId> = self.members.keys().copied().filter(subscribed).collect();
-            for share in &topic.shares {
-                assert!(
-                    share.owner.iter().chain(&share.heir).all(subscribed),
-                    "G1: {name}: {share:?} of no member"
-                );
-                assert!(
-                    share.heir.is_none() || share.owner.is_some(),
-                    "G3: {name}: {share:?} waits for nobody"
-                );
-                assert!(
-                    share.heir.is_none() || share.heir != share.owner,
-                    "G3: {name}: {share:?} waits for itself"
-                );
-                assert!(
-                    share.term <= self.generation && share.asked <= self.generation,
-                    "{name}: {share:?}"
-                );
-                assert_eq!(
-                    share.owner.is_some(),
-                    !users.is_empty(),
-                    "G2: {name}: {share:?} is left lying"
-                );
+        for (name, TopicShares { shares, .. }) in &self.topics {
+            let check = |holds: bool, rule| assert!(holds, "violated: {rule}: {name} {shares:?}");
+            let members = self.subscribers(name);
+            for share in shares {
+                let mut owners = share.owner.iter().chain(&share.next_owner);
+                check(owners.all(|id| members.contains(id)), "owners subscribe");
+                check(share.owner.is_none() == members.is_empty(), "all are owned");
+                let is_other = |next| share.owner.is_some_and(|owner| owner != next);
+                check(share.next_owner.is_none_or(is_other), "moves change owners");
+                let newest = share.term.max(share.handover_generation);
+                check(newest <= self.generation, "no term is in the future");
             }
-            let has = |id: &MemberId| {
-                topic
-                    .shares
-                    .iter()
-                    .filter(|share| share.target() == Some(*id))
-                    .count()
-            };
-            let counts: Vec<usize> = users.iter().map(has).collect();
-            let (least, most) = (
-                counts.iter().min().unwrap_or(&0),
-                counts.iter().max().unwrap_or(&0),
-            );
-            assert!(most - least <= 1, "G2: {name}: {counts:?}");
+            let counts = || members.iter().map(|id| assigned_count(shares, *id));
+            let spread = counts().max().unwrap_or(0) - counts().min().unwrap_or(0);
+            check(spread <= 1, "ranges are balanced");
         }
     }
 }
 
 impl Share {
-    /// Who is to have it.
+    /// Returns the member that owns the range once any pending hand-over is complete.
     pub fn target(&self) -> Option<MemberId> {
-        self.heir.or(self.owner)
+        self.next_owner.or(self.owner)
     }
 
-    fn commit(&mut self, offset: Offset) {
-        // G4
-        self.committed = self.committed.max(Some(offset));
+    /// Whether `member` owns the range, in a term that had begun by `generation`.
+    fn is_owned_by(&self, member: MemberId, generation: u64) -> bool {
+        self.owner == Some(member) && generation >= self.term
     }
 
     fn pass_to(&mut self, member: MemberId, generation: u64) {
         self.owner = Some(member);
-        self.heir = None;
+        self.next_owner = None;
         self.term = generation;
     }
 
-    fn aim(&mut self, target: MemberId, generation: u64) {
-        match self.owner {
-            None => self.pass_to(target, generation),
-            Some(owner) if owner == target => self.heir = None,
-            Some(_) if self.heir.is_none() => {
-                // G3
-                self.heir = Some(target);
-                self.asked = generation;
-            }
-            Some(_) => self.heir = Some(target),
+    /// Gives an unowned range to `target` at once. Otherwise starts, redirects or cancels a
+    /// hand-over.
+    fn set_target(&mut self, target: MemberId, generation: u64) {
+        if self.owner.is_none() {
+            self.pass_to(target, generation);
+        } else if self.owner == Some(target) {
+            self.next_owner = None;
+        } else if self.next_owner.replace(target).is_none() {
+            self.handover_generation = generation;
         }
     }
 }

@@ -1,107 +1,76 @@
-//! A batch on its way, and its bytes under the producer and sequence it has now.
+//! A batch that waits for its outcome, and its encoding under the current producer id and epoch.
 
 use crate::accumulate::ClosedBatch;
 use bytes::{Bytes, BytesMut};
 use seam_wire::batch::{BatchBuilder, BatchError, stamp_producer};
 use seam_wire::{ProducerId, Tick};
 
-/// Where a batch is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Place {
-    /// To be sent, or sent again.
-    Waiting,
-    /// On the open stream, not answered.
-    Sent { seq: u64 },
-}
+/// The producer id, epoch and base sequence in a batch's header.
+type Stamp = (ProducerId, i16, i32);
 
+/// A [`ClosedBatch`] with its send state.
 #[derive(Debug)]
-enum Body {
-    Unbuilt(Box<BatchBuilder>),
-    Built {
-        bytes: Bytes,
-        producer: (ProducerId, i16, i32),
-    },
-    /// Only while it is built.
-    Taken,
-}
-
-#[derive(Debug)]
-pub(super) struct Batch<T> {
+pub(super) struct PendingBatch<T> {
+    /// The batch's number in the accumulator's count.
     pub order: u64,
-    body: Body,
+    /// Holds the records until the first send encodes them.
+    builder: Option<BatchBuilder>,
+    /// The bytes that were last sent, and the stamp in them.
+    encoded: Option<(Bytes, Stamp)>,
+    /// The receiver of each record's outcome, in record order.
     pub waiters: Vec<T>,
+    /// The bytes that the batch takes of the producer's buffer.
     pub cost: usize,
+    /// The batch fails at this time unless it is acknowledged.
     pub deadline: Tick,
-    /// The sequence of its first record in the current epoch, once it was sent under one.
+    /// The sequence of the first record. `None` until the batch is sent in the current epoch.
     pub base_sequence: Option<i32>,
-    pub place: Place,
-    /// A copy was sent whose fate is unknown and will stay so.
+    /// The `seq` of the unanswered append that carries the batch on the open stream. `None` while
+    /// the batch waits to be sent or resent.
+    pub in_flight_seq: Option<u64>,
+    /// An earlier send got no definite answer, so segd may have written the batch or may still.
     pub may_exist: bool,
-    pub was_sent: bool,
 }
 
-impl<T> Batch<T> {
+impl<T> PendingBatch<T> {
     pub fn new(batch: ClosedBatch<T>) -> Self {
-        let ClosedBatch {
-            order,
-            builder,
-            waiters,
-            cost,
-            deadline,
-        } = batch;
-        Batch {
-            order,
-            body: Body::Unbuilt(Box::new(builder)),
-            waiters,
-            cost,
-            deadline,
+        PendingBatch {
+            order: batch.order,
+            builder: Some(batch.builder),
+            encoded: None,
+            waiters: batch.waiters,
+            cost: batch.cost,
+            deadline: batch.deadline,
             base_sequence: None,
-            place: Place::Waiting,
+            in_flight_seq: None,
             may_exist: false,
-            was_sent: false,
         }
     }
 
-    pub fn records(&self) -> u32 {
-        u32::try_from(self.waiters.len()).expect("bounded by the records of a batch")
+    pub fn record_count(&self) -> u32 {
+        u32::try_from(self.waiters.len()).expect("a batch limits its record count")
     }
 
-    pub fn is_sent(&self) -> bool {
-        matches!(self.place, Place::Sent { .. })
+    pub fn is_in_flight(&self) -> bool {
+        self.in_flight_seq.is_some()
     }
 
-    /// Its bytes under `producer`: built the first time, shared while the producer stays, stamped
-    /// anew when it changes.
-    pub fn stamped(&mut self, producer: (ProducerId, i16, i32)) -> Result<Bytes, BatchError> {
-        let bytes = match std::mem::replace(&mut self.body, Body::Taken) {
-            Body::Unbuilt(builder) => builder.producer(Some(producer)).build()?,
-            Body::Built {
-                bytes,
-                producer: same,
-            } if same == producer => bytes,
-            Body::Built { bytes, .. } => {
-                let mut own = bytes
-                    .try_into_mut()
-                    .unwrap_or_else(|shared| BytesMut::from(&shared[..]));
-                stamp_producer(&mut own, producer)?;
-                own.freeze()
+    /// Returns the encoded batch with `stamp` in its header. Encodes the records only once. After
+    /// an error the caller must drop the batch.
+    pub fn stamped(&mut self, stamp: Stamp) -> Result<Bytes, BatchError> {
+        let bytes = match self.encoded.take() {
+            None => {
+                let builder = self.builder.take().expect("a failed batch is dropped");
+                builder.producer(Some(stamp)).build()?
             }
-            Body::Taken => unreachable!("a batch whose build failed has ended"),
+            Some((bytes, old)) if old == stamp => bytes,
+            Some((bytes, _)) => {
+                let mut bytes = BytesMut::from(bytes);
+                stamp_producer(&mut bytes, stamp)?;
+                bytes.freeze()
+            }
         };
-        self.body = Body::Built {
-            bytes: bytes.clone(),
-            producer,
-        };
+        self.encoded = Some((bytes.clone(), stamp));
         Ok(bytes)
-    }
-
-    pub fn shape(&self) -> (u64, u32, Option<i32>, Place, bool) {
-        (
-            self.order,
-            self.records(),
-            self.base_sequence,
-            self.place,
-            self.may_exist,
-        )
     }
 }

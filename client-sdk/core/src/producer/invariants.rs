@@ -1,85 +1,43 @@
-//! What the machine can refute of P1 to P4 by looking at itself.
+//! Checks those rules of the [producer](super) that show in its own state.
 
-use super::batch::{Batch, Place};
+use super::RangeProducer;
 use super::link::Link;
-use super::{Counters, RangeProducer};
 use seam_wire::batch::sequence_after;
 
 impl<T> RangeProducer<T> {
-    /// What must hold between any two inputs.
-    ///
-    /// # Panics
-    /// If it does not: a defect of this module.
+    /// Panics if the state breaks a rule that must hold between any two steps.
     pub fn assert_invariants(&self) {
-        let open = match &self.link {
-            Link::Open(open) => Some(open),
-            Link::Idle | Link::Opening { .. } | Link::Waiting { .. } => None,
-        };
-        let (mut last_seq, mut last_order, mut expected) = (None, None, None);
+        let check = |holds: bool, rule: &str| assert!(holds, "violated: {rule}: {}", self.dump());
+        let (mut last_seq, mut last_order, mut sequence_end) = (None, None, None);
         for batch in &self.queue {
-            assert!(
-                last_order < Some(batch.order),
-                "orders rise: {:?}",
-                self.shape()
-            );
+            check(last_order < Some(batch.order), "batch numbers rise");
             last_order = Some(batch.order);
-            if let Place::Sent { seq } = batch.place {
-                let open = open.unwrap_or_else(|| panic!("sent on no stream: {:?}", self.shape()));
-                assert!(
-                    last_seq < Some(seq) && seq < open.next_seq,
-                    "in the order of the stream: {:?}",
-                    self.shape()
-                );
-                assert!(
-                    batch.base_sequence.is_some(),
-                    "sent without a sequence: {:?}",
-                    self.shape()
-                );
+            if let Some(seq) = batch.in_flight_seq {
+                let on_stream = matches!(&self.link, Link::Open(open) if seq < open.next_seq);
+                check(on_stream && last_seq < Some(seq), "sent in stream order");
+                check(batch.base_sequence.is_some(), "a sent batch has a sequence");
                 last_seq = Some(seq);
             }
-            if let Some(base) = batch.base_sequence {
-                // P2: without a hole the batches in the queue follow each other up to the next
-                // sequence; those between them that were acked are gone, so only the last link is
-                // exact.
-                expected = Some(sequence_after(base, batch.records()));
-            } else {
-                assert!(!batch.may_exist, "P4: {:?}", self.shape());
+            match batch.base_sequence {
+                Some(base) => sequence_end = Some(sequence_after(base, batch.record_count())),
+                None => check(!batch.may_exist, "a batch in doubt stays in its epoch"),
             }
         }
-        if let Some(expected) = expected
-            && !self.hole
-        {
-            let acked_since = self.next_sequence.wrapping_sub(expected) & i32::MAX;
-            assert!(acked_since < 1 << 30, "P2: {:?}", self.shape());
+        // Acknowledged batches have left the queue, so `next_sequence` may be ahead of it.
+        if let Some(end) = sequence_end.filter(|_| !self.has_sequence_gap) {
+            let acked_since = self.next_sequence.wrapping_sub(end) & i32::MAX;
+            check(acked_since < 1 << 30, "sequences are consecutive");
         }
-        let span = self.settings.max_in_flight - self.room();
-        assert!(
-            span <= self.settings.max_in_flight,
-            "P3: {:?}",
-            self.shape()
-        );
-        let open_batches = self.queue.len() as u64;
-        let Counters {
-            batches,
-            acks,
-            failed,
-            ..
-        } = self.counters;
-        assert_eq!(
-            batches,
-            acks + failed + open_batches,
-            "P1: an outcome twice or never"
-        );
+        check(self.outcomes_owed == self.queue.len(), "one outcome each");
     }
 
-    fn shape(&self) -> impl std::fmt::Debug + '_ {
-        let batches: Vec<_> = self.queue.iter().map(Batch::shape).collect();
-        (
-            self.epoch,
-            self.next_sequence,
-            self.hole,
-            &self.link,
-            batches,
-        )
+    /// Formats the state without the records.
+    fn dump(&self) -> String {
+        let batches = self
+            .queue
+            .iter()
+            .map(|it| (it.order, it.base_sequence, it.in_flight_seq, it.may_exist));
+        let sequences = (self.epoch, self.next_sequence, self.has_sequence_gap);
+        format!("{:?}", (sequences, &self.link, Vec::from_iter(batches)))
     }
 }

@@ -1,30 +1,37 @@
-//! What goes into the machine and what comes out, its settings and its counters. Plain data.
+//! The settings, inputs and effects of a [`RangeProducer`](super::RangeProducer).
 
 use crate::accumulate::ClosedBatch;
 use crate::error::SendError;
 use seam_wire::Offset;
 use seam_wire::error::WireError;
 
-/// A produce stream, as this machine numbers it. Never reused, so a late word is known as late.
+/// Identifies a produce stream. Ids are never reused, so late events of an old stream are ignored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StreamId(pub u64);
 
-/// Limits and waits. Durations in microseconds.
+/// The window and the timeouts of a range's producer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProducerSettings {
-    /// Batches taken and not settled: 1 to 16.
+    /// The most batches from the oldest without an outcome to the newest: 1 to 16.
     pub max_in_flight: usize,
-    /// First wait before a refused batch is sent again, or a stream opened again; doubles to
-    /// `retry_max_us`. A broken stream is opened again at once the first time.
+    /// The first backoff before a refused batch is resent or a stream is reopened. It doubles up to
+    /// `retry_max_us`. The first reopening after an ack does not wait.
     pub retry_min_us: u64,
     pub retry_max_us: u64,
-    /// How long a stream with batches in flight may be silent before another router is tried.
-    /// Doubles each time in vain.
+    /// How long a router may leave all appends unanswered before the producer tries another router.
+    /// Doubles with each stall until an append is acknowledged.
     pub stall_us: u64,
     /// How long opening a stream may take.
     pub open_us: u64,
-    /// How long a router may not know the topic: news of it may be under way.
+    /// How long to retry while routers do not know the topic or range. Their metadata may lag.
     pub unknown_patience_us: u64,
+}
+
+impl ProducerSettings {
+    /// Returns `retry_min_us`, doubled `doublings` times and capped at `retry_max_us`.
+    pub(super) fn backoff_us(&self, doublings: u32) -> u64 {
+        seam_wire::backoff(self.retry_min_us, self.retry_max_us, doublings)
+    }
 }
 
 impl Default for ProducerSettings {
@@ -40,67 +47,54 @@ impl Default for ProducerSettings {
     }
 }
 
-/// What happened.
+/// An event for the producer. `T` receives a record's outcome.
 #[derive(Debug)]
 pub enum Input<T> {
-    /// A batch to send. Only while [`RangeProducer::room`] is above 0, in the order of the
-    /// accumulator.
+    /// Opens a stream before there is a batch to send. Optional, and only as the first input.
+    Connect,
+    /// A batch to send, in the accumulator's order. The producer must have
+    /// [`room`](super::RangeProducer::room) for it.
     Batch(ClosedBatch<T>),
     /// The stream is open and takes appends.
     Opened { stream: StreamId },
-    /// The router ended the stream with a reason, or it could not be opened.
+    /// The router ended the stream with an error, or the shell could not open the stream.
     Refused { stream: StreamId, error: WireError },
     /// The stream or its connection broke.
     Broken { stream: StreamId, detail: String },
+    /// The append number `seq` is committed, with its first record at `base_offset`.
     Ack {
         stream: StreamId,
         seq: u64,
         base_offset: Offset,
     },
-    /// One append failed; the stream goes on.
+    /// The append number `seq` failed. The stream stays open.
     Failed {
         stream: StreamId,
         seq: u64,
         error: WireError,
     },
-    /// Time passed; due at [`RangeProducer::next_deadline`].
+    /// The timer fired.
     Tick,
 }
 
-/// What the shell does.
+/// An action for the shell.
 #[derive(Debug)]
 pub enum Effect<T> {
-    /// Open a stream; at another router than the last one if `elsewhere`.
+    /// Open a stream. If `elsewhere` is true, avoid the router of the last stream.
     Open { stream: StreamId, elsewhere: bool },
-    /// `seq` counts the appends of the stream from 0.
+    /// Send the encoded batch `payload`. `seq` counts the appends of the stream from 0.
     Send {
         stream: StreamId,
         seq: u64,
         payload: bytes::Bytes,
     },
-    /// The stream has no more use.
+    /// Drop the stream, or cancel its opening.
     Close { stream: StreamId },
-    /// The outcome of a batch: the offset of its first record, or why it has none.
+    /// Report a batch's outcome to `waiters`, one for each record, and free `cost` bytes of the
+    /// buffer. `Ok` holds the offset of the first record.
     Done {
         waiters: Vec<T>,
         cost: usize,
         result: Result<Offset, SendError>,
     },
-}
-
-/// What was counted since the producer was made.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Counters {
-    pub batches: u64,
-    pub acks: u64,
-    pub failed: u64,
-    /// Of `failed`: it may have happened.
-    pub indeterminate: u64,
-    /// Sends beyond the first of a batch.
-    pub resends: u64,
-    pub streams_opened: u64,
-    pub streams_broken: u64,
-    /// Streams left because nothing came.
-    pub stalls: u64,
-    pub epochs: u64,
 }

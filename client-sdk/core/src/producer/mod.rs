@@ -1,22 +1,19 @@
-//! Batches of one range on their way: sequences, what is in flight, what is sent again, and what a
-//! failure means. Not which records share a batch ([`crate::accumulate`]), not connections (the
-//! shell has them).
+//! Sends the batches of one range: assigns sequences, retries, and decides each batch's outcome.
 //!
-//! segd writes each (producer id, epoch, sequence) once, and a sequence only after the one before
-//! it. On that stands:
+//! segd writes each (producer id, epoch, sequence) once, and only after the sequence before it. The
+//! producer builds these rules on that:
 //!
-//! P1. Every batch has exactly one outcome, within its deadline. P2. Within an epoch batches have
-//! sequences without a gap, in their order, and are first sent in that order. P3. At most
-//! `max_in_flight` batches lie between the oldest without an outcome and the newest sent: no more
-//! than segd
-//!     remembers, so a retry always finds its original.
-//! P4. A batch of which a copy may be under way is never sent under another epoch: it could be
-//! written twice. P5. "It did not happen" is said only when every copy sent was answered so.
+//! 1. Every batch gets exactly one outcome, by its deadline.
+//! 2. Within an epoch, batches get consecutive sequences and are first sent in that order.
+//! 3. At most `max_in_flight` batches lie between the oldest without an outcome and the newest.
+//!    segd remembers that many, so it recognizes every retry.
+//! 4. A batch that may have been written is never resent in another epoch.
+//! 5. An error is definite only if every copy that was sent got a definite error.
 //!
-//! A batch that ends without being written leaves a hole in the sequences of its epoch (`hole`).
-//! Then nothing new is sent until each batch of that epoch is settled: acked, ended, or answered by
-//! all its copies that it does not fit. The latter and all newer ones start again at sequence 0 of
-//! the next epoch, which fences the one before it.
+//! A batch that fails leaves a gap in the sequences of its epoch. The producer then sends nothing
+//! new until each batch of that epoch is acknowledged, has failed, or was definitely refused as out
+//! of sequence. The refused batches and all newer ones restart at sequence 0 of the next epoch,
+//! which fences the old epoch.
 
 mod answer;
 mod batch;
@@ -24,255 +21,48 @@ mod invariants;
 mod io;
 mod link;
 
-pub use io::{Counters, Effect, Input, ProducerSettings, StreamId};
+pub use io::{Effect, Input, ProducerSettings, StreamId};
 
-use crate::accumulate::ClosedBatch;
 use crate::error::SendError;
-use batch::{Batch, Place};
+use batch::PendingBatch;
 use link::Link;
 use seam_wire::batch::sequence_after;
-use seam_wire::error::{Certainty, ErrorCode, WireError};
-use seam_wire::{Machine, Offset, ProducerId, Tick};
+use seam_wire::mix::SplitMix64;
+use seam_wire::{ErrorCode, Machine, Offset, ProducerId, Tick, WireError};
 use std::collections::VecDeque;
 
-/// The batches of one producer and one range.
+/// The idempotent producer of one range. `T` receives a record's outcome.
 #[derive(Debug)]
 pub struct RangeProducer<T> {
     settings: ProducerSettings,
     id: ProducerId,
+    /// The producer epoch in the batch headers. Raising it restarts the sequences.
     epoch: i16,
+    /// The sequence for the first record of the next new batch.
     next_sequence: i32,
-    /// A sequence of this epoch will never be written.
-    hole: bool,
-    /// The next epoch is of another id.
-    id_is_spent: bool,
-    /// Without an outcome, by order.
-    queue: VecDeque<Batch<T>>,
+    /// A sequence of this epoch may never be written, so new batches wait for the next epoch.
+    has_sequence_gap: bool,
+    /// segd has fenced `id`, so the next epoch starts under a new id.
+    needs_new_id: bool,
+    /// The batches without an outcome, oldest first.
+    queue: VecDeque<PendingBatch<T>>,
+    /// Batches accepted minus outcomes reported. Only the invariant check reads it.
+    outcomes_owed: usize,
     link: Link,
+    /// The id for the next stream.
     next_stream: u64,
-    /// Failures since an append was last acked: the next wait doubles with it.
-    tries: u32,
+    /// Broken streams and refusals since the last ack. Each doubles the backoff.
+    failures: u32,
+    /// Stalled streams since the last ack. Each doubles the stall timeout.
     stalls: u32,
+    /// How many streams the producer has ever given up because the router did not answer.
+    pub stalls_total: u64,
+    /// Since when routers answer that the topic or range is unknown. An opened stream clears it.
     unknown_since: Option<Tick>,
-    /// The last thing that went wrong, for the error of a batch whose deadline passes.
+    /// The latest failure since the last ack, for the error text of an expired batch.
     last_failure: Option<String>,
-    /// Whom the shell dials, for the same.
-    peers: String,
-    counters: Counters,
-}
-
-impl<T> RangeProducer<T> {
-    /// `id` must be random: nobody else may ever have used it. The high bit is ignored.
-    pub fn new(id: ProducerId, settings: ProducerSettings) -> Self {
-        RangeProducer {
-            settings,
-            id: ProducerId(id.0 & i64::MAX as u64),
-            epoch: 0,
-            next_sequence: 0,
-            hole: false,
-            id_is_spent: false,
-            queue: VecDeque::new(),
-            link: Link::Idle,
-            next_stream: 0,
-            tries: 0,
-            stalls: 0,
-            unknown_since: None,
-            last_failure: None,
-            peers: "a router".to_owned(),
-            counters: Counters::default(),
-        }
-    }
-
-    /// Names whom the shell dials, for errors.
-    #[must_use]
-    pub fn peers(mut self, peers: String) -> Self {
-        self.peers = peers;
-        self
-    }
-
-    /// Batches that may be put in now (P3).
-    pub fn room(&self) -> usize {
-        let span = match (self.queue.front(), self.queue.back()) {
-            (Some(oldest), Some(newest)) => (newest.order - oldest.order + 1) as usize,
-            (None, _) | (_, None) => 0,
-        };
-        self.settings.max_in_flight.saturating_sub(span)
-    }
-
-    /// The order of the oldest batch without an outcome.
-    pub fn first_order(&self) -> Option<u64> {
-        self.queue.front().map(|batch| batch.order)
-    }
-
-    pub fn is_idle(&self) -> bool {
-        self.queue.is_empty()
-    }
-
-    pub fn counters(&self) -> Counters {
-        self.counters
-    }
-
-    /// Opens a stream before there is anything to send.
-    pub fn warm(&mut self, now: Tick, out: &mut Vec<Effect<T>>) {
-        if matches!(self.link, Link::Idle) {
-            self.open_link(now, false, out);
-        }
-    }
-
-    fn admit(&mut self, batch: ClosedBatch<T>) {
-        let newest = self.queue.back().map(|newest| newest.order);
-        assert!(
-            newest < Some(batch.order),
-            "batch {} after {newest:?}: orders must rise",
-            batch.order
-        );
-        assert!(self.room() > 0, "a batch put in without room");
-        self.counters.batches += 1;
-        self.queue.push_back(Batch::new(batch));
-    }
-
-    /// Sends what can be sent, opens what must be opened.
-    fn advance(&mut self, now: Tick, out: &mut Vec<Effect<T>>) {
-        if self.queue.is_empty() {
-            self.settle_epoch();
-            return;
-        }
-        if matches!(self.link, Link::Idle) {
-            self.open_link(now, false, out);
-        }
-        let Link::Open(open) = &mut self.link else {
-            return;
-        };
-        let sent = self.queue.iter().any(|batch| batch.is_sent());
-        if let Some(resume_at) = open.resume_at {
-            // All answers are awaited first: what comes after is sent in order, from the failed one
-            // on.
-            if sent || now < resume_at {
-                return;
-            }
-            open.resume_at = None;
-        }
-        if !sent {
-            open.heard_at = now;
-        }
-        self.settle_epoch();
-        self.send_waiting(out);
-    }
-
-    /// Closes an epoch with a hole once nothing of it is unsettled (P4).
-    fn settle_epoch(&mut self) {
-        if !self.hole || self.queue.iter().any(|batch| batch.base_sequence.is_some()) {
-            return;
-        }
-        self.hole = false;
-        self.next_sequence = 0;
-        self.counters.epochs += 1;
-        match self.epoch.checked_add(1) {
-            Some(epoch) if !self.id_is_spent => self.epoch = epoch,
-            Some(_) | None => {
-                self.id = ProducerId(scatter(self.id.0) & i64::MAX as u64);
-                self.epoch = 0;
-                self.id_is_spent = false;
-            }
-        }
-    }
-
-    fn send_waiting(&mut self, out: &mut Vec<Effect<T>>) {
-        let mut index = 0;
-        while index < self.queue.len() {
-            let batch = &self.queue[index];
-            let may_go =
-                batch.place == Place::Waiting && (batch.base_sequence.is_some() || !self.hole);
-            if may_go && !self.send(index, out) {
-                continue; // It ended instead; the next one is at its index now.
-            }
-            index += 1;
-        }
-    }
-
-    /// Sends the batch at `index`. False: it cannot be built and has ended.
-    fn send(&mut self, index: usize, out: &mut Vec<Effect<T>>) -> bool {
-        let batch = &mut self.queue[index];
-        let first_time = batch.base_sequence.is_none();
-        let base_sequence = batch.base_sequence.unwrap_or(self.next_sequence);
-        let payload = match batch.stamped((self.id, self.epoch, base_sequence)) {
-            Ok(payload) => payload,
-            Err(error) => {
-                let error = WireError::from(error);
-                self.end(index, Err(error.into()), out);
-                return false;
-            }
-        };
-        if first_time {
-            // P2
-            batch.base_sequence = Some(base_sequence);
-            self.next_sequence = sequence_after(base_sequence, batch.records());
-        }
-        let Link::Open(open) = &mut self.link else {
-            unreachable!("only called on an open link");
-        };
-        let seq = open.next_seq;
-        open.next_seq += 1;
-        self.counters.resends += u64::from(batch.was_sent);
-        batch.was_sent = true;
-        batch.place = Place::Sent { seq };
-        out.push(Effect::Send {
-            stream: open.stream,
-            seq,
-            payload,
-        });
-        true
-    }
-
-    /// Gives up batches whose time is over (P1).
-    fn expire(&mut self, now: Tick, out: &mut Vec<Effect<T>>) {
-        while let Some(index) = self.queue.iter().position(|batch| batch.deadline <= now) {
-            let batch = &self.queue[index];
-            let cause = match (&self.last_failure, &self.link) {
-                (Some(failure), _) => failure.clone(),
-                (None, Link::Opening { .. }) => format!("still dialing {}", self.peers),
-                (None, Link::Idle | Link::Open(_) | Link::Waiting { .. }) => {
-                    "no answer came".to_owned()
-                }
-            };
-            let error = if batch.may_exist || batch.is_sent() {
-                let detail =
-                    format!("sent, but not acknowledged within the deadline; last: {cause}");
-                SendError::unknown(ErrorCode::DeadlineExceeded, detail)
-            } else {
-                let detail = format!("it could not be sent within the deadline; last: {cause}");
-                SendError::retry(ErrorCode::DeadlineExceeded, detail)
-            };
-            self.end(index, Err(error), out);
-        }
-    }
-
-    /// The outcome of the batch at `index`.
-    fn end(&mut self, index: usize, result: Result<Offset, SendError>, out: &mut Vec<Effect<T>>) {
-        let batch = self.queue.remove(index).expect("the caller found it");
-        match &result {
-            Ok(_) => self.counters.acks += 1,
-            Err(error) => {
-                self.counters.failed += 1;
-                self.counters.indeterminate +=
-                    u64::from(error.certainty == Certainty::Indeterminate);
-                self.hole |= batch.base_sequence.is_some();
-            }
-        }
-        out.push(Effect::Done {
-            waiters: batch.waiters,
-            cost: batch.cost,
-            result,
-        });
-    }
-}
-
-/// Another number, as good as random, from a random one (the finalizer of SplitMix64).
-fn scatter(seed: u64) -> u64 {
-    let mixed = seed.wrapping_add(0x9e37_79b9_7f4a_7c15);
-    let mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    mixed ^ (mixed >> 31)
+    /// The routers that the shell dials, for the same error text.
+    pub router_names: String,
 }
 
 impl<T> Machine for RangeProducer<T> {
@@ -282,35 +72,178 @@ impl<T> Machine for RangeProducer<T> {
 
     fn take(&mut self, now: Tick, input: Input<T>, _: &(), out: &mut Vec<Effect<T>>) {
         match input {
-            Input::Batch(batch) => self.admit(batch),
-            Input::Opened { stream } => self.on_opened(now, stream),
-            Input::Refused { stream, error } => self.on_refused(now, stream, error, out),
-            Input::Broken { stream, detail } => {
-                if self.link.stream() == Some(stream) {
-                    self.break_link(now, detail);
-                }
+            Input::Connect => self.open_link(now, out),
+            Input::Batch(batch) => {
+                let newest = self.queue.back().map(|newest| newest.order);
+                assert!(newest < Some(batch.order), "batch numbers must rise");
+                assert!(self.room() > 0, "the window has no room for the batch");
+                self.outcomes_owed += 1;
+                self.queue.push_back(PendingBatch::new(batch));
             }
+            Input::Opened { stream } => self.on_opened(now, stream),
+            Input::Refused { stream, .. } | Input::Broken { stream, .. }
+                if self.link.stream() != Some(stream) => {}
+            Input::Refused { error, .. } => self.on_refused(now, error, out),
+            Input::Broken { detail, .. } => self.break_link(now, detail),
             Input::Ack {
                 stream,
                 seq,
                 base_offset,
-            } => self.on_ack(now, stream, seq, base_offset, out),
-            Input::Failed { stream, seq, error } => self.on_failed(now, stream, seq, error, out),
+            } => self.on_answer(now, stream, seq, Ok(base_offset), out),
+            Input::Failed { stream, seq, error } => {
+                self.on_answer(now, stream, seq, Err(error), out)
+            }
             Input::Tick => {
                 self.expire(now, out);
-                self.on_time(now, out);
+                if self.link_deadline().is_some_and(|due| due <= now) {
+                    self.on_link_deadline(now, out);
+                }
             }
         }
     }
 
     fn settle(&mut self, now: Tick, _: &(), out: &mut Vec<Effect<T>>) {
-        self.advance(now, out);
+        let has_in_flight = self.has_in_flight();
+        match &mut self.link {
+            _ if self.queue.is_empty() => self.renew_epoch(),
+            Link::Idle => self.open_link(now, out),
+            // After a refusal all answers must be in, so that the resends leave in order.
+            Link::Open(open) if open.resume_at.is_none_or(|at| at <= now && !has_in_flight) => {
+                open.resume_at = None;
+                if !has_in_flight {
+                    open.silent_since = now;
+                }
+                self.renew_epoch();
+                self.send_waiting(out);
+            }
+            Link::Open(_) | Link::Opening { .. } | Link::Backoff { .. } => {}
+        }
         #[cfg(debug_assertions)]
         self.assert_invariants();
     }
 
     fn next_deadline(&self) -> Option<Tick> {
-        let outcome = self.queue.iter().map(|batch| batch.deadline).min();
-        outcome.into_iter().chain(self.link_deadline()).min()
+        let batches = self.queue.iter().map(|batch| batch.deadline);
+        batches.chain(self.link_deadline()).min()
+    }
+}
+
+impl<T> RangeProducer<T> {
+    /// `id` must be random, so that no other producer has ever used it. The high bit is ignored.
+    pub fn new(id: ProducerId, settings: ProducerSettings) -> Self {
+        RangeProducer {
+            settings,
+            id: ProducerId(id.0 & i64::MAX as u64),
+            epoch: 0,
+            next_sequence: 0,
+            has_sequence_gap: false,
+            needs_new_id: false,
+            queue: VecDeque::new(),
+            outcomes_owed: 0,
+            link: Link::Idle,
+            next_stream: 0,
+            failures: 0,
+            stalls: 0,
+            stalls_total: 0,
+            unknown_since: None,
+            last_failure: None,
+            router_names: "a router".to_owned(),
+        }
+    }
+
+    /// Returns how many more batches fit into the window of `max_in_flight`.
+    pub fn room(&self) -> usize {
+        let ends = self.queue.front().zip(self.queue.back());
+        let span = ends.map_or(0, |(oldest, newest)| newest.order - oldest.order + 1);
+        self.settings.max_in_flight.saturating_sub(span as usize)
+    }
+
+    /// Returns the number of the oldest batch without an outcome.
+    pub fn first_order(&self) -> Option<u64> {
+        self.queue.front().map(|batch| batch.order)
+    }
+
+    /// Whether every batch has its outcome.
+    pub fn is_idle(&self) -> bool {
+        self.queue.is_empty()
+    }
+
+    fn has_in_flight(&self) -> bool {
+        self.queue.iter().any(PendingBatch::is_in_flight)
+    }
+
+    /// Starts the next epoch if this one has a gap and no batch is bound to it any more.
+    fn renew_epoch(&mut self) {
+        if !self.has_sequence_gap || self.queue.iter().any(|batch| batch.base_sequence.is_some()) {
+            return;
+        }
+        self.has_sequence_gap = false;
+        self.next_sequence = 0;
+        if std::mem::take(&mut self.needs_new_id) || self.epoch == i16::MAX {
+            self.id = ProducerId(SplitMix64(self.id.0).next_u64() & i64::MAX as u64);
+            self.epoch = 0;
+        } else {
+            self.epoch += 1;
+        }
+    }
+
+    /// Sends the waiting batches in order. Fails a batch that cannot be encoded.
+    fn send_waiting(&mut self, out: &mut Vec<Effect<T>>) {
+        let mut index = 0;
+        while let (Some(batch), Link::Open(open)) = (self.queue.get_mut(index), &mut self.link) {
+            if batch.is_in_flight() || (batch.base_sequence.is_none() && self.has_sequence_gap) {
+                index += 1;
+                continue;
+            }
+            let base_sequence = batch.base_sequence.unwrap_or(self.next_sequence);
+            match batch.stamped((self.id, self.epoch, base_sequence)) {
+                Ok(payload) => {
+                    if batch.base_sequence.replace(base_sequence).is_none() {
+                        self.next_sequence = sequence_after(base_sequence, batch.record_count());
+                    }
+                    batch.in_flight_seq = Some(open.next_seq);
+                    out.push(Effect::Send {
+                        stream: open.stream,
+                        seq: open.next_seq,
+                        payload,
+                    });
+                    open.next_seq += 1;
+                }
+                Err(error) => self.fail(index, WireError::from(error), out),
+            }
+        }
+    }
+
+    /// Fails the batches whose deadline has passed.
+    fn expire(&mut self, now: Tick, out: &mut Vec<Effect<T>>) {
+        while let Some(index) = self.queue.iter().position(|batch| batch.deadline <= now) {
+            let batch = &self.queue[index];
+            let cause = match (&self.last_failure, &self.link) {
+                (Some(failure), _) => failure.clone(),
+                (None, Link::Opening { .. }) => format!("still dialing {}", self.router_names),
+                (None, _) => "no answer came".to_owned(),
+            };
+            let error = if batch.may_exist || batch.is_in_flight() {
+                let detail =
+                    format!("sent, but not acknowledged within the deadline; last: {cause}");
+                SendError::unknown(ErrorCode::DeadlineExceeded, detail)
+            } else {
+                let detail = format!("it could not be sent within the deadline; last: {cause}");
+                SendError::retry(ErrorCode::DeadlineExceeded, detail)
+            };
+            self.complete(index, Err(error), out);
+        }
+    }
+
+    /// Removes the batch at `at` in the queue and reports its outcome.
+    fn complete(&mut self, at: usize, result: Result<Offset, SendError>, out: &mut Vec<Effect<T>>) {
+        let batch = self.queue.remove(at).expect("the index is in the queue");
+        self.has_sequence_gap |= result.is_err() && batch.base_sequence.is_some();
+        self.outcomes_owed -= 1;
+        out.push(Effect::Done {
+            waiters: batch.waiters,
+            cost: batch.cost,
+            result,
+        });
     }
 }

@@ -1,7 +1,7 @@
-//! The fold under whatever is written: every entry may be sent by anybody, twice, late, with any
-//! generation.
+//! The fold keeps its rules whatever is appended: any entry from any member, repeated, late, or
+//! with an old generation.
 
-use client_core::group::entry::{Act, Entry, MemberId, Place, Subscription};
+use client_core::group::entry::{Action, Entry, MemberId, RangeOffset, Subscription};
 use client_core::group::replay::Replay;
 use client_core::group::state::{Group, Outcome, Share};
 use proptest::prelude::*;
@@ -9,18 +9,23 @@ use seam_wire::{Offset, RangeId};
 
 const RANGES: u32 = 5;
 
-#[derive(Clone, Debug)]
+/// A recipe for the next entry. For a member's entry, the first number is the member's session.
+#[derive(Clone, Copy, Debug)]
 enum Write {
+    /// Subscribes to topic "t", and also to "u" if the flag is set.
     Join(u64, bool),
-    Beat(u64),
+    Heartbeat(u64),
     Leave(u64),
-    /// Of the member's last entry, or of one before it.
+    /// Names the member's latest entry if the flag is set, and otherwise offset 0.
     Evict(u64, bool),
-    /// So many generations old.
+    /// Session, number of generations that the author lags, range index, offset.
     Commit(u64, u64, u32, u64),
+    /// The same parts as `Commit`.
     Release(u64, u64, u32, Option<u64>),
+    /// Whether the reset is forced, range index, offset.
     Reset(bool, u32, u64),
     Snapshot,
+    /// A record that is not an entry.
     Foreign,
 }
 
@@ -28,19 +33,25 @@ fn write() -> impl Strategy<Value = Write> {
     let member = || 0..6u64;
     prop_oneof![
         4 => (member(), any::<bool>()).prop_map(|(m, both)| Write::Join(m, both)),
-        1 => member().prop_map(Write::Beat),
+        1 => member().prop_map(Write::Heartbeat),
         2 => member().prop_map(Write::Leave),
-        2 => (member(), any::<bool>()).prop_map(|(m, true_)| Write::Evict(m, true_)),
-        6 => (member(), 0..3u64, 0..RANGES + 1, 0..100u64).prop_map(|(m, g, r, o)| Write::Commit(m, g, r, o)),
-        6 => (member(), 0..3u64, 0..RANGES, prop::option::of(0..100u64)).prop_map(|(m, g, r, o)| Write::Release(m, g, r, o)),
-        1 => (any::<bool>(), 0..RANGES, 0..100u64).prop_map(|(force, r, o)| Write::Reset(force, r, o)),
+        2 => (member(), any::<bool>()).prop_map(|(m, latest)| Write::Evict(m, latest)),
+        6 => (member(), 0..3u64, 0..RANGES + 1, 0..100u64)
+            .prop_map(|(m, lag, range, offset)| Write::Commit(m, lag, range, offset)),
+        6 => (member(), 0..3u64, 0..RANGES, prop::option::of(0..100u64))
+            .prop_map(|(m, lag, range, offset)| Write::Release(m, lag, range, offset)),
+        1 => (any::<bool>(), 0..RANGES, 0..100u64)
+            .prop_map(|(force, range, offset)| Write::Reset(force, range, offset)),
         1 => Just(Write::Snapshot),
         1 => Just(Write::Foreign),
     ]
 }
 
 fn id(session: u64) -> MemberId {
-    MemberId { session, life: 0 }
+    MemberId {
+        session,
+        rejoins: 0,
+    }
 }
 
 fn subscription(topic: &str) -> Subscription {
@@ -51,124 +62,110 @@ fn subscription(topic: &str) -> Subscription {
     }
 }
 
-fn entry(write: &Write, group: &Group, seq: u64) -> Option<Entry> {
-    let generation = |old: u64| group.generation().saturating_sub(old);
-    let topic = || "t".to_owned();
-    let act = |member: u64, act: Act| {
-        Some(Entry::Member {
-            member: id(member),
-            seq,
-            act,
-        })
+fn action(session: u64, act: Action) -> Entry {
+    let (member, seq) = (id(session), 0);
+    Entry::Member { member, seq, act }
+}
+
+fn join(session: u64, topics: Vec<Subscription>) -> Entry {
+    let join = Action::Join {
+        label: "m".to_owned(),
+        session_timeout_ms: 1_000,
+        topics,
     };
-    match *write {
-        Write::Join(member, both) => {
-            let topics = if both {
-                vec![subscription("t"), subscription("u")]
-            } else {
-                vec![subscription("t")]
-            };
-            act(
-                member,
-                Act::Join {
-                    label: "m".to_owned(),
-                    session_timeout_ms: 1_000,
-                    topics,
-                },
-            )
+    action(session, join)
+}
+
+/// Builds the entry as an author who sees `group` would.
+fn entry(write: Write, group: &Group) -> Option<Entry> {
+    let generation = |lag: u64| group.generation().saturating_sub(lag);
+    let topic = "t".to_owned();
+    Some(match write {
+        Write::Join(member, true) => join(member, vec![subscription("t"), subscription("u")]),
+        Write::Join(member, false) => join(member, vec![subscription("t")]),
+        Write::Heartbeat(member) => action(member, Action::Heartbeat),
+        Write::Leave(member) => action(member, Action::Leave),
+        Write::Evict(session, latest) => {
+            let member = id(session);
+            let info = group.members().get(&member).filter(|_| latest);
+            let last_seen = info.map_or(Offset(0), |it| it.last_seen);
+            Entry::Evict { member, last_seen }
         }
-        Write::Beat(member) => act(member, Act::Beat),
-        Write::Leave(member) => act(member, Act::Leave),
-        Write::Evict(member, last) => {
-            let last_seen = group
-                .members()
-                .get(&id(member))
-                .map_or(Offset(0), |it| it.last_seen);
-            Some(Entry::Evict {
-                member: id(member),
-                last_seen: if last { last_seen } else { Offset(0) },
-            })
-        }
-        Write::Commit(member, old, range, offset) => {
-            let places = vec![Place {
-                topic: topic(),
-                range,
-                offset: Offset(offset),
-            }];
-            act(
-                member,
-                Act::Commit {
-                    generation: generation(old),
-                    places,
-                },
-            )
-        }
-        Write::Release(member, old, range, offset) => {
-            let offset = offset.map(Offset);
-            act(
-                member,
-                Act::Release {
-                    generation: generation(old),
-                    topic: topic(),
+        Write::Commit(member, lag, range, offset) => {
+            let commit = Action::Commit {
+                generation: generation(lag),
+                offsets: vec![RangeOffset {
+                    topic,
                     range,
-                    offset,
-                },
-            )
+                    offset: Offset(offset),
+                }],
+            };
+            action(member, commit)
         }
-        Write::Reset(force, range, offset) => {
-            let offsets = vec![(range, Offset(offset))];
-            Some(Entry::Reset {
-                ticket: seq,
-                force,
-                topic: subscription("t"),
-                offsets,
-            })
+        Write::Release(member, lag, range, offset) => {
+            let release = Action::Release {
+                generation: generation(lag),
+                topic,
+                range,
+                offset: offset.map(Offset),
+            };
+            action(member, release)
         }
-        Write::Snapshot => Some(Entry::Snapshot {
+        Write::Reset(force, range, offset) => Entry::Reset {
+            ticket: 0,
+            force,
+            topic: subscription("t"),
+            offsets: vec![(range, Offset(offset))],
+        },
+        Write::Snapshot => Entry::Snapshot {
             at: group.next(),
             group: group.clone(),
-        }),
-        Write::Foreign => None,
-    }
+        },
+        Write::Foreign => return None,
+    })
 }
 
-fn shares(group: &Group) -> Vec<Share> {
+fn fold(group: &mut Group, entry: Option<Entry>) -> Outcome {
+    group.fold(group.next(), 1, entry.as_ref())
+}
+
+/// Builds the entry and folds it at once.
+fn apply(group: &mut Group, write: Write) -> Outcome {
+    fold(group, entry(write, group))
+}
+
+/// Returns a group whose only member, session 0, owns all ranges of "t".
+fn group_of_one() -> Group {
+    let mut group = Group::default();
+    apply(&mut group, Write::Join(0, false));
     group
-        .topics()
-        .get("t")
-        .map(|topic| topic.shares.clone())
-        .unwrap_or_default()
 }
 
-/// What one entry may change of one range.
+/// Checks that only an owner commits, that offsets rise, and that a live owner releases first.
 fn check_step(before: &Group, after: &Group, entry: Option<&Entry>, outcome: &Outcome) {
     let author = match entry {
         Some(Entry::Member { member, act, .. }) => Some((*member, act)),
         _ => None,
     };
-    let reset = matches!(entry, Some(Entry::Reset { .. })) && *outcome == Outcome::Counted;
-    for (was, is) in shares(before).iter().zip(shares(after)) {
+    let reset = matches!(entry, Some(Entry::Reset { .. })) && *outcome == Outcome::Applied;
+    for (was, is) in before.shares("t").iter().zip(after.shares("t")) {
         if was.committed != is.committed && !reset {
             let (member, act) = author.expect("only members and resets commit");
             let generation = match act {
-                Act::Commit { generation, .. } | Act::Release { generation, .. } => *generation,
+                Action::Commit { generation, .. } | Action::Release { generation, .. } => {
+                    *generation
+                }
                 other => panic!("{other:?} commits"),
             };
-            assert!(
-                was.owner == Some(member) && generation >= was.term,
-                "G1: {was:?} to {is:?} by {entry:?}"
-            );
-            assert!(was.committed < is.committed, "G4: {was:?} to {is:?}");
+            let by_owner = was.owner == Some(member) && generation >= was.term;
+            assert!(by_owner, "{was:?} to {is:?} by {entry:?}");
+            assert!(was.committed < is.committed, "{was:?} to {is:?}");
         }
-        if let Some(owner) = was
-            .owner
-            .filter(|owner| was.owner != is.owner && after.members().contains_key(owner))
-        {
-            let released = matches!(author, Some((member, Act::Release { .. })) if member == owner);
-            assert!(
-                released && was.heir == is.owner,
-                "G3: {was:?} to {is:?} by {entry:?}"
-            );
+        let is_live = |owner: &MemberId| after.members().contains_key(owner);
+        if let Some(owner) = was.owner.filter(is_live).filter(|_| was.owner != is.owner) {
+            let released = matches!(author, Some((id, Action::Release { .. })) if id == owner);
+            assert!(released, "{was:?} to {is:?} by {entry:?}");
+            assert_eq!(was.next_owner, is.owner, "{entry:?}");
         }
         assert!(is.term >= was.term, "a term goes back");
     }
@@ -178,10 +175,10 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
-    fn only_owners_commit_and_only_owners_hand_over(writes in prop::collection::vec(write(), 1..150)) {
+    fn only_owners_commit_and_hand_over(writes in prop::collection::vec(write(), 1..150)) {
         let mut group = Group::default();
         for (n, write) in (0u64..).zip(&writes) {
-            let entry = entry(write, &group, n);
+            let entry = entry(*write, &group);
             let before = group.clone();
             let outcome = group.fold(Offset(n), 10, entry.as_ref());
             group.assert_invariants();
@@ -198,8 +195,8 @@ proptest! {
         let mut log: Vec<Vec<u8>> = Vec::new();
         let mut late: Option<Vec<u8>> = None;
         for (n, write) in (0u64..).zip(&writes) {
-            let entry = entry(write, &group, n);
-            let mut value = entry.as_ref().map_or_else(|| b"\x01\xffnonsense".to_vec(), Entry::encode);
+            let junk = || b"\x01\xffnonsense".to_vec();
+            let mut value = entry(*write, &group).as_ref().map_or_else(junk, Entry::encode);
             // A snapshot lands later than it was taken.
             if let Write::Snapshot = write {
                 late = Some(value.clone());
@@ -228,116 +225,51 @@ proptest! {
 }
 
 #[test]
-fn whoever_showed_life_is_not_evicted_and_an_evicted_member_commits_nothing() {
-    let mut group = Group::default();
-    let join = entry(&Write::Join(0, false), &group, 0);
-    group.fold(Offset(0), 1, join.as_ref());
-    let evict = Entry::Evict {
-        member: id(0),
-        last_seen: Offset(0),
-    };
-    group.fold(Offset(1), 1, entry(&Write::Beat(0), &group, 1).as_ref());
-    assert_eq!(group.fold(Offset(2), 1, Some(&evict)), Outcome::Stale);
-    let evict = Entry::Evict {
-        member: id(0),
-        last_seen: Offset(1),
-    };
-    assert_eq!(group.fold(Offset(3), 1, Some(&evict)), Outcome::Counted);
-    let late = entry(&Write::Commit(0, 0, 0, 7), &group, 4);
-    assert_eq!(group.fold(Offset(4), 1, late.as_ref()), Outcome::NotAMember);
-    assert_eq!(shares(&group)[0].committed, None);
+fn a_heartbeat_prevents_an_eviction_and_an_evicted_member_cannot_commit() {
+    let mut group = group_of_one();
+    let overtaken = entry(Write::Evict(0, true), &group);
+    apply(&mut group, Write::Heartbeat(0));
+    assert_eq!(fold(&mut group, overtaken), Outcome::Stale);
+    assert_eq!(apply(&mut group, Write::Evict(0, true)), Outcome::Applied);
+    let late = Write::Commit(0, 0, 0, 7);
+    assert_eq!(apply(&mut group, late), Outcome::NotAMember);
+    assert_eq!(group.shares("t")[0].committed, None);
 }
 
 #[test]
-fn a_release_of_a_hand_over_that_was_called_off_moves_nothing() {
-    let mut group = Group::default();
-    for (n, write) in (0..).zip([Write::Join(0, false), Write::Join(1, false)]) {
-        let entry = entry(&write, &group, n);
-        group.fold(Offset(n), 1, entry.as_ref());
-    }
-    let moving = (0u32..)
-        .zip(shares(&group))
-        .find(|(_, share)| share.heir.is_some())
-        .unwrap()
-        .0;
-    let late = entry(&Write::Release(0, 0, moving, Some(9)), &group, 9);
-    for (n, write) in (2..).zip([Write::Leave(1), Write::Join(2, false)]) {
-        let entry = entry(&write, &group, n);
-        group.fold(Offset(n), 1, entry.as_ref());
-    }
-    assert_eq!(shares(&group)[moving as usize].heir, Some(id(2)));
-    assert_eq!(group.fold(Offset(4), 1, late.as_ref()), Outcome::Stale);
-    assert_eq!(shares(&group)[moving as usize].owner, Some(id(0)));
+fn the_release_of_a_cancelled_hand_over_moves_nothing() {
+    let mut group = group_of_one();
+    apply(&mut group, Write::Join(1, false));
+    let is_moving = |share: &Share| share.next_owner.is_some();
+    let moving = group.shares("t").iter().position(is_moving).unwrap();
+    let late = entry(Write::Release(0, 0, moving as u32, Some(9)), &group);
+    // Before the release arrives, its hand-over is cancelled and another one begins.
+    apply(&mut group, Write::Leave(1));
+    apply(&mut group, Write::Join(2, false));
+    assert_eq!(group.shares("t")[moving].next_owner, Some(id(2)));
+    assert_eq!(fold(&mut group, late), Outcome::Stale);
+    assert_eq!(group.shares("t")[moving].owner, Some(id(0)));
 }
 
 #[test]
-fn a_reset_waits_for_the_group_to_be_idle_unless_forced() {
-    let mut group = Group::default();
-    group.fold(
-        Offset(0),
-        1,
-        entry(&Write::Join(0, false), &group, 0).as_ref(),
-    );
-    assert_eq!(
-        group.fold(
-            Offset(1),
-            1,
-            entry(&Write::Reset(false, 0, 5), &group, 1).as_ref()
-        ),
-        Outcome::InUse(1)
-    );
-    let under_way = entry(&Write::Commit(0, 0, 0, 90), &group, 2);
-    assert_eq!(
-        group.fold(
-            Offset(2),
-            1,
-            entry(&Write::Reset(true, 0, 5), &group, 2).as_ref()
-        ),
-        Outcome::Counted
-    );
-    assert!(
-        matches!(
-            group.fold(Offset(3), 1, under_way.as_ref()),
-            Outcome::Fenced(_)
-        ),
-        "it was sent before the reset"
-    );
-    assert_eq!(shares(&group)[0].committed, Some(Offset(5)));
+fn a_reset_needs_an_idle_group_or_force_and_fences_older_commits() {
+    let mut group = group_of_one();
+    let reset = |force| Write::Reset(force, 0, 5);
+    assert_eq!(apply(&mut group, reset(false)), Outcome::InUse(1));
+    let in_flight = entry(Write::Commit(0, 0, 0, 90), &group);
+    assert_eq!(apply(&mut group, reset(true)), Outcome::Applied);
+    assert_eq!(fold(&mut group, in_flight), Outcome::Fenced(vec![0]));
+    assert_eq!(group.shares("t")[0].committed, Some(Offset(5)));
 }
 
 #[test]
-fn a_topic_made_anew_begins_with_no_offsets() {
-    let mut group = Group::default();
-    group.fold(
-        Offset(0),
-        1,
-        entry(&Write::Join(0, false), &group, 0).as_ref(),
-    );
-    group.fold(
-        Offset(1),
-        1,
-        entry(&Write::Commit(0, 0, 0, 7), &group, 1).as_ref(),
-    );
-    let found = Subscription {
-        topic: "t".to_owned(),
-        first_range: RangeId(50),
-        ranges: 2,
-    };
-    let join = Act::Join {
-        label: "m".to_owned(),
-        session_timeout_ms: 1_000,
-        topics: vec![found],
-    };
-    group.fold(
-        Offset(2),
-        1,
-        Some(&Entry::Member {
-            member: id(1),
-            seq: 1,
-            act: join,
-        }),
-    );
-    let shares = shares(&group);
+fn a_recreated_topic_starts_without_offsets() {
+    let mut group = group_of_one();
+    apply(&mut group, Write::Commit(0, 0, 0, 7));
+    let mut recreated = subscription("t");
+    (recreated.first_range, recreated.ranges) = (RangeId(50), 2);
+    fold(&mut group, Some(join(1, vec![recreated])));
+    let shares = group.shares("t");
     assert_eq!(shares.len(), 2);
     assert!(shares.iter().all(|share| share.committed.is_none()));
 }

@@ -1,9 +1,8 @@
-//! Consumer groups: the fold against rules it must keep whatever is written, and members over a log
-//! in memory.
+//! Consumer groups: the fold under arbitrary entries, and simulated members on an in-memory log.
 
 #![allow(clippy::unwrap_used)]
 
 mod fold;
-mod node;
+mod process;
 mod random;
 mod world;

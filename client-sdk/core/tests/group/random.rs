@@ -1,21 +1,16 @@
-//! Draws from a seed: small, and the same everywhere.
+//! Seeded random choices for the group simulation.
 
-/// splitmix64.
-pub struct Random(pub u64);
+use seam_wire::mix::SplitMix64;
+
+pub struct Random(pub SplitMix64);
 
 impl Random {
-    pub fn draw(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
-    }
-
-    /// Below `bound`, which is above 0.
+    /// Returns a number in `0..bound`.
     pub fn below(&mut self, bound: u64) -> u64 {
-        self.draw() % bound
+        self.0.next_u64() % bound
     }
 
+    /// Returns true with a probability of `1 / n`.
     pub fn one_in(&mut self, n: u64) -> bool {
         self.below(n) == 0
     }

@@ -1,118 +1,98 @@
-//! What a member is told and what it does.
+//! The settings, inputs and effects of a group [`Member`](super::Member).
+//!
+//! `range` is always an index in the consumed topic. `term` identifies one period in which the
+//! member owns a range: see [`Share::term`](crate::group::state::Share::term).
 
 use crate::group::entry::Subscription;
-use crate::group::replay::ReplayError;
+use crate::group::{CommitError, GroupError};
+use bytes::Bytes;
 use seam_wire::Offset;
 use std::collections::BTreeMap;
-use thiserror::Error;
 
-/// Settings of a member. Durations in microseconds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberSettings {
+    /// The group's name, for errors.
+    pub group: String,
+    /// The topic that the member consumes.
     pub subscription: Subscription,
-    /// For people. At most [`MAX_LABEL_BYTES`](crate::group::state::MAX_LABEL_BYTES).
+    /// A name for operators, of at most [`MAX_LABEL_BYTES`](crate::group::state::MAX_LABEL_BYTES).
     pub label: String,
-    /// Silent for so long, others take the member's ranges. It beats three times as often.
+    /// Others evict the member after this much silence. It sends three heartbeats in this time.
     pub session_timeout_us: u64,
-    /// How often what the application is done with is committed; `None`: only when it says so.
+    /// The interval at which processed records are committed. With `None` the application commits.
     pub auto_commit_us: Option<u64>,
-    /// How long a range that is to go to another member is kept for the application to be done with
-    /// what it was handed.
+    /// How long a hand-over waits for the application to finish the range's delivered records.
     pub release_patience_us: u64,
-    /// A commit without an answer for so long is answered with [`CommitFailure::Unknown`].
+    /// A commit that is not read back within this time fails with [`CommitError::Unknown`].
     pub commit_deadline_us: u64,
-    /// A snapshot is due after so many records or bytes of the log.
+    /// A snapshot is due when the group's log has grown by this many records since the last one.
     pub snapshot_records: u64,
+    /// A snapshot is also due when the log has grown by this many bytes.
     pub snapshot_bytes: u64,
 }
 
-/// Where the application stands in a range.
+/// The application's progress in one range during one term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Position {
     pub term: u64,
-    /// Where reading began in this term.
+    /// The offset at which reading began in this term.
     pub start: Offset,
-    /// The offset after the last record the application was handed.
-    pub handed: Offset,
-    /// The offset after the last record it came back from.
-    pub done: Offset,
+    /// The offset after the last record that the application received.
+    pub delivered: Offset,
+    /// The offset after the last record that the application finished by asking for another.
+    pub processed: Offset,
 }
 
-/// By range; of those whose reading has begun.
+/// The position in each range whose start offset is known, by range index.
 pub type Positions = BTreeMap<u32, Position>;
 
-/// What an application wants committed of a range it had in `term`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Claim {
-    pub range: u32,
-    pub term: u64,
-    pub offset: Offset,
-}
+/// What the application asks to commit. Maps a range index to the term in which the records were
+/// delivered and to the offset after the last of them.
+pub type Claims = BTreeMap<u32, (u64, Offset)>;
 
-/// What happened.
+/// An event for the member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Input {
-    /// Join. The first input.
+    /// Joins the group. This must be the first input.
     Start,
-    /// The next record of the group's log, from its start on.
-    Record {
-        offset: Offset,
-        value: Option<bytes::Bytes>,
-    },
-    /// The application wants this committed.
-    Commit { ticket: u64, claims: Vec<Claim> },
-    /// Leave, and commit before what the application was handed (`handed`), or what it came back
-    /// from, if the member commits by itself at all.
-    Close { handed: bool },
-    /// Time passed, or a position changed; due at `Member::next_deadline`.
+    /// The offset and the value of the next record in the group's log, from the log start on.
+    Record(Offset, Option<Bytes>),
+    /// The application commits. An [`Effect::Answer`] with the same `ticket` follows.
+    Commit { ticket: u64, claims: Claims },
+    /// Leaves the group. With auto commit the member first commits all delivered records if
+    /// `all_processed` is true, and otherwise only those known to be processed.
+    Close { all_processed: bool },
+    /// The timer fired, or a position changed.
     Tick,
 }
 
-/// What the shell does.
+/// An action for the shell, which must carry it out before the next input.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// Write this to the group's log, after what came before it.
+    /// Append this encoded entry to the group's log, in order.
     Append(Vec<u8>),
-    /// Read the range from there, or from where the application said if nothing is committed.
+    /// Start reading the range at `from`. With `None` nothing is committed, and the application's
+    /// start setting applies.
     Begin {
         range: u32,
         term: u64,
         from: Option<Offset>,
     },
-    /// Hand out nothing more of the range for now, from before the next input on.
-    Hold { range: u32 },
-    /// Go on with it.
+    /// Stop delivering the range's records, because a hand-over is pending.
+    Pause { range: u32 },
+    /// Deliver the range's records again, because the hand-over was cancelled.
     Resume { range: u32 },
-    /// The range is not this member's any more: read no more of it.
+    /// Stop reading the range and forget its position, because the term has ended.
     End { range: u32 },
-    /// The answer to a commit.
+    /// Report the result of the commit with this `ticket`.
     Answer {
         ticket: u64,
-        result: Result<(), CommitFailure>,
+        result: Result<(), CommitError>,
     },
-    /// Others took it for dead; it lost its ranges and joins again.
+    /// The group evicted the member. It loses its ranges and joins again.
     Evicted,
-    /// It left. `fenced` were committed at the end and did not count: others have them already.
-    /// Nothing follows.
-    Left { fenced: Vec<u32> },
-    /// It cannot go on. Nothing follows.
-    Failed(MemberFailure),
-}
-
-/// Why a commit did not count, or may not have.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum CommitFailure {
-    /// These ranges were another member's by then. The others counted.
-    Fenced { ranges: Vec<u32> },
-    /// It was not read back in time; it may count yet.
-    Unknown,
-}
-
-/// Why a member cannot go on.
-#[derive(Clone, Debug, PartialEq, Eq, Error)]
-pub enum MemberFailure {
-    #[error(transparent)]
-    Replay(#[from] ReplayError),
-    #[error("the group has as many {0} as a group may have")]
-    Full(&'static str),
+    /// The member has left the group and stops. Holds the result of its final commit.
+    Left(Result<(), CommitError>),
+    /// The member stops with an error.
+    Failed(GroupError),
 }

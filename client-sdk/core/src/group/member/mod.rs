@@ -1,414 +1,69 @@
-//! One member of a group: a machine between the group's log, which it writes and reads back, and
-//! the application's positions.
+//! One member of a consumer group. It appends entries to the group's log and reads them back.
 //!
-//! It believes nothing it wrote before it has read it: a join, a commit, a release is what the fold
-//! says it is. What it may hand out is bounded by its lease: from the sending of its last entry
-//! that it read back, for less than its session timeout. Nobody can have evicted it before, so no
-//! two members hand out one range at one time.
+//! A join, commit or release takes effect only when the member has read it back and folded it. The
+//! member delivers records only while it holds a lease. The lease starts when the member sent its
+//! latest confirmed entry, and is shorter than the session timeout. Nobody can evict the member
+//! before the lease ends, so two members never deliver the same range at the same time.
 
-mod duties;
+mod commit;
 mod io;
-mod settle;
+mod ranges;
 
-pub use io::{
-    Claim, CommitFailure, Effect, Input, MemberFailure, MemberSettings, Position, Positions,
-};
+pub use io::{Claims, Effect, Input, MemberSettings, Position, Positions};
 
-use super::entry::{Act, Entry, MemberId, Place};
+use super::GroupError;
+use super::entry::{Action, Entry, MemberId};
+use super::liveness::FailureDetector;
 use super::replay::{Folded, Replay};
-use super::state::{Group, Outcome};
-use super::watch::Watch;
+use super::state::{Group, Outcome, Share};
+use commit::Commits;
+use ranges::OwnedRange;
 use seam_wire::{Machine, Offset, Tick};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
+
+/// With this many unconfirmed entries, heartbeats slow down to one for each session timeout.
+const MAX_UNCONFIRMED: usize = 4;
+/// A member waits an extra quarter of the snapshot interval for each member with a lower id, up to
+/// this many quarters, so that usually only one member writes the snapshot.
+const MAX_SNAPSHOT_QUARTERS: u64 = 8;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Phase {
+enum MemberPhase {
+    /// `Start` has not come yet.
     New,
-    /// `Join` is written and not read back.
+    /// The member has appended `Join` and not yet read it back.
     Joining,
     Joined,
-    /// `Leave` is written and not read back.
+    /// The member has appended `Leave` and not yet read it back.
     Leaving,
-    Over,
+    /// The member has left or failed.
+    Stopped,
 }
 
-/// A range that is ours.
-#[derive(Clone, Copy, Debug)]
-struct Held {
-    term: u64,
-    /// Since when nothing more of it is handed out, because it is to go to another.
-    holding: Option<Holding>,
-    pinned_at: Option<Tick>,
-}
-
-#[derive(Clone, Copy, Debug)]
-struct Holding {
-    since: Tick,
-    /// The call that said so. Positions are final from the next one on.
-    call: u64,
-    released_at: Option<Tick>,
-}
-
-/// An entry of ours that we have not read back.
-#[derive(Clone, Copy, Debug)]
-struct Sent {
-    member: MemberId,
-    seq: u64,
-    at: Tick,
-}
-
-#[derive(Clone, Debug)]
-struct Pending {
-    ticket: u64,
-    member: MemberId,
-    seq: u64,
-    lost: Vec<u32>,
-    deadline: Tick,
-}
-
-/// A member.
+/// The state machine of a group member. It reads the application's [`Positions`] at each step.
 #[derive(Clone, Debug)]
 pub struct Member {
     settings: MemberSettings,
     id: MemberId,
+    /// The number of the member's latest entry. It keeps rising across rejoins.
     seq: u64,
-    phase: Phase,
-    replay: Replay,
-    watch: Watch,
-    held: BTreeMap<u32, Held>,
-    sent: VecDeque<Sent>,
+    phase: MemberPhase,
+    /// The group's log as far as the member has read it. The shell reports gap entries here.
+    pub replay: Replay,
+    detector: FailureDetector,
+    /// The ranges that the shell was told to read, by index.
+    owned: BTreeMap<u32, OwnedRange>,
+    /// The send time of each own entry that is not yet read back, by `seq`.
+    unconfirmed: BTreeMap<u64, Tick>,
+    /// When the member appended its latest numbered entry.
     last_sent: Tick,
-    /// When the newest entry of ours that we read back was sent.
-    proof: Option<Tick>,
-    commits: Vec<Pending>,
-    auto_due: Tick,
-    auto_seq: Option<u64>,
-    /// Sequence of the last commit before leaving, and what of it did not count.
-    last_commit: Option<u64>,
-    fenced: Vec<u32>,
+    /// The send time of the latest entry that was read back under the current id.
+    lease_start: Option<Tick>,
+    commits: Commits,
+    /// The log offset at which this member last took a snapshot.
     snapshot_at: Option<Offset>,
-    calls: u64,
-    last_call: Option<Tick>,
-}
-
-impl Member {
-    /// `session` is drawn at random: no other member of the group may have it, ever.
-    pub fn new(session: u64, settings: MemberSettings) -> Self {
-        Member {
-            settings,
-            id: MemberId { session, life: 0 },
-            seq: 0,
-            phase: Phase::New,
-            replay: Replay::new(),
-            watch: Watch::default(),
-            held: BTreeMap::new(),
-            sent: VecDeque::new(),
-            last_sent: Tick(0),
-            proof: None,
-            commits: Vec::new(),
-            auto_due: Tick(0),
-            auto_seq: None,
-            last_commit: None,
-            fenced: Vec::new(),
-            snapshot_at: None,
-            calls: 0,
-            last_call: None,
-        }
-    }
-
-    pub fn id(&self) -> MemberId {
-        self.id
-    }
-
-    /// The group as far as its log was read.
-    pub fn group(&self) -> Option<&Group> {
-        self.replay.group()
-    }
-
-    /// Whether it is a member as far as it has read.
-    pub fn joined(&self) -> bool {
-        self.phase == Phase::Joined
-    }
-
-    /// Until when records may be handed out.
-    pub fn lease_until(&self) -> Option<Tick> {
-        let timeout_us = self.settings.session_timeout_us;
-        self.proof
-            .filter(|_| self.joined())
-            .map(|proof| proof.after_us(timeout_us - timeout_us / 8))
-    }
-
-    /// Everybody gets a full period again when the silence may be our own.
-    fn forgive(&mut self, now: Tick) {
-        let timeout_us = self.settings.session_timeout_us;
-        let paused = self
-            .last_call
-            .is_some_and(|last| now.since(last) > timeout_us / 2);
-        let at_tail = self
-            .proof
-            .is_some_and(|proof| now.since(proof) <= timeout_us / 4 * 3);
-        if paused || !at_tail {
-            self.watch.grace(now);
-        }
-        self.last_call = Some(now);
-    }
-
-    /// As [`Replay::skip`]. False: this member is over; another begins anew.
-    #[must_use]
-    pub fn skip(&mut self, from: Offset, next: Offset) -> bool {
-        self.replay.skip(from, next)
-    }
-
-    fn append(&mut self, now: Tick, act: Act, out: &mut Vec<Effect>) -> u64 {
-        self.seq += 1;
-        self.last_sent = now;
-        self.sent.push_back(Sent {
-            member: self.id,
-            seq: self.seq,
-            at: now,
-        });
-        out.push(Effect::Append(
-            Entry::Member {
-                member: self.id,
-                seq: self.seq,
-                act,
-            }
-            .encode(),
-        ));
-        self.seq
-    }
-
-    fn join(&mut self, now: Tick, out: &mut Vec<Effect>) {
-        self.phase = Phase::Joining;
-        let MemberSettings {
-            label,
-            subscription,
-            session_timeout_us,
-            ..
-        } = &self.settings;
-        let (label, topics) = (label.clone(), vec![subscription.clone()]);
-        let act = Act::Join {
-            label,
-            session_timeout_ms: session_timeout_us.div_ceil(1_000),
-            topics,
-        };
-        self.append(now, act, out);
-    }
-
-    fn on_record(
-        &mut self,
-        now: Tick,
-        offset: Offset,
-        value: Option<&[u8]>,
-        out: &mut Vec<Effect>,
-    ) {
-        let mut folded = self.replay.take(offset, value);
-        if self.replay.group().is_none() && self.is_own_join(value) {
-            // What we wrote ourselves is at the end: no base will come.
-            folded = self.replay.at_end().map(|_| Vec::new());
-        }
-        match folded {
-            Ok(folded) => folded.iter().for_each(|it| self.on_folded(now, it, out)),
-            Err(error) => return self.fail(error.into(), out),
-        }
-        if let Some(group) = self.replay.group() {
-            self.watch.look(now, group);
-        }
-    }
-
-    fn is_own_join(&self, value: Option<&[u8]>) -> bool {
-        let entry = Entry::decode(value.unwrap_or_default());
-        matches!(entry, Ok(Entry::Member { member, act: Act::Join { .. }, .. }) if member == self.id)
-    }
-
-    fn on_folded(&mut self, now: Tick, folded: &Folded, out: &mut Vec<Effect>) {
-        let Some(Entry::Member { member, seq, act }) = &folded.entry else {
-            return;
-        };
-        if member.session != self.id.session {
-            return;
-        }
-        self.read_back(now, *member, *seq);
-        match (act, &folded.outcome) {
-            (Act::Join { .. }, Outcome::Full(what)) => self.fail(MemberFailure::Full(what), out),
-            (Act::Join { .. }, _) if *member == self.id && self.phase == Phase::Joining => {
-                self.phase = Phase::Joined
-            }
-            (Act::Leave, _) if *member == self.id && self.phase == Phase::Leaving => {
-                self.phase = Phase::Over;
-                self.held.clear();
-                out.push(Effect::Left {
-                    fenced: std::mem::take(&mut self.fenced),
-                });
-            }
-            (Act::Commit { places, .. }, outcome) => {
-                self.on_commit_folded(*member, *seq, places, outcome, out)
-            }
-            (Act::Join { .. } | Act::Beat | Act::Leave | Act::Release { .. }, _) => {}
-        }
-    }
-
-    /// What of ours was written before this one was read, or is lost.
-    fn read_back(&mut self, now: Tick, member: MemberId, seq: u64) {
-        while let Some(first) = self.sent.front().copied().filter(|sent| sent.seq <= seq) {
-            self.sent.pop_front();
-            if (first.member, first.seq) == (member, seq) {
-                if member == self.id {
-                    self.proof = self.proof.max(Some(first.at));
-                }
-                if now.since(first.at) > self.settings.session_timeout_us / 3 {
-                    // The log stood still, and others' entries with it.
-                    self.watch.grace(now);
-                }
-            }
-        }
-    }
-
-    fn on_commit(&mut self, now: Tick, ticket: u64, claims: &[Claim], out: &mut Vec<Effect>) {
-        let ours = |claim: &&Claim| {
-            self.held
-                .get(&claim.range)
-                .is_some_and(|held| held.term == claim.term)
-        };
-        let news = || {
-            claims
-                .iter()
-                .filter(|claim| self.committed(claim.range) < Some(claim.offset))
-        };
-        let lost: Vec<u32> = news()
-            .filter(|claim| !ours(claim))
-            .map(|claim| claim.range)
-            .collect();
-        let news = news().filter(ours);
-        let places: Vec<Place> = news
-            .map(|claim| self.place(claim.range, claim.offset))
-            .collect();
-        if places.is_empty() {
-            return out.push(Effect::Answer {
-                ticket,
-                result: verdict(lost),
-            });
-        }
-        let deadline = now.after_us(self.settings.commit_deadline_us);
-        let seq = self.append(
-            now,
-            Act::Commit {
-                generation: self.generation(),
-                places,
-            },
-            out,
-        );
-        self.commits.push(Pending {
-            ticket,
-            member: self.id,
-            seq,
-            lost,
-            deadline,
-        });
-    }
-
-    fn on_commit_folded(
-        &mut self,
-        member: MemberId,
-        seq: u64,
-        places: &[Place],
-        outcome: &Outcome,
-        out: &mut Vec<Effect>,
-    ) {
-        let fenced: Vec<u32> = match outcome {
-            Outcome::Counted => Vec::new(),
-            Outcome::Fenced(places) => places.iter().map(|place| place.range).collect(),
-            Outcome::NotAMember | Outcome::Stale | Outcome::InUse(_) | Outcome::Full(_) => {
-                places.iter().map(|place| place.range).collect()
-            }
-        };
-        if self.last_commit == Some(seq) {
-            self.fenced = fenced;
-        } else if let Some(at) = self
-            .commits
-            .iter()
-            .position(|it| (it.member, it.seq) == (member, seq))
-        {
-            let Pending { ticket, lost, .. } = self.commits.remove(at);
-            out.push(Effect::Answer {
-                ticket,
-                result: verdict([lost, fenced].concat()),
-            });
-        }
-    }
-
-    fn close(&mut self, now: Tick, handed: bool, positions: &Positions, out: &mut Vec<Effect>) {
-        if self.phase == Phase::Leaving {
-            return;
-        }
-        if self.settings.auto_commit_us.is_some() {
-            let reached = |position: &Position| {
-                if handed {
-                    position.handed
-                } else {
-                    position.done
-                }
-            };
-            let places = self.news(positions, reached);
-            if !places.is_empty() {
-                let act = Act::Commit {
-                    generation: self.generation(),
-                    places,
-                };
-                self.last_commit = Some(self.append(now, act, out));
-            }
-        }
-        self.append(now, Act::Leave, out);
-        self.phase = Phase::Leaving;
-    }
-
-    fn fail(&mut self, failure: MemberFailure, out: &mut Vec<Effect>) {
-        self.phase = Phase::Over;
-        out.push(Effect::Failed(failure));
-    }
-
-    fn generation(&self) -> u64 {
-        self.replay.group().map_or(0, Group::generation)
-    }
-
-    fn place(&self, range: u32, offset: Offset) -> Place {
-        Place {
-            topic: self.settings.subscription.topic.clone(),
-            range,
-            offset,
-        }
-    }
-
-    fn committed(&self, range: u32) -> Option<Offset> {
-        let topic = self
-            .replay
-            .group()?
-            .topics()
-            .get(&self.settings.subscription.topic)?;
-        topic.shares.get(range as usize)?.committed
-    }
-
-    /// What is ours, was reached and is not committed.
-    fn news(&self, positions: &Positions, reached: impl Fn(&Position) -> Offset) -> Vec<Place> {
-        let ours = positions.iter().filter(|(range, position)| {
-            self.held
-                .get(range)
-                .is_some_and(|held| held.term == position.term)
-                && self.committed(**range) < Some(reached(position))
-        });
-        ours.map(|(range, position)| self.place(*range, reached(position)))
-            .collect()
-    }
-}
-
-fn verdict(mut lost: Vec<u32>) -> Result<(), CommitFailure> {
-    lost.sort_unstable();
-    lost.dedup();
-    if lost.is_empty() {
-        Ok(())
-    } else {
-        Err(CommitFailure::Fenced { ranges: lost })
-    }
+    /// The time of the previous input. A long gap shows that the process was paused.
+    last_input_at: Tick,
 }
 
 impl Machine for Member {
@@ -417,29 +72,233 @@ impl Machine for Member {
     type Shared = Positions;
 
     fn take(&mut self, now: Tick, input: Input, positions: &Positions, out: &mut Vec<Effect>) {
-        if self.phase == Phase::Over {
-            return;
-        }
-        self.calls += 1;
-        self.forgive(now);
+        self.excuse_silence(now);
         match input {
+            _ if self.phase == MemberPhase::Stopped => {}
             Input::Start => self.join(now, out),
-            Input::Record { offset, value } => self.on_record(now, offset, value.as_deref(), out),
-            Input::Commit { ticket, claims } => self.on_commit(now, ticket, &claims, out),
-            Input::Close { handed } => self.close(now, handed, positions, out),
-            Input::Tick => {}
+            Input::Record(offset, value) => self.on_record(now, offset, value.as_deref(), out),
+            Input::Commit { ticket, claims } => self.on_commit(now, ticket, claims, out),
+            Input::Close { all_processed } if self.phase != MemberPhase::Leaving => {
+                let offsets = self.auto_commit_offsets(positions, all_processed);
+                self.commits.final_seq = self.append_commit(now, offsets, out);
+                self.append(now, Action::Leave, out);
+                self.phase = MemberPhase::Leaving;
+            }
+            Input::Close { .. } | Input::Tick => {}
         }
     }
 
     fn settle(&mut self, now: Tick, positions: &Positions, out: &mut Vec<Effect>) {
-        if self.phase == Phase::Over {
-            return;
+        let lacks_us = |group: &Group| !group.members().contains_key(&self.id);
+        if self.is_joined() && self.replay.group().is_some_and(lacks_us) {
+            self.rejoin(now, out);
         }
-        self.sync_ranges(now, out);
-        self.duties(now, positions, out);
+        self.expire_commits(now, out);
+        if self.is_joined() {
+            self.sync_ranges(now, out);
+            self.release_ranges(now, positions, out);
+            self.commit_starts(now, positions, out);
+            self.auto_commit(now, positions, out);
+            self.evict_and_snapshot(now, out);
+        }
+        match self.phase {
+            _ if now < self.next_entry_due() => {}
+            MemberPhase::Joining => self.join(now, out),
+            MemberPhase::Joined => self.append(now, Action::Heartbeat, out),
+            MemberPhase::Leaving => self.append(now, Action::Leave, out),
+            MemberPhase::New | MemberPhase::Stopped => {}
+        }
     }
 
     fn next_deadline(&self) -> Option<Tick> {
-        self.next_duty()
+        if matches!(self.phase, MemberPhase::New | MemberPhase::Stopped) {
+            return None;
+        }
+        let mut due = vec![self.next_entry_due()];
+        due.extend(self.commits.pending.values().map(|commit| commit.deadline));
+        if let Some(group) = self.replay.group().filter(|_| self.is_joined()) {
+            due.extend(self.settings.auto_commit_us.map(|_| self.commits.auto_due));
+            due.extend(self.detector.next_deadline(group, Some(self.id)));
+            due.extend(self.owned.values().filter_map(OwnedRange::release_due));
+        }
+        due.into_iter().min()
+    }
+}
+
+impl Member {
+    /// `session` must be random, so that no other member of the group ever has it.
+    pub fn new(session: u64, settings: MemberSettings) -> Self {
+        Member {
+            settings,
+            id: MemberId {
+                session,
+                rejoins: 0,
+            },
+            seq: 0,
+            phase: MemberPhase::New,
+            replay: Replay::new(),
+            detector: FailureDetector::default(),
+            owned: BTreeMap::new(),
+            unconfirmed: BTreeMap::new(),
+            last_sent: Tick(0),
+            lease_start: None,
+            commits: Commits::default(),
+            snapshot_at: None,
+            last_input_at: Tick(0),
+        }
+    }
+
+    pub fn id(&self) -> MemberId {
+        self.id
+    }
+
+    /// Whether the member is in the group, as far as it has read the log, and is not leaving.
+    pub fn is_joined(&self) -> bool {
+        self.phase == MemberPhase::Joined
+    }
+
+    /// Returns the time before which the shell may deliver records, or `None` if it may not.
+    pub fn lease_until(&self) -> Option<Tick> {
+        let timeout_us = self.settings.session_timeout_us;
+        let start = self.lease_start.filter(|_| self.is_joined())?;
+        Some(start.after_us(timeout_us - timeout_us / 8))
+    }
+
+    /// Returns the group's generation, or 0 while the group's state is unknown.
+    pub fn generation(&self) -> u64 {
+        self.replay.group().map_or(0, Group::generation)
+    }
+
+    /// Returns the shares of all ranges of the consumed topic, whoever owns them, by range index.
+    pub fn shares(&self) -> &[Share] {
+        let topic = &self.settings.subscription.topic;
+        self.replay.group().map_or(&[], |group| group.shares(topic))
+    }
+
+    /// Restarts the other members' timers if this member was paused or lags behind the log.
+    fn excuse_silence(&mut self, now: Tick) {
+        let timeout_us = self.settings.session_timeout_us;
+        let is_old = |start| now.since(start) > timeout_us / 4 * 3;
+        if now.since(self.last_input_at) > timeout_us / 2 || self.lease_start.is_none_or(is_old) {
+            self.detector.restart_timers(now);
+        }
+        self.last_input_at = now;
+    }
+
+    /// Returns when the member sends its next heartbeat, or repeats its `Join` or `Leave`.
+    fn next_entry_due(&self) -> Tick {
+        let is_healthy = self.is_joined() && self.unconfirmed.len() < MAX_UNCONFIRMED;
+        let interval_us = self.settings.session_timeout_us / if is_healthy { 3 } else { 1 };
+        self.last_sent.after_us(interval_us)
+    }
+
+    fn append(&mut self, now: Tick, act: Action, out: &mut Vec<Effect>) {
+        self.seq += 1;
+        self.last_sent = now;
+        let (member, seq) = (self.id, self.seq);
+        self.unconfirmed.insert(seq, now);
+        out.push(Effect::Append(Entry::Member { member, seq, act }.encode()));
+    }
+
+    fn join(&mut self, now: Tick, out: &mut Vec<Effect>) {
+        self.phase = MemberPhase::Joining;
+        let join = Action::Join {
+            label: self.settings.label.clone(),
+            session_timeout_ms: self.settings.session_timeout_us.div_ceil(1_000),
+            topics: vec![self.settings.subscription.clone()],
+        };
+        self.append(now, join, out);
+    }
+
+    /// Drops all ranges after an eviction, and joins under a new id.
+    fn rejoin(&mut self, now: Tick, out: &mut Vec<Effect>) {
+        out.push(Effect::Evicted);
+        let lost = std::mem::take(&mut self.owned).into_keys();
+        out.extend(lost.map(|range| Effect::End { range }));
+        self.id.rejoins += 1;
+        self.lease_start = None;
+        self.commits.auto_seq = None;
+        self.join(now, out);
+    }
+
+    fn on_record(&mut self, now: Tick, at: Offset, value: Option<&[u8]>, out: &mut Vec<Effect>) {
+        let mut folded = self.replay.take(at, value);
+        if self.replay.group().is_none()
+            && let Ok(Entry::Member { member, act, .. }) = Entry::decode(value.unwrap_or_default())
+            && matches!(act, Action::Join { .. } if member == self.id)
+        {
+            // The member's own join marks the end of the log, so no snapshot will come.
+            folded = self.replay.at_end().map(|_| Vec::new());
+        }
+        match folded {
+            Ok(folded) => folded.iter().for_each(|it| self.on_folded(now, it, out)),
+            Err(error) => {
+                let (group, detail) = (self.settings.group.clone(), error.to_string());
+                self.stop(Effect::Failed(GroupError::Log { group, detail }), out);
+            }
+        }
+        if let Some(group) = self.replay.group() {
+            self.detector.observe(now, group);
+        }
+    }
+
+    /// Reacts to an entry of this session that has come back from the log.
+    fn on_folded(&mut self, now: Tick, (entry, outcome): &Folded, out: &mut Vec<Effect>) {
+        let Entry::Member { member, seq, act } = entry else {
+            return;
+        };
+        if member.session != self.id.session {
+            return;
+        }
+        let is_current = *member == self.id;
+        if let Some(&sent_at) = self.unconfirmed.get(seq) {
+            self.lease_start = self.lease_start.max(is_current.then_some(sent_at));
+            if now.since(sent_at) > self.settings.session_timeout_us / 3 {
+                // The log was stalled, which has delayed the others' heartbeats too.
+                self.detector.restart_timers(now);
+            }
+        }
+        // Earlier entries that have not come back are lost.
+        self.unconfirmed.retain(|sent, _| sent > seq);
+        match (act, outcome) {
+            (Action::Join { .. }, Outcome::Full(what)) => {
+                let group = self.settings.group.clone();
+                self.stop(Effect::Failed(GroupError::Full { group, what }), out);
+            }
+            (Action::Join { .. }, _) if is_current && self.phase == MemberPhase::Joining => {
+                self.phase = MemberPhase::Joined;
+            }
+            (Action::Leave, _) if is_current && self.phase == MemberPhase::Leaving => {
+                self.stop(Effect::Left(self.commits.final_result()), out);
+            }
+            (Action::Commit { offsets, .. }, _) => {
+                out.extend(self.commits.on_folded(*seq, offsets, outcome));
+            }
+            _ => {}
+        }
+    }
+
+    /// Does the member's share of the group's upkeep. Snapshots let retention trim the log.
+    fn evict_and_snapshot(&mut self, now: Tick, out: &mut Vec<Effect>) {
+        let group = self.replay.group().expect("the member has joined");
+        let mut entries = self.detector.evictions(now, group, Some(self.id));
+        let rank = group.members().range(..self.id).count() as u64;
+        let quarters = 4 + rank.min(MAX_SNAPSHOT_QUARTERS);
+        let (records, bytes) = group.since_snapshot();
+        let is_due = records >= self.settings.snapshot_records / 4 * quarters
+            || bytes >= self.settings.snapshot_bytes / 4 * quarters;
+        let is_recent = |at: Offset| at.until(group.next()) < self.settings.snapshot_records / 2;
+        if is_due && !self.snapshot_at.is_some_and(is_recent) {
+            let (at, group) = (group.next(), group.clone());
+            self.snapshot_at = Some(at);
+            entries.push(Entry::Snapshot { at, group });
+        }
+        out.extend(entries.iter().map(|entry| Effect::Append(entry.encode())));
+    }
+
+    fn stop(&mut self, last_effect: Effect, out: &mut Vec<Effect>) {
+        self.phase = MemberPhase::Stopped;
+        self.commits.pending.clear();
+        out.push(last_effect);
     }
 }

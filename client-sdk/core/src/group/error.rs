@@ -1,0 +1,30 @@
+//! The errors of a group member, as the application sees them.
+
+use thiserror::Error;
+
+/// Why a group member has stopped. A member survives evictions and broken connections.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+pub enum GroupError {
+    #[error("group {group:?} was deleted; build a new consumer to create it again")]
+    Deleted { group: String },
+    /// Joining would exceed a limit of the group. `what` names the limit, such as "members".
+    #[error("group {group:?} has reached its limit of {what}")]
+    Full { group: String, what: &'static str },
+    /// The member cannot read the group's log.
+    #[error("group {group:?}: {detail}")]
+    Log { group: String, detail: String },
+}
+
+/// Why a commit did not take effect, or may not have.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+pub enum CommitError {
+    /// The member has lost these ranges (by index). The offsets of its other ranges are committed.
+    #[error("ranges {ranges:?} have moved to other members, who get the uncommitted records")]
+    Fenced { ranges: Vec<u32> },
+    /// The member did not read the commit back from the group's log in time. Commit again.
+    #[error("the commit was not confirmed within {waited_ms} ms and may still apply; commit again")]
+    Unknown { waited_ms: u64 },
+    /// The member has stopped for good.
+    #[error(transparent)]
+    Stopped(GroupError),
+}

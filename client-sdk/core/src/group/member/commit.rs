@@ -1,0 +1,182 @@
+//! A member's commits: on request, periodically, at the start of a range, and before leaving.
+
+use super::{Claims, Effect, Member, Positions};
+use crate::group::CommitError;
+use crate::group::entry::{Action, RangeOffset};
+use crate::group::state::Outcome;
+use seam_wire::{Offset, Tick};
+use std::collections::BTreeMap;
+
+/// The commits that a member has appended. `seq` is the number of one of the member's entries.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Commits {
+    /// The application's commits that are not yet read back, by `seq`.
+    pub pending: BTreeMap<u64, PendingCommit>,
+    /// When the next automatic commit is due.
+    pub auto_due: Tick,
+    /// The `seq` of the latest automatic commit.
+    pub auto_seq: Option<u64>,
+    /// The `seq` of the commit that the member appended before `Leave`.
+    pub final_seq: Option<u64>,
+    /// The indices of the ranges to which that final commit did not apply.
+    final_fenced: Vec<u32>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct PendingCommit {
+    /// The shell's id for the request, which the answer repeats.
+    ticket: u64,
+    /// The indices of the requested ranges that the member had already lost.
+    lost: Vec<u32>,
+    /// The commit fails as `Unknown` at this time.
+    pub deadline: Tick,
+}
+
+impl Commits {
+    /// Notes the outcome of the commit `seq`. Returns the answer if the application waits for one.
+    pub fn on_folded(&mut self, seq: u64, of: &[RangeOffset], outcome: &Outcome) -> Option<Effect> {
+        let fenced = match outcome {
+            Outcome::Applied => Vec::new(),
+            Outcome::Fenced(ranges) => ranges.clone(),
+            _ => of.iter().map(|offset| offset.range).collect(),
+        };
+        if self.final_seq == Some(seq) {
+            self.final_fenced.clone_from(&fenced);
+        }
+        let PendingCommit { ticket, lost, .. } = self.pending.remove(&seq)?;
+        let result = fail_if_fenced([lost, fenced].concat());
+        Some(Effect::Answer { ticket, result })
+    }
+
+    /// Returns the result of the commit before `Leave`. `Ok` if none was read back.
+    pub fn final_result(&self) -> Result<(), CommitError> {
+        fail_if_fenced(self.final_fenced.clone())
+    }
+}
+
+fn fail_if_fenced(mut ranges: Vec<u32>) -> Result<(), CommitError> {
+    if ranges.is_empty() {
+        return Ok(());
+    }
+    ranges.sort_unstable();
+    Err(CommitError::Fenced { ranges })
+}
+
+impl Member {
+    /// Appends the application's commit. Answers at once if no owned range has a new offset.
+    pub(super) fn on_commit(
+        &mut self,
+        now: Tick,
+        ticket: u64,
+        mut claims: Claims,
+        out: &mut Vec<Effect>,
+    ) {
+        claims.retain(|range, (_, offset)| self.committed(*range) < Some(*offset));
+        let lost = claims.extract_if(.., |range, (term, _)| !self.owns(*range, *term));
+        let lost = lost.map(|(range, _)| range).collect();
+        let Some(seq) = self.append_commit(now, claims, out) else {
+            let result = fail_if_fenced(lost);
+            return out.push(Effect::Answer { ticket, result });
+        };
+        let commit = PendingCommit {
+            ticket,
+            lost,
+            deadline: now.after_us(self.settings.commit_deadline_us),
+        };
+        self.commits.pending.insert(seq, commit);
+    }
+
+    /// Answers the commits whose deadline has passed with `Unknown`.
+    pub(super) fn expire_commits(&mut self, now: Tick, out: &mut Vec<Effect>) {
+        let waited_ms = self.settings.commit_deadline_us / 1_000;
+        let pending = &mut self.commits.pending;
+        for (_, PendingCommit { ticket, .. }) in pending.extract_if(.., |_, it| now >= it.deadline)
+        {
+            let result = Err(CommitError::Unknown { waited_ms });
+            out.push(Effect::Answer { ticket, result });
+        }
+    }
+
+    /// Commits the start offset of each range that has no commit, so that a later owner starts at
+    /// the same record. Repeats the commit after a session timeout.
+    pub(super) fn commit_starts(&mut self, now: Tick, of: &Positions, out: &mut Vec<Effect>) {
+        let is_old = |at| now.since(at) >= self.settings.session_timeout_us;
+        let mut starts = Claims::new();
+        for (&range, position) in of {
+            if self.committed(range).is_none()
+                && let Some(owned) = self.owned.get_mut(&range)
+                && owned.term == position.term
+                && owned.start_committed_at.is_none_or(is_old)
+            {
+                owned.start_committed_at = Some(now);
+                starts.insert(range, (position.term, position.start));
+            }
+        }
+        self.append_commit(now, starts, out);
+    }
+
+    /// Commits the processed records when the interval has passed, unless the previous automatic
+    /// commit is still in flight.
+    pub(super) fn auto_commit(&mut self, now: Tick, positions: &Positions, out: &mut Vec<Effect>) {
+        match self.settings.auto_commit_us {
+            Some(us) if now >= self.commits.auto_due => self.commits.auto_due = now.after_us(us),
+            _ => return,
+        }
+        let previous = self.commits.auto_seq;
+        let sent_at = previous.and_then(|seq| self.unconfirmed.get(&seq));
+        if sent_at.is_none_or(|at| now.since(*at) >= self.settings.session_timeout_us) {
+            let offsets = self.auto_commit_offsets(positions, false);
+            self.commits.auto_seq = self.append_commit(now, offsets, out);
+        }
+    }
+
+    /// Returns the uncommitted progress in the owned ranges, or nothing if auto commit is off. With
+    /// `all_processed`, every delivered record counts as processed.
+    pub(super) fn auto_commit_offsets(&self, positions: &Positions, all_processed: bool) -> Claims {
+        let mut claims = Claims::new();
+        for (&range, at) in positions {
+            let offset = if all_processed {
+                at.delivered
+            } else {
+                at.processed
+            };
+            let is_new = self.owns(range, at.term) && self.committed(range) < Some(offset);
+            if is_new && self.settings.auto_commit_us.is_some() {
+                claims.insert(range, (at.term, offset));
+            }
+        }
+        claims
+    }
+
+    /// Appends a `Commit` entry and returns its `seq`. Does nothing if `claims` is empty.
+    pub(super) fn append_commit(
+        &mut self,
+        now: Tick,
+        claims: Claims,
+        out: &mut Vec<Effect>,
+    ) -> Option<u64> {
+        if claims.is_empty() {
+            return None;
+        }
+        let offsets = claims.into_iter().map(|(range, (_, offset))| RangeOffset {
+            topic: self.settings.subscription.topic.clone(),
+            range,
+            offset,
+        });
+        let commit = Action::Commit {
+            generation: self.generation(),
+            offsets: offsets.collect(),
+        };
+        self.append(now, commit, out);
+        Some(self.seq)
+    }
+
+    /// Returns the group's committed offset in the range with this index.
+    pub(super) fn committed(&self, range: u32) -> Option<Offset> {
+        self.shares().get(range as usize)?.committed
+    }
+
+    fn owns(&self, range: u32, term: u64) -> bool {
+        self.owned.get(&range).is_some_and(|it| it.term == term)
+    }
+}

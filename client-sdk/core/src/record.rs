@@ -1,0 +1,45 @@
+//! A record as an application writes it.
+
+use bytes::Bytes;
+
+/// A record to write.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Record {
+    /// Records with the same key go to the same range and keep their order. Records without a key
+    /// fill one batch for each range in turn.
+    pub key: Option<Bytes>,
+    /// The payload. Readers can tell `None` from an empty value.
+    pub value: Option<Bytes>,
+    /// Pairs of name and content, kept in order.
+    pub headers: Vec<(String, Bytes)>,
+    /// Milliseconds since the Unix epoch. With `None` the producer sets the time of sending.
+    pub timestamp_ms: Option<i64>,
+}
+
+impl Record {
+    /// Creates a record that has only a value.
+    pub fn new(value: impl Into<Bytes>) -> Self {
+        Record {
+            value: Some(value.into()),
+            ..Record::default()
+        }
+    }
+
+    #[must_use]
+    pub fn key(mut self, key: impl Into<Bytes>) -> Self {
+        self.key = Some(key.into());
+        self
+    }
+
+    #[must_use]
+    pub fn header(mut self, name: impl Into<String>, content: impl Into<Bytes>) -> Self {
+        self.headers.push((name.into(), content.into()));
+        self
+    }
+
+    #[must_use]
+    pub fn timestamp_ms(mut self, timestamp_ms: i64) -> Self {
+        self.timestamp_ms = Some(timestamp_ms);
+        self
+    }
+}

@@ -1,0 +1,252 @@
+//! Keeps one QUIC connection to a router, and fails over to the next router when it breaks.
+//!
+//! A client has one [`RouterConnector`] for producers and queries, and each consumer has its own.
+//! QUIC's flow control is per connection, so a consumer that stops reading blocks nobody else.
+
+use crate::config::{ClientConfig, Peer};
+use crate::error::Error;
+use parking_lot::Mutex;
+use quinn::{Connection, ConnectionError, Endpoint};
+use seam_transport::TlsMaterial;
+use seam_transport::quic::{self, ConnectError, code};
+use seam_transport::stream::{self, FrameReader, FrameWriter, StreamError};
+use seam_wire::error::{ErrorCode, WireError};
+use seam_wire::frame::Frame;
+use seam_wire::msg::{FromRouter, ToRouter};
+use std::collections::BTreeSet;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use tokio::time::{Instant, timeout};
+
+/// How often the client checks a connection for silence.
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// The longest keep-alive interval. Only unanswered pings reveal a router that was killed.
+const KEEP_ALIVE_MAX_MS: u64 = 500;
+/// The client closes a connection that has been silent for this long after a ping was due.
+const PING_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Identifies a connection by the number of the dial that made it. Modulo the number of routers, it
+/// is the router's index in the settings.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct DialNumber(usize);
+
+pub(crate) struct RouterConnection {
+    quic: Connection,
+    /// The router's name.
+    pub name: String,
+    dial: DialNumber,
+}
+
+/// A stream whose opening request the router has answered.
+pub(crate) struct RouterStream {
+    pub router: Arc<RouterConnection>,
+    pub reader: FrameReader,
+    /// Already finished, except on a produce stream.
+    pub writer: FrameWriter,
+}
+
+impl RouterStream {
+    /// Returns the retryable error for a message that does not belong on this stream.
+    pub fn unexpected(&self, message: &FromRouter) -> WireError {
+        let detail = format!("{}: unexpected message {message:?}", self.router.name);
+        WireError::retry(ErrorCode::Internal, detail)
+    }
+}
+
+/// Opens streams on a shared connection to one of the configured routers.
+pub(crate) struct RouterConnector {
+    config: ClientConfig,
+    endpoint: Endpoint,
+    /// The newest connection, which may have closed since. `None` before the first one.
+    current: Mutex<Option<Arc<RouterConnection>>>,
+    /// The number of the next dial. The task that dials holds this lock, and others wait for it.
+    next_dial: tokio::sync::Mutex<usize>,
+    /// The indices of the routers with which authentication has failed since any router last
+    /// answered. One router may have an old CA or a wrong clock, so the failure is final only when
+    /// all are here.
+    auth_failures: Mutex<BTreeSet<usize>>,
+}
+
+impl RouterConnector {
+    /// Creates the endpoint but does not dial. `config` must name a router. Needs a tokio runtime.
+    pub fn new(config: &ClientConfig, tls: &TlsMaterial) -> Result<Self, Error> {
+        let mut config = config.clone();
+        config.quic.keep_alive_ms = config.quic.keep_alive_ms.min(KEEP_ALIVE_MAX_MS);
+        Ok(RouterConnector {
+            endpoint: quic::client_endpoint(tls, &config.quic)?,
+            current: Mutex::default(),
+            // A random start spreads the clients over the routers.
+            next_dial: (rand::random::<u64>() as usize % config.routers.len()).into(),
+            auth_failures: Mutex::default(),
+            config,
+        })
+    }
+
+    /// Makes sure that a connection is open, or fails within `limit`.
+    pub async fn connect(&self, limit: Duration) -> Result<(), WireError> {
+        let connected = timeout(limit, self.connection(None)).await;
+        connected.map_err(|_| self.timeout_error(limit, None))??;
+        Ok(())
+    }
+
+    /// Opens a stream, sends `request` and returns the router's first message unless it is an
+    /// error.
+    ///
+    /// Dials the next router if the current connection is `avoid`. Stores the connection in `used`
+    /// as soon as the stream exists, so that a caller who times out can avoid it next time.
+    pub async fn open_stream(
+        &self,
+        request: ToRouter,
+        avoid: Option<DialNumber>,
+        used: &mut Option<DialNumber>,
+    ) -> Result<(FromRouter, RouterStream), WireError> {
+        let router = self.connection(avoid).await?;
+        let broken = |error| self.stream_error(&router, &error);
+        let opening = stream::open_bi(&router.quic, self.config.quic.open_timeout());
+        let (send, recv) = opening.await.map_err(broken)?;
+        *used = Some(router.dial);
+        let (mut writer, mut reader) = (FrameWriter::new(send), FrameReader::new(recv));
+        let request = Frame::new(request);
+        writer.write(&request).await.map_err(broken)?;
+        if !matches!(request.msg, ToRouter::ProduceOpen { .. }) {
+            writer.finish().map_err(broken)?;
+        }
+        let first = reader.read::<FromRouter>().await.map_err(broken)?;
+        self.auth_failures.lock().clear();
+        let stream = RouterStream {
+            router,
+            reader,
+            writer,
+        };
+        match first.map(|frame| frame.msg) {
+            Some(FromRouter::Error { error }) => Err(error),
+            Some(message) => Ok((message, stream)),
+            None => {
+                let detail = format!("{} ended the stream without an answer", stream.router.name);
+                Err(WireError::retry(ErrorCode::Unavailable, detail))
+            }
+        }
+    }
+
+    /// Converts a stream's failure, and records it if the router rejected our certificate: with TLS
+    /// 1.3 that shows only after the dial. The error is retryable until all routers have done so.
+    pub fn stream_error(&self, router: &RouterConnection, error: &StreamError) -> WireError {
+        let mut detail = format!("{}: {error}", router.name);
+        if !matches!(error, StreamError::Connection(cause) if is_auth_failure(cause)) {
+            return WireError::retry(ErrorCode::Unavailable, detail);
+        }
+        detail += "; check that the certificate is signed by the cluster's CA and of role client";
+        let mut failures = self.auth_failures.lock();
+        failures.insert(self.router_index(router.dial));
+        WireError {
+            retryable: failures.len() < self.config.routers.len(),
+            ..WireError::refused(ErrorCode::NotAuthorized, detail)
+        }
+    }
+
+    /// Returns the error for a timeout on the connection `used`, or while dialing if that is
+    /// `None`.
+    pub fn timeout_error(&self, after: Duration, used: Option<DialNumber>) -> WireError {
+        let ms = after.as_millis();
+        let detail = match used.map(|dial| &self.config.routers[self.router_index(dial)]) {
+            Some(router) => format!("no answer from {} within {ms} ms", router.name),
+            None => format!("no router answered within {ms} ms: {}", self.router_names()),
+        };
+        WireError::retry(ErrorCode::DeadlineExceeded, detail)
+    }
+
+    /// Lists the routers with their addresses, for error messages.
+    pub fn router_names(&self) -> String {
+        let describe = |Peer { name, addr }: &Peer| format!("{name} at {addr}");
+        Vec::from_iter(self.config.routers.iter().map(describe)).join(", ")
+    }
+
+    fn router_index(&self, dial: DialNumber) -> usize {
+        dial.0 % self.config.routers.len()
+    }
+
+    /// Returns the current connection, or a new one if the current one is closed or is `avoid`.
+    async fn connection(
+        &self,
+        avoid: Option<DialNumber>,
+    ) -> Result<Arc<RouterConnection>, WireError> {
+        let usable = || {
+            let current = self.current.lock().clone();
+            current.filter(|it| Some(it.dial) != avoid && it.quic.close_reason().is_none())
+        };
+        if let Some(connection) = usable() {
+            return Ok(connection);
+        }
+        let mut next_dial = self.next_dial.lock().await;
+        match usable() {
+            Some(connection) => Ok(connection),
+            None => self.dial(&mut next_dial).await,
+        }
+    }
+
+    /// Tries each router once, starting after the one that was dialed last.
+    async fn dial(&self, next_dial: &mut usize) -> Result<Arc<RouterConnection>, WireError> {
+        let limit = Duration::from_millis(self.config.connect_timeout_ms);
+        let mut failures = Vec::new();
+        for _ in &self.config.routers {
+            // Count first: if the caller gives up, the next caller continues behind this router.
+            let dial = DialNumber(*next_dial);
+            *next_dial += 1;
+            let Peer { name, addr } = self.config.routers[self.router_index(dial)].clone();
+            let error = match quic::connect(&self.endpoint, &addr, &name, limit).await {
+                Ok(quic) => {
+                    let router = Arc::new(RouterConnection { quic, name, dial });
+                    let keep_alive = Duration::from_millis(self.config.quic.keep_alive_ms);
+                    tokio::spawn(close_when_silent(Arc::downgrade(&router), keep_alive));
+                    return Ok(self.current.lock().insert(router).clone());
+                }
+                Err(error) => error,
+            };
+            tracing::debug!(router = %name, %error, "cannot reach a router");
+            if matches!(&error, ConnectError::Handshake { source, .. } if is_auth_failure(source)) {
+                self.auth_failures.lock().insert(self.router_index(dial));
+            }
+            failures.push(format!("{name}: {error}"));
+        }
+        let detail = format!("no router can be reached: {}", failures.join("; "));
+        if self.auth_failures.lock().len() == self.config.routers.len() {
+            return Err(WireError::refused(ErrorCode::NotAuthorized, detail));
+        }
+        Err(WireError::retry(ErrorCode::Unavailable, detail))
+    }
+}
+
+/// Closes the connection when pings go unanswered, long before QUIC's idle timeout would.
+async fn close_when_silent(router: Weak<RouterConnection>, keep_alive: Duration) {
+    let (mut last, mut since) = (0, Instant::now());
+    loop {
+        tokio::time::sleep(CHECK_INTERVAL).await;
+        let router = router.upgrade();
+        let Some(router) = router.filter(|it| it.quic.close_reason().is_none()) else {
+            return;
+        };
+        let received = router.quic.stats().udp_rx.datagrams;
+        if received != last {
+            (last, since) = (received, Instant::now());
+        } else if since.elapsed() >= keep_alive + PING_TIMEOUT {
+            let silence_ms = since.elapsed().as_millis();
+            tracing::warn!(router = %router.name, silence_ms, "leaving a silent router");
+            return quic::close(&router.quic, code::CANCELLED, "no answer to pings");
+        }
+    }
+}
+
+/// Whether one side rejected the other's certificate or role.
+fn is_auth_failure(error: &ConnectionError) -> bool {
+    // TLS alerts travel as the transport error codes 0x100 to 0x1ff (RFC 9001, 4.8).
+    let is_tls_alert = |code: quinn::TransportErrorCode| (0x100..0x200).contains(&u64::from(code));
+    match error {
+        ConnectionError::ApplicationClosed(close) => close.error_code == code::NOT_AUTHORIZED,
+        ConnectionError::ConnectionClosed(close) => is_tls_alert(close.error_code),
+        ConnectionError::TransportError(error) => is_tls_alert(error.code),
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,178 @@
+//! Merges the readers of a topic's ranges into one stream. Ranges can be added and removed.
+
+use super::range::{RangeReader, ReadEvent};
+use super::{Chunk, ConsumerBuilder, ReadFrom, resolve};
+use crate::connection::RouterConnector;
+use crate::error::{ConsumeError, Error, require};
+use crate::query;
+use client_core::tail::TailFailure;
+use futures::stream::{self, AbortHandle, Abortable, BoxStream, SelectAll};
+use futures::{StreamExt, TryFutureExt};
+use seam_transport::clock::Clock;
+use seam_wire::error::{ErrorCode, WireError};
+use seam_wire::msg::TailFrom;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+/// The smallest flow-control window that a consumer may have.
+const MIN_BUFFER_BYTES: u64 = 64 << 10;
+
+/// The connection and the settings that the range readers of one consumer share.
+pub(crate) struct TopicSource {
+    pub connector: RouterConnector,
+    pub clock: Clock,
+    pub topic: String,
+    /// True: wait for new records and retry forever. False: stop at the committed end, and give up
+    /// when failures last for `request_timeout`.
+    pub follow: bool,
+    /// Whether to decode the records of each batch, or only verify its checksum.
+    pub decode: bool,
+    pub request_timeout: Duration,
+    /// The client's count of streams that were left because a router withheld records.
+    pub tails_stuck: Arc<AtomicU64>,
+}
+
+/// The events of one range, each with the range's index.
+type RangeEvents = BoxStream<'static, (u32, Result<ReadEvent, TailFailure>)>;
+
+pub(crate) struct TopicReader {
+    pub source: Arc<TopicSource>,
+    ranges: SelectAll<Abortable<RangeEvents>>,
+    /// The handle that stops each added range, by range index.
+    aborts: BTreeMap<u32, AbortHandle>,
+}
+
+impl fmt::Debug for TopicReader {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.source.topic.fmt(f)
+    }
+}
+
+impl TopicReader {
+    /// Connects, and adds the ranges that `settings` select. See [`TopicSource::decode`].
+    pub async fn start(settings: &ConsumerBuilder, decode: bool) -> Result<Self, Error> {
+        let mut reader = TopicReader::connect(settings, decode).await?;
+        let indices = match settings.range {
+            Some(index) => index..index + 1,
+            None => 0..query::range_count(&settings.client, &settings.topic).await?,
+        };
+        for range in indices {
+            let (source, from) = (Arc::clone(&reader.source), settings.from);
+            reader.add(range, async move {
+                match from {
+                    ReadFrom::Earliest => Ok(TailFrom::Earliest),
+                    ReadFrom::Latest => Ok(TailFrom::Latest),
+                    _ => resolve(&source, range, from).await.map(TailFrom::Offset),
+                }
+            });
+        }
+        Ok(reader)
+    }
+
+    /// Checks `settings` and opens the consumer's own connection to a router. Adds no range.
+    pub async fn connect(settings: &ConsumerBuilder, decode: bool) -> Result<Self, Error> {
+        let (client, window) = (&settings.client, settings.max_buffer_bytes);
+        let message = format!("max_buffer_bytes must be at least {MIN_BUFFER_BYTES}, not {window}");
+        require(window >= MIN_BUFFER_BYTES, message)?;
+        require(settings.range != Some(u32::MAX), "range is too high")?;
+        let failed = || Error::during(format!("consume {:?}", settings.topic));
+        client.connector().map_err(failed())?;
+        let mut config = client.config().clone();
+        config.quic.connection_window_bytes = window;
+        config.quic.stream_window_bytes = config.quic.stream_window_bytes.min(window);
+        let connector = RouterConnector::new(&config, &client.inner.tls)?;
+        let request_timeout = client.request_timeout();
+        connector.connect(request_timeout).await.map_err(failed())?;
+        Ok(TopicReader {
+            source: Arc::new(TopicSource {
+                connector,
+                clock: client.inner.clock,
+                topic: settings.topic.clone(),
+                follow: settings.follow,
+                decode,
+                request_timeout,
+                tails_stuck: Arc::clone(&client.inner.tails_stuck),
+            }),
+            ranges: SelectAll::new(),
+            aborts: BTreeMap::new(),
+        })
+    }
+
+    /// Starts to read the range with this index, from where `start` says. Panics if it is already
+    /// added.
+    pub fn add(
+        &mut self,
+        range: u32,
+        start: impl Future<Output = Result<TailFrom, WireError>> + Send + 'static,
+    ) {
+        let source = Arc::clone(&self.source);
+        let events = start.map_err(TailFailure::Refused).map_ok(move |from| {
+            let reader = Box::new(RangeReader::new(source, range, from));
+            stream::try_unfold(reader, |mut reader| async move {
+                Ok(reader.next().await?.map(|event| (event, reader)))
+            })
+        });
+        let events = events.try_flatten_stream().map(move |event| (range, event));
+        let (events, abort) = stream::abortable(events.boxed());
+        let replaced = self.aborts.insert(range, abort);
+        assert!(replaced.is_none(), "range {range} is read twice");
+        self.ranges.push(events);
+    }
+
+    /// Stops reading the range with this index, and drops its undelivered batches.
+    pub fn remove(&mut self, range: u32) {
+        self.aborts.remove(&range).inspect(AbortHandle::abort);
+    }
+
+    /// Polls for the next batch of any range. Yields `None` while no range is being read. If one
+    /// range fails, all ranges stop, so that nobody mistakes a part of the topic for the whole.
+    pub fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Chunk, ConsumeError>>> {
+        let next = ready!(self.ranges.poll_next_unpin(cx));
+        Poll::Ready(next.map(|(range, event)| match event {
+            Ok(ReadEvent::Chunk(chunk)) => Ok(chunk),
+            Ok(ReadEvent::Trimmed { from, start }) => {
+                Err(ConsumeError::Trimmed { range, from, start })
+            }
+            Ok(ReadEvent::Lost { from, next }) => Err(ConsumeError::Lost { range, from, next }),
+            Err(failure) => {
+                self.ranges.clear();
+                Err(consume_error(self.source.topic.clone(), range, failure))
+            }
+        }))
+    }
+}
+
+fn consume_error(topic: String, range: u32, failure: TailFailure) -> ConsumeError {
+    match failure {
+        TailFailure::Hole { expected, found } => ConsumeError::Hole {
+            range,
+            expected,
+            found,
+        },
+        TailFailure::Damaged { at, detail } => ConsumeError::Damaged {
+            range,
+            offset: at,
+            detail,
+        },
+        TailFailure::Refused(error) => match (error.code, error.detail.clone()) {
+            (ErrorCode::UnknownTopic, detail) => ConsumeError::UnknownTopic { topic, detail },
+            (ErrorCode::UnknownRange, detail) => ConsumeError::UnknownRange {
+                topic,
+                range,
+                detail,
+            },
+            (ErrorCode::OffsetOutOfRange, detail) => {
+                ConsumeError::OffsetOutOfRange { range, detail }
+            }
+            (ErrorCode::NotAuthorized, detail) => ConsumeError::NotAuthorized(detail),
+            (ErrorCode::Unavailable | ErrorCode::DeadlineExceeded, _) => {
+                ConsumeError::Unavailable { range, error }
+            }
+            _ => ConsumeError::Refused { range, error },
+        },
+    }
+}

@@ -1,0 +1,54 @@
+//! Asks metad why a range accepts no writes, and adds the reason to deadline errors.
+
+use crate::client::Client;
+use client_core::SendError;
+use parking_lot::Mutex;
+use seam_wire::error::ErrorCode;
+use std::sync::Arc;
+
+#[derive(Default)]
+pub(super) struct Diagnosis {
+    /// Why the range is stuck or unserved, by metad's latest answer. `None` if no reason is known.
+    reason: Arc<Mutex<Option<String>>>,
+}
+
+impl Diagnosis {
+    /// Asks metad in the background about the range with index `range`.
+    pub fn refresh(&self, client: &Client, topic: &str, range: u32) {
+        let (admin, topic, reason) = (client.admin(), topic.to_owned(), Arc::clone(&self.reason));
+        tokio::spawn(async move {
+            let topic = admin.describe_topic(&topic).await.into_iter();
+            let found = topic.flat_map(|it| it.ranges).find(|it| it.index == range);
+            *reason.lock() = found.and_then(|range| range.stuck.or(range.unserved));
+        });
+    }
+
+    /// Adds the known reason, or else a hint, to a deadline error. Returns other errors unchanged.
+    pub fn explain(&self, mut error: SendError, topic: &str) -> SendError {
+        if error.code == ErrorCode::DeadlineExceeded {
+            let hint = match &*self.reason.lock() {
+                Some(reason) => format!("metad reports: {reason}"),
+                None => format!("check the range with `seam topic describe {topic}`"),
+            };
+            error.detail = format!("{}; {hint}", error.detail).into();
+        }
+        error
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_deadline_error_gets_the_reason_or_a_hint() {
+        let diagnosis = Diagnosis::default();
+        let late = SendError::unknown(ErrorCode::DeadlineExceeded, "late");
+        let explained = || diagnosis.explain(late.clone(), "orders").detail;
+        assert!(explained().ends_with("`seam topic describe orders`"));
+        *diagnosis.reason.lock() = Some("segd-3 is down".to_owned());
+        assert_eq!(&*explained(), "late; metad reports: segd-3 is down");
+        let other = SendError::refused(ErrorCode::UnknownTopic, "gone");
+        assert_eq!(diagnosis.explain(other.clone(), "orders"), other);
+    }
+}

@@ -1,0 +1,302 @@
+//! The task that sends the batches of one range: the shell around a [`RangeProducer`].
+
+use super::ProducerShared;
+use super::completion::{Completion, Waiter};
+use super::diagnosis::Diagnosis;
+use super::traces::AppendSpans;
+use crate::connection::{DialNumber, RouterConnection, RouterStream};
+use crate::record::Ack;
+use bytes::Bytes;
+use client_core::SendError;
+use client_core::producer::{Effect, Input, RangeProducer, StreamId};
+use futures::future::{BoxFuture, FutureExt, OptionFuture};
+use seam_transport::runner::Runner;
+use seam_transport::stream::{self, FrameReader, FrameSender, StreamError, WriterLimits};
+use seam_wire::frame::Frame;
+use seam_wire::msg::{FromRouter, ToRouter};
+use seam_wire::{ErrorCode, Machine, Offset, RangeId, Tick, WireError};
+use std::sync::Arc;
+use std::time::Instant;
+
+/// How many further answers the loop handles before it looks for new batches again.
+const ANSWER_BURST: usize = 64;
+/// These limits are never reached, because `max_in_flight` bounds the stream's send queue.
+const SEND_QUEUE: WriterLimits = WriterLimits {
+    frames: 64,
+    bytes: 1 << 30,
+};
+
+/// A stream with the router's first message, or the reason why it did not open.
+type OpenResult = Result<(FromRouter, RouterStream), WireError>;
+/// The next frame of a stream. `Ok(None)` means that the router has ended the stream.
+type ReadResult = Result<Option<Frame<FromRouter>>, StreamError>;
+
+/// A produce stream that the router has accepted.
+struct ProduceStream {
+    id: StreamId,
+    router: Arc<RouterConnection>,
+    range: RangeId,
+    reader: FrameReader,
+    sender: FrameSender<ToRouter>,
+    spans: AppendSpans,
+}
+
+pub(super) struct ProducerLoop {
+    shared: Arc<ProducerShared>,
+    /// The index of the range in its topic.
+    range: u32,
+    runner: Runner<RangeProducer<Waiter>>,
+    /// The bytes of the producer's buffer that the batches in the machine take.
+    pending_bytes: usize,
+    /// The running attempt to open a stream. It also yields the connection that it used, if any.
+    opening: Option<BoxFuture<'static, (StreamId, OpenResult, Option<DialNumber>)>>,
+    stream: Option<ProduceStream>,
+    /// The connection of the last stream, which the loop avoids after a failure.
+    last_connection: Option<DialNumber>,
+    diagnosis: Diagnosis,
+}
+
+impl ProducerLoop {
+    pub fn new(shared: Arc<ProducerShared>, range: u32, machine: RangeProducer<Waiter>) -> Self {
+        ProducerLoop {
+            runner: Runner::new(machine, shared.settings.client.inner.clock),
+            shared,
+            range,
+            pending_bytes: 0,
+            opening: None,
+            stream: None,
+            last_connection: None,
+            diagnosis: Diagnosis::default(),
+        }
+    }
+
+    /// Runs until the range's inbox is closed and every record has its outcome.
+    pub async fn run(mut self) {
+        let wake = Arc::clone(&self.shared.inboxes[self.range as usize].wake);
+        self.step(Input::Connect);
+        while self.feed_batches() {
+            tokio::select! {
+                Some(answer) = read(&mut self.stream) => self.on_answers(answer),
+                Some((id, result, used)) = OptionFuture::from(self.opening.as_mut()) => {
+                    self.opening = None;
+                    self.last_connection = used.or(self.last_connection);
+                    self.on_opened(id, result);
+                }
+                () = wake.notified() => {}
+                () = self.runner.alarm.rings() => self.step(Input::Tick),
+            }
+        }
+    }
+
+    /// Moves ready batches from the inbox into the machine. Returns false when the loop can end.
+    fn feed_batches(&mut self) -> bool {
+        let now = self.shared.settings.client.inner.clock.now();
+        // The alarm would delay an immediate retry by a millisecond.
+        let deadline = self.runner.machine.next_deadline();
+        if deadline.is_some_and(|due| due <= now) {
+            self.step(Input::Tick);
+        }
+        loop {
+            let inbox = &self.shared.inboxes[self.range as usize];
+            let (mut queue, machine) = (inbox.queue.lock(), &self.runner.machine);
+            if let Some(expired) = queue.records.take_expired(now) {
+                drop(queue);
+                let detail = "the record expired behind older batches; the cluster is slow or down";
+                let error = SendError::retry(ErrorCode::DeadlineExceeded, detail);
+                self.complete(expired.waiters, expired.cost, Err(error));
+            } else if machine.room() > 0
+                && let Some(batch) = queue.records.take(now)
+            {
+                drop(queue);
+                self.pending_bytes += batch.cost;
+                self.step(Input::Batch(batch));
+            } else {
+                let oldest = machine.first_order().unwrap_or(queue.records.first_order());
+                let is_done = queue.closed && queue.records.is_empty() && machine.is_idle();
+                self.runner.alarm.ring_by(queue.records.next_deadline());
+                drop(queue);
+                // Notify only while a flush waits.
+                let has_waiters = || inbox.completed_below.receiver_count() > 0;
+                let update = |below: &mut u64| std::mem::replace(below, oldest) != oldest;
+                inbox
+                    .completed_below
+                    .send_if_modified(|below| update(below) && has_waiters());
+                return !is_done;
+            }
+        }
+    }
+
+    /// Steps the machine and carries out its effects.
+    fn step(&mut self, input: Input<Waiter>) {
+        let stalls = self.runner.machine.stalls_total;
+        self.runner.step(input, &());
+        if self.runner.machine.stalls_total != stalls {
+            let super::ProducerBuilder { client, topic, .. } = &self.shared.settings;
+            self.diagnosis.refresh(client, topic, self.range);
+        }
+        while let Some(effect) = self.runner.next_effect() {
+            match effect {
+                Effect::Open { stream, elsewhere } => self.open(stream, elsewhere),
+                Effect::Send { seq, payload, .. } => self.send(seq, payload),
+                Effect::Close { .. } => (self.stream, self.opening) = (None, None),
+                Effect::Done {
+                    waiters,
+                    cost,
+                    result,
+                } => {
+                    self.pending_bytes -= cost;
+                    self.complete(waiters, cost, result);
+                }
+            }
+        }
+    }
+
+    fn open(&mut self, id: StreamId, elsewhere: bool) {
+        self.stream = None;
+        let avoid = self.last_connection.filter(|_| elsewhere);
+        let client = self.shared.settings.client.clone();
+        let (topic, range_index) = (self.shared.settings.topic.clone(), self.range);
+        self.opening = Some(Box::pin(async move {
+            let connector = client.connector().expect("the builder checked for routers");
+            let (request, mut used) = (ToRouter::ProduceOpen { topic, range_index }, None);
+            let result = connector.open_stream(request, avoid, &mut used).await;
+            (id, result, used)
+        }));
+    }
+
+    fn on_opened(&mut self, id: StreamId, result: OpenResult) {
+        match result.and_then(|(first, stream)| self.accept(id, first, stream)) {
+            Ok(()) => self.step(Input::Opened { stream: id }),
+            Err(error) => {
+                let topic = &self.shared.settings.topic;
+                tracing::debug!(%topic, range = self.range, %error, "cannot open a produce stream");
+                self.step(Input::Refused { stream: id, error });
+            }
+        }
+    }
+
+    /// Makes `new` the current stream, if its first message `msg` confirms the opening.
+    fn accept(
+        &mut self,
+        id: StreamId,
+        msg: FromRouter,
+        new: RouterStream,
+    ) -> Result<(), WireError> {
+        let FromRouter::ProduceOpened {
+            range,
+            max_batch_bytes,
+        } = msg
+        else {
+            return Err(new.unexpected(&msg));
+        };
+        self.stream = Some(ProduceStream {
+            id,
+            router: new.router,
+            range,
+            reader: new.reader,
+            sender: stream::spawn_writer_with(new.writer.into_inner(), SEND_QUEUE),
+            spans: AppendSpans::default(),
+        });
+        let mut queue = self.shared.inboxes[self.range as usize].queue.lock();
+        queue.records.limit_batch_bytes(max_batch_bytes as usize);
+        Ok(())
+    }
+
+    fn send(&mut self, seq: u64, payload: Bytes) {
+        // If an earlier send has just broken the stream, the machine resends this batch anyway.
+        let Some(open) = &mut self.stream else { return };
+        let trace = open.spans.on_send(seq, self.shared.settings.trace_share);
+        let frame = Frame::new(ToRouter::Append { seq }).range(open.range);
+        if let Err(error) = open.sender.try_send(frame.payload(payload).trace(trace)) {
+            self.on_broken(&error.to_string());
+        }
+    }
+
+    /// Frees `cost` bytes of the buffer and reports a batch's outcome for each of its records.
+    fn complete(&self, waiters: Vec<Waiter>, cost: usize, result: Result<Offset, SendError>) {
+        let (done, range, settings) = (Instant::now(), self.range, &self.shared.settings);
+        self.shared.free(cost);
+        let result = result.map_err(|error| self.diagnosis.explain(error, &settings.topic));
+        for (waiter, index) in waiters.into_iter().zip(0..) {
+            let offset = result.clone().map(|base| base.plus(index));
+            let result = offset.map(|offset| Ack { range, offset });
+            match (waiter, &settings.on_complete) {
+                // The application may have dropped its handle.
+                (Waiter::Handle(handle), _) => drop(handle.send(result)),
+                (Waiter::Callback { token, due }, Some(callback)) => callback(Completion {
+                    token,
+                    due,
+                    done,
+                    result,
+                }),
+                (Waiter::Callback { .. }, None) => unreachable!("send_due requires a callback"),
+            }
+        }
+    }
+
+    /// Handles `first` and the answers that have already arrived behind it.
+    fn on_answers(&mut self, first: ReadResult) {
+        self.on_answer(first);
+        for _ in 0..ANSWER_BURST {
+            match read(&mut self.stream).now_or_never().flatten() {
+                Some(answer) => self.on_answer(answer),
+                None => return,
+            }
+        }
+    }
+
+    fn on_answer(&mut self, answer: ReadResult) {
+        let frame = match answer {
+            Ok(Some(frame)) => frame,
+            Ok(None) => return self.on_broken("the router ended the stream"),
+            Err(error) => return self.on_broken(&error.to_string()),
+        };
+        let open = self.stream.as_mut().expect("the frame came from it");
+        let stream = open.id;
+        match frame.msg {
+            FromRouter::AppendAck { seq, base_offset } => {
+                open.spans.on_answer(seq, frame.trace);
+                self.step(Input::Ack {
+                    stream,
+                    seq,
+                    base_offset,
+                });
+            }
+            FromRouter::AppendError { seq, error } => {
+                open.spans.on_answer(seq, frame.trace);
+                self.step(Input::Failed { stream, seq, error });
+            }
+            FromRouter::Error { error } => {
+                self.stream = None;
+                self.step(Input::Refused { stream, error });
+            }
+            other => self.on_broken(&format!("unexpected message {other:?}")),
+        }
+    }
+
+    fn on_broken(&mut self, detail: &str) {
+        let open = self.stream.take().expect("only an open stream breaks");
+        let (stream, detail) = (open.id, format!("{}: {detail}", open.router.name));
+        let topic = &self.shared.settings.topic;
+        tracing::debug!(%topic, range = self.range, detail, "produce stream broke");
+        self.step(Input::Broken { stream, detail });
+    }
+}
+
+/// Releases everyone who waits for this range. Records are left only if the application's callback
+/// has panicked or the runtime has shut down; dropping their waiters fails their handles.
+impl Drop for ProducerLoop {
+    fn drop(&mut self) {
+        let inbox = &self.shared.inboxes[self.range as usize];
+        inbox.close();
+        let left = std::iter::from_fn(|| inbox.queue.lock().records.take(Tick(0)));
+        left.for_each(|batch| self.shared.free(batch.cost));
+        self.shared.free(self.pending_bytes);
+        inbox.completed_below.send_replace(u64::MAX);
+    }
+}
+
+/// Reads the next frame, or returns `None` at once if there is no stream. Cancel safe.
+async fn read(stream: &mut Option<ProduceStream>) -> Option<ReadResult> {
+    Some(stream.as_mut()?.reader.read().await)
+}

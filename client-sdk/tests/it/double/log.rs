@@ -1,0 +1,58 @@
+//! The in-memory log of one range, which all router doubles share.
+
+#[path = "../../../core/tests/model/producer_table.rs"]
+mod producer_table;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use seam_wire::batch::{self, BatchHeader, stamped};
+use seam_wire::{Offset, WireError};
+use tokio::sync::watch;
+
+#[derive(Default)]
+pub struct RangeLog {
+    table: Mutex<producer_table::ModelTable>,
+    /// The encoded batches, in offset order.
+    batches: Mutex<Vec<Bytes>>,
+    /// The offset after the last record.
+    pub end: watch::Sender<Offset>,
+}
+
+impl RangeLog {
+    /// Writes a batch unless it is a retry, and returns its base offset.
+    pub fn append(&self, batch: &Bytes) -> Result<Offset, WireError> {
+        let header = batch::verify(batch, 64 << 20)?;
+        let mut table = self.table.lock();
+        let end = *self.end.borrow();
+        let offset = table.admit(&header, end)?;
+        if offset == end {
+            self.batches.lock().push(stamped(batch.clone(), end)?);
+            self.end.send_replace(end.plus(header.record_count.into()));
+        }
+        Ok(offset)
+    }
+
+    /// Returns the batch that holds `offset`, and the offset after that batch.
+    pub fn batch_at(&self, offset: Offset) -> (Bytes, Offset) {
+        let next = |batch: &Bytes| BatchHeader::parse(batch).unwrap().next_offset();
+        let batches = self.batches.lock();
+        let batch = &batches[batches.partition_point(|batch| next(batch) <= offset)];
+        (batch.clone(), next(batch))
+    }
+
+    pub fn batch_count(&self) -> usize {
+        self.batches.lock().len()
+    }
+
+    /// Returns the newest epoch of each producer that has written.
+    pub fn epochs(&self) -> Vec<i16> {
+        self.table.lock().epochs.values().copied().collect()
+    }
+
+    /// Returns the values of all records, in offset order.
+    pub fn values(&self) -> Vec<Bytes> {
+        let batches = self.batches.lock();
+        let records = batches.iter().flat_map(|it| batch::records(it).unwrap());
+        records.map(|it| it.value.unwrap_or_default()).collect()
+    }
+}

@@ -1,0 +1,110 @@
+//! A metad double that knows [`TOPIC`] and the groups' logs, and gives fixed answers otherwise.
+
+use super::{FaultPlan, FaultPoint, GroupLogs, TOPIC};
+use seam_grpc::{self as rpc, admin_server::Admin};
+use seam_wire::admin::{AdminChange, AdminRequest, RangeInfo, SegmentInfo, TopicInfo, TracedRoll};
+use std::sync::Arc;
+use tonic::{Request, Response, Status};
+
+pub struct MetadDouble {
+    /// The number of ranges of [`TOPIC`].
+    pub ranges: u32,
+    pub groups: Arc<GroupLogs>,
+    pub plan: Arc<FaultPlan>,
+}
+
+impl MetadDouble {
+    async fn fail_as_planned(&self) -> Result<(), Status> {
+        let survived = self.plan.survives(FaultPoint::Metad).await.then_some(());
+        survived.ok_or(Status::unavailable("on purpose"))
+    }
+
+    fn topic(&self, name: String) -> TopicInfo {
+        let config = seamlog::TopicConfig {
+            ranges: self.ranges,
+            placement: seamlog::Placement::Sticky,
+            anticipation: seamlog::Anticipation::AtOpen,
+            segment_bytes: 1 << 20,
+            segment_records: 5,
+            max_age_ms: 6,
+            retention_bytes: 7,
+            retention_ms: 8,
+            ..Default::default()
+        };
+        let segment = SegmentInfo {
+            id: 9,
+            state: "open".to_owned(),
+            start: Some(4),
+            replicas: vec![3, 1, 2],
+            ack_quorum: 2,
+            ..Default::default()
+        };
+        let range = RangeInfo {
+            id: 7,
+            start: 4,
+            segments: vec![segment],
+            ..Default::default()
+        };
+        TopicInfo {
+            id: 1,
+            name,
+            config,
+            ranges: vec![range],
+        }
+    }
+}
+
+#[tonic::async_trait]
+impl Admin for MetadDouble {
+    async fn call(
+        &self,
+        request: Request<rpc::AdminMessage>,
+    ) -> Result<Response<rpc::AdminMessage>, Status> {
+        self.fail_as_planned().await?;
+        Ok(Response::new(match request.get_ref().unpack()? {
+            AdminRequest::Change(AdminChange::CreateTopic { name, config }) => {
+                if name == TOPIC {
+                    return Err(Status::already_exists(format!("topic {name:?} exists")));
+                }
+                if name.starts_with("seam.") {
+                    self.groups.logs.lock().entry(name.clone()).or_default();
+                }
+                let topic = self.topic(name);
+                rpc::AdminMessage::pack(&TopicInfo { config, ..topic })
+            }
+            AdminRequest::DescribeTopic(name) => {
+                let mut topic = self.topic(name.clone());
+                if self.groups.log(&name).is_some() {
+                    topic.config.ranges = 1;
+                } else if name != TOPIC {
+                    return Err(Status::not_found(format!("no topic {name:?}")));
+                }
+                rpc::AdminMessage::pack(&topic)
+            }
+            AdminRequest::ListTopics => {
+                rpc::AdminMessage::pack(&vec![self.topic("b".into()), self.topic("a".into())])
+            }
+            AdminRequest::RollHistory { .. } => {
+                let mut roll = TracedRoll::default();
+                roll.0.gate.gate_us = 77;
+                rpc::AdminMessage::pack(&vec![roll])
+            }
+            _ => return Err(Status::unimplemented("not in the double")),
+        }))
+    }
+
+    async fn status(
+        &self,
+        _: Request<rpc::StatusRequest>,
+    ) -> Result<Response<rpc::StatusResponse>, Status> {
+        self.fail_as_planned().await?;
+        let (name, leader) = ("metad-1".to_owned(), "metad-1".to_owned());
+        Ok(Response::new(rpc::StatusResponse {
+            name,
+            leader,
+            term: 3,
+            version: 8,
+            ..Default::default()
+        }))
+    }
+}

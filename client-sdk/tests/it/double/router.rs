@@ -1,0 +1,208 @@
+//! A router double that serves in-memory logs and fails as the [`FaultPlan`] says.
+
+use super::{Fate, FaultPlan, FaultPoint, GroupLogs, RangeLog, TOPIC, TailFate};
+use bytes::Bytes;
+use quinn::{Connection, Endpoint};
+use seam_transport::quic::{self, Acceptor};
+use seam_transport::stream::{FrameReader, FrameSender, spawn_writer};
+use seam_wire::frame::Frame;
+use seam_wire::msg::{FromRouter, TailFrom, ToRouter};
+use seam_wire::{ErrorCode, Offset, RangeId, WireError};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+#[derive(Clone)]
+pub struct RouterDouble {
+    /// The logs of [`TOPIC`], by range index.
+    pub ranges: Vec<Arc<RangeLog>>,
+    pub plan: Arc<FaultPlan>,
+    pub groups: Arc<GroupLogs>,
+}
+
+impl RouterDouble {
+    /// Serves connections until `endpoint` is closed.
+    pub async fn run(self, endpoint: Endpoint) {
+        let mut acceptor = Acceptor::new(endpoint, Duration::from_secs(5));
+        while let Some(accepted) = acceptor.accept().await {
+            tokio::spawn(self.clone().serve(accepted.connection));
+        }
+    }
+
+    async fn serve(self, connection: Connection) {
+        while let Ok((send, recv)) = connection.accept_bi().await {
+            let stream = ServedStream {
+                connection: connection.clone(),
+                plan: Arc::clone(&self.plan),
+                reader: FrameReader::new(recv),
+                sender: spawn_writer(send, 64),
+            };
+            tokio::spawn(stream.serve(self.clone()));
+        }
+    }
+
+    fn log(&self, topic: &str, index: u32) -> Result<Arc<RangeLog>, WireError> {
+        let (unaware, count_down) = (&self.plan.unaware, |left: u32| left.checked_sub(1));
+        if topic != TOPIC || unaware.fetch_update(Relaxed, Relaxed, count_down).is_ok() {
+            return Err(WireError::refused(ErrorCode::UnknownTopic, topic));
+        }
+        let log = self.ranges.get(index as usize).cloned();
+        log.ok_or(WireError::refused(ErrorCode::UnknownRange, "no such range"))
+    }
+}
+
+/// The router's side of one stream. Its methods return `None` when the stream must end.
+struct ServedStream {
+    connection: Connection,
+    plan: Arc<FaultPlan>,
+    reader: FrameReader,
+    sender: FrameSender<FromRouter>,
+}
+
+impl ServedStream {
+    async fn serve(mut self, router: RouterDouble) -> Option<()> {
+        let request = self.reader.read::<ToRouter>().await.ok()??.msg;
+        let (ToRouter::ProduceOpen { topic, range_index }
+        | ToRouter::TailOpen {
+            topic, range_index, ..
+        }
+        | ToRouter::Offsets { topic, range_index }) = &request
+        else {
+            panic!("{request:?} does not open a stream")
+        };
+        let group_log = router.groups.log(topic);
+        if group_log.is_some() {
+            self.plan = Arc::clone(&router.groups.plan);
+        }
+        match (
+            group_log.map_or_else(|| router.log(topic, *range_index), Ok),
+            request,
+        ) {
+            (Err(error), _) => self.refuse(error).await,
+            (Ok(log), ToRouter::ProduceOpen { .. }) => self.produce(&log).await,
+            (Ok(log), ToRouter::TailOpen { from, follow, .. }) => {
+                self.tail(&log, from, follow).await
+            }
+            (Ok(log), _) => {
+                self.pass(FaultPoint::Offsets).await?;
+                let offsets = FromRouter::Offsets {
+                    range: RangeId(self.plan.first_range.load(Relaxed)),
+                    earliest: Offset(0),
+                    latest: *log.end.borrow(),
+                };
+                self.send(offsets).await
+            }
+        }
+    }
+
+    async fn send(&self, message: FromRouter) -> Option<()> {
+        self.sender.send(Frame::new(message)).await.ok()
+    }
+
+    async fn refuse(&self, error: WireError) -> Option<()> {
+        self.send(FromRouter::Error { error }).await
+    }
+
+    /// Fails at `point` if the plan says so.
+    async fn pass(&self, point: FaultPoint) -> Option<()> {
+        let survives = self.plan.survives(point).await;
+        survives.then_some(()).or_else(|| self.close_connection())
+    }
+
+    fn close_connection<T>(&self) -> Option<T> {
+        quic::close(&self.connection, quic::code::SHUTDOWN, "on purpose");
+        None
+    }
+
+    async fn produce(mut self, log: &RangeLog) -> Option<()> {
+        self.pass(FaultPoint::ProduceOpen).await?;
+        let opened = FromRouter::ProduceOpened {
+            range: RangeId(7),
+            max_batch_bytes: self.plan.max_batch_bytes.load(Relaxed),
+        };
+        self.send(opened).await?;
+        for seq in 0.. {
+            let frame = self.reader.read::<ToRouter>().await.ok()??;
+            assert_eq!(frame.msg, ToRouter::Append { seq });
+            self.pass(FaultPoint::Append).await?;
+            let answer = match self.append(log, frame.payload) {
+                Some(Ok(base_offset)) => FromRouter::AppendAck { seq, base_offset },
+                Some(Err(error)) => FromRouter::AppendError { seq, error },
+                None => continue,
+            };
+            self.send(answer).await?;
+        }
+        None
+    }
+
+    /// Applies the planned fate to `batch`. Here `None` only means that no answer is sent.
+    fn append(&self, log: &RangeLog, batch: Bytes) -> Option<Result<Offset, WireError>> {
+        let fate = (self.plan.append.lock())(self.plan.appends.fetch_add(1, Relaxed));
+        let refused = |code| Some(Err(WireError::refused(code, "on purpose")));
+        if batch.len() > self.plan.max_batch_bytes.load(Relaxed) as usize {
+            return refused(ErrorCode::BatchTooLarge);
+        }
+        if matches!(fate, Fate::WrittenAndBroken | Fate::WrittenSilently) {
+            let _ = log.append(&batch);
+        }
+        match fate {
+            Fate::Written => Some(log.append(&batch)),
+            Fate::Overloaded => Some(Err(WireError::retry(ErrorCode::Overloaded, "on purpose"))),
+            Fate::Bad => refused(ErrorCode::BadBatch),
+            Fate::Broken | Fate::WrittenAndBroken => self.close_connection(),
+            Fate::Ignored | Fate::WrittenSilently => None,
+            Fate::Withheld => {
+                self.plan.withheld.lock().push(batch);
+                None
+            }
+        }
+    }
+
+    async fn tail(self, log: &RangeLog, from: TailFrom, follow: bool) -> Option<()> {
+        self.pass(FaultPoint::TailOpen).await?;
+        let (range, end, mut ends) = (RangeId(7), *log.end.borrow(), log.end.subscribe());
+        let start = match from {
+            TailFrom::Earliest => Offset(0),
+            TailFrom::Latest => end,
+            TailFrom::Offset(offset) => offset,
+        };
+        if start > end {
+            let error = WireError::refused(ErrorCode::OffsetOutOfRange, "beyond the end");
+            return self.refuse(error).await;
+        }
+        self.send(FromRouter::TailOpened { range, start }).await?;
+        let mut at = start;
+        while follow || at < end {
+            tokio::select! {
+                _ = ends.wait_for(|end| *end > at) => {}
+                _ = self.sender.closed() => return None,
+            }
+            self.pass(FaultPoint::Tail).await?;
+            let (batch, next) = log.batch_at(at);
+            let fate = (self.plan.tail.lock())(self.plan.served.fetch_add(1, Relaxed));
+            let payloads = match fate {
+                TailFate::Served => vec![batch],
+                TailFate::Repeated => vec![batch; 2],
+                TailFate::Skipped => Vec::new(),
+                TailFate::Damaged => {
+                    let mut damaged = batch.to_vec();
+                    *damaged.last_mut().unwrap() ^= 1;
+                    vec![damaged.into()]
+                }
+                TailFate::Broken => return self.close_connection(),
+                TailFate::Silent => std::future::pending().await,
+                TailFate::Trimmed => return self.refuse(WireError::trimmed(at, next)).await,
+                TailFate::Refused => {
+                    let error = WireError::retry(ErrorCode::Unavailable, "on purpose");
+                    return self.refuse(error).await;
+                }
+            };
+            for payload in payloads {
+                let frame = Frame::new(FromRouter::Records { next }).payload(payload);
+                self.sender.send(frame).await.ok()?;
+            }
+            at = next;
+        }
+        self.send(FromRouter::TailEnd { end }).await
+    }
+}
