@@ -3,18 +3,16 @@
 //! Changes go to the planner. Reads are linearizable: the leader answers them from its state after
 //! a read barrier.
 
-use crate::engine::{Engine, View};
-use crate::status::{bad, failed, name_leader, not_leader, unexpected, unread};
+use crate::engine::{Engine, EngineGuard};
+use crate::status::{authorize, bad_request, name_leader, not_leader, read_failed, rejection};
 use crate::views::{node_info, topic_info};
 use metad_core::{Answer, Input};
 use seam_grpc::admin_server::Admin;
 use seam_grpc::{AdminMessage, StatusRequest, StatusResponse};
 use seam_transport::Role;
-use seam_transport::grpc::require_role;
 use seam_wire::admin::{AcceptedLoss, AdminChange, AdminRequest};
 use seam_wire::meta::TopicView;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use tonic::{Request, Response, Status};
 
 /// One metad member's implementation of the service.
@@ -27,21 +25,12 @@ pub struct AdminService {
 }
 
 impl AdminService {
-    /// Returns the request's message if the caller has a client certificate. Counts refusals.
-    fn admit<T>(&self, request: Request<T>) -> Result<T, Status> {
-        let refusals = &self.engine.counts.bad_requests;
-        require_role(&request, &[Role::Client]).inspect_err(|_| {
-            refusals.fetch_add(1, Ordering::Relaxed);
-        })?;
-        Ok(request.into_inner())
-    }
-
-    /// Returns a view that includes every committed command. Fails unless this member leads.
-    async fn current_view(&self) -> Result<View<'_>, Status> {
+    /// Locks the state once it includes every committed command. Fails unless this member leads.
+    async fn lock_current(&self) -> Result<EngineGuard<'_>, Status> {
         let barrier = self.engine.log().barrier().await;
-        barrier.map_err(|why| unread(&self.engine, &why))?;
-        let view = Some(self.engine.view()).filter(|view| view.planner().leads());
-        view.ok_or_else(|| not_leader(&self.engine))
+        barrier.map_err(|why| read_failed(&self.engine, &why))?;
+        let guard = Some(self.engine.lock()).filter(|guard| guard.planner().leads());
+        guard.ok_or_else(|| not_leader(&self.engine))
     }
 
     /// Hands a change to the planner and waits for the outcome.
@@ -50,10 +39,10 @@ impl AdminService {
         let answer = self.engine.ask(|reply| Input::Admin { request, reply });
         Ok(match answer.await {
             Answer::Topic(id) => {
-                let view = self.engine.view();
+                let guard = self.engine.lock();
                 let missing = || Status::internal(format!("{id} is missing: this is a bug"));
-                let topic = view.meta().topic(id).ok_or_else(missing)?;
-                AdminMessage::pack(&topic_info(&view, topic))
+                let topic = guard.meta().topic(id).ok_or_else(missing)?;
+                AdminMessage::pack(&topic_info(&guard, topic))
             }
             Answer::Deleted | Answer::Drained => AdminMessage::pack(&()),
             Answer::Rolling(segments) => AdminMessage::pack(&segments),
@@ -62,44 +51,43 @@ impl AdminService {
                 let (epoch, candidate) = (epoch.0, candidate.0);
                 AdminMessage::pack(&AcceptedLoss { epoch, candidate })
             }
-            Answer::NotLeader => return Err(not_leader(&self.engine)),
-            Answer::Failed(error) => return Err(failed(error)),
-            answer => return Err(unexpected(&answer)),
+            answer => return Err(rejection(&self.engine, answer)),
         })
     }
 }
 
-fn find_topic(view: &View<'_>, name: &str) -> Result<TopicView, Status> {
-    let topic = view.meta().topic_named(name);
+fn find_topic(guard: &EngineGuard<'_>, name: &str) -> Result<TopicView, Status> {
+    let topic = guard.meta().topic_named(name);
     topic.ok_or_else(|| Status::not_found(format!("topic {name:?} does not exist")))
 }
 
 #[tonic::async_trait]
 impl Admin for AdminService {
     async fn call(&self, request: Request<AdminMessage>) -> Result<Response<AdminMessage>, Status> {
-        let request = self.admit(request)?.unpack();
-        let request = request.map_err(|status| bad(&self.engine, status.message()))?;
+        authorize(&self.engine, &request, &[Role::Client])?;
+        let request = request.into_inner().unpack();
+        let request = request.map_err(|status| bad_request(&self.engine, status.message()))?;
         Ok(Response::new(match request {
             AdminRequest::Change(change) => self.change(change).await?,
             AdminRequest::ListTopics => {
-                let view = self.current_view().await?;
-                let topics = view.meta().topics().map(|topic| topic_info(&view, topic));
+                let guard = self.lock_current().await?;
+                let topics = guard.meta().topics().map(|topic| topic_info(&guard, topic));
                 AdminMessage::pack(&Vec::from_iter(topics))
             }
             AdminRequest::DescribeTopic(name) => {
-                let view = self.current_view().await?;
-                AdminMessage::pack(&topic_info(&view, find_topic(&view, &name)?))
+                let guard = self.lock_current().await?;
+                AdminMessage::pack(&topic_info(&guard, find_topic(&guard, &name)?))
             }
             AdminRequest::ListNodes => {
-                let view = self.current_view().await?;
-                let nodes = view.planner().nodes(view.now, view.meta());
+                let guard = self.lock_current().await?;
+                let nodes = guard.planner().nodes(guard.now, guard.meta());
                 AdminMessage::pack(&Vec::from_iter(nodes.into_iter().map(node_info)))
             }
             AdminRequest::RollHistory { name, last } => {
-                let view = self.current_view().await?;
-                let ranges = find_topic(&view, &name)?.ranges.into_iter();
-                let rolls = ranges.flat_map(|range| view.meta().history(range, last as usize));
-                let trace = |segment| view.meta().segment(segment)?.trace;
+                let guard = self.lock_current().await?;
+                let ranges = find_topic(&guard, &name)?.ranges.into_iter();
+                let rolls = ranges.flat_map(|range| guard.meta().history(range, last as usize));
+                let trace = |segment| guard.meta().segment(segment)?.trace;
                 let rolls = rolls.map(|roll| (roll, trace(roll.segment)));
                 AdminMessage::pack(&Vec::from_iter(rolls))
             }
@@ -110,12 +98,12 @@ impl Admin for AdminService {
         &self,
         request: Request<StatusRequest>,
     ) -> Result<Response<StatusResponse>, Status> {
-        self.admit(request)?;
+        authorize(&self.engine, &request, &[Role::Client])?;
         let log = self.engine.log().status();
         let leader = self.engine.log().leadership().borrow().leader.clone();
         let (version, counters) = {
-            let view = self.engine.view();
-            (view.meta().version(), view.meta().counters())
+            let guard = self.engine.lock();
+            (guard.meta().version(), guard.meta().counters())
         };
         let mut response = Response::new(StatusResponse {
             name: self.name.clone(),

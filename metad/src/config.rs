@@ -1,10 +1,10 @@
-//! `metad.toml`: settings of one member, with their defaults.
+//! The settings of one member, as read from `metad.toml`.
 
 mod etcd;
 
 pub use etcd::EtcdConfig;
 
-use metad_core::Timing;
+use metad_core::PlannerTiming;
 use metad_log::raft::{Limits, Member, Settings, Timing as LogTiming};
 use seam_transport::TlsPaths;
 use seam_transport::grpc::GrpcConfig;
@@ -12,64 +12,89 @@ use serde::Deserialize;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-/// The file.
+/// The contents of `metad.toml`.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MetadConfig {
-    /// This member; one of `members`. Never reused for a member with an empty disk.
+    /// This member's number. It must appear in `[[members]]`. Never reuse an id for a member whose
+    /// data directory was wiped.
     pub id: u64,
-    /// The name in its certificate.
+    /// This member's name. It must match its certificate and its entry in `[[members]]`.
     pub name: String,
-    /// gRPC.
+    /// The `ip:port` on which this member serves gRPC to nodes, routers, clients and other members.
     pub listen: SocketAddr,
+    /// The directory for this member's log and snapshots.
     pub data_dir: PathBuf,
-    /// `/metrics`, `/status`, `/healthz`. Not served where left out.
+    /// The `ip:port` on which this member serves `/metrics`, `/status` and `/healthz` over HTTP. If
+    /// omitted, they are not served.
     pub metrics_listen: Option<SocketAddr>,
+    /// The certificate files for mutual TLS.
     pub tls: TlsPaths,
-    /// All members, this one included; addresses as this one dials them.
+    /// All members of the metadata service, including this one.
     pub members: Vec<MemberConfig>,
-    /// The log lies in an etcd cluster, not with the members themselves.
+    /// If present, the metadata log is stored in this etcd cluster instead of the embedded Raft
+    /// log.
     pub etcd: Option<EtcdConfig>,
+    /// Timeouts and intervals.
     #[serde(default)]
     pub timing: TimingConfig,
+    /// Bounds on the log and on watch streams.
     #[serde(default)]
     pub limits: LimitsConfig,
+    /// Tuning of gRPC connections.
     #[serde(default)]
     pub grpc: GrpcConfig,
 }
 
-/// A member of the cluster.
+/// One entry of `[[members]]`.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MemberConfig {
+    /// The member's number, unique in the cluster.
     pub id: u64,
+    /// The name in the member's certificate.
     pub name: String,
-    /// `host:port`.
+    /// The `host:port` at which the local member reaches this member.
     pub addr: String,
 }
 
-/// Clocks, in milliseconds.
+/// The table `[timing]`.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct TimingConfig {
-    /// Between members. Must exceed the longest round trip among them: an idle leader loses its
-    /// lease otherwise.
+    /// Milliseconds between the Raft leader's heartbeats to the other members. It must exceed the
+    /// longest round trip between members, or an idle leader loses its lease.
     pub heartbeat_ms: u64,
+    /// Lower bound, in milliseconds, of the random time that a member waits without a Raft
+    /// heartbeat before it starts an election.
     pub election_min_ms: u64,
+    /// Upper bound, in milliseconds, of the random time before an election.
     pub election_max_ms: u64,
-    /// See [`metad_core::Timing`].
+    /// Milliseconds between the heartbeats that the leader expects from each node. Set segd's
+    /// `limits.heartbeat_ms` to the same value.
     pub node_heartbeat_ms: u64,
+    /// Milliseconds without a heartbeat after which the leader declares a node dead and recovers
+    /// its segments.
     pub node_suspect_ms: u64,
+    /// Milliseconds that a node has to reconnect after its session breaks, before the leader
+    /// declares it dead. A distant node gets eight round trips if that is longer.
     pub session_grace_ms: u64,
+    /// Milliseconds for a new segment to open on its replicas before the leader prepares another
+    /// one. The time doubles with each waiting candidate, up to a factor of 8.
     pub ready_timeout_ms: u64,
+    /// Milliseconds for a recovery agent to finish before the leader appoints another one. The time
+    /// doubles with each appointment, up to a factor of 16.
     pub recovery_patience_ms: u64,
+    /// Milliseconds between the leader's periodic checks of all ranges, which also apply retention.
     pub sweep_ms: u64,
+    /// Milliseconds for the log to commit a change before the leader tells the caller that the
+    /// outcome is unknown.
     pub propose_timeout_ms: u64,
 }
 
 impl Default for TimingConfig {
     fn default() -> Self {
-        let (log, nodes) = (LogTiming::default(), Timing::default());
+        let (log, nodes) = (LogTiming::default(), PlannerTiming::default());
         TimingConfig {
             heartbeat_ms: log.heartbeat_ms,
             election_min_ms: log.election_min_ms,
@@ -85,24 +110,27 @@ impl Default for TimingConfig {
     }
 }
 
-/// Bounds, each with its default.
+/// The table `[limits]`.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct LimitsConfig {
-    /// A snapshot of the state is taken after this many bytes of log, or so many entries. Default 8
-    /// MiB, 10000.
+    /// The member takes a snapshot when the log has grown by this many bytes since the last one.
     pub snapshot_log_bytes: u64,
+    /// The member takes a snapshot when the log has grown by this many entries since the last one.
     pub snapshot_log_entries: u64,
-    /// Entries kept below the snapshot for members that are a little behind. Default 4 MiB, 2000.
+    /// Maximum bytes of log to keep from before the snapshot, so that a member that lags a little
+    /// needs no snapshot.
     pub keep_log_bytes: u64,
+    /// Maximum number of log entries to keep from before the snapshot.
     pub keep_log_entries: u64,
-    /// Recent updates kept for watchers that reconnect; older ones get the whole state. Default
-    /// 16384, 32 MiB.
+    /// Maximum number of recent updates kept for watchers. A watcher that is further behind gets
+    /// the whole state.
     pub watch_updates: usize,
+    /// Maximum total size, in bytes, of the recent updates kept for watchers.
     pub watch_bytes: usize,
-    /// Streams of watchers at once. Default 4096.
+    /// Maximum number of watch streams that are open on this member at the same time.
     pub watchers: usize,
-    /// A watcher without news hears a sign of life this often. Milliseconds, default 1000.
+    /// Milliseconds without an update after which a watcher gets a keep-alive message.
     pub watch_idle_ms: u64,
 }
 
@@ -123,10 +151,10 @@ impl Default for LimitsConfig {
 }
 
 impl MetadConfig {
-    /// The patience of the planner.
-    pub fn node_timing(&self) -> Timing {
+    /// Returns the settings that the planner uses.
+    pub fn planner_timing(&self) -> PlannerTiming {
         let timing = &self.timing;
-        Timing {
+        PlannerTiming {
             node_heartbeat_ms: timing.node_heartbeat_ms,
             node_suspect_ms: timing.node_suspect_ms,
             session_grace_ms: timing.session_grace_ms,
@@ -134,11 +162,11 @@ impl MetadConfig {
             recovery_patience_ms: timing.recovery_patience_ms,
             sweep_ms: timing.sweep_ms,
             propose_timeout_ms: timing.propose_timeout_ms,
-            ..Timing::default()
+            ..PlannerTiming::default()
         }
     }
 
-    /// The settings of the embedded log.
+    /// Returns the settings of the embedded Raft log.
     pub fn log_settings(&self) -> Settings {
         let member = |member: &MemberConfig| Member {
             id: member.id,
@@ -194,11 +222,11 @@ mod tests {
         let config: MetadConfig = toml::from_str(FILE).unwrap();
         assert_eq!(config.log_settings().validate(), Ok(()));
         assert_eq!(config.log_settings().timing.heartbeat_ms, 150);
-        assert_eq!(config.node_timing(), Timing::default());
+        assert_eq!(config.planner_timing(), PlannerTiming::default());
     }
 
     #[tokio::test]
-    async fn a_log_in_etcd_needs_its_endpoints_alone() {
+    async fn a_log_in_etcd_needs_only_its_endpoints() {
         let there = |more: &str| {
             let file = format!("{FILE}\n[etcd]\nendpoints = [\"http://10.0.0.1:2379\"]\n{more}");
             toml::from_str::<MetadConfig>(&file).unwrap()
@@ -215,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn a_misspelt_setting_is_told() {
+    fn the_error_names_a_misspelt_setting() {
         let misspelt = FILE.replace("heartbeat_ms", "hartbeat_ms");
         let why = toml::from_str::<MetadConfig>(&misspelt)
             .unwrap_err()

@@ -1,277 +1,254 @@
-//! State and planner under one lock. A command is applied, pushed to watchers and shown to the
-//! planner in one step; what the planner wants is carried out at once. No queue, no poll, no pause in
-//! between.
+//! Keeps the replicated state and the planner under one lock. Applying a command, publishing it to
+//! watchers and carrying out the planner's reaction are one step, with no queue between them.
 
-use crate::envelope::{Envelope, Origin};
+use crate::entry::LogEntry;
 use crate::hub::Hub;
-use crate::news;
-use crate::traces::{self, Traces};
+use crate::metrics::MetadMetrics;
+use crate::traces::Traces;
+use bytes::Bytes;
 use metad_core::{
-    Answer, Effect, Input, Meta, MetaLimits, Planner, RestoreError, SessionId, Timing, Token,
+    Answer, Command, Effect, Input, Meta, Outcome, Planner, PlannerTiming, ReplyId, RollBy, Token,
 };
-use metad_core::{Command, Outcome, ReplyId};
-use metad_log::{MetaLog, ProposeError};
+use metad_log::{MetaLog, ProposeError, RestoreError, StateMachine};
 use parking_lot::{Mutex, MutexGuard};
-use seam_transport::clock::Clock;
+use seam_transport::clock::{Clock, unix_ms};
+use seam_transport::metrics::Registry;
 use seam_transport::runner::Runner;
 use seam_wire::Tick;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::{SystemTime, UNIX_EPOCH};
 use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
-use tokio::time::Instant;
 
-/// What was counted since the start.
-#[derive(Debug, Default)]
-pub struct Counts {
-    pub proposals: AtomicU64,
-    pub proposals_lost: AtomicU64,
-    pub applied: AtomicU64,
-    pub bad_requests: AtomicU64,
-    pub watchers: AtomicU64,
-    pub watchers_dropped: AtomicU64,
-    pub snapshots_sent: AtomicU64,
-    pub sessions: AtomicU64,
-    pub sessions_broken: AtomicU64,
-}
-
-/// The state of one member and what goes on around it.
+/// The part of a member that its gRPC services and its log share.
 pub struct Engine {
-    inner: Mutex<Inner>,
+    core: Mutex<LockedCore>,
+    /// Recent updates for watchers.
     pub hub: Hub,
-    pub counts: Counts,
-    origin: Origin,
+    pub metrics: MetadMetrics,
+    /// Publishes whether the planner leads.
+    pub leads: watch::Sender<bool>,
+    /// A random number that marks this process's entries in the log.
+    proposer: u64,
     clock: Clock,
+    /// Spawns proposals, also when the log calls the engine from a thread of its own.
     runtime: Handle,
+    /// Set after construction, because the log needs the engine as its state machine.
     log: OnceLock<Arc<dyn MetaLog>>,
-    /// Whether the planner leads.
-    leads: watch::Sender<bool>,
-    next_session: AtomicU64,
+    /// The next result of [`Engine::unique_number`].
+    next_number: AtomicU64,
 }
 
-struct Inner {
+/// Everything that the engine's lock protects.
+struct LockedCore {
     meta: Meta,
     runner: Runner<Planner>,
-    replies: BTreeMap<ReplyId, oneshot::Sender<Answer>>,
+    /// The callers that wait for an answer from the planner.
+    callers: BTreeMap<ReplyId, oneshot::Sender<Answer>>,
     traces: Traces,
-    next_reply: u64,
 }
 
-/// A look at state and planner while both hold still.
-pub struct View<'a> {
-    inner: MutexGuard<'a, Inner>,
+/// Read access to the state and the planner. It holds the engine's lock until it is dropped.
+pub struct EngineGuard<'a> {
+    core: MutexGuard<'a, LockedCore>,
+    /// When the lock was taken, on the planner's clock.
     pub now: Tick,
 }
 
-impl View<'_> {
+impl EngineGuard<'_> {
     pub fn meta(&self) -> &Meta {
-        &self.inner.meta
+        &self.core.meta
     }
 
     pub fn planner(&self) -> &Planner {
-        &self.inner.runner.machine
+        &self.core.runner.machine
     }
-}
-
-/// The wall clock, milliseconds since 1970. Dates seals; a clock before 1970 counts as 1970.
-fn unix_ms() -> u64 {
-    let since = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
 impl Engine {
-    /// An engine without a log; [`Engine::attach`] follows before anything is handled.
-    pub fn new(timing: Timing, hub: Hub, origin: u64) -> Arc<Engine> {
+    /// Creates an engine with an empty state. Call [`Engine::attach`] before serving requests.
+    pub fn new(timing: PlannerTiming, hub: Hub, registry: &Registry) -> Arc<Engine> {
         let clock = Clock::new();
-        let inner = Inner {
-            meta: Meta::new(MetaLimits::default()),
-            runner: Runner::new(Planner::new(timing), clock),
-            replies: BTreeMap::new(),
-            traces: Traces::default(),
-            next_reply: 0,
-        };
         Arc::new(Engine {
-            inner: Mutex::new(inner),
+            core: Mutex::new(LockedCore {
+                meta: Meta::default(),
+                runner: Runner::new(Planner::new(timing), clock),
+                callers: BTreeMap::new(),
+                traces: Traces::default(),
+            }),
             hub,
-            counts: Counts::default(),
-            origin: Origin(origin),
+            metrics: MetadMetrics::new(registry),
+            leads: watch::Sender::new(false),
+            proposer: rand::random(),
             clock,
             runtime: Handle::current(),
             log: OnceLock::new(),
-            leads: watch::Sender::new(false),
-            next_session: AtomicU64::new(1),
+            next_number: AtomicU64::new(1),
         })
     }
 
+    /// Sets the log to which the engine proposes. Panics on a second call.
     pub fn attach(&self, log: Arc<dyn MetaLog>) {
-        assert!(self.log.set(log).is_ok(), "a log is attached once");
+        assert!(self.log.set(log).is_ok(), "a log is attached already");
     }
 
+    /// Returns the attached log. Panics before [`Engine::attach`].
     pub fn log(&self) -> &Arc<dyn MetaLog> {
-        self.log
-            .get()
-            .expect("the log is attached before anything is served")
+        self.log.get().expect("the log is attached at the start")
     }
 
-    /// The planner's clock.
-    pub fn now(&self) -> Tick {
-        self.clock.now()
+    /// Locks the engine for reading. The state may lag behind the log.
+    pub fn lock(&self) -> EngineGuard<'_> {
+        let (core, now) = (self.core.lock(), self.clock.now());
+        EngineGuard { core, now }
     }
 
-    /// The moment of a tick.
-    pub fn instant_of(&self, tick: Tick) -> Instant {
-        self.clock.instant(tick)
+    /// Returns a higher number on each call, for session and reply ids.
+    pub fn unique_number(&self) -> u64 {
+        self.next_number.fetch_add(1, Ordering::Relaxed)
     }
 
-    pub fn view(&self) -> View<'_> {
-        let inner = self.inner.lock();
-        View {
-            inner,
-            now: self.now(),
-        }
-    }
-
-    /// Whether the planner leads, and when that changes.
-    pub fn leads(&self) -> watch::Receiver<bool> {
-        self.leads.subscribe()
-    }
-
-    /// A number for a node's session, never reused.
-    pub fn next_session(&self) -> SessionId {
-        SessionId(self.next_session.fetch_add(1, Ordering::Relaxed))
-    }
-
-    /// Gives the planner an input and carries out what it wants.
+    /// Gives the planner an input and carries out its effects.
     pub fn handle(self: &Arc<Self>, input: Input) {
-        let mut inner = self.inner.lock();
-        self.step(&mut inner, input);
+        self.step(&mut self.core.lock(), input);
     }
 
-    /// Gives the planner an input that is answered; waits for the answer.
+    /// Gives the planner the request that `input` builds from a new reply id, and waits for the
+    /// answer.
     pub async fn ask(self: &Arc<Self>, input: impl FnOnce(ReplyId) -> Input) -> Answer {
-        let receiver = {
-            let mut inner = self.inner.lock();
-            let (sender, receiver) = oneshot::channel();
-            let id = ReplyId(inner.next_reply);
-            inner.next_reply += 1;
-            inner.replies.insert(id, sender);
-            self.step(&mut inner, input(id));
-            receiver
-        };
-        // The planner answers everyone exactly once; a sender is only dropped with the engine.
+        let (sender, receiver) = oneshot::channel();
+        let id = ReplyId(self.unique_number());
+        self.core.lock().callers.insert(id, sender);
+        self.handle(input(id));
+        // The planner answers every request, so the sender is dropped only with the engine.
         receiver.await.unwrap_or(Answer::NotLeader)
-    }
-
-    /// Applies the next command of the log.
-    pub fn apply(self: &Arc<Self>, bytes: &[u8]) {
-        let envelope = match Envelope::decode(bytes) {
-            Ok(envelope) => envelope,
-            // R11: leaving it out would make this state differ from the others' for ever.
-            Err(why) => panic!("{why}"),
-        };
-        let token = envelope.token_of(self.origin);
-        let mut inner = self.inner.lock();
-        let applied = inner.meta.apply(&envelope.command);
-        self.counts.applied.fetch_add(1, Ordering::Relaxed);
-        // Watchers first: whoever gets an answer may rely on the watchers' having been sent what it
-        // is about.
-        self.hub.publish(inner.meta.version(), applied.items);
-        if inner.runner.machine.leads() {
-            news::tell(&envelope.command, &applied.outcome);
-        }
-        if let (Command::CommitRoll { segment, .. }, Outcome::Done) =
-            (&envelope.command, &applied.outcome)
-        {
-            inner.traces.end(*segment);
-        }
-        self.step(
-            &mut inner,
-            Input::Applied {
-                token,
-                command: envelope.command,
-                outcome: applied.outcome,
-            },
-        );
-    }
-
-    pub fn snapshot(&self) -> Vec<u8> {
-        self.inner.lock().meta.snapshot()
-    }
-
-    /// Replaces the state.
-    pub fn restore(&self, bytes: &[u8]) -> Result<(), RestoreError> {
-        let meta = Meta::restore(bytes)?;
-        let mut inner = self.inner.lock();
-        self.hub.reset(meta.version());
-        inner.meta = meta;
-        Ok(())
     }
 
     /// Gives the planner a tick whenever its timer expires. Never returns.
     pub async fn run_timer(self: Arc<Self>) {
-        let alarm = self.inner.lock().runner.alarm.clone();
+        let alarm = self.core.lock().runner.alarm.clone();
         loop {
             alarm.rings().await;
             self.handle(Input::Tick);
         }
     }
 
-    fn step(self: &Arc<Self>, inner: &mut Inner, input: Input) {
+    fn step(self: &Arc<Self>, core: &mut LockedCore, input: Input) {
         if matches!(input, Input::LostLeadership) {
-            inner.traces.clear();
+            core.traces = Traces::default();
         }
-        inner.runner.machine.set_wall_clock(self.now(), unix_ms());
-        inner.runner.step(input, &inner.meta);
-        while let Some(effect) = inner.runner.next_effect() {
+        let runner = &mut core.runner;
+        runner.machine.set_wall_clock(self.clock.now(), unix_ms());
+        runner.step(input, &core.meta);
+        while let Some(effect) = runner.next_effect() {
             match effect {
                 Effect::Propose { token, mut command } => {
-                    inner.traces.begin(&mut command);
-                    self.propose(token, command);
+                    core.traces.begin(&mut command);
+                    self.runtime.spawn(self.clone().propose(token, command));
                 }
-                Effect::Step(step) => {
-                    traces::record(&step, |tick| self.instant_of(tick).into_std())
-                }
+                Effect::Step(step) => crate::traces::record(&step, self.clock),
                 Effect::Reply { id, answer } => {
-                    if let Some(sender) = inner.replies.remove(&id) {
-                        // A caller that hung up no longer cares.
-                        drop(sender.send(answer));
+                    if let Some(caller) = core.callers.remove(&id) {
+                        // Sending fails only if the caller has disconnected.
+                        drop(caller.send(answer));
                     }
                 }
             }
         }
-        let leads = inner.runner.machine.leads();
+        let leads = runner.machine.leads();
         self.leads
             .send_if_modified(|known| std::mem::replace(known, leads) != leads);
     }
 
-    fn propose(self: &Arc<Self>, token: Token, command: Command) {
-        self.counts.proposals.fetch_add(1, Ordering::Relaxed);
-        let engine = self.clone();
-        let bytes = Envelope::new(self.origin, token, command).encode();
-        self.runtime.spawn(async move {
-            match engine.log().propose(bytes).await {
-                // The planner heard of it when it was applied.
-                Ok(_) => {}
-                Err(why) => {
-                    match &why {
-                        ProposeError::TooLarge { .. } => {
-                            tracing::error!(%why, "a proposal was refused")
-                        }
-                        ProposeError::NotLeader { .. }
-                        | ProposeError::Unknown(_)
-                        | ProposeError::Overloaded
-                        | ProposeError::ShuttingDown => {
-                            tracing::debug!(%why, "a proposal was lost")
-                        }
-                    }
-                    engine.counts.proposals_lost.fetch_add(1, Ordering::Relaxed);
-                    engine.handle(Input::Lost { token });
-                }
+    /// Appends the command to the log. Reports only a failure: the planner learns of success when
+    /// the command is applied.
+    async fn propose(self: Arc<Self>, Token(token): Token, command: Command) {
+        self.metrics.proposals.inc();
+        let entry = LogEntry {
+            proposer: self.proposer,
+            token,
+            command,
+        };
+        match self.log().propose(entry.encode()).await {
+            Ok(_) => return,
+            Err(why @ ProposeError::TooLarge { .. }) => tracing::error!(%why, "proposal refused"),
+            Err(why) => tracing::debug!(%why, "proposal lost"),
+        }
+        self.metrics.proposals_lost.inc();
+        let token = Token(token);
+        self.handle(Input::Lost { token });
+    }
+}
+
+/// Lets the log apply its committed entries to the engine.
+pub struct Applier(pub Arc<Engine>);
+
+impl StateMachine for Applier {
+    fn apply(&mut self, _index: u64, entry: &[u8]) -> Bytes {
+        // Skipping an entry would make this member differ from the others forever (invariant R11).
+        let entry =
+            LogEntry::decode(entry).expect("cannot read a log entry; run the build that wrote it");
+        let engine = &self.0;
+        let mut core = engine.core.lock();
+        let applied = core.meta.apply(&entry.command);
+        engine.metrics.applied.inc();
+        // Publish first: a caller that gets an answer may expect watchers to have the change.
+        engine.hub.publish(core.meta.version(), applied.items);
+        if core.runner.machine.leads() {
+            log_event(&entry.command, &applied.outcome);
+        }
+        if let (Command::CommitRoll(roll), Outcome::Done) = (&entry.command, &applied.outcome) {
+            core.traces.end(roll.segment);
+        }
+        let input = Input::Applied {
+            token: entry.token_of(engine.proposer),
+            command: entry.command,
+            outcome: applied.outcome,
+        };
+        engine.step(&mut core, input);
+        // The planner answers the caller, so the log has nothing to return.
+        Bytes::new()
+    }
+
+    fn snapshot(&self) -> Vec<u8> {
+        self.0.lock().meta().snapshot()
+    }
+
+    fn restore(&mut self, _index: u64, snapshot: &[u8]) -> Result<(), RestoreError> {
+        let meta = Meta::restore(snapshot).map_err(|why| RestoreError(why.to_string()))?;
+        let mut core = self.0.core.lock();
+        self.0.hub.reset(meta.version());
+        core.meta = meta;
+        Ok(())
+    }
+}
+
+/// Logs the applied commands that interest an operator: changes of nodes, and recoveries.
+fn log_event(command: &Command, outcome: &Outcome) {
+    match command {
+        _ if outcome.refusal().is_some() => {}
+        Command::RegisterNode(node) => {
+            tracing::info!(node = %node.id, incarnation = %node.incarnation, "a node registered");
+        }
+        Command::SetNodeState { id, state, .. } => {
+            tracing::info!(node = %id, ?state, "a node's state changed");
+        }
+        Command::Recover(appointment) => {
+            let (segment, agent) = (appointment.segment, appointment.agent);
+            if let Outcome::Appointed { epoch, candidate } = outcome {
+                tracing::info!(%segment, %agent, %epoch, %candidate, "a recovery begins");
             }
-        });
+        }
+        Command::CommitRoll(roll) => {
+            let (segment, end, next) = (roll.segment, roll.end, roll.next);
+            if let RollBy::Recovery(epoch) = roll.by {
+                tracing::info!(%segment, %end, %next, %epoch, "a segment is recovered");
+            }
+        }
+        Command::MarkReady {
+            segment, open_on, ..
+        } => tracing::debug!(%segment, ?open_on, "a candidate is ready"),
+        _ => {}
     }
 }

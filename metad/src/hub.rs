@@ -1,6 +1,7 @@
-//! The newest updates by version, for any number of watchers. A watcher has a place in it and no
-//! queue of its own: one that falls out of the ring is told so and comes again for the whole state,
-//! so a slow one costs nobody anything.
+//! A bounded buffer of the most recent metadata updates, shared by all watchers.
+//!
+//! A watcher has only a position in the buffer and no queue, so a slow watcher costs no memory. A
+//! watcher whose next update was evicted must fetch the whole state again.
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -8,43 +9,51 @@ use seam_wire::meta::{MetaItem, MetaUpdate};
 use std::collections::VecDeque;
 use tokio::sync::watch;
 
-/// Updates in order. Every version has one, if only an empty one, so that a gap is seen as a gap.
+/// The recent updates in version order. Every version has one, possibly empty, so that watchers can
+/// detect gaps.
 pub struct Hub {
     ring: Mutex<Ring>,
-    /// The newest version. Watchers wait on it.
+    /// The newest version. Watchers wait for it to change.
     version: watch::Sender<u64>,
+    /// The oldest updates are evicted when there are more than this.
     max_updates: usize,
+    /// The oldest updates are evicted when their encoded size exceeds this.
     max_bytes: usize,
 }
 
 #[derive(Default)]
 struct Ring {
-    /// The version before the first update held.
+    /// The version just before the oldest buffered update.
     base: u64,
+    /// Encoded [`MetaUpdate`]s, oldest first.
     updates: VecDeque<Bytes>,
+    /// Total size of `updates`.
     bytes: usize,
 }
 
-/// What there is after some version.
+/// What the hub has for a watcher at a given version.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Next {
-    /// The encoded updates that follow, a bounded number of them.
+pub enum HubRead {
+    /// The next encoded updates, at most [`MAX_UPDATES_PER_READ`].
     Updates(Vec<Bytes>),
     UpToDate,
-    /// No longer in the ring: only the whole state will do.
+    /// The next update was evicted, so the watcher needs the whole state.
     TooOld,
-    /// This member is behind: it has not applied that version yet.
+    /// The watcher is ahead: this member has not applied the watcher's version yet.
     NotYet,
 }
 
-/// Updates taken from the ring at once.
-const TAKE: usize = 64;
+const MAX_UPDATES_PER_READ: usize = 64;
 
-/// Plain data in memory always encodes.
-pub fn encode(update: &MetaUpdate) -> Bytes {
-    postcard::to_allocvec(update)
-        .map(Bytes::from)
-        .expect("plain data in memory always encodes")
+/// Encodes a [`MetaUpdate`]. `reset` marks it as part of a snapshot that replaces all that the
+/// watcher knows.
+pub fn encode_update(version: u64, reset: bool, items: Vec<MetaItem>) -> Bytes {
+    let bytes = postcard::to_allocvec(&MetaUpdate {
+        version,
+        reset,
+        items,
+    });
+    bytes.expect("plain data in memory always encodes").into()
 }
 
 impl Hub {
@@ -57,33 +66,22 @@ impl Hub {
         }
     }
 
-    /// Adds the update of `version`, the one after the newest.
+    /// Adds an update and wakes the watchers. `version` must be one above the newest.
     pub fn publish(&self, version: u64, items: Vec<MetaItem>) {
-        let update = encode(&MetaUpdate {
-            version,
-            reset: false,
-            items,
-        });
+        let update = encode_update(version, false, items);
         let mut ring = self.ring.lock();
-        debug_assert_eq!(
-            ring.base + ring.updates.len() as u64 + 1,
-            version,
-            "every version has one update"
-        );
+        debug_assert_eq!(ring.base + ring.updates.len() as u64 + 1, version);
         ring.bytes += update.len();
         ring.updates.push_back(update);
         while ring.updates.len() > self.max_updates || ring.bytes > self.max_bytes {
-            let Some(gone) = ring.updates.pop_front() else {
-                break;
-            };
-            ring.bytes -= gone.len();
+            ring.bytes -= ring.updates.pop_front().map_or(0, |oldest| oldest.len());
             ring.base += 1;
         }
         drop(ring);
         self.version.send_replace(version);
     }
 
-    /// The state was replaced as a whole and is now at `version`: nothing leads there from before.
+    /// Drops all updates, because a snapshot at `version` has replaced the state.
     pub fn reset(&self, version: u64) {
         *self.ring.lock() = Ring {
             base: version,
@@ -92,26 +90,22 @@ impl Hub {
         self.version.send_replace(version);
     }
 
-    /// What follows `version`.
-    pub fn after(&self, version: u64) -> Next {
+    /// Returns the updates that follow `version`.
+    pub fn after(&self, version: u64) -> HubRead {
         let ring = self.ring.lock();
-        let newest = ring.base + ring.updates.len() as u64;
-        if version > newest {
-            return Next::NotYet;
-        }
-        let Some(skip) = version.checked_sub(ring.base) else {
-            return Next::TooOld;
-        };
-        let skip = usize::try_from(skip).expect("bounded by the length of the ring");
-        let updates: Vec<Bytes> = ring.updates.iter().skip(skip).take(TAKE).cloned().collect();
-        if updates.is_empty() {
-            Next::UpToDate
-        } else {
-            Next::Updates(updates)
+        let buffered = ring.updates.len() as u64;
+        match version.checked_sub(ring.base) {
+            None => HubRead::TooOld,
+            Some(seen) if seen > buffered => HubRead::NotYet,
+            Some(seen) if seen == buffered => HubRead::UpToDate,
+            Some(seen) => {
+                let unseen = ring.updates.range(seen as usize..);
+                HubRead::Updates(unseen.take(MAX_UPDATES_PER_READ).cloned().collect())
+            }
         }
     }
 
-    /// Changes whenever there may be more.
+    /// Subscribes to the newest version.
     pub fn changes(&self) -> watch::Receiver<u64> {
         self.version.subscribe()
     }
@@ -121,9 +115,9 @@ impl Hub {
 mod tests {
     use super::*;
 
-    fn versions(next: Next) -> Vec<u64> {
+    fn versions(next: HubRead) -> Vec<u64> {
         match next {
-            Next::Updates(updates) => updates
+            HubRead::Updates(updates) => updates
                 .iter()
                 .map(|bytes| postcard::from_bytes::<MetaUpdate>(bytes).unwrap().version)
                 .collect(),
@@ -132,42 +126,37 @@ mod tests {
     }
 
     #[test]
-    fn a_place_in_the_ring_is_kept_or_told_to_be_lost() {
+    fn a_watcher_gets_the_next_updates_or_learns_that_they_were_evicted() {
         let hub = Hub::new(3, usize::MAX);
-        assert_eq!(hub.after(0), Next::UpToDate);
+        assert_eq!(hub.after(0), HubRead::UpToDate);
         for version in 1..=5 {
             hub.publish(version, Vec::new());
         }
         assert_eq!(versions(hub.after(2)), [3, 4, 5]);
         assert_eq!(versions(hub.after(4)), [5]);
-        assert_eq!(hub.after(5), Next::UpToDate);
-        assert_eq!(hub.after(1), Next::TooOld);
-        assert_eq!(hub.after(6), Next::NotYet);
+        assert_eq!(hub.after(5), HubRead::UpToDate);
+        assert_eq!(hub.after(1), HubRead::TooOld);
+        assert_eq!(hub.after(6), HubRead::NotYet);
     }
 
     #[test]
     fn the_ring_is_bounded_in_bytes() {
-        let one = encode(&MetaUpdate {
-            version: 1,
-            reset: false,
-            items: Vec::new(),
-        })
-        .len();
+        let one = encode_update(1, false, Vec::new()).len();
         let hub = Hub::new(usize::MAX, one * 2);
         for version in 1..=9 {
             hub.publish(version, Vec::new());
         }
         assert_eq!(versions(hub.after(7)), [8, 9]);
-        assert_eq!(hub.after(6), Next::TooOld);
+        assert_eq!(hub.after(6), HubRead::TooOld);
     }
 
     #[test]
-    fn a_replaced_state_leaves_nobody_in_place() {
+    fn a_reset_evicts_all_updates() {
         let hub = Hub::new(8, usize::MAX);
         hub.publish(1, Vec::new());
         hub.reset(10);
-        assert_eq!(hub.after(1), Next::TooOld);
-        assert_eq!(hub.after(10), Next::UpToDate);
+        assert_eq!(hub.after(1), HubRead::TooOld);
+        assert_eq!(hub.after(10), HubRead::UpToDate);
         hub.publish(11, Vec::new());
         assert_eq!(versions(hub.after(10)), [11]);
     }

@@ -1,35 +1,23 @@
-//! metad: the metadata service around the pure [`metad_core`] and the replicated [`metad_log`].
+//! metad, the metadata service. This crate is the shell: it does the I/O for [`metad_core`], which
+//! makes all decisions, and stores commands in the replicated [`metad_log`].
 //!
-//! This shell receives, calls the core, carries out what it says, and decides nothing.
-//!
-//! | module | what it is |
-//! | --- | --- |
-//! | `config` | `metad.toml` |
-//! | `engine` | state and planner under one lock: commands applied, inputs handled, effects carried out |
-//! | `envelope` | commands as they stand in the log |
-//! | `machine` | the engine as the log's state machine |
-//! | `log` | which log that is: the embedded one, or etcd |
-//! | `lead` | leadership and time, told to the planner |
-//! | `hub`, `watching` | recent updates, and the streams that send them |
-//! | `nodes`, `admin`, `views` | the gRPC services, and what they show |
-//! | `session` | a node's stream of heartbeats, and its end |
-//! | `status` | refusals in the words of gRPC |
-//! | `metrics`, `news` | what a member shows of itself, and tells in its log |
-//! | `server` | one member, from its settings to its end |
+//! A request arrives at a gRPC service (`nodes`, `session` or `admin`) and goes to the planner in
+//! the `engine`. The engine proposes the planner's commands to the `log` and applies them once they
+//! are committed. The changed views go into the `hub`, from which `watching` streams them to nodes
+//! and routers. `server` starts and stops all of this.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod admin;
 pub mod config;
 mod engine;
-mod envelope;
+mod entry;
 mod hub;
-mod lead;
+mod leadership;
 mod log;
-mod machine;
 mod metrics;
-mod news;
 mod nodes;
+mod program;
 mod server;
 mod session;
 mod status;
@@ -37,4 +25,6 @@ mod traces;
 mod views;
 mod watching;
 
+pub use entry::LogEntry;
+pub use program::main;
 pub use server::{Metad, StartError};

@@ -22,7 +22,7 @@ const ON_RAFT: &str = "member";
 #[derive(Clone)]
 pub enum Log {
     Raft(Arc<RaftLog>),
-    Etcd(Arc<EtcdLog>),
+    External(Arc<dyn MetaLog>),
 }
 
 impl Log {
@@ -40,7 +40,7 @@ impl Log {
             .map_err(|why| data(why.to_string()))?
             .map_err(data)?;
         if let Some(settings) = settings {
-            return Ok(Log::Etcd(EtcdLog::start(settings, state).await?));
+            return Ok(Log::External(EtcdLog::start(settings, state).await?));
         }
         let (tls, grpc) = (tls.clone(), config.grpc.clone());
         let dial: Dialer = Arc::new(move |member: &Member| {
@@ -55,7 +55,7 @@ impl Log {
     pub fn meta(&self) -> Arc<dyn MetaLog> {
         match self {
             Log::Raft(log) => log.clone(),
-            Log::Etcd(log) => log.clone(),
+            Log::External(log) => log.clone(),
         }
     }
 
@@ -63,7 +63,7 @@ impl Log {
     pub fn routes(&self, admit: Admit) -> Routes {
         match self {
             Log::Raft(log) => Routes::new(log.service(admit)),
-            Log::Etcd(_) => Routes::default(),
+            Log::External(_) => Routes::default(),
         }
     }
 
@@ -71,7 +71,7 @@ impl Log {
     pub fn round_trips_us(&self) -> Vec<(String, u64)> {
         match self {
             Log::Raft(log) => log.round_trips_us(),
-            Log::Etcd(_) => Vec::new(),
+            Log::External(_) => Vec::new(),
         }
     }
 }

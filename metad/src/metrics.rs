@@ -1,160 +1,116 @@
-//! What a member shows of itself: `/metrics` and `/status`.
+//! The contents of a member's `/metrics` and `/status` pages.
 
-use crate::engine::{Counts, Engine};
+use crate::engine::Engine;
 use crate::log::Log;
-use prometheus_client::metrics::counter::Counter;
-use seam_transport::metrics::Registry;
-use seam_wire::meta::NodeState;
+use seam_transport::metrics::{Gauge, Registry};
+use seam_wire::meta::NodeState::{Dead, Draining, Live};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
-/// A counter that follows a number counted elsewhere.
-struct Follows {
-    counter: Counter,
-    shown: AtomicU64,
-    source: fn(&Counts) -> &AtomicU64,
-}
-
-impl Follows {
-    fn refresh(&self, counts: &Counts) {
-        let now = (self.source)(counts).load(Ordering::Relaxed);
-        let before = self.shown.swap(now, Ordering::Relaxed);
-        self.counter.inc_by(now.saturating_sub(before));
+seam_transport::metric_struct! {
+    /// The member's metrics without labels.
+    pub struct MetadMetrics {
+        /// Commands that this member proposed
+        pub proposals: Counter,
+        /// Proposals that the log refused, or whose outcome is unknown
+        pub proposals_lost: Counter,
+        /// Commands applied since this member started
+        pub applied: Counter,
+        /// Requests refused as invalid or unauthorized
+        pub bad_requests: Counter,
+        /// Open watch streams
+        pub watchers: Gauge,
+        /// Watch streams closed because the watcher fell too far behind
+        pub watchers_dropped: Counter,
+        /// Times that the whole state was sent to a watcher
+        pub watch_snapshots: Counter,
+        /// Open sessions of nodes
+        pub sessions: Gauge,
+        /// Sessions of nodes that broke while this member was the leader
+        pub sessions_broken: Counter,
+        /// Current term of the metadata log
+        pub raft_term: Gauge,
+        /// 1 while this member is the leader, otherwise 0
+        pub leader: Gauge,
+        /// Log entries that are stored but not yet applied
+        pub apply_lag_entries: Gauge,
+        /// Size of the log entries that this member keeps
+        pub log_bytes: Gauge,
+        /// Size of the newest snapshot
+        pub snapshot_bytes: Gauge,
+        /// Commands applied since the cluster was created
+        pub version: Gauge,
+        /// Segments that ever became a head, including the first of each range
+        pub rolls: Gauge,
     }
 }
 
-fn gauge_value(value: u64) -> i64 {
-    i64::try_from(value).unwrap_or(i64::MAX)
+/// Adds 1 to a gauge until it is dropped.
+pub struct GaugeGuard(Gauge);
+
+impl GaugeGuard {
+    pub fn new(gauge: &Gauge) -> Self {
+        gauge.inc();
+        GaugeGuard(gauge.clone())
+    }
 }
 
-/// Registers everything; the values are read when they are asked for.
-pub fn register(registry: &Registry, engine: &Arc<Engine>, log: &Log) {
-    let counter = |name: &str, help: &str, source: fn(&Counts) -> &AtomicU64| Follows {
-        counter: registry.counter(name, help),
-        shown: AtomicU64::new(0),
-        source,
-    };
-    let counters = [
-        counter("proposals", "Commands this member proposed", |counts| {
-            &counts.proposals
-        }),
-        counter(
-            "proposals_lost",
-            "Proposals refused or without a known outcome",
-            |counts| &counts.proposals_lost,
-        ),
-        counter("applied", "Commands applied", |counts| &counts.applied),
-        counter(
-            "bad_requests",
-            "Requests refused for what they say or who sent them",
-            |counts| &counts.bad_requests,
-        ),
-        counter(
-            "watchers_dropped",
-            "Watchers that were too slow",
-            |counts| &counts.watchers_dropped,
-        ),
-        counter(
-            "sessions_broken",
-            "Sessions of nodes that broke while this member led",
-            |counts| &counts.sessions_broken,
-        ),
-        counter(
-            "watch_snapshots",
-            "Whole states sent to watchers",
-            |counts| &counts.snapshots_sent,
-        ),
-    ];
-    let term = registry.gauge("raft_term", "Term of the metadata log");
-    let is_leader = registry.gauge("leader", "1 while this member leads and decides");
-    let apply_lag = registry.gauge("apply_lag_entries", "Entries stored and not applied yet");
-    let log_bytes = registry.gauge("log_bytes", "Bytes of log entries kept");
-    let snapshot_bytes = registry.gauge("snapshot_bytes", "Bytes of the newest snapshot");
-    let version = registry.gauge("version", "Commands in the state");
-    let watchers = registry.gauge("watchers", "Watch streams open here");
-    let sessions = registry.gauge("sessions", "Sessions of nodes that stand here");
-    let rolls = registry.gauge("rolls", "Rolls recorded in the state: chosen successors");
-    let candidate = |state| {
-        registry.gauge_with(
-            "candidates",
-            "Candidates by what became of them",
-            &[("state", state)],
-        )
-    };
-    let candidates = [
-        candidate("made"),
-        candidate("used"),
-        candidate("reclaimed"),
-        candidate("open"),
-    ];
-    let node =
-        |state| registry.gauge_with("nodes", "Registered nodes by state", &[("state", state)]);
-    let nodes = [node("live"), node("draining"), node("dead")];
-    // Made beforehand: a closure that held the registry it is registered in would keep both for
-    // ever.
-    let round_trip = |peer: &str| {
-        let help = "Round trip to another member as last measured";
-        registry.gauge_with("member_round_trip_us", help, &[("member", peer)])
-    };
-    let round_trips: Vec<_> = log
-        .round_trips_us()
-        .iter()
-        .map(|(peer, _)| round_trip(peer))
-        .collect();
+impl Drop for GaugeGuard {
+    fn drop(&mut self) {
+        self.0.dec();
+    }
+}
 
-    let (engine, log) = (engine.clone(), log.clone());
+fn set(gauge: &Gauge, value: impl TryInto<i64>) {
+    gauge.set(value.try_into().unwrap_or(i64::MAX));
+}
+
+/// Registers the labelled gauges, and refreshes all gauges of the log and the state at each scrape.
+pub fn register(registry: &Registry, engine: Arc<Engine>, log: Log) {
+    // The gauges are created here because a callback that held its own registry would leak both.
+    let by_state = |name, help, state| registry.gauge_with(name, help, &[("state", state)]);
+    let candidates = ["made", "used", "reclaimed", "open"]
+        .map(|state| by_state("candidates", "Candidates by what became of them", state));
+    let nodes = [(Live, "live"), (Draining, "draining"), (Dead, "dead")]
+        .map(|(state, label)| (state, by_state("nodes", "Registered nodes by state", label)));
+    let round_trips = Vec::from_iter(log.round_trips_us().iter().map(|(peer, _)| {
+        let help = "Latest round-trip time to another member";
+        registry.gauge_with("member_round_trip_us", help, &[("member", peer)])
+    }));
+
     registry.on_scrape(move || {
-        counters
-            .iter()
-            .for_each(|counter| counter.refresh(&engine.counts));
-        let status = log.meta().status();
-        term.set(gauge_value(status.term));
-        apply_lag.set(gauge_value(
-            status.last_index.saturating_sub(status.applied_index),
-        ));
-        log_bytes.set(gauge_value(status.log_bytes));
-        snapshot_bytes.set(gauge_value(status.snapshot_bytes));
-        watchers.set(gauge_value(engine.counts.watchers.load(Ordering::Relaxed)));
-        sessions.set(gauge_value(engine.counts.sessions.load(Ordering::Relaxed)));
-        let view = engine.view();
-        let meta = view.meta();
-        is_leader.set(i64::from(view.planner().leads()));
-        version.set(gauge_value(meta.version()));
-        let counts = meta.counters();
-        rolls.set(gauge_value(counts.used));
+        let (metrics, status) = (&engine.metrics, engine.log().status());
+        let apply_lag = status.last_index.saturating_sub(status.applied_index);
+        set(&metrics.raft_term, status.term);
+        set(&metrics.apply_lag_entries, apply_lag);
+        set(&metrics.log_bytes, status.log_bytes);
+        set(&metrics.snapshot_bytes, status.snapshot_bytes);
+        for (gauge, (_, micros)) in round_trips.iter().zip(log.round_trips_us()) {
+            set(gauge, micros);
+        }
+        let guard = engine.lock();
+        let (meta, counts) = (guard.meta(), guard.meta().counters());
+        set(&metrics.leader, guard.planner().leads());
+        set(&metrics.version, meta.version());
+        set(&metrics.rolls, counts.used);
         let values = [counts.made, counts.used, counts.reclaimed, counts.open];
         for (gauge, value) in candidates.iter().zip(values) {
-            gauge.set(gauge_value(value));
+            set(gauge, value);
         }
-        let mut by_state = [0u64; 3];
-        for node in meta.nodes() {
-            let at = match node.state {
-                NodeState::Live => 0,
-                NodeState::Draining => 1,
-                NodeState::Dead => 2,
-            };
-            by_state[at] += 1;
-        }
-        for (gauge, value) in nodes.iter().zip(by_state) {
-            gauge.set(gauge_value(value));
-        }
-        drop(view);
-        for (gauge, (_, micros)) in round_trips.iter().zip(log.round_trips_us()) {
-            gauge.set(gauge_value(micros));
+        for (state, gauge) in &nodes {
+            set(gauge, meta.nodes().filter(|n| n.state == *state).count());
         }
     });
 }
 
-/// The document at `/status`.
+/// Returns the JSON document served at `/status`. `name` is this member's name.
 pub fn status_json(engine: &Engine, name: &str) -> String {
     let log = engine.log().status();
     let leadership = engine.log().leadership().borrow().clone();
-    let view = engine.view();
-    let counters = view.meta().counters();
+    let guard = engine.lock();
     serde_json::json!({
         "name": name,
         "leader": leadership.leader,
-        "leads": view.planner().leads(),
+        "leads": guard.planner().leads(),
         "term": log.term,
         "last_index": log.last_index,
         "applied_index": log.applied_index,
@@ -163,15 +119,10 @@ pub fn status_json(engine: &Engine, name: &str) -> String {
         "log_bytes": log.log_bytes,
         "snapshot_bytes": log.snapshot_bytes,
         "failed": log.failed,
-        "version": view.meta().version(),
-        "state_hash": format!("{:016x}", view.meta().hash()),
-        "candidates": {
-            "made": counters.made,
-            "used": counters.used,
-            "reclaimed": counters.reclaimed,
-            "open": counters.open,
-        },
-        "watchers": engine.counts.watchers.load(Ordering::Relaxed),
+        "version": guard.meta().version(),
+        "state_hash": format!("{:016x}", guard.meta().hash()),
+        "candidates": guard.meta().counters(),
+        "watchers": engine.metrics.watchers.get(),
     })
     .to_string()
 }

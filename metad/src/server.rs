@@ -1,23 +1,21 @@
-//! One member from its settings to its end.
+//! Starts, runs and stops one member.
 
 use crate::admin::AdminService;
 use crate::config::MetadConfig;
-use crate::engine::Engine;
+use crate::engine::{Applier, Engine};
 use crate::hub::Hub;
 use crate::log::Log;
-use crate::machine::Machine;
 use crate::nodes::NodesService;
-use crate::{lead, metrics};
-use metad_log::MetaLog;
+use crate::{leadership, metrics};
+use metad_core::PlannerTiming;
 use metad_log::etcd::StartError as EtcdError;
 use metad_log::raft::{Admit, StartError as LogError};
+use metad_log::{MetaLog, StateMachine};
 use seam_grpc::admin_server::AdminServer;
 use seam_grpc::metadata_server::MetadataServer;
 use seam_transport::grpc::{ChannelError, GrpcError, GrpcServer, MAX_MESSAGE_BYTES, Peer, channel};
 use seam_transport::metrics::{MetricsServer, Registry, serve_metrics};
 use seam_transport::{CertWatch, Role, TlsError, TlsMaterial};
-use std::collections::BTreeSet;
-use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -29,18 +27,19 @@ use tokio::task::{JoinHandle, JoinSet};
 use tonic::Status;
 use tonic::service::Routes;
 
-/// How often the log is asked whether it still works.
+/// The interval at which the member checks whether its log has failed.
 const HEALTH_EVERY: Duration = Duration::from_millis(250);
 
-/// Why a member does not run.
+/// Why a member could not start, or had to stop.
 #[derive(Debug, Error)]
 pub enum StartError {
     #[error(transparent)]
     Tls(#[from] TlsError),
-    #[error("this is {name} by its settings and {certificate} by its certificate; make them agree")]
+    #[error("the settings name this member {name}, its certificate {certificate}; make them agree")]
     Name { name: String, certificate: String },
     #[error("{name} is not the name of member {id} in [[members]]; make them agree")]
     Member { id: u64, name: String },
+    /// The address of a member in `[[members]]` is invalid.
     #[error(transparent)]
     Address(#[from] ChannelError),
     #[error(transparent)]
@@ -49,79 +48,94 @@ pub enum StartError {
     Log(#[from] LogError),
     #[error(transparent)]
     Etcd(#[from] EtcdError),
+    /// Only one of two settings that belong together is given. The fields are their names.
     #[error("[etcd] has one of {0} and {1}; give both or none")]
     Half(&'static str, &'static str),
     #[error("the password file {path}: {source}")]
     Password { path: PathBuf, source: io::Error },
+    /// The data directory cannot be read, or belongs to another kind of log.
     #[error("{dir}: {why}", dir = dir.display())]
     Data { dir: PathBuf, why: String },
+    /// The metrics server could not start, or the gRPC address could not be read.
     #[error("{0}")]
     Metrics(io::Error),
-    #[error("the metadata log failed: {0}; mend that, then start again")]
+    #[error("the metadata log failed: {0}; fix the cause, then restart")]
     Failed(String),
 }
 
 /// A running member.
 pub struct Metad {
     engine: Arc<Engine>,
-    log: Arc<dyn MetaLog>,
+    /// The address of the gRPC server.
     addr: SocketAddr,
     registry: Registry,
+    /// Dropping this sender makes the gRPC server finish its calls and stop.
     stop_serving: oneshot::Sender<()>,
+    /// The gRPC server's task.
     serving: JoinHandle<Result<(), GrpcError>>,
+    /// The tasks that give the planner its ticks and its leadership changes.
     tasks: JoinSet<()>,
+    /// Serves `/metrics` until it is dropped. `None` without `metrics_listen`.
     _metrics: Option<MetricsServer>,
 }
 
-/// Members only, by certificate.
-fn admit(config: &MetadConfig) -> Admit {
-    let names: BTreeSet<String> = config
-        .members
-        .iter()
-        .map(|member| member.name.clone())
-        .collect();
-    Arc::new(move |extensions| match extensions.get::<Peer>() {
-        Some(peer) if peer.identity.role == Role::Metad && names.contains(&*peer.identity.name) => {
-            Ok(())
+/// Returns the check that lets only the configured members call the Raft service.
+fn admit(members: Vec<String>) -> Admit {
+    Arc::new(move |extensions| {
+        let unverified = || Status::unauthenticated("no verified peer");
+        let caller = &extensions.get::<Peer>().ok_or_else(unverified)?.identity;
+        if caller.role == Role::Metad && members.iter().any(|name| **name == *caller.name) {
+            return Ok(());
         }
-        Some(peer) => Err(Status::permission_denied(format!(
-            "{} is not a member; see [[members]]",
-            peer.identity
-        ))),
-        None => Err(Status::unauthenticated("no verified peer")),
+        let why = format!("{caller} is not a member; see [[members]]");
+        Err(Status::permission_denied(why))
     })
 }
 
+/// Checks that the member's name agrees with its certificate and with its entry in `[[members]]`.
 fn check_names(config: &MetadConfig, tls: &TlsMaterial) -> Result<(), StartError> {
-    let identity = tls.identity();
-    if *identity.name != *config.name || identity.role != Role::Metad {
-        return Err(StartError::Name {
-            name: config.name.clone(),
-            certificate: identity.to_string(),
-        });
+    let (id, name, identity) = (config.id, config.name.clone(), tls.identity());
+    if *identity.name != *name || identity.role != Role::Metad {
+        let certificate = identity.to_string();
+        return Err(StartError::Name { name, certificate });
     }
-    if !config
-        .members
-        .iter()
-        .any(|member| member.id == config.id && member.name == config.name)
-    {
-        return Err(StartError::Member {
-            id: config.id,
-            name: config.name.clone(),
-        });
+    if !config.members.iter().any(|m| m.id == id && m.name == name) {
+        return Err(StartError::Member { id, name });
     }
     Ok(())
 }
 
 impl Metad {
-    /// Opens the log, begins to serve and to take part. Returns before there is a leader.
+    /// Opens the log and starts serving. Does not wait until a leader is elected.
     ///
     /// # Errors
-    /// Settings, certificates, addresses or a disk that cannot be used.
+    /// Fails if the settings, certificates, addresses or data directory cannot be used.
     pub async fn start(config: MetadConfig) -> Result<Metad, StartError> {
+        let open_log = async |state, tls| Log::start(&config, state, &tls).await;
+        Metad::start_with(&config, config.planner_timing(), open_log).await
+    }
+
+    /// Like [`Metad::start`], for the simulator: the member uses the log that `join` returns for
+    /// its state machine, and runs at most this many `recoveries` at a time.
+    pub async fn start_on(
+        config: MetadConfig,
+        recoveries: u32,
+        join: impl FnOnce(Box<dyn StateMachine>) -> Arc<dyn MetaLog>,
+    ) -> Result<Metad, StartError> {
+        let mut timing = config.planner_timing();
+        timing.recoveries = recoveries;
+        let open_log = async |state, _| Ok(Log::External(join(state)));
+        Metad::start_with(&config, timing, open_log).await
+    }
+
+    async fn start_with(
+        config: &MetadConfig,
+        timing: PlannerTiming,
+        open_log: impl AsyncFnOnce(Box<dyn StateMachine>, TlsMaterial) -> Result<Log, StartError>,
+    ) -> Result<Metad, StartError> {
         let tls = TlsMaterial::load(&config.tls)?;
-        check_names(&config, &tls)?;
-        // Bad addresses are told now, not when a member is first dialed.
+        check_names(config, &tls)?;
+        // Report a bad address now, not when the member is first dialed.
         for member in &config.members {
             drop(channel(&member.addr, &member.name, &tls, &config.grpc)?);
         }
@@ -131,37 +145,33 @@ impl Metad {
 
         let limits = &config.limits;
         let hub = Hub::new(limits.watch_updates, limits.watch_bytes);
-        let engine = Engine::new(config.node_timing(), hub, rand::random());
-        let log = Log::start(&config, Box::new(Machine(engine.clone())), &tls).await?;
+        let registry = Registry::new("seam_metad");
+        let engine = Engine::new(timing, hub, &registry);
+        let log = open_log(Box::new(Applier(engine.clone())), tls.clone()).await?;
         engine.attach(log.meta());
 
-        let routes = routes(&config, &engine, &log);
+        let routes = routes(config, &engine, &log);
         let (stop_serving, stopped) = oneshot::channel::<()>();
         let serving = tokio::spawn(server.serve(routes, async move { drop(stopped.await) }));
         let mut tasks = JoinSet::new();
-        tasks.spawn(lead::follow_leadership(engine.clone()));
+        tasks.spawn(leadership::follow_leadership(engine.clone()));
         tasks.spawn(engine.clone().run_timer());
 
-        let registry = Registry::new("seam_metad");
-        metrics::register(&registry, &engine, &log);
+        metrics::register(&registry, engine.clone(), log);
         failures.show(&registry);
         CertWatch::start(&tls, &config.tls).show(&registry);
         let metrics = match config.metrics_listen {
             Some(listen) => {
                 let (engine, name) = (engine.clone(), config.name.clone());
                 let status = move || metrics::status_json(&engine, &name);
-                Some(
-                    serve_metrics(listen, registry.clone(), status)
-                        .await
-                        .map_err(StartError::Metrics)?,
-                )
+                let server = serve_metrics(listen, registry.clone(), status).await;
+                Some(server.map_err(StartError::Metrics)?)
             }
             None => None,
         };
-        tracing::info!(name = config.name, %addr, "metad serves");
+        tracing::info!(name = config.name, %addr, "metad is serving");
         Ok(Metad {
             engine,
-            log: log.meta(),
             addr,
             registry,
             stop_serving,
@@ -171,89 +181,81 @@ impl Metad {
         })
     }
 
-    /// Where it serves gRPC.
+    /// Returns the address on which the member serves gRPC.
     pub fn addr(&self) -> SocketAddr {
         self.addr
     }
 
-    /// Its metrics.
+    /// Returns the member's metrics.
     pub fn registry(&self) -> &Registry {
         &self.registry
     }
 
-    /// Whether it leads and decides.
+    /// Returns whether this member is the leader.
     pub fn leads(&self) -> bool {
-        self.engine.view().planner().leads()
+        *self.engine.leads.borrow()
     }
 
-    /// Version and hash of its state: equal on all members that applied the same log (R11).
+    /// Returns the version and the hash of the state. Members with the same version must have the
+    /// same hash (invariant R11).
     pub fn fingerprint(&self) -> (u64, u64) {
-        let view = self.engine.view();
-        (view.meta().version(), view.meta().hash())
+        let guard = self.engine.lock();
+        (guard.meta().version(), guard.meta().hash())
     }
 
-    /// Runs until told to stop, then hands over leadership and stops in order.
+    /// Runs until `stop` resolves, then calls [`Metad::stop`].
     ///
     /// # Errors
-    /// The log or the server failed: the process should end and say so.
+    /// Returns early if the log or the gRPC server fails. The process should then exit.
     pub async fn run_until(mut self, stop: impl Future<Output = ()>) -> Result<(), StartError> {
-        let health = watch_health(self.log.clone());
         let failure = tokio::select! {
-            () = stop => None,
-            why = health => Some(StartError::Failed(why)),
-            ended = &mut self.serving => Some(match ended {
+            () = stop => {
+                self.stop().await;
+                return Ok(());
+            }
+            why = wait_for_failure(self.engine.log().clone()) => StartError::Failed(why),
+            ended = &mut self.serving => match ended {
                 Ok(Ok(())) => StartError::Failed("the gRPC server ended".to_owned()),
                 Ok(Err(why)) => why.into(),
                 Err(why) => StartError::Failed(why.to_string()),
-            }),
+            },
         };
-        match failure {
-            None => {
-                self.stop().await;
-                Ok(())
-            }
-            Some(why) => {
-                self.log.shutdown().await;
-                Err(why)
-            }
-        }
+        self.engine.log().shutdown().await;
+        Err(failure)
     }
 
-    /// Hands over leadership, lets running calls end, closes the log.
+    /// Hands over the leadership, waits for running calls to finish, and closes the log.
     pub async fn stop(mut self) {
-        self.log.transfer().await;
+        self.engine.log().transfer().await;
         drop(self.stop_serving);
         if !self.serving.is_finished()
             && let Err(why) = (&mut self.serving).await
         {
-            tracing::warn!(%why, "the gRPC server did not end in order");
+            tracing::warn!(%why, "the gRPC server did not stop cleanly");
         }
-        self.log.shutdown().await;
+        self.engine.log().shutdown().await;
         self.tasks.shutdown().await;
     }
 
-    /// Ends at once, without a word to the others, as if the process were killed. For tests.
+    /// Stops without handing over the leadership, as if the process were killed. For tests.
     pub async fn kill(mut self) {
         self.serving.abort();
-        self.log.shutdown().await;
+        self.engine.log().shutdown().await;
         self.tasks.shutdown().await;
     }
 }
 
 fn routes(config: &MetadConfig, engine: &Arc<Engine>, log: &Log) -> Routes {
+    let members = Vec::from_iter(config.members.iter().map(|member| member.name.clone()));
     let nodes = NodesService {
         engine: engine.clone(),
-        watchers: config.limits.watchers,
+        max_watchers: config.limits.watchers,
         watch_idle: Duration::from_millis(config.limits.watch_idle_ms),
     };
     let admin = AdminService {
         engine: engine.clone(),
         name: config.name.clone(),
-        members: config
-            .members
-            .iter()
-            .map(|member| member.name.clone())
-            .collect(),
+        members: members.clone(),
     };
     let nodes = MetadataServer::new(nodes)
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
@@ -261,13 +263,13 @@ fn routes(config: &MetadConfig, engine: &Arc<Engine>, log: &Log) -> Routes {
     let admin = AdminServer::new(admin)
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES);
-    log.routes(admit(config))
+    log.routes(admit(members))
         .add_service(nodes)
         .add_service(admin)
 }
 
-/// Resolves with the reason once the log has failed for good.
-async fn watch_health(log: Arc<dyn MetaLog>) -> String {
+/// Waits until the log has failed permanently, and returns the reason.
+async fn wait_for_failure(log: Arc<dyn MetaLog>) -> String {
     loop {
         if let Some(why) = log.status().failed {
             return why;

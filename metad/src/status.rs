@@ -1,15 +1,15 @@
-//! Refusals in the words of gRPC, so that a client knows where to go and whether to come again.
+//! Converts refusals into gRPC statuses that tell a client where to go and whether to retry.
 
 use crate::engine::Engine;
 use metad_core::Answer;
 use metad_log::ProposeError;
 use seam_transport::meta_client::{LEADER_KEY, RETRY_KEY};
+use seam_transport::{Identity, Role};
 use seam_wire::error::{Certainty, ErrorCode, WireError};
-use std::sync::atomic::Ordering;
 use tonic::metadata::{MetadataMap, MetadataValue};
-use tonic::{Code, Status};
+use tonic::{Code, Request, Status};
 
-/// Names the leader to whoever asked, where it is known.
+/// Adds the leader's name to a response's metadata, if a leader is known.
 pub fn name_leader(engine: &Engine, metadata: &mut MetadataMap) {
     let leader = engine.log().leadership().borrow().leader.clone();
     if let Some(value) = leader.and_then(|name| MetadataValue::try_from(name).ok()) {
@@ -17,23 +17,24 @@ pub fn name_leader(engine: &Engine, metadata: &mut MetadataMap) {
     }
 }
 
-/// Only the leader can answer this.
+/// Returns the status that redirects the caller to the leader.
 pub fn not_leader(engine: &Engine) -> Status {
     let mut status = Status::unavailable("not the metadata leader; ask the leader");
     name_leader(engine, status.metadata_mut());
     status
 }
 
-/// The newest state cannot be read here, since a barrier did not pass.
-pub fn unread(engine: &Engine, why: &ProposeError) -> Status {
+/// Returns the status for a read whose barrier failed, so that this member cannot vouch for the
+/// newest state.
+pub fn read_failed(engine: &Engine, why: &ProposeError) -> Status {
     match why {
         ProposeError::NotLeader { .. } => not_leader(engine),
-        why => barred(why),
+        why => log_unavailable(why),
     }
 }
 
-/// No leader is named: it may be this very member, and whoever asks would stay with it.
-fn barred(why: &ProposeError) -> Status {
+/// Names no leader, because the leader may be this member, and the caller should try another.
+fn log_unavailable(why: &ProposeError) -> Status {
     match why {
         ProposeError::Overloaded => Status::resource_exhausted(why.to_string()),
         ProposeError::NotLeader { .. } | ProposeError::ShuttingDown => {
@@ -43,57 +44,57 @@ fn barred(why: &ProposeError) -> Status {
             "cannot tell whether this is the newest state: {why}"
         )),
         ProposeError::TooLarge { .. } => Status::internal(format!(
-            "a read was taken for a command ({why}): this is a bug"
+            "the log treated a read as a command ({why}): this is a bug"
         )),
     }
 }
 
-/// A request that says something it must not, counted.
-pub fn bad(engine: &Engine, why: impl Into<String>) -> Status {
-    engine.counts.bad_requests.fetch_add(1, Ordering::Relaxed);
+/// Counts a bad request and returns `InvalidArgument`.
+pub fn bad_request(engine: &Engine, why: impl Into<String>) -> Status {
+    engine.metrics.bad_requests.inc();
     Status::invalid_argument(why)
 }
 
-/// A request by someone who may not make it, counted.
+/// Counts a bad request and returns `PermissionDenied`.
 pub fn denied(engine: &Engine, why: impl Into<String>) -> Status {
-    engine.counts.bad_requests.fetch_add(1, Ordering::Relaxed);
+    engine.metrics.bad_requests.inc();
     Status::permission_denied(why)
 }
 
-/// An answer that is no answer to this kind of request: a mistake in this program.
-pub fn unexpected(answer: &Answer) -> Status {
-    Status::internal(format!("unexpected answer {answer:?}: this is a bug"))
+/// Returns the caller's identity if its certificate has one of `roles`. Otherwise counts a bad
+/// request.
+pub fn authorize<T>(
+    engine: &Engine,
+    call: &Request<T>,
+    roles: &[Role],
+) -> Result<Identity, Status> {
+    seam_transport::grpc::require_role(call, roles).inspect_err(|_| {
+        engine.metrics.bad_requests.inc();
+    })
 }
 
-/// An error of the planner.
-pub fn failed(error: WireError) -> Status {
-    let code = match (error.code, error.certainty) {
-        // Another attempt is safe and likely to be answered by the leader that knows.
-        (_, Certainty::Indeterminate) => Code::Aborted,
-        (ErrorCode::UnknownTopic | ErrorCode::UnknownRange | ErrorCode::UnknownSegment, _) => {
-            Code::NotFound
-        }
-        (ErrorCode::AlreadyExists, _) => Code::AlreadyExists,
-        (
-            ErrorCode::InvalidArgument | ErrorCode::OffsetOutOfRange | ErrorCode::Trimmed { .. },
-            _,
-        ) => Code::InvalidArgument,
-        (ErrorCode::NotAuthorized, _) => Code::PermissionDenied,
-        (ErrorCode::Overloaded, _) => Code::ResourceExhausted,
-        (ErrorCode::Internal, _) => Code::Internal,
-        (
-            ErrorCode::Unavailable
-            | ErrorCode::NotPrimary
-            | ErrorCode::BadFrame
-            | ErrorCode::BadBatch
-            | ErrorCode::BatchTooLarge
-            | ErrorCode::ProducerFenced
-            | ErrorCode::OutOfSequence
-            | ErrorCode::TooManyProducers
-            | ErrorCode::Fenced
-            | ErrorCode::DeadlineExceeded,
-            Certainty::Definite,
-        ) => Code::FailedPrecondition,
+/// Returns the status for any answer of the planner other than the success that the caller expects.
+pub fn rejection(engine: &Engine, answer: Answer) -> Status {
+    match answer {
+        Answer::NotLeader => not_leader(engine),
+        Answer::Failed(error) => failed(error),
+        answer => Status::internal(format!("unexpected answer {answer:?}: this is a bug")),
+    }
+}
+
+/// Converts an error of the planner. Invites a retry only if the request certainly had no effect.
+fn failed(error: WireError) -> Status {
+    use ErrorCode::*;
+    let code = match error.code {
+        _ if error.certainty == Certainty::Indeterminate => Code::Aborted,
+        UnknownTopic | UnknownRange | UnknownSegment => Code::NotFound,
+        AlreadyExists => Code::AlreadyExists,
+        InvalidArgument | OffsetOutOfRange | Trimmed { .. } => Code::InvalidArgument,
+        NotAuthorized => Code::PermissionDenied,
+        Overloaded => Code::ResourceExhausted,
+        Internal => Code::Internal,
+        // Includes `Unavailable`: gRPC's code of that name would send the caller to another member.
+        _ => Code::FailedPrecondition,
     };
     let mut status = Status::new(code, error.detail);
     if error.retryable && error.certainty == Certainty::Definite {
@@ -108,19 +109,19 @@ pub fn failed(error: WireError) -> Status {
 mod tests {
     use super::*;
 
-    /// All of them read "not the leader; ask the leader", which sent clients from one member to the
-    /// other.
+    /// Regression: these errors all said "not the leader", which sent clients from member to
+    /// member.
     #[test]
-    fn a_leader_that_cannot_answer_now_does_not_say_that_it_is_none() {
+    fn a_leader_that_cannot_answer_does_not_redirect() {
         assert_eq!(
-            barred(&ProposeError::Overloaded).code(),
+            log_unavailable(&ProposeError::Overloaded).code(),
             Code::ResourceExhausted
         );
         for why in [
             ProposeError::ShuttingDown,
             ProposeError::Unknown("no quorum in time".to_owned()),
         ] {
-            let status = barred(&why);
+            let status = log_unavailable(&why);
             assert!(
                 status.code() == Code::Unavailable && !status.message().contains("not the"),
                 "{status}"
@@ -129,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_may_pass_by_itself_invites_a_retry() {
+    fn only_a_temporary_failure_invites_a_retry() {
         let full = failed(WireError::retry(ErrorCode::Unavailable, "no place"));
         assert_eq!(full.code(), Code::FailedPrecondition);
         assert!(full.metadata().contains_key(RETRY_KEY));

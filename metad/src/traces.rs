@@ -1,24 +1,27 @@
-//! The traces that begin here: of rolls that somebody asked for, and of recoveries. The context
-//! goes into the command, and so into the state and to everyone; the span stays here until the end
+//! Starts the traces of recoveries and of rolls that metad requests. The trace context travels in
+//! the command, and from there in the segment's view. The root span stays open here until the roll
 //! is recorded.
 
 use metad_core::{Command, Step};
+use seam_transport::clock::Clock;
 use seam_transport::telemetry::{self, OpenSpan};
-use seam_wire::{SegmentId, Tick, TraceContext};
+use seam_wire::{SegmentId, TraceContext};
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-/// Spans that may be open at once; the oldest segment's is ended beyond it.
+/// Maximum number of open spans. Beyond it, the span of the oldest segment is ended.
 const MAX_OPEN: usize = 1024;
 
+/// The root spans of unfinished rolls and recoveries. Dropping this value ends them.
 #[derive(Default)]
 pub struct Traces {
-    /// By the segment that ends.
+    /// The key is the old segment.
     open: BTreeMap<SegmentId, OpenSpan>,
 }
 
 impl Traces {
-    /// Gives a command that begins a roll or a recovery its trace, if it has none.
+    /// Writes a trace context into a command that starts a recovery, or that starts a roll and has
+    /// no trace yet. Does nothing if tracing is off.
     pub fn begin(&mut self, command: &mut Command) {
         if let Command::RequestRoll { segment, trace, .. }
         | Command::Prepare {
@@ -30,10 +33,10 @@ impl Traces {
         {
             *trace = self.context(*segment, "roll");
         }
-        if let Command::Recover { segment, trace, .. } = command {
-            // Another story than the roll that it may cut short.
-            self.end(*segment);
-            *trace = self.context(*segment, "recovery");
+        if let Command::Recover(appointment) = command {
+            // A recovery gets its own trace, even if it interrupts a roll.
+            self.end(appointment.segment);
+            appointment.trace = self.context(appointment.segment, "recovery");
         }
     }
 
@@ -51,26 +54,21 @@ impl Traces {
         Some(context)
     }
 
-    /// The end of this segment is recorded.
+    /// Ends the span of the roll or recovery that ends `segment`, if one is open.
     pub fn end(&mut self, segment: SegmentId) {
         if let Some(span) = self.open.remove(&segment) {
             span.end();
         }
     }
-
-    /// Leadership is lost: what is open ends here.
-    pub fn clear(&mut self) {
-        self.open.clear();
-    }
 }
 
-/// Records a finished step. `at` gives the moment of a tick.
-pub fn record(step: &Step, at: impl Fn(Tick) -> Instant) {
+/// Records a finished step as a span. `clock` must be the planner's.
+pub fn record(step: &Step, clock: Clock) {
     let span = telemetry::Step {
         name: step.name,
         parent: &step.trace,
-        from: at(step.from),
-        to: at(step.to),
+        from: clock.instant(step.time.start).into_std(),
+        to: clock.instant(step.time.end).into_std(),
     };
     span.record(&[("segment", &step.segment)]);
 }

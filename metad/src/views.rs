@@ -1,13 +1,13 @@
 //! Builds the admin service's descriptions of topics and nodes from the leader's state.
 
-use crate::engine::View;
+use crate::engine::EngineGuard;
 use metad_core::{Meta, NodeReport};
 use seam_wire::SegmentId;
 use seam_wire::admin::{NodeInfo, RangeInfo, RecoveryInfo, SegmentInfo, TopicInfo};
 use seam_wire::meta::{NodeState, TopicView};
 
 /// Describes a topic with the chain and the candidates of each range.
-pub fn topic_info(view: &View<'_>, topic: TopicView) -> TopicInfo {
+pub fn topic_info(view: &EngineGuard<'_>, topic: TopicView) -> TopicInfo {
     let meta = view.meta();
     let ranges = topic.ranges.iter().filter_map(|id| meta.range(*id));
     let ranges = ranges.map(|range| {
@@ -32,7 +32,7 @@ pub fn topic_info(view: &View<'_>, topic: TopicView) -> TopicInfo {
 
 fn segment_info(meta: &Meta, id: SegmentId) -> Option<SegmentInfo> {
     let view = meta.segment(id)?;
-    let kept = meta.kept(id).unwrap_or_default();
+    let kept = meta.seal_info(id).unwrap_or_default();
     Some(SegmentInfo {
         id: id.0,
         state: view.state.name().to_owned(),

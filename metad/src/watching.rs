@@ -1,171 +1,117 @@
-//! One watcher's stream: the whole state first where it must be, then every update in order.
+//! One watcher's stream: a snapshot of the state if the watcher needs one, then every update in
+//! order.
 
 use crate::engine::Engine;
-use crate::hub::{Next, encode};
+use crate::hub::{HubRead, encode_update};
+use crate::metrics::GaugeGuard;
 use bytes::Bytes;
 use futures::Stream;
 use seam_grpc::WatchUpdate;
-use seam_wire::meta::{MetaItem, MetaUpdate};
+use seam_wire::meta::MetaItem;
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::Status;
 
-/// Items of a snapshot sent in one message.
+/// Maximum number of items in one message of a snapshot.
 const PART_ITEMS: usize = 2048;
-/// How long a watcher that knows more than this member waits for it to catch up.
-pub const CATCH_UP: Duration = Duration::from_secs(10);
+/// How long a watcher waits for this member to catch up before it is sent to another member.
+pub const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Counts itself while it lives.
-struct Counted(Arc<Engine>);
-
-impl Counted {
-    fn new(engine: Arc<Engine>) -> Self {
-        engine.counts.watchers.fetch_add(1, Ordering::Relaxed);
-        Counted(engine)
-    }
-}
-
-impl Drop for Counted {
-    fn drop(&mut self) {
-        self.0.counts.watchers.fetch_sub(1, Ordering::Relaxed);
-    }
-}
-
+/// The server's side of one watch stream.
 struct Watcher {
-    engine: Counted,
+    engine: Arc<Engine>,
+    /// Counts this stream in the `watchers` gauge.
+    _open: GaugeGuard,
+    /// The hub's newest version.
     changes: watch::Receiver<u64>,
-    /// Everything up to here was sent or stands in `ready`.
+    /// All updates up to and including this version are sent or in `unsent`.
     version: u64,
-    ready: VecDeque<Bytes>,
+    /// Encoded updates to send next, oldest first.
+    unsent: VecDeque<Bytes>,
+    /// After this time without an update, the stream sends an empty one as a keep-alive.
     idle: Duration,
-    /// Set while this member is behind the watcher.
+    /// Set while this member has applied less than the watcher has seen.
     behind_since: Option<Instant>,
-    has_ended: bool,
 }
 
-/// Updates after `after_version`; the whole state first if that is 0 or no longer held. An idle
-/// stream sends a sign of life every `idle`.
+/// Streams the updates after `after_version`. Starts with a snapshot if that version is 0 or too
+/// old, sends a keep-alive every `idle`, and ends after the first error.
 pub fn watch(
     engine: Arc<Engine>,
     after_version: u64,
     idle: Duration,
 ) -> impl Stream<Item = Result<WatchUpdate, Status>> + Send + 'static {
-    let changes = engine.hub.changes();
     let mut watcher = Watcher {
-        engine: Counted::new(engine),
-        changes,
+        engine: engine.clone(),
+        _open: GaugeGuard::new(&engine.metrics.watchers),
+        changes: engine.hub.changes(),
         version: after_version,
-        ready: VecDeque::new(),
+        unsent: VecDeque::new(),
         idle,
         behind_since: None,
-        has_ended: false,
     };
-    if after_version == 0 || watcher.engine.0.hub.after(after_version) == Next::TooOld {
-        watcher.take_snapshot();
+    if after_version == 0 || engine.hub.after(after_version) == HubRead::TooOld {
+        let guard = engine.lock();
+        watcher.version = guard.meta().version();
+        let items = guard.meta().all_items();
+        drop(guard);
+        watcher.unsent = snapshot_parts(watcher.version, items).into();
+        engine.metrics.watch_snapshots.inc();
     }
-    futures::stream::unfold(watcher, |mut watcher| async move {
-        if watcher.has_ended {
-            return None;
-        }
-        let next = watcher.next().await;
-        watcher.has_ended = next.is_err();
-        Some((next.map(|update| WatchUpdate { update }), watcher))
+    futures::stream::try_unfold(watcher, |mut watcher| async move {
+        let update = watcher.next().await?;
+        Ok(Some((WatchUpdate { update }, watcher)))
     })
 }
 
 impl Watcher {
-    fn take_snapshot(&mut self) {
-        let (version, items) = {
-            let view = self.engine.0.view();
-            (view.meta().version(), view.meta().all_items())
-        };
-        self.engine
-            .0
-            .counts
-            .snapshots_sent
-            .fetch_add(1, Ordering::Relaxed);
-        self.version = version;
-        self.ready = snapshot_parts(version, items).into();
-    }
-
     async fn next(&mut self) -> Result<Bytes, Status> {
         loop {
-            if let Some(update) = self.ready.pop_front() {
+            if let Some(update) = self.unsent.pop_front() {
                 return Ok(update);
             }
-            match self.engine.0.hub.after(self.version) {
-                Next::Updates(updates) => {
+            match self.engine.hub.after(self.version) {
+                HubRead::Updates(updates) => {
                     self.behind_since = None;
                     self.version += updates.len() as u64;
-                    self.ready = updates.into();
+                    self.unsent = updates.into();
+                    continue;
                 }
-                Next::TooOld => {
-                    self.engine
-                        .0
-                        .counts
-                        .watchers_dropped
-                        .fetch_add(1, Ordering::Relaxed);
-                    return Err(Status::aborted(
-                        "too slow: the next update is gone; watch again to get the whole state",
-                    ));
+                HubRead::TooOld => {
+                    self.engine.metrics.watchers_dropped.inc();
+                    let why = "the watcher is too slow; watch again to get the whole state";
+                    return Err(Status::aborted(why));
                 }
-                Next::UpToDate => {
-                    self.behind_since = None;
-                    if let Some(sign_of_life) = self.wait().await? {
-                        return Ok(sign_of_life);
-                    }
-                }
-                Next::NotYet => {
-                    let since = *self.behind_since.get_or_insert_with(Instant::now);
-                    if since.elapsed() > CATCH_UP {
-                        return Err(Status::unavailable(
-                            "this member is behind the watcher; ask another",
-                        ));
-                    }
-                    if let Some(sign_of_life) = self.wait().await? {
-                        return Ok(sign_of_life);
+                HubRead::UpToDate => self.behind_since = None,
+                HubRead::NotYet => {
+                    if self.behind_since.get_or_insert_with(Instant::now).elapsed()
+                        > CATCH_UP_TIMEOUT
+                    {
+                        let why = "this member is behind the watcher; ask another member";
+                        return Err(Status::unavailable(why));
                     }
                 }
             }
-        }
-    }
-
-    /// Waits for a change; after a while without one gives a sign of life.
-    async fn wait(&mut self) -> Result<Option<Bytes>, Status> {
-        match tokio::time::timeout(self.idle, self.changes.changed()).await {
-            Ok(Ok(())) => Ok(None),
-            Ok(Err(_)) => Err(Status::unavailable("this member is stopping; ask another")),
-            Err(_) => Ok(Some(encode(&MetaUpdate {
-                version: self.version,
-                reset: false,
-                items: Vec::new(),
-            }))),
+            // The hub lives as long as `self.engine`, so only the timeout can fail.
+            let changed = tokio::time::timeout(self.idle, self.changes.changed()).await;
+            if changed.is_err() {
+                return Ok(encode_update(self.version, false, Vec::new()));
+            }
         }
     }
 }
 
-/// A snapshot in messages of bounded size. All but the last carry version 0: a watcher that breaks
-/// off in between knows that it has nothing.
+/// Splits a snapshot into messages of bounded size. All but the last carry version 0, so a watcher
+/// that is interrupted asks for a new snapshot.
 fn snapshot_parts(version: u64, mut items: Vec<MetaItem>) -> Vec<Bytes> {
     let mut parts = Vec::new();
     while items.len() > PART_ITEMS {
-        let rest = items.split_off(PART_ITEMS);
-        parts.push(encode(&MetaUpdate {
-            version: 0,
-            reset: true,
-            items,
-        }));
-        items = rest;
+        parts.push(encode_update(0, true, items.drain(..PART_ITEMS).collect()));
     }
-    parts.push(encode(&MetaUpdate {
-        version,
-        reset: true,
-        items,
-    }));
+    parts.push(encode_update(version, true, items));
     parts
 }
 
@@ -173,52 +119,28 @@ fn snapshot_parts(version: u64, mut items: Vec<MetaItem>) -> Vec<Bytes> {
 mod tests {
     use super::*;
     use crate::hub::Hub;
-    use crate::machine::Machine;
     use futures::StreamExt;
-    use metad_core::Timing;
-    use metad_log::memory::MemoryCluster;
-    use seam_wire::meta::{NodeState, NodeView};
-    use seam_wire::{Incarnation, NodeId};
+    use seam_transport::metrics::Registry;
+    use seam_wire::meta::MetaUpdate;
 
     #[test]
     fn a_large_snapshot_comes_in_parts_and_only_the_last_has_its_version() {
-        let node = |id: u32| {
-            MetaItem::Node(NodeView {
-                id: NodeId(id),
-                name: format!("segd-{id}"),
-                addr: String::new(),
-                domain: String::new(),
-                incarnation: Incarnation(1),
-                state: NodeState::Live,
-            })
-        };
-        let items: Vec<MetaItem> = (0..PART_ITEMS as u32 * 2 + 1).map(node).collect();
+        let ids = (0..=PART_ITEMS as u64 * 2).map(seam_wire::SegmentId);
+        let items = Vec::from_iter(ids.map(|next_segment| MetaItem::Ids { next_segment }));
         let parts: Vec<MetaUpdate> = snapshot_parts(9, items.clone())
             .iter()
             .map(|part| postcard::from_bytes(part).unwrap())
             .collect();
-        assert_eq!(
-            parts.iter().map(|part| part.version).collect::<Vec<_>>(),
-            [0, 0, 9]
-        );
+        assert_eq!(Vec::from_iter(parts.iter().map(|p| p.version)), [0, 0, 9]);
         assert!(parts.iter().all(|part| part.reset));
-        assert_eq!(
-            parts
-                .into_iter()
-                .flat_map(|part| part.items)
-                .collect::<Vec<_>>(),
-            items
-        );
+        assert!(parts.into_iter().flat_map(|part| part.items).eq(items));
         assert_eq!(snapshot_parts(3, Vec::new()).len(), 1);
     }
 
-    /// An engine over a log in memory, with room for four updates.
+    /// Returns an engine whose hub has room for four updates.
     fn engine() -> Arc<Engine> {
-        let engine = Engine::new(Timing::default(), Hub::new(4, usize::MAX), 1);
-        let log = MemoryCluster::new(vec!["metad-1".to_owned()], 1000)
-            .join(0, Box::new(Machine(engine.clone())));
-        engine.attach(log);
-        engine
+        let hub = Hub::new(4, usize::MAX);
+        Engine::new(Default::default(), hub, &Registry::new("test"))
     }
 
     async fn update(
@@ -231,31 +153,25 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_slow_watcher_is_told_so_and_counted() {
+    async fn a_slow_watcher_is_dropped_without_affecting_a_quick_one() {
         let engine = engine();
         let mut quick = Box::pin(watch(engine.clone(), 0, Duration::from_secs(60)));
         let mut slow = Box::pin(watch(engine.clone(), 0, Duration::from_secs(60)));
         assert_eq!(update(&mut quick).await.unwrap(), 0);
         assert_eq!(update(&mut slow).await.unwrap(), 0);
-        assert_eq!(engine.counts.watchers.load(Ordering::Relaxed), 2);
+        assert_eq!(engine.metrics.watchers.get(), 2);
         for version in 1..=5 {
             engine.hub.publish(version, Vec::new());
             assert_eq!(update(&mut quick).await.unwrap(), version);
         }
-        assert_eq!(
-            update(&mut slow).await.unwrap_err().code(),
-            tonic::Code::Aborted
-        );
+        let status = update(&mut slow).await.unwrap_err();
+        assert_eq!(status.code(), tonic::Code::Aborted);
         assert!(slow.next().await.is_none());
         drop(slow);
-        assert_eq!(engine.counts.watchers.load(Ordering::Relaxed), 1);
-        assert_eq!(engine.counts.watchers_dropped.load(Ordering::Relaxed), 1);
+        assert_eq!(engine.metrics.watchers.get(), 1);
+        assert_eq!(engine.metrics.watchers_dropped.get(), 1);
         engine.hub.publish(6, Vec::new());
-        assert_eq!(
-            update(&mut quick).await.unwrap(),
-            6,
-            "a slow one costs a quick one nothing"
-        );
+        assert_eq!(update(&mut quick).await.unwrap(), 6);
     }
 
     #[tokio::test]
@@ -269,6 +185,6 @@ mod tests {
             }
         };
         let (next, ()) = tokio::join!(update(&mut ahead), publish);
-        assert_eq!(next.unwrap(), 3, "neither reset nor a version it has");
+        assert_eq!(next.unwrap(), 3, "no snapshot and no old update is sent");
     }
 }

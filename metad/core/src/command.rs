@@ -1,286 +1,249 @@
-//! Commands of the replicated log, and what came of them.
+//! The commands of the replicated log, and their outcomes.
 //!
-//! Each names what it expects (an attempt, an epoch, a life, a nonce) and is a compare-and-set:
-//! repeating one that took effect answers the same and changes nothing, a refused one changes
-//! nothing. Decisions (placement, appointments) stand in the command and are never computed again.
+//! Every command is a compare-and-set: it names the attempt, epoch, incarnation or counter that it
+//! expects. Repeating a command gives the same outcome and changes nothing. The leader's choices,
+//! such as placement, are part of the command, so that all members apply the same ones.
+//!
+//! Every list of replicas starts with the primary. Attempts count from 1, separately for each old
+//! segment.
 
-use crate::history::{OpeningStats, RecoveryStats};
+use crate::{Meta, OpeningStats, RecoveryStats, Refusal};
 use seam_wire::meta::{NodeState, RollReason};
+use seam_wire::msg::Decision;
 use seam_wire::report::{GateStats, RollStats};
 use seam_wire::topic::TopicConfig;
 use seam_wire::{Epoch, Incarnation, NodeId, Offset, RangeId, SegmentId, TopicId, TraceContext};
 use serde::{Deserialize, Serialize};
-use thiserror::Error;
 
 /// Who decided the end of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum RollBy {
-    /// Its primary's seal entry, durable on A replicas.
+    /// The segment's primary, whose seal entry is durable on an ack quorum.
     Planned,
     /// The agent of this recovery epoch.
     Recovery(Epoch),
 }
 
-/// One entry of the log.
+/// What a node says about itself when it joins the cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Registration {
+    pub id: NodeId,
+    /// The name in the node's certificate. A name and an id belong together forever.
+    pub name: String,
+    /// The `host:port` at which routers and other nodes reach the node.
+    pub addr: String,
+    /// The node's failure domain, such as its rack.
+    pub domain: String,
+    pub incarnation: Incarnation,
+}
+
+/// The appointment of a recovery agent.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Appointment {
+    /// The head to recover.
+    pub segment: SegmentId,
+    pub agent: NodeId,
+    /// The appointment ends when this incarnation of the agent ends.
+    pub agent_incarnation: Incarnation,
+    /// The segment's current epoch. The agent gets the next one.
+    pub expected_epoch: Epoch,
+    /// The replicas of the new candidate that is created for the agent.
+    pub replicas: Vec<NodeId>,
+    /// The recovery's trace. It replaces the trace of an unfinished roll.
+    pub trace: Option<TraceContext>,
+    /// An operator has given up the records that no reachable replica holds. The agent then needs
+    /// no recovery quorum and no replica of its own.
+    pub loss_accepted: bool,
+}
+
+/// A segment's decided end and successor, with the measurements of the roll.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct RollDecision {
+    /// The old segment.
+    pub segment: SegmentId,
+    /// The offset after the old segment's last record.
+    pub end: Offset,
+    /// The new segment.
+    pub next: SegmentId,
+    pub by: RollBy,
+    /// The old primary's measurements. They are empty after a recovery.
+    pub stats: Box<RollStats>,
+    /// How long the log took to commit the new segment's `MarkReady`. 0 if unknown.
+    pub ready_us: u64,
+    /// The measurements of the recovery. `None` for a planned roll.
+    pub recovery: Option<Box<RecoveryStats>>,
+    /// Total size of the old segment's batches.
+    pub bytes: u64,
+    /// Unix time on the proposing leader. Retention by age counts from here.
+    pub sealed_at_ms: u64,
+}
+
+impl RollDecision {
+    /// Creates a decision whose size, time and measurements are all zero.
+    pub fn new(segment: SegmentId, end: Offset, next: SegmentId, by: RollBy) -> Self {
+        RollDecision {
+            segment,
+            end,
+            next,
+            by,
+            stats: Box::default(),
+            ready_us: 0,
+            recovery: None,
+            bytes: 0,
+            sealed_at_ms: 0,
+        }
+    }
+
+    /// Returns only the end and the successor.
+    pub(crate) fn decision(&self) -> Decision {
+        let RollDecision { end, next, .. } = *self;
+        Decision { end, next }
+    }
+}
+
+/// One entry of the replicated log.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Command {
-    /// A node came up, or came back. Refused for a life older than the known one.
-    RegisterNode {
-        id: NodeId,
-        name: String,
-        addr: String,
-        domain: String,
-        incarnation: Incarnation,
-    },
-    /// `Dead`: taken for dead in this life. `Draining` / `Live`: an operator's wish, which outlives
-    /// restarts. Only `RegisterNode` brings a dead node back.
+    /// Adds a node, or brings it back after a restart or after it was marked dead. Refused for an
+    /// outdated incarnation.
+    RegisterNode(Registration),
+    /// `Dead` marks this incarnation as dead, until the node registers again. `Draining` and `Live`
+    /// set and clear an operator's drain order, which survives restarts.
     SetNodeState {
         id: NodeId,
         incarnation: Incarnation,
         state: NodeState,
     },
-    /// `id` was never used; `placements` holds the replicas of each range's first segment.
+    /// Creates a topic under an unused `id`. `placements` holds the replicas of each range's first
+    /// segment.
     CreateTopic {
         id: TopicId,
         name: String,
         config: TopicConfig,
         placements: Vec<Vec<NodeId>>,
     },
-    /// Holds from the next prepared segment on.
+    /// Replaces the settings `expected` with `config`. Retention changes immediately; all else
+    /// applies to segments prepared later.
     AlterTopic {
         topic: TopicId,
         expected: TopicConfig,
         config: TopicConfig,
     },
-    /// Reclaims every segment of the topic; its name is free again.
+    /// Reclaims every segment of the topic and frees its name.
     DeleteTopic { topic: TopicId },
-    /// Another first segment for a range whose earlier ones did not become ready.
+    /// Creates another candidate for a range's first segment, because no earlier one became ready.
     PrepareRoot {
         range: RangeId,
         attempt: u32,
         replicas: Vec<NodeId>,
     },
-    /// A candidate to follow `prior`, for `prior`'s primary to begin. `trace` holds if none of this
-    /// roll is known yet.
+    /// Creates a candidate to follow `prior`, which `prior`'s primary may begin. `trace` is used
+    /// only if the roll has no trace yet.
     Prepare {
         prior: SegmentId,
         attempt: u32,
         replicas: Vec<NodeId>,
         trace: Option<TraceContext>,
     },
-    /// The candidate is open on these replicas in this life of its primary.
+    /// Records that this `incarnation` of the candidate's primary has opened it on the replicas
+    /// `open_on`. A range's first segment becomes the head immediately.
     MarkReady {
         segment: SegmentId,
         open_on: Vec<NodeId>,
         incarnation: Incarnation,
         opening: OpeningStats,
     },
-    /// Ask the candidate's binder to give it back.
+    /// Asks the old primary to promise that it will not switch to this candidate.
     AskRelease { segment: SegmentId },
-    /// The binder (this node in this life) will never choose the candidate.
+    /// Reclaims a candidate after the old primary, `node`, has promised not to switch to it.
     Released {
         segment: SegmentId,
         node: NodeId,
         incarnation: Incarnation,
     },
-    /// Appoint an agent in epoch `expected_epoch + 1`, with its own candidate on `replicas`.
-    /// `loss_accepted`: an operator gave up what no replica that answers holds; the agent need not
-    /// hold one itself.
-    Recover {
-        segment: SegmentId,
-        agent: NodeId,
-        agent_incarnation: Incarnation,
-        expected_epoch: Epoch,
-        replicas: Vec<NodeId>,
-        trace: Option<TraceContext>,
-        loss_accepted: bool,
-    },
-    /// The segment's end and next, for ever. In chain order; the first one wins. `bytes`: of its
-    /// batches, as its primary or the agent counts them. `sealed_at_ms`: the proposing leader's
-    /// wall clock, milliseconds since 1970; retention by age counts from it.
-    CommitRoll {
-        segment: SegmentId,
-        end: Offset,
-        next: SegmentId,
-        by: RollBy,
-        stats: Box<RollStats>,
-        ready_us: u64,
-        recovery: Option<Box<RecoveryStats>>,
-        bytes: u64,
-        sealed_at_ms: u64,
-    },
-    /// The log of the range starts at `keep` from now on, where it started at `first`: every
-    /// segment before `keep` is to be deleted. `keep` is sealed, and a sealed segment that has
-    /// records stays.
+    /// Appoints a recovery agent in a new epoch and creates a candidate for it.
+    Recover(Appointment),
+    /// Seals the head and makes its successor the new head. The first decision for a segment is
+    /// final.
+    CommitRoll(RollDecision),
+    /// Trims the segments from `first`, the range's oldest, up to but excluding the sealed segment
+    /// `keep`.
     Trim {
         range: RangeId,
         first: SegmentId,
         keep: SegmentId,
     },
-    /// The node holds nothing of this reclaimed or trimmed segment any more.
+    /// Records that `node` has deleted its replica of a reclaimed or trimmed segment.
     ConfirmReclaimed { segment: SegmentId, node: NodeId },
-    /// Ask the primary to roll: raises the nonce from `expected` by one.
+    /// Asks the head's primary to roll, by raising the segment's count of roll requests from
+    /// `expected` by one.
     RequestRoll {
         segment: SegmentId,
         expected: u32,
         reason: RollReason,
         trace: Option<TraceContext>,
     },
-    /// How long the gate of this segment took, and what came after it so far.
+    /// Stores the new primary's measurements of the roll into `segment`.
     GateOpened { segment: SegmentId, gate: GateStats },
-    /// How long the record of the roll into this segment took.
+    /// Stores how long the log took to commit the roll into `segment`.
     RollRecorded { segment: SegmentId, record_us: u64 },
 }
 
-/// What came of a command.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+impl Command {
+    /// Returns the one range that the command affects. `None` for commands about nodes and topics,
+    /// and for unknown segments.
+    pub(crate) fn range(&self, meta: &Meta) -> Option<RangeId> {
+        use Command::*;
+        match self {
+            RegisterNode(_) | SetNodeState { .. } => None,
+            CreateTopic { .. } | AlterTopic { .. } | DeleteTopic { .. } => None,
+            PrepareRoot { range, .. } | Trim { range, .. } => Some(*range),
+            Prepare { prior: segment, .. }
+            | MarkReady { segment, .. }
+            | AskRelease { segment }
+            | Released { segment, .. }
+            | Recover(Appointment { segment, .. })
+            | CommitRoll(RollDecision { segment, .. })
+            | ConfirmReclaimed { segment, .. }
+            | RequestRoll { segment, .. }
+            | GateOpened { segment, .. }
+            | RollRecorded { segment, .. } => Some(meta.segments.get(segment)?.range),
+        }
+    }
+
+    /// Returns the replicas of each segment that the command creates.
+    pub(crate) fn placements(&self) -> &[Vec<NodeId>] {
+        match self {
+            Command::CreateTopic { placements, .. } => placements,
+            Command::PrepareRoot { replicas, .. }
+            | Command::Prepare { replicas, .. }
+            | Command::Recover(Appointment { replicas, .. }) => std::slice::from_ref(replicas),
+            _ => &[],
+        }
+    }
+}
+
+/// The result of a command. A repeated command gives the same result as the first time.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It holds now (or held already).
+    /// The command succeeded and has nothing to return.
     Done,
-    /// The topic exists as asked.
+    /// `CreateTopic` succeeded.
     Created { topic: TopicId },
-    /// The candidate exists as asked.
+    /// `Prepare` or `PrepareRoot` created this candidate.
     Prepared { segment: SegmentId },
-    /// The agent is appointed as asked.
+    /// `Recover` gave the agent this epoch and candidate.
     Appointed { epoch: Epoch, candidate: SegmentId },
-    /// Nothing changed.
+    /// The command changed nothing.
     Refused { why: Refusal },
 }
 
-/// Why a command was refused.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, Error)]
-pub enum Refusal {
-    #[error("{0} never registered")]
-    UnknownNode(NodeId),
-    #[error("{0} does not exist")]
-    UnknownTopic(TopicId),
-    #[error("{0} does not exist")]
-    UnknownRange(RangeId),
-    #[error("{0} does not exist; it is refused, never created")]
-    UnknownSegment(SegmentId),
-    #[error("{topic} is deleted")]
-    TopicDeleted { topic: TopicId },
-    #[error("{node} lives in {current}, not in {given}: register again with a larger incarnation")]
-    StaleIncarnation {
-        node: NodeId,
-        current: Incarnation,
-        given: Incarnation,
-    },
-    #[error("{node} is taken for dead: register again")]
-    NodeDead { node: NodeId },
-    #[error("node name {name:?} belongs to {holder}: give each node its own id and name")]
-    NodeName { name: String, holder: NodeId },
-    #[error("topic {name:?} exists already")]
-    TopicExists { name: String },
-    #[error("topic id {given} is not free, the next free one is {next}: try again")]
-    StaleTopicId { given: TopicId, next: TopicId },
-    #[error("{0}")]
-    BadConfig(String),
-    #[error("the settings of {topic} changed meanwhile: read them and try again")]
-    StaleConfig { topic: TopicId },
-    #[error("the number of ranges of a topic is fixed at {0}")]
-    RangesFixed(u32),
-    #[error("bad replica set: {0}")]
-    BadReplicas(String),
-    #[error("the next attempt is {expected}, not {given}")]
-    WrongAttempt { expected: u32, given: u32 },
-    #[error("{prior} has {limit} candidates that are not reclaimed; one must be released first")]
-    TooManyCandidates { prior: SegmentId, limit: u32 },
-    #[error("{range} is open already at {head}")]
-    RangeOpen { range: RangeId, head: SegmentId },
-    #[error("{segment} is {state}")]
-    WrongState { segment: SegmentId, state: String },
-    #[error("{segment} is not in the chain yet: the roll before it is not recorded; try again")]
-    NotInChain { segment: SegmentId },
-    #[error("{segment} is decided: end {end}, next {next}")]
-    Decided {
-        segment: SegmentId,
-        end: Offset,
-        next: SegmentId,
-    },
-    #[error("the log of {range} starts at {current:?}, not at {given}")]
-    WrongFirst {
-        range: RangeId,
-        current: Option<SegmentId>,
-        given: SegmentId,
-    },
-    #[error("{range} cannot begin at {keep}: {why}")]
-    NotTrimmable {
-        range: RangeId,
-        keep: SegmentId,
-        why: String,
-    },
-    #[error("{next} was not prepared to follow {segment}")]
-    NotACandidate { segment: SegmentId, next: SegmentId },
-    #[error("{next} is not open on a quorum of its replicas yet; try again")]
-    NotReady { next: SegmentId },
-    #[error("{next} may not be begun by the one who chose it")]
-    WrongBinder { next: SegmentId },
-    #[error("end {end} of {segment} lies below its start {start}")]
-    EndBelowStart {
-        segment: SegmentId,
-        start: Offset,
-        end: Offset,
-    },
-    #[error("{segment} is in {current}, not in {given}")]
-    WrongEpoch {
-        segment: SegmentId,
-        current: Epoch,
-        given: Epoch,
-    },
-    #[error(
-        "an operator accepted the loss of what nobody can tell of {segment}: that is not taken back"
-    )]
-    LossAccepted { segment: SegmentId },
-    #[error("{agent} holds no replica of {segment}")]
-    NotAReplica { segment: SegmentId, agent: NodeId },
-    #[error("the release of {segment} was not asked for")]
-    NotAsked { segment: SegmentId },
-    #[error("the roll nonce of {segment} is {current}, not {expected}")]
-    WrongNonce {
-        segment: SegmentId,
-        current: u32,
-        expected: u32,
-    },
-}
-
-impl Refusal {
-    /// Whether the same wish may succeed later, once others have moved.
-    pub fn is_retryable(&self) -> bool {
-        use Refusal::*;
+impl Outcome {
+    /// Returns the reason if the command was refused.
+    pub fn refusal(&self) -> Option<&Refusal> {
         match self {
-            // A life not yet known: its registration is on the way.
-            StaleIncarnation { current, given, .. } => given > current,
-            UnknownNode(_)
-            | StaleTopicId { .. }
-            | StaleConfig { .. }
-            | WrongAttempt { .. }
-            | TooManyCandidates { .. }
-            | NotInChain { .. }
-            | WrongFirst { .. }
-            | NotReady { .. }
-            | WrongNonce { .. }
-            | NodeDead { .. }
-            | BadReplicas(_) => true,
-            UnknownTopic(_)
-            | UnknownRange(_)
-            | UnknownSegment(_)
-            | TopicDeleted { .. }
-            | NodeName { .. }
-            | TopicExists { .. }
-            | BadConfig(_)
-            | RangesFixed(_)
-            | RangeOpen { .. }
-            | WrongState { .. }
-            | Decided { .. }
-            | NotTrimmable { .. }
-            | NotACandidate { .. }
-            | WrongBinder { .. }
-            | EndBelowStart { .. }
-            | WrongEpoch { .. }
-            | LossAccepted { .. }
-            | NotAReplica { .. }
-            | NotAsked { .. } => false,
+            Outcome::Refused { why } => Some(why),
+            _ => None,
         }
     }
 }

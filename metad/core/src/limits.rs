@@ -1,17 +1,16 @@
-//! The named settings of metad: those of the replicated state and those of its leader.
+//! Settings of the replicated state and of the planner.
 
 use serde::{Deserialize, Serialize};
 
-/// Bounds of the replicated state. Part of the state and of its snapshot: every member must start
-/// with the same ones.
+/// Bounds on the size of the replicated state. They are part of its snapshot, so every member must
+/// start with the same values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct MetaLimits {
-    /// Candidates of one prior, for its primary, that may be planned or ready at once. Default 4.
+    /// Maximum number of planned or ready candidates that one segment's primary can choose from.
     pub candidates: u32,
-    /// Candidates of one prior whose files may still lie on disks (planned, ready or being
-    /// reclaimed). Default 16.
+    /// Like `candidates`, but also counts the candidates whose files are still being deleted.
     pub unreclaimed: u32,
-    /// Roll records kept per range, the newest. Default 256.
+    /// Number of recent roll records kept for each range.
     pub history: u32,
 }
 
@@ -25,35 +24,33 @@ impl Default for MetaLimits {
     }
 }
 
-/// The leader's patience. Soft: members may differ, though there is no reason to.
+/// The planner's timeouts and intervals. They are not replicated, so members may differ.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Timing {
-    /// The heartbeat interval that this leader reckons with; set `limits.heartbeat_ms` of segd to
-    /// the same. Default 500.
+pub struct PlannerTiming {
+    /// The interval at which the leader expects heartbeats. It should equal segd's
+    /// `limits.heartbeat_ms`.
     pub node_heartbeat_ms: u64,
-    /// Silence after which a node is taken for dead. Default 3000.
+    /// The leader declares a node dead after this time without a heartbeat.
     pub node_suspect_ms: u64,
-    /// How long a node whose session broke may take to open another before it is taken for dead.
-    /// Longer for a node with a long round trip: see `session_grace_us`. Default 150.
+    /// Minimum time that a node has to replace a broken session before the leader declares it dead.
     pub session_grace_ms: u64,
-    /// How long a candidate may stay planned before the next attempt; doubled for each one waiting,
-    /// up to 8 times. Default 2000.
+    /// Time for a candidate to become ready before the leader prepares another. It doubles with
+    /// each waiting candidate, up to a factor of 8.
     pub ready_timeout_ms: u64,
-    /// How long an agent may take before another is appointed; doubled at each appointment, up to
-    /// 16 times. Default 3000.
+    /// Time for a recovery agent to finish before the leader appoints another. It doubles with each
+    /// appointment, up to a factor of 16.
     pub recovery_patience_ms: u64,
-    /// Recoveries that run at once. Default 16.
+    /// Maximum number of concurrent recoveries.
     pub recoveries: u32,
-    /// How often every range is looked at even if nothing called for it. Default 1000.
+    /// The interval at which the leader rechecks every range and applies retention.
     pub sweep_ms: u64,
-    /// How long a proposal may stay unanswered before its askers are told to try again. Default
-    /// 5000.
+    /// Time for the log to apply a proposal before the leader tells the waiting callers to retry.
     pub propose_timeout_ms: u64,
 }
 
-impl Default for Timing {
+impl Default for PlannerTiming {
     fn default() -> Self {
-        Timing {
+        PlannerTiming {
             node_heartbeat_ms: 500,
             node_suspect_ms: 3000,
             session_grace_ms: 150,
@@ -66,26 +63,24 @@ impl Default for Timing {
     }
 }
 
-/// Round trips that a new session takes (TCP, TLS, the call, its first heartbeat), and as many
-/// again to spare.
+/// Twice the round trips that a new session needs: TCP, TLS, the call and its first heartbeat.
 const SESSION_ROUND_TRIPS: u64 = 8;
 
-impl Timing {
-    /// The grace of a node with this round trip.
+impl PlannerTiming {
+    /// Returns the time to replace a broken session, which is longer for distant nodes.
     pub(crate) fn session_grace_us(&self, round_trip_us: u64) -> u64 {
         (self.session_grace_ms * 1000)
             .max(round_trip_us.saturating_mul(SESSION_ROUND_TRIPS))
             .min(self.node_suspect_ms * 1000)
     }
 
-    /// Silence after which a node gets no new segments and no recoveries, though it is not dead
-    /// yet.
-    pub(crate) fn quiet_ms(&self) -> u64 {
+    /// After this time without a heartbeat, a node gets no new segments or recoveries. It is not
+    /// dead yet.
+    pub(crate) fn unresponsive_ms(&self) -> u64 {
         (self.node_suspect_ms / 2).max(self.node_heartbeat_ms * 2)
     }
 
-    /// A jump of our own clock by more than this means that we were paused, not that others were
-    /// silent.
+    /// A longer gap between two inputs means that the leader's own process was paused.
     pub(crate) fn pause_us(&self) -> u64 {
         self.node_heartbeat_ms * 4 * 1000
     }

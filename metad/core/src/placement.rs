@@ -1,339 +1,256 @@
-//! Where the replicas of a segment go: a pure function of what is known about the nodes. The same
-//! question has the same answer; ties go to the smaller id. The answer stands in the command,
-//! nobody computes it again.
+//! Chooses the nodes for a segment's replicas. The choice is deterministic, and ties go to the
+//! smaller node id.
 //!
-//! Nodes that drain, are dead, are not heard or whose disk failed get nothing. Only a successor,
-//! which must find a place even in a cluster with fewer healthy nodes than replicas, is filled up
-//! with such nodes as followers: they join when they come back.
+//! Normally only usable nodes get replicas. A roll must also succeed with fewer usable nodes than
+//! replicas, so a request may allow other nodes as followers. They catch up when they return.
 
 use seam_wire::NodeId;
-use seam_wire::topic::Placement;
+use seam_wire::topic::{Placement, TopicConfig};
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 use thiserror::Error;
 
-/// What a node is good for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+/// How suitable a node is for a new replica, from best to worst.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fitness {
+    #[default]
     Usable,
-    /// An operator wants it empty.
+    /// An operator has ordered segments to move off the node.
     Draining,
-    /// Not heard for a while, not dead yet.
-    Suspect,
+    /// The node has missed heartbeats or lost its session, but is not dead yet.
+    Unresponsive,
     Dead,
-    /// Its disk is out of service, whatever its process says.
+    /// The node's disk is out of service. The node never gets a replica.
     DiskFailed,
 }
 
-/// A node as placement sees it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Candidate {
+/// What placement knows about a node.
+#[derive(Clone, Debug, Default)]
+pub struct NodeLoad {
     pub id: NodeId,
+    /// The node's failure domain, such as its rack.
     pub domain: String,
     pub fitness: Fitness,
-    /// `None` until the node's first heartbeat to this leader.
+    /// Free disk space. `None` until the node's first heartbeat to this leader.
     pub free_bytes: Option<u64>,
     pub write_bytes_per_s: u64,
-    /// Segments that are planned, ready or open here, those just proposed included.
+    /// Number of proposed, planned, ready or open segments whose primary is this node.
     pub primaries: u32,
+    /// Number of such segments with a replica on this node, in any role.
     pub replicas: u32,
 }
 
-/// What is to be placed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Ask<'a> {
-    pub replicas: usize,
-    /// So many of them must be usable; the rest may be filled up. Equal to `replicas`: strict.
-    pub min_usable: usize,
-    pub policy: Placement,
-    /// Replicas of the segment it follows, the primary first; empty for the first of a range.
-    pub prior: &'a [NodeId],
-    /// Turns the starting point of `RoundRobin` when there is no prior.
-    pub turn: u64,
-    /// Taken last: nodes that just failed to open a candidate.
-    pub avoid: &'a [NodeId],
-    /// A segment's size: nodes without room for two are taken last.
-    pub segment_bytes: u64,
-}
-
-/// No place: says how many nodes are needed, how many are fit, and what keeps the others out.
-#[derive(Clone, Debug, PartialEq, Eq, Error)]
-#[error(
-    "{needed} usable segd nodes are needed, {usable} of {registered} are ({draining} draining, {suspect} not heard, \
-     {dead} dead, {disk_failed} with a failed disk): start more, or ask for fewer replicas"
-)]
-pub struct NoPlace {
-    pub needed: usize,
-    pub usable: usize,
-    pub registered: usize,
-    pub draining: usize,
-    pub suspect: usize,
-    pub dead: usize,
-    pub disk_failed: usize,
-}
-
-/// Distinct nodes, the primary first.
-pub fn place(nodes: &[Candidate], ask: &Ask<'_>) -> Result<Vec<NodeId>, NoPlace> {
-    let usable: Vec<&Candidate> = nodes
-        .iter()
-        .filter(|n| n.fitness == Fitness::Usable)
-        .collect();
-    let min_usable = ask.min_usable.clamp(1, ask.replicas.max(1));
-    let spare: Vec<&Candidate> = if min_usable < ask.replicas {
-        nodes.iter().filter(|n| is_spare(n.fitness)).collect()
-    } else {
-        Vec::new()
-    };
-    if usable.len() < min_usable || usable.len() + spare.len() < ask.replicas {
-        return Err(no_place(nodes, ask.replicas, usable.len()));
+/// Counts one more segment on `replicas`, of which the first is the primary.
+pub fn add_load(nodes: &mut [NodeLoad], replicas: &[NodeId]) {
+    for node in nodes {
+        node.replicas += u32::from(replicas.contains(&node.id));
+        node.primaries += u32::from(replicas.first() == Some(&node.id));
     }
-    let mut chosen: Vec<&Candidate> = Vec::with_capacity(ask.replicas);
-    match ask.policy {
-        Placement::RoundRobin => chosen.extend(round_robin(&usable, ask)),
-        Placement::Balanced => spread(&usable, ask, &mut chosen),
-        Placement::Sticky => {
-            // Not if it just failed to open one: else a node whose disk hangs keeps the range from
-            // ever rolling.
-            let stays = ask.prior.first().filter(|p| !ask.avoid.contains(p));
-            let stays = stays.and_then(|p| usable.iter().find(|n| n.id == *p));
-            chosen.extend(stays);
-            spread(&usable, ask, &mut chosen);
+}
+
+/// A segment to place.
+#[derive(Clone, Debug)]
+pub struct PlacementRequest<'a> {
+    /// Gives the replica count, the placement policy and the segment size.
+    config: &'a TopicConfig,
+    /// The old segment's replicas, primary first. Empty for a range's first segment.
+    prior: &'a [NodeId],
+    /// At least this many replicas must be on usable nodes.
+    pub min_usable: usize,
+    /// The number of nodes that round-robin placement skips for a range's first segment.
+    pub rotation: usize,
+    /// Nodes to choose last, because they have just failed to open a candidate.
+    pub avoid: Vec<NodeId>,
+}
+
+impl<'a> PlacementRequest<'a> {
+    /// Requests a usable node for every replica.
+    pub fn new(config: &'a TopicConfig, prior: &'a [NodeId]) -> Self {
+        PlacementRequest {
+            config,
+            prior,
+            min_usable: config.replicas.into(),
+            rotation: 0,
+            avoid: Vec::new(),
         }
     }
-    spread(&spare, ask, &mut chosen);
-    Ok(chosen.into_iter().map(|n| n.id).collect())
 }
 
-fn is_spare(fitness: Fitness) -> bool {
-    match fitness {
-        Fitness::Draining | Fitness::Suspect | Fitness::Dead => true,
-        Fitness::Usable | Fitness::DiskFailed => false,
+/// Placement failed. The message counts the nodes by fitness.
+#[derive(Clone, Debug, Error)]
+#[error("{0}: start more, or ask for fewer replicas")]
+pub struct TooFewNodes(String);
+
+/// Returns distinct nodes for all replicas, primary first.
+pub fn place(
+    nodes: &[NodeLoad],
+    request: &PlacementRequest<'_>,
+) -> Result<Vec<NodeId>, TooFewNodes> {
+    let needed = usize::from(request.config.replicas);
+    let with_disk = nodes.iter().filter(|n| n.fitness != Fitness::DiskFailed);
+    let (usable, spare): (Vec<_>, _) = with_disk.partition(|n| n.fitness == Fitness::Usable);
+    if usable.len() < request.min_usable || usable.len() + spare.len() < needed {
+        let count = |fitness| nodes.iter().filter(|n| n.fitness == fitness).count();
+        return Err(TooFewNodes(format!(
+            "{needed} usable segd nodes are needed, {} of {} are usable ({} draining, \
+             {} unresponsive, {} dead, {} with a failed disk)",
+            usable.len(),
+            nodes.len(),
+            count(Fitness::Draining),
+            count(Fitness::Unresponsive),
+            count(Fitness::Dead),
+            count(Fitness::DiskFailed)
+        )));
     }
-}
-
-fn round_robin<'a>(usable: &[&'a Candidate], ask: &Ask<'_>) -> Vec<&'a Candidate> {
-    let mut order = usable.to_vec();
-    order.sort_unstable_by_key(|n| n.id);
-    let start = match ask.prior.first() {
-        Some(primary) => order.iter().position(|n| n.id > *primary).unwrap_or(0),
-        None => (ask.turn % order.len().max(1) as u64) as usize,
-    };
-    order.rotate_left(start);
-    order.sort_by_key(|n| ask.avoid.contains(&n.id));
-    order.truncate(ask.replicas);
-    order
-}
-
-/// Takes the best node that is left until there are enough: an unused failure domain first, then
-/// load, then free space.
-fn spread<'a>(from: &[&'a Candidate], ask: &Ask<'_>, chosen: &mut Vec<&'a Candidate>) {
-    let mut domains: BTreeMap<&str, usize> = BTreeMap::new();
-    for n in chosen.iter() {
-        *domains.entry(&n.domain).or_default() += 1;
+    let mut chosen = usable.clone();
+    let old_primary = request.prior.first().copied();
+    let is_avoided = |node: &&NodeLoad| request.avoid.contains(&node.id);
+    match request.config.placement {
+        Placement::Balanced => chosen.clear(),
+        // Sticking to an avoided node would let one hanging disk block the roll forever.
+        Placement::Sticky => chosen.retain(|n| Some(n.id) == old_primary && !is_avoided(n)),
+        Placement::RoundRobin => {
+            // The nodes after the old primary come first.
+            chosen.sort_by_key(|node| (Some(node.id) <= old_primary, node.id));
+            chosen.rotate_left(request.rotation % usable.len());
+            chosen.sort_by_key(is_avoided);
+            chosen.truncate(needed);
+        }
     }
-    let mut left: Vec<&Candidate> = from
-        .iter()
-        .copied()
-        .filter(|n| chosen.iter().all(|c| c.id != n.id))
-        .collect();
-    while chosen.len() < ask.replicas {
-        let as_primary = chosen.is_empty();
-        let rank = |n: &Candidate| {
-            let crowded = domains.get(n.domain.as_str()).copied().unwrap_or(0);
-            let full = n
-                .free_bytes
-                .is_some_and(|free| free < ask.segment_bytes.saturating_mul(2));
-            let load = if as_primary {
-                (n.primaries, n.replicas)
-            } else {
-                (n.replicas, n.primaries)
-            };
-            (
-                full,
-                ask.avoid.contains(&n.id),
-                n.fitness,
-                crowded,
-                load,
-                coarse(n.write_bytes_per_s),
-                { Reverse(coarse(n.free_bytes.unwrap_or(0))) },
-                n.id,
-            )
+    for pool in [usable, spare] {
+        while chosen.len() < needed
+            && let Some(node) = best_node(&pool, request, &chosen)
+        {
+            chosen.push(node);
+        }
+    }
+    Ok(chosen.into_iter().map(|node| node.id).collect())
+}
+
+/// Returns the best node of `pool` that is not `chosen` yet. Nodes without room for two segments
+/// come last. Among healthy nodes, an unused failure domain counts most, then load, then free
+/// space.
+fn best_node<'a>(
+    pool: &[&'a NodeLoad],
+    request: &PlacementRequest<'_>,
+    chosen: &[&NodeLoad],
+) -> Option<&'a NodeLoad> {
+    let room = request.config.segment_bytes.saturating_mul(2);
+    let unchosen = pool.iter().filter(|n| chosen.iter().all(|c| c.id != n.id));
+    unchosen.copied().min_by_key(|node| {
+        let full = node.free_bytes.is_some_and(|free| free < room);
+        let drawbacks = (full, request.avoid.contains(&node.id), node.fitness);
+        let same_domain = chosen.iter().filter(|c| c.domain == node.domain).count();
+        let segments = match chosen {
+            [] => (node.primaries, node.replicas),
+            _ => (node.replicas, node.primaries),
         };
-        let Some(best) = (0..left.len()).min_by_key(|i| rank(left[*i])) else {
-            return;
-        };
-        let best = left.swap_remove(best);
-        *domains.entry(&best.domain).or_default() += 1;
-        chosen.push(best);
-    }
-}
-
-/// A figure to the power of two: small differences are noise, and must not decide.
-fn coarse(figure: u64) -> u32 {
-    u64::BITS - figure.leading_zeros()
-}
-
-fn no_place(nodes: &[Candidate], needed: usize, usable: usize) -> NoPlace {
-    let count = |fitness| nodes.iter().filter(|n| n.fitness == fitness).count();
-    NoPlace {
-        needed,
-        usable,
-        registered: nodes.len(),
-        draining: count(Fitness::Draining),
-        suspect: count(Fitness::Suspect),
-        dead: count(Fitness::Dead),
-        disk_failed: count(Fitness::DiskFailed),
-    }
+        // Only powers of two count, because smaller differences are noise.
+        let write_rate = node.write_bytes_per_s.checked_ilog2();
+        let free = Reverse(node.free_bytes.and_then(u64::checked_ilog2));
+        (drawbacks, same_domain, segments, write_rate, free, node.id)
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use Placement::*;
 
-    fn node(id: u32, domain: &str) -> Candidate {
-        Candidate {
+    /// Returns idle nodes with ids from 1, one for each letter. The letter is the failure domain.
+    fn nodes_in(domains: &str) -> Vec<NodeLoad> {
+        let node = |(id, domain): (u32, char)| NodeLoad {
             id: NodeId(id),
-            domain: domain.to_owned(),
-            fitness: Fitness::Usable,
+            domain: domain.into(),
             free_bytes: Some(1 << 40),
-            write_bytes_per_s: 0,
-            primaries: 0,
-            replicas: 0,
-        }
+            ..NodeLoad::default()
+        };
+        (1..).zip(domains.chars()).map(node).collect()
     }
 
-    fn ask(policy: Placement, prior: &[NodeId]) -> Ask<'_> {
-        Ask {
-            replicas: 3,
-            min_usable: 3,
-            policy,
-            prior,
-            turn: 0,
-            avoid: &[],
+    fn config(placement: Placement) -> TopicConfig {
+        TopicConfig {
+            placement,
             segment_bytes: 1 << 20,
+            ..TopicConfig::default()
         }
     }
 
-    fn ids(ids: &[u32]) -> Vec<NodeId> {
-        ids.iter().copied().map(NodeId).collect()
+    fn placed(nodes: &[NodeLoad], policy: Placement, prior: &[u32]) -> Vec<u32> {
+        let prior: Vec<_> = prior.iter().copied().map(NodeId).collect();
+        let ids = place(nodes, &PlacementRequest::new(&config(policy), &prior));
+        ids.expect("enough nodes").iter().map(|id| id.0).collect()
     }
 
     #[test]
     fn domains_come_before_load() {
-        let mut nodes = vec![
-            node(1, "a"),
-            node(2, "a"),
-            node(3, "a"),
-            node(4, "b"),
-            node(5, "c"),
-        ];
+        let mut nodes = nodes_in("aaabc");
         nodes[3].replicas = 9;
         nodes[4].replicas = 9;
-        let placed = place(&nodes, &ask(Placement::Balanced, &[])).expect("five nodes");
-        assert_eq!(placed, ids(&[1, 4, 5]));
+        assert_eq!(placed(&nodes, Balanced, &[]), [1, 4, 5]);
     }
 
     #[test]
     fn load_comes_before_free_space_and_ties_go_by_id() {
-        let mut nodes: Vec<_> = (1..=5).map(|i| node(i, &format!("d{i}"))).collect();
-        nodes[0].primaries = 1;
-        nodes[0].replicas = 1;
+        let mut nodes = nodes_in("abcde");
+        add_load(&mut nodes, &[NodeId(1)]);
+        assert_eq!(placed(&nodes, Balanced, &[]), [2, 3, 4]);
         nodes[1].free_bytes = Some(1 << 30);
-        assert_eq!(
-            place(&nodes, &ask(Placement::Balanced, &[])).expect("five nodes"),
-            ids(&[3, 4, 5])
-        );
-        nodes[1].free_bytes = Some(1 << 40);
-        assert_eq!(
-            place(&nodes, &ask(Placement::Balanced, &[])).expect("five nodes"),
-            ids(&[2, 3, 4])
-        );
+        assert_eq!(placed(&nodes, Balanced, &[]), [3, 4, 5]);
     }
 
     #[test]
-    fn a_full_disk_is_taken_last() {
-        let mut nodes: Vec<_> = (1..=4).map(|i| node(i, &format!("d{i}"))).collect();
+    fn a_full_disk_is_chosen_last() {
+        let mut nodes = nodes_in("abcd");
         nodes[0].free_bytes = Some(1 << 20);
-        assert_eq!(
-            place(&nodes, &ask(Placement::Balanced, &[])).expect("four nodes"),
-            ids(&[2, 3, 4])
-        );
+        assert_eq!(placed(&nodes, Balanced, &[]), [2, 3, 4]);
     }
 
     #[test]
-    fn round_robin_takes_the_next_ones() {
-        let nodes: Vec<_> = (1..=5).map(|i| node(i, "a")).collect();
-        let next = |prior: &[NodeId]| {
-            place(&nodes, &ask(Placement::RoundRobin, prior)).expect("five nodes")
-        };
-        assert_eq!(next(&ids(&[1, 2, 3])), ids(&[2, 3, 4]));
-        assert_eq!(next(&ids(&[5, 1, 2])), ids(&[1, 2, 3]));
+    fn round_robin_starts_after_the_old_primary() {
+        let nodes = nodes_in("aaaaa");
+        assert_eq!(placed(&nodes, RoundRobin, &[1, 2, 3]), [2, 3, 4]);
+        assert_eq!(placed(&nodes, RoundRobin, &[5, 1, 2]), [1, 2, 3]);
     }
 
     #[test]
     fn sticky_keeps_the_primary_while_it_is_usable() {
-        let mut nodes: Vec<_> = (1..=5).map(|i| node(i, &format!("d{i}"))).collect();
+        let mut nodes = nodes_in("abcde");
         nodes[3].primaries = 7;
         nodes[3].replicas = 7;
-        let prior = ids(&[4, 1, 2]);
-        assert_eq!(
-            place(&nodes, &ask(Placement::Sticky, &prior)).expect("five nodes")[0],
-            NodeId(4)
-        );
-        nodes[3].fitness = Fitness::Suspect;
-        assert_ne!(
-            place(&nodes, &ask(Placement::Sticky, &prior)).expect("four nodes")[0],
-            NodeId(4)
-        );
+        assert_eq!(placed(&nodes, Sticky, &[4, 1, 2])[0], 4);
+        nodes[3].fitness = Fitness::Unresponsive;
+        assert_ne!(placed(&nodes, Sticky, &[4, 1, 2])[0], 4);
     }
 
     #[test]
     fn sticky_leaves_a_node_that_just_failed_to_open_a_candidate() {
-        let nodes: Vec<_> = (1..=5).map(|i| node(i, &format!("d{i}"))).collect();
-        let (prior, avoid) = (ids(&[4, 1, 2]), ids(&[4]));
-        let ask = Ask {
-            avoid: &avoid,
-            ..ask(Placement::Sticky, &prior)
-        };
-        assert_ne!(place(&nodes, &ask).expect("five nodes")[0], NodeId(4));
+        let (config, prior) = (config(Sticky), [4, 1, 2].map(NodeId));
+        let mut request = PlacementRequest::new(&config, &prior);
+        request.avoid.push(NodeId(4));
+        let replicas = place(&nodes_in("abcde"), &request).expect("enough nodes");
+        assert_ne!(replicas[0], NodeId(4));
     }
 
     #[test]
-    fn the_error_counts_what_is_missing() {
-        let mut nodes: Vec<_> = (1..=4).map(|i| node(i, "a")).collect();
+    fn the_error_counts_the_unusable_nodes() {
+        let mut nodes = nodes_in("aaaa");
         nodes[0].fitness = Fitness::Dead;
         nodes[1].fitness = Fitness::Draining;
-        let error = place(&nodes, &ask(Placement::Balanced, &[])).expect_err("two usable of three");
-        assert_eq!(
-            (
-                error.needed,
-                error.usable,
-                error.registered,
-                error.dead,
-                error.draining
-            ),
-            (3, 2, 4, 1, 1)
-        );
-        assert!(
-            error
-                .to_string()
-                .contains("3 usable segd nodes are needed, 2 of 4 are")
-        );
+        let result = place(&nodes, &PlacementRequest::new(&config(Balanced), &[]));
+        let error = result.expect_err("too few nodes").to_string();
+        assert!(error.contains("3 usable segd nodes are needed, 2 of 4 are"));
+        assert!(error.contains("1 draining, 0 unresponsive, 1 dead"));
     }
 
     #[test]
-    fn a_successor_is_filled_up_with_absent_followers_but_never_with_a_failed_disk() {
-        let mut nodes: Vec<_> = (1..=3).map(|i| node(i, "a")).collect();
+    fn a_successor_may_use_a_dead_follower_but_never_a_failed_disk() {
+        let (config, mut nodes) = (config(Balanced), nodes_in("aaa"));
+        let mut request = PlacementRequest::new(&config, &[]);
+        request.min_usable = 2;
         nodes[0].fitness = Fitness::Dead;
-        let relaxed = Ask {
-            min_usable: 2,
-            ..ask(Placement::Balanced, &[])
-        };
-        assert_eq!(
-            place(&nodes, &relaxed).expect("two usable, one to come back"),
-            ids(&[2, 3, 1])
-        );
+        let replicas = place(&nodes, &request).expect("two usable nodes");
+        assert_eq!(replicas, [2, 3, 1].map(NodeId));
         nodes[0].fitness = Fitness::DiskFailed;
-        place(&nodes, &relaxed).expect_err("its disk will not come back");
+        place(&nodes, &request).expect_err("only two working disks");
     }
 }

@@ -1,43 +1,49 @@
-//! Three real members in this process: mutual TLS, loopback, disks in a temporary folder.
+//! A cluster of three members in this process, with mutual TLS over loopback and temporary data
+//! directories. Tests address members by their index `at`, from 0 to 2.
 
 use metad::Metad;
 use metad::config::{LimitsConfig, MemberConfig, MetadConfig, TimingConfig};
-use seam_transport::grpc::GrpcConfig;
+use seam_transport::grpc::{GrpcConfig, channel};
 use seam_transport::meta_client::{MetaClient, MetaClientConfig, MetaMember};
 use seam_transport::pki::DevCa;
 use seam_transport::{Role, TlsMaterial};
+use seam_wire::admin::{AdminRequest, NodeInfo};
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
+use tonic::transport::Channel;
 
-/// Bound of every wait. Reaching it is a failure, never a matter of speed.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+/// The limit for every wait. It is so long that reaching it means a bug, not a slow machine.
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Addresses given out by this process so far.
+/// Number of loopback addresses that this process has handed out.
 static ADDRESSES: AtomicU8 = AtomicU8::new(0);
 
 pub struct Cluster {
     dir: TempDir,
     ca: DevCa,
+    /// The address on which each member listens.
     addrs: Vec<SocketAddr>,
-    /// The address at which `from` reaches `to`, where that is not its own.
+    /// For a pair of members `(from, to)`: the relay through which `from` must dial `to`.
     pub detours: BTreeMap<(usize, usize), SocketAddr>,
+    /// The limits for members that start from now on.
     pub limits: LimitsConfig,
-    /// Silence after which a node is taken for dead.
+    /// The `node_suspect_ms` of members that start from now on.
     pub suspect_ms: u64,
+    /// `None` for a member that is not running.
     pub members: Vec<Option<Metad>>,
 }
 
 impl Cluster {
-    /// Three members, none of them started.
+    /// Creates the certificates and addresses, and starts no member.
     pub fn new() -> Cluster {
         let dir = tempfile::tempdir().unwrap();
         let ca = DevCa::create(dir.path().join("pki")).unwrap();
         let addrs = (1..=3).map(|id| {
             ca.issue(&format!("metad-{id}"), Role::Metad).unwrap();
-            // A loopback address of its own: nobody else takes the port while the member is down.
+            // With its own loopback address, a stopped member cannot lose its port to another test.
             let pid = std::process::id().to_le_bytes();
             let nth = ADDRESSES.fetch_add(1, Ordering::Relaxed) + 1;
             let ip = Ipv4Addr::new(127, pid[1] | 128, pid[0], nth);
@@ -63,6 +69,7 @@ impl Cluster {
         }
     }
 
+    /// Creates a cluster and starts all members. Does not wait for a leader.
     pub async fn started() -> Cluster {
         let mut cluster = Cluster::new();
         cluster.start_all().await;
@@ -73,7 +80,7 @@ impl Cluster {
         self.addrs[at]
     }
 
-    /// The settings of member `at`.
+    /// Returns the settings of a member. Elections are fast unless `detours` add latency.
     pub fn settings(&self, at: usize) -> MetadConfig {
         let name = format!("metad-{}", at + 1);
         let members = (0..3).map(|other| MemberConfig {
@@ -117,16 +124,17 @@ impl Cluster {
         }
     }
 
+    /// Starts or restarts a member.
     pub async fn start(&mut self, at: usize) {
         let started = Instant::now();
-        // The port and the folder of a member that was just killed are let go a moment later.
+        // A killed member releases its port and directory a moment later.
         loop {
             match Metad::start(self.settings(at)).await {
                 Ok(member) => {
                     self.members[at] = Some(member);
                     return;
                 }
-                Err(why) => assert!(started.elapsed() < PATIENCE, "{why}"),
+                Err(why) => assert!(started.elapsed() < TIMEOUT, "{why}"),
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
@@ -144,6 +152,7 @@ impl Cluster {
         }
     }
 
+    /// Waits until a member leads, and returns its index.
     pub async fn leader(&self) -> usize {
         until("a leader", || {
             self.members
@@ -153,7 +162,33 @@ impl Cluster {
         .await
     }
 
-    /// Waits until all members present have the same state; returns its version and hash.
+    /// Kills the leader, runs `step`, and restarts the killed member.
+    pub async fn without_leader<T>(&mut self, step: impl Future<Output = T>) -> T {
+        let old = self.leader().await;
+        self.kill(old).await;
+        let result = step.await;
+        self.start(old).await;
+        result
+    }
+
+    /// Returns the metric `seam_metad_{name}` of a member, or 0 if the member is not running.
+    pub fn metric(&self, at: usize, name: &str) -> u64 {
+        let Some(member) = &self.members[at] else {
+            return 0;
+        };
+        let (text, prefix) = (member.registry().render(), format!("seam_metad_{name} "));
+        let value = text.lines().find_map(|line| line.strip_prefix(&prefix));
+        value.expect(name).parse().unwrap()
+    }
+
+    /// Connects to one member with a certificate for `name` and `role`, without retries or
+    /// redirects.
+    pub fn channel(&self, at: usize, name: &str, role: Role) -> Channel {
+        let (member, tls) = (&self.member_list()[at], self.tls(name, role));
+        channel(&member.addr, &member.name, &tls, &GrpcConfig::default()).unwrap()
+    }
+
+    /// Waits until all running members have the same state, and returns its version and hash.
     pub async fn fingerprint(&self) -> (u64, u64) {
         until("equal states", || {
             let mut prints = self.members.iter().flatten().map(Metad::fingerprint);
@@ -163,8 +198,8 @@ impl Cluster {
         .await
     }
 
+    /// Returns the certificate for `name`, issuing it on first use.
     pub fn tls(&self, name: &str, role: Role) -> TlsMaterial {
-        // Issued once; a name may be asked for again.
         drop(self.ca.issue(name, role));
         TlsMaterial::load(&self.ca.paths(name)).unwrap()
     }
@@ -178,29 +213,31 @@ impl Cluster {
             .collect()
     }
 
+    /// Returns a client of all members, with a certificate for `name` and `role`.
     pub fn client(&self, name: &str, role: Role) -> MetaClient {
         let config = MetaClientConfig {
-            call_timeout_ms: PATIENCE.as_millis() as u64,
+            call_timeout_ms: TIMEOUT.as_millis() as u64,
             stall_ms: 2000,
             ..MetaClientConfig::default()
         };
-        MetaClient::new(
-            &self.member_list(),
-            &self.tls(name, role),
-            &GrpcConfig::default(),
-            config,
-        )
-        .unwrap()
+        let (members, tls) = (self.member_list(), self.tls(name, role));
+        MetaClient::new(&members, &tls, &GrpcConfig::default(), config).unwrap()
     }
 }
 
+/// Asks the leader for all nodes, in id order.
+pub async fn list_nodes(admin: &MetaClient) -> Vec<NodeInfo> {
+    admin.admin(AdminRequest::ListNodes).await.unwrap()
+}
+
+/// Polls `look` until it returns a value. Panics with `what` after [`TIMEOUT`].
 pub async fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
     let started = Instant::now();
     loop {
         if let Some(found) = look() {
             return found;
         }
-        assert!(started.elapsed() < PATIENCE, "waited in vain: {what}");
+        assert!(started.elapsed() < TIMEOUT, "timed out: {what}");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }

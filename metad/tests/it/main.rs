@@ -1,4 +1,4 @@
-//! metad as its users meet it: three real members, their real clients.
+//! Tests metad through its gRPC services, with three real members and the real client.
 
 #![allow(clippy::unwrap_used)]
 

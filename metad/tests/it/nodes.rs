@@ -1,8 +1,7 @@
-//! Stand-ins for segd: they register, send heartbeats, say `Ready` to what they are given and
-//! `Reclaimed` to what is taken back. They hold no data; soft marks and seals are the test's to
-//! report.
+//! Fake segd nodes without data. They register, send heartbeats, and report `Ready` and `Reclaimed`
+//! by themselves. The test makes them report soft marks and seals.
 
-use crate::cluster::{Cluster, until};
+use crate::cluster::{Cluster, list_nodes, until};
 use parking_lot::Mutex;
 use seam_grpc::{HeartbeatRequest, RegisterRequest};
 use seam_transport::Role;
@@ -15,126 +14,96 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::{AbortHandle, JoinSet};
 
-const LIFE: Incarnation = Incarnation(1);
+/// The incarnation of every fake node.
+const INCARNATION: Incarnation = Incarnation(1);
 
-/// What a node learnt by watching.
-#[derive(Clone, Default)]
-pub struct Known(Arc<Mutex<Inner>>);
-
+/// What one node has received on its watch stream.
 #[derive(Default)]
-struct Inner {
+pub struct WatchRecord {
+    /// The newest view of each segment.
     segments: BTreeMap<SegmentId, SegmentView>,
-    versions: Vec<(u64, bool)>,
+    /// The version of each update in arrival order, and whether the update was a snapshot.
+    pub versions: Vec<(u64, bool)>,
 }
 
-impl Known {
-    pub fn segment(&self, id: SegmentId) -> Option<SegmentView> {
-        self.0.lock().segments.get(&id).cloned()
-    }
-
-    /// Versions in the order they came, and whether each was a reset.
-    pub fn versions(&self) -> Vec<(u64, bool)> {
-        self.0.lock().versions.clone()
-    }
-
-    pub fn find(&self, matches: impl Fn(&SegmentView) -> bool) -> Option<SegmentView> {
-        self.0
-            .lock()
-            .segments
-            .values()
-            .find(|view| matches(view))
-            .cloned()
-    }
-
-    fn take(&self, update: &seam_wire::meta::MetaUpdate) {
-        let mut inner = self.0.lock();
-        if update.reset {
-            inner.segments.clear();
-        }
-        inner.versions.push((update.version, update.reset));
-        for item in &update.items {
-            if let MetaItem::Segment(view) = item {
-                inner.segments.insert(view.spec.id, view.clone());
-            }
-        }
-    }
-}
-
-/// Nodes 1 to `count`, all registered. They live as long as this does.
-pub struct Nodes {
+/// A set of fake nodes. Dropping it stops them.
+pub struct FakeNodes {
+    /// Each node's client of metad.
     pub clients: BTreeMap<NodeId, MetaClient>,
-    /// What node 1 learnt.
-    pub known: Known,
-    /// The tasks that hold the sessions.
+    /// An operator's client of metad.
+    pub admin: MetaClient,
+    /// What node 1 has received.
+    pub watched: Arc<Mutex<WatchRecord>>,
+    /// The task that sends each node's heartbeats.
     beats: BTreeMap<NodeId, AbortHandle>,
     _tasks: JoinSet<()>,
 }
 
-impl Nodes {
-    pub async fn start(cluster: &Cluster, count: u32) -> Nodes {
+impl FakeNodes {
+    /// Starts nodes 1 to `count`, and waits until the leader can place segments on all of them.
+    pub async fn start(cluster: &Cluster, count: u32) -> FakeNodes {
         let mut tasks = JoinSet::new();
-        let known = Known::default();
+        let watched = Arc::<Mutex<WatchRecord>>::default();
         let (mut clients, mut beats) = (BTreeMap::new(), BTreeMap::new());
         for id in (1..=count).map(NodeId) {
             let client = cluster.client(&id.to_string(), Role::Segd);
             client.register(registration(id)).await.unwrap();
             clients.insert(id, client.clone());
-            let shared = if id == NodeId(1) {
-                known.clone()
-            } else {
-                Known::default()
-            };
+            let record = (id == NodeId(1)).then(|| watched.clone());
             beats.insert(id, tasks.spawn(beat(client.clone(), id)));
-            tasks.spawn(work(client, id, shared));
+            tasks.spawn(watch_and_report(client, id, record.unwrap_or_default()));
         }
-        // Placement waits for what the heartbeats say.
+        // Placement uses a node only after its first heartbeat.
         let admin = cluster.client("client", Role::Client);
-        loop {
-            let nodes = admin
-                .admin::<Vec<seam_wire::admin::NodeInfo>>(seam_wire::admin::AdminRequest::ListNodes)
-                .await
-                .unwrap();
-            if nodes.iter().filter(|node| node.free_bytes > 0).count() == count as usize {
-                break;
-            }
-        }
-        Nodes {
+        while list_nodes(&admin).await.iter().any(|n| n.free_bytes == 0) {}
+        FakeNodes {
             clients,
-            known,
+            admin,
+            watched,
             beats,
             _tasks: tasks,
         }
     }
 
-    /// Ends the node's session, as the death of its process would.
+    /// Stops the node's heartbeats and breaks its session, as the death of its process would.
     pub fn kill(&self, id: NodeId) {
         self.beats[&id].abort();
     }
 
-    /// The first open segment that node 1 knows of.
-    pub async fn open_segment(&self) -> SegmentView {
-        until("an open segment", || {
-            self.known
-                .find(|view| matches!(view.state, SegmentState::Open { .. }))
-        })
-        .await
+    /// Asks the leader for each node's state, in id order.
+    pub async fn states(&self) -> Vec<String> {
+        let nodes = list_nodes(&self.admin).await;
+        nodes.into_iter().map(|node| node.state).collect()
     }
 
-    /// Reports until it is taken.
+    /// Waits until node 1 has seen a matching segment, and returns it.
+    pub async fn await_segment(&self, matches: impl Fn(&&SegmentView) -> bool) -> SegmentView {
+        let find = || {
+            self.watched
+                .lock()
+                .segments
+                .values()
+                .find(&matches)
+                .cloned()
+        };
+        until("a matching segment", find).await
+    }
+
+    /// Creates the cluster's first topic, `clicks`, and returns its head once that is open.
+    pub async fn create_topic(&self) -> SegmentView {
+        let topic = self.admin.create_topic("clicks", Default::default());
+        let topic = topic.await.unwrap();
+        assert_eq!((topic.name.as_str(), topic.ranges.len()), ("clicks", 1));
+        self.await_segment(|view| view.start().is_some()).await
+    }
+
+    /// Repeats the report until the leader has handled it, and asserts that it was not refused.
     pub async fn report(&self, node: NodeId, report: &Report) {
-        loop {
-            let answer = self.clients[&node]
-                .report(node, LIFE, report, None)
-                .await
-                .unwrap();
-            if answer.done {
-                assert_eq!(answer.why, "", "{report:?}");
-                return;
-            }
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
+        let why = deliver(self.clients[&node].clone(), node, report.clone()).await;
+        assert_eq!(why.unwrap(), "", "{report:?}");
     }
 
+    /// Has the segment's primary ask for a successor.
     pub async fn soft_mark(&self, segment: &SegmentView) {
         let report = Report::SoftMark {
             segment: segment.spec.id,
@@ -148,17 +117,17 @@ impl Nodes {
         self.report(segment.spec.primary(), &report).await;
     }
 
+    /// Waits until a candidate to follow `of` is ready.
     pub async fn ready_successor(&self, of: &SegmentView) -> SegmentView {
-        let is_ready = |view: &SegmentView| {
+        let is_ready = |view: &&SegmentView| {
             view.spec.prior == Some(of.spec.id) && matches!(view.state, SegmentState::Ready { .. })
         };
-        until("a ready successor", || self.known.find(is_ready)).await
+        self.await_segment(is_ready).await
     }
 
-    pub async fn sealed(&self, segment: &SegmentView, next: SegmentId, records: u64) {
-        let SegmentState::Open { start } = segment.state else {
-            panic!("{segment:?} is not open")
-        };
+    /// Has the primary report that the open `segment` ends after this many records.
+    pub async fn seal(&self, segment: &SegmentView, next: SegmentId, records: u64) {
+        let start = segment.start().expect("the segment is open");
         let stats = RollStats {
             announce_to_ready_us: 7,
             ..RollStats::default()
@@ -174,21 +143,18 @@ impl Nodes {
         self.report(segment.spec.primary(), &report).await;
     }
 
-    pub async fn opened(&self, id: SegmentId) -> SegmentView {
-        let is_open =
-            |view: SegmentView| matches!(view.state, SegmentState::Open { .. }).then_some(view);
-        until("the successor opens", || {
-            self.known.segment(id).and_then(is_open)
-        })
-        .await
+    /// Waits until the segment is its range's head.
+    pub async fn await_head(&self, id: SegmentId) -> SegmentView {
+        let is_open = |view: &&SegmentView| view.spec.id == id && view.start().is_some();
+        self.await_segment(is_open).await
     }
 
-    /// One planned roll of `segment`; returns its successor, open.
+    /// Rolls `segment` after 100 records, and returns the new head.
     pub async fn roll(&self, segment: &SegmentView) -> SegmentView {
         self.soft_mark(segment).await;
         let next = self.ready_successor(segment).await;
-        self.sealed(segment, next.spec.id, 100).await;
-        self.opened(next.spec.id).await
+        self.seal(segment, next.spec.id, 100).await;
+        self.await_head(next.spec.id).await
     }
 }
 
@@ -198,13 +164,13 @@ pub fn registration(id: NodeId) -> RegisterRequest {
         name: id.to_string(),
         addr: format!("127.0.0.1:{}", 9000 + id.0),
         domain: format!("rack-{}", id.0),
-        incarnation: LIFE.0,
+        incarnation: INCARNATION.0,
     }
 }
 
 async fn beat(client: MetaClient, id: NodeId) {
     loop {
-        // A leader is found in the end; until then there is none to tell.
+        // An error means that there is no leader yet, so the loop tries again.
         let _unreached = beat_while_known(&client, id).await;
         tokio::time::sleep(Duration::from_millis(10)).await;
         drop(client.register(registration(id)).await);
@@ -229,7 +195,7 @@ async fn beat_while_known(client: &MetaClient, id: NodeId) -> Result<(), MetaErr
 pub fn heartbeat(id: NodeId) -> HeartbeatRequest {
     HeartbeatRequest {
         node_id: id.0,
-        incarnation: LIFE.0,
+        incarnation: INCARNATION.0,
         free_bytes: 1 << 40,
         write_bytes_per_s: 1000,
         open_segments: 1,
@@ -238,50 +204,49 @@ pub fn heartbeat(id: NodeId) -> HeartbeatRequest {
     }
 }
 
-async fn work(client: MetaClient, id: NodeId, known: Known) {
+/// Repeats a report until it is answered as done. Returns the reason for a refusal, or an empty
+/// text.
+async fn deliver(client: MetaClient, node: NodeId, report: Report) -> Result<String, MetaError> {
+    loop {
+        let answer = client.report(node, INCARNATION, &report, None).await?;
+        if answer.done {
+            return Ok(answer.why);
+        }
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+}
+
+async fn watch_and_report(client: MetaClient, id: NodeId, record: Arc<Mutex<WatchRecord>>) {
     let mut watch = client.watch(0, &id.to_string());
     while let Some(update) = watch.next().await {
-        known.take(&update);
+        let mut record = record.lock();
+        record.segments.retain(|_, _| !update.reset);
+        record.versions.push((update.version, update.reset));
         for item in update.items {
-            let MetaItem::Segment(view) = item else {
-                continue;
-            };
-            if let Some(report) = due(&view, id) {
-                let client = client.clone();
-                tokio::spawn(async move {
-                    while client
-                        .report(id, LIFE, &report, None)
-                        .await
-                        .is_ok_and(|answer| !answer.done)
-                    {
-                        tokio::time::sleep(Duration::from_millis(10)).await;
-                    }
-                });
+            if let MetaItem::Segment(view) = item {
+                if let Some(report) = due_report(&view, id) {
+                    tokio::spawn(deliver(client.clone(), id, report));
+                }
+                record.segments.insert(view.spec.id, view);
             }
         }
     }
 }
 
-/// What this node owes metad about a segment.
-fn due(view: &SegmentView, id: NodeId) -> Option<Report> {
+/// Returns the report that node `id` must send for a segment in this state, if any.
+fn due_report(view: &SegmentView, id: NodeId) -> Option<Report> {
     let segment = view.spec.id;
     match view.state {
         SegmentState::Planned if view.spec.primary() == id => Some(Report::Ready {
             segment,
             open_on: view.spec.replicas.clone(),
-            incarnation: LIFE,
+            incarnation: INCARNATION,
         }),
         SegmentState::Trimmed { .. } | SegmentState::Reclaiming
             if view.spec.replicas.contains(&id) =>
         {
             Some(Report::Reclaimed { segment, node: id })
         }
-        SegmentState::Planned
-        | SegmentState::Trimmed { .. }
-        | SegmentState::Reclaiming
-        | SegmentState::Ready { .. }
-        | SegmentState::Open { .. }
-        | SegmentState::Sealed { .. }
-        | SegmentState::Reclaimed => None,
+        _ => None,
     }
 }

@@ -1,7 +1,7 @@
-//! The program itself: started, stopped, paused, fed nonsense.
+//! Tests the `metad` program as a process: bad settings, SIGTERM, and pauses.
 
-use crate::cluster::{Cluster, PATIENCE, until};
-use crate::nodes::Nodes;
+use crate::cluster::{Cluster, TIMEOUT, list_nodes, until};
+use crate::nodes::FakeNodes;
 use rustix::process::{Pid, Signal, kill_process};
 use seam_grpc as rpc;
 use seam_transport::Role;
@@ -10,10 +10,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// Silence after which a node is taken for dead in these tests.
+/// The members' `node_suspect_ms`.
 const SUSPECT_MS: u64 = 1500;
 
-/// A process that does not outlive its test.
+/// A child process that is killed when this value is dropped.
 struct Process(Child);
 
 impl Process {
@@ -36,7 +36,7 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // Ended already, or ended now.
+        // Errors only mean that the process has ended already.
         drop(self.0.kill());
         drop(self.0.wait());
     }
@@ -45,7 +45,10 @@ impl Drop for Process {
 fn write_config(cluster: &Cluster, at: usize) -> PathBuf {
     let config = cluster.settings(at);
     let mut text = format!(
-        "id = {}\nname = {:?}\nlisten = \"{}\"\ndata_dir = {:?}\n[tls]\nca = {:?}\ncert = {:?}\nkey = {:?}\n",
+        "id = {}\nname = {:?}\nlisten = \"{}\"\ndata_dir = {:?}\n\
+         [tls]\nca = {:?}\ncert = {:?}\nkey = {:?}\n\
+         [timing]\nheartbeat_ms = 100\nelection_min_ms = 400\nelection_max_ms = 800\n\
+         node_suspect_ms = {SUSPECT_MS}\n",
         config.id,
         config.name,
         config.listen,
@@ -53,9 +56,6 @@ fn write_config(cluster: &Cluster, at: usize) -> PathBuf {
         config.tls.ca,
         config.tls.cert,
         config.tls.key
-    );
-    text += &format!(
-        "[timing]\nheartbeat_ms = 100\nelection_min_ms = 400\nelection_max_ms = 800\nnode_suspect_ms = {SUSPECT_MS}\n"
     );
     for member in &config.members {
         text += &format!(
@@ -78,34 +78,20 @@ async fn status(client: &MetaClient) -> rpc::StatusResponse {
     client.status(rpc::StatusRequest {}).await.unwrap()
 }
 
+/// Returns the index of the member that leads.
 async fn leader(client: &MetaClient) -> usize {
-    // Only a leader lists.
-    client
-        .admin::<Vec<seam_wire::admin::NodeInfo>>(seam_wire::admin::AdminRequest::ListNodes)
-        .await
-        .unwrap();
+    // Only the leader answers this request, so the client knows the leader afterwards.
+    list_nodes(client).await;
     let name = client.leader().unwrap();
-    name.strip_prefix("metad-")
-        .unwrap()
-        .parse::<usize>()
-        .unwrap()
-        - 1
-}
-
-async fn node_states(client: &MetaClient) -> Vec<String> {
-    let nodes = client
-        .admin::<Vec<seam_wire::admin::NodeInfo>>(seam_wire::admin::AdminRequest::ListNodes)
-        .await
-        .unwrap();
-    nodes.into_iter().map(|node| node.state).collect()
+    name["metad-".len()..].parse::<usize>().unwrap() - 1
 }
 
 #[test]
-fn bad_settings_end_it_with_one_clear_line() {
+fn bad_settings_give_a_one_line_error() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("metad.toml");
     std::fs::write(&path, "id = 1\nnmae = \"metad-1\"\n").unwrap();
-    for (config, told) in [
+    for (config, expected) in [
         (path.as_path(), "nmae"),
         (Path::new("no/such.toml"), "no/such.toml"),
     ] {
@@ -117,14 +103,14 @@ fn bad_settings_end_it_with_one_clear_line() {
         assert!(!output.status.success());
         let text = String::from_utf8(output.stderr).unwrap();
         assert!(
-            text.contains(told) && text.trim_end().lines().count() == 1,
+            text.contains(expected) && text.trim_end().lines().count() == 1,
             "{text}"
         );
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stop_is_orderly_and_the_others_go_on() {
+async fn sigterm_stops_the_leader_cleanly_and_another_member_takes_over() {
     let cluster = Cluster::new();
     let mut processes = start_all(&cluster);
     let client = cluster.client("client", Role::Client);
@@ -137,60 +123,40 @@ async fn a_stop_is_orderly_and_the_others_go_on() {
     assert!(status(&client).await.term > term);
 }
 
-/// A leader that is paused is replaced; back again, it knows that it leads no more. Nobody is taken
-/// for dead.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_paused_leader_is_left_and_does_no_harm() {
+async fn a_paused_leader_is_replaced_and_declares_no_node_dead_when_it_resumes() {
     let cluster = Cluster::new();
     let processes = start_all(&cluster);
     let client = cluster.client("client", Role::Client);
-    let nodes = Nodes::start(&cluster, 3).await;
-    client
-        .create_topic("clicks", Default::default())
-        .await
-        .unwrap();
-    let head = nodes.open_segment().await;
+    let nodes = FakeNodes::start(&cluster, 3).await;
+    let head = nodes.create_topic().await;
     let old = leader(&client).await;
     processes[old].signal(Signal::STOP);
     let next = nodes.roll(&head).await;
     assert_ne!(leader(&client).await, old);
     processes[old].signal(Signal::CONT);
     nodes.roll(&next).await;
-    assert_eq!(node_states(&client).await, ["live", "live", "live"]);
+    assert_eq!(nodes.states().await, ["live"; 3]);
 }
 
-/// The whole metadata tier stands still for longer than a node may be silent; when it returns
-/// nobody is taken for dead.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_pause_of_all_kills_no_node() {
+async fn a_pause_of_all_members_beyond_the_heartbeat_timeout_kills_no_node() {
     let cluster = Cluster::new();
     let processes = start_all(&cluster);
-    let client = cluster.client("client", Role::Client);
-    let nodes = Nodes::start(&cluster, 3).await;
-    client
-        .create_topic("clicks", Default::default())
-        .await
-        .unwrap();
-    let head = nodes.open_segment().await;
+    let nodes = FakeNodes::start(&cluster, 3).await;
+    let head = nodes.create_topic().await;
     processes
         .iter()
         .for_each(|process| process.signal(Signal::STOP));
     let paused = Instant::now();
-    until("the pause is long", || {
-        (paused.elapsed() > Duration::from_millis(SUSPECT_MS * 2)).then_some(())
-    })
-    .await;
+    tokio::time::sleep(Duration::from_millis(SUSPECT_MS * 2)).await;
     processes
         .iter()
         .for_each(|process| process.signal(Signal::CONT));
     let next = nodes.roll(&head).await;
-    // A full period of its watch later the leader has judged everyone.
-    let judged = Instant::now();
-    until("everyone was judged", || {
-        (judged.elapsed() > Duration::from_millis(SUSPECT_MS * 2)).then_some(())
-    })
-    .await;
-    assert_eq!(node_states(&client).await, ["live", "live", "live"]);
+    // After a full heartbeat timeout, the leader would have declared the nodes dead.
+    tokio::time::sleep(Duration::from_millis(SUSPECT_MS * 2)).await;
+    assert_eq!(nodes.states().await, ["live"; 3]);
     nodes.roll(&next).await;
-    assert!(paused.elapsed() < PATIENCE);
+    assert!(paused.elapsed() < TIMEOUT);
 }

@@ -1,70 +1,41 @@
-//! Who may ask for what: by certificate, never by what a request says.
+//! Tests that a caller's certificate, not its request, decides what it may do, and that followers
+//! redirect to the leader.
 
-use crate::cluster::{Cluster, PATIENCE};
-use crate::nodes::{Nodes, registration};
+use crate::cluster::{Cluster, TIMEOUT};
+use crate::nodes::{FakeNodes, registration};
 use bytes::Bytes;
 use seam_grpc as rpc;
 use seam_transport::Role;
-use seam_transport::grpc::{GrpcConfig, channel};
 use seam_transport::meta_client::MetaError;
 use seam_wire::admin::AdminRequest;
 use seam_wire::report::Report;
 use seam_wire::{Incarnation, NodeId, SegmentId};
 use std::time::{Duration, Instant};
 use tonic::Code;
-use tonic::transport::Channel;
 
-fn raw(cluster: &Cluster, at: usize, name: &str, role: Role) -> Channel {
-    let server = format!("metad-{}", at + 1);
-    channel(
-        &cluster.addr(at).to_string(),
-        &server,
-        &cluster.tls(name, role),
-        &GrpcConfig::default(),
-    )
-    .unwrap()
-}
-
-fn code<T: std::fmt::Debug>(outcome: Result<T, MetaError>) -> Option<Code> {
-    outcome.unwrap_err().code()
+#[track_caller]
+fn assert_denied<T>(outcome: Result<T, MetaError>) {
+    let code = outcome.err().and_then(|error| error.code());
+    assert_eq!(code, Some(Code::PermissionDenied));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn everyone_speaks_for_himself_only() {
+async fn a_caller_may_act_only_in_its_own_role_and_name() {
     let cluster = Cluster::started().await;
-    let _nodes = Nodes::start(&cluster, 3).await;
+    let _nodes = FakeNodes::start(&cluster, 3).await;
     let segd = cluster.client("segd-2", Role::Segd);
     let router = cluster.client("router-1", Role::Router);
     let client = cluster.client("client", Role::Client);
 
-    // Roles.
-    assert_eq!(
-        code(router.register(registration(NodeId(9))).await),
-        Some(Code::PermissionDenied)
-    );
-    let session = client.open_session(rpc::HeartbeatRequest::default()).await;
-    assert_eq!(code(session.map(drop)), Some(Code::PermissionDenied));
-    assert_eq!(
-        code(segd.admin::<()>(AdminRequest::ListTopics).await),
-        Some(Code::PermissionDenied)
-    );
-    assert_eq!(
-        code(router.status(rpc::StatusRequest {}).await),
-        Some(Code::PermissionDenied)
-    );
+    // Each call requires a certain role.
+    assert_denied(router.register(registration(NodeId(9))).await);
+    assert_denied(client.open_session(rpc::HeartbeatRequest::default()).await);
+    assert_denied(segd.admin::<()>(AdminRequest::ListTopics).await);
+    assert_denied(router.status(rpc::StatusRequest {}).await);
 
-    // One node for another.
-    let mut foreign = registration(NodeId(9));
-    foreign.name = "segd-9".to_owned();
-    assert_eq!(
-        code(segd.register(foreign).await),
-        Some(Code::PermissionDenied)
-    );
-    let beat = rpc::HeartbeatRequest {
-        node_id: 1,
-        incarnation: 1,
-        ..Default::default()
-    };
+    // A node cannot act as another node.
+    assert_denied(segd.register(registration(NodeId(9))).await);
+    let beat = crate::nodes::heartbeat(NodeId(1));
     let mut session = segd.open_session(beat).await.unwrap();
     assert_eq!(
         session.answer().await.unwrap_err().code(),
@@ -73,21 +44,15 @@ async fn everyone_speaks_for_himself_only() {
     let report = Report::Stalled {
         segment: SegmentId(1),
     };
-    assert_eq!(
-        code(segd.report(NodeId(1), Incarnation(1), &report, None).await),
-        Some(Code::PermissionDenied)
-    );
+    assert_denied(segd.report(NodeId(1), Incarnation(1), &report, None).await);
     let mut taken = registration(NodeId(1));
     taken.name = "segd-2".to_owned();
-    assert_eq!(
-        code(segd.register(taken).await),
-        Some(Code::PermissionDenied)
-    );
+    assert_denied(segd.register(taken).await);
 
-    // A body that does not parse.
+    // A report that does not parse is refused.
     let at = cluster.leader().await;
     let mut plain =
-        rpc::metadata_client::MetadataClient::new(raw(&cluster, at, "segd-2", Role::Segd));
+        rpc::metadata_client::MetadataClient::new(cluster.channel(at, "segd-2", Role::Segd));
     let garbage = rpc::ReportRequest {
         node_id: 2,
         incarnation: 1,
@@ -96,47 +61,41 @@ async fn everyone_speaks_for_himself_only() {
     let status = plain.report(garbage).await.unwrap_err();
     assert_eq!(status.code(), Code::InvalidArgument, "{status}");
 
-    // The log is for members.
+    // Only members may call the Raft service.
     for (name, role) in [
         ("segd-2", Role::Segd),
         ("client", Role::Client),
         ("metad-9", Role::Metad),
     ] {
-        let mut log = rpc::raft_client::RaftClient::new(raw(&cluster, at, name, role));
+        let mut log = rpc::raft_client::RaftClient::new(cluster.channel(at, name, role));
         let status = log
             .pre_vote(rpc::RaftMessage { body: Bytes::new() })
             .await
             .unwrap_err();
         assert_eq!(status.code(), Code::PermissionDenied, "{name}: {status}");
     }
-    // By whoever refused: the lead may have changed.
-    let counted = cluster.members.iter().flatten().map(|member| {
-        let text = member.registry().render();
-        let counted = text
-            .lines()
-            .find_map(|line| line.strip_prefix("seam_metad_bad_requests_total "))
-            .unwrap();
-        counted.parse::<u64>().unwrap()
-    });
-    let counted: u64 = counted.sum();
+    // The leader may have changed, so add up the counts of all members.
+    let counted: u64 = (0..3)
+        .map(|at| cluster.metric(at, "bad_requests_total"))
+        .sum();
     assert!(counted >= 5, "refusals are counted: {counted}");
 }
 
-/// A member that does not lead says so and names who does.
 #[tokio::test(flavor = "multi_thread")]
 async fn followers_name_the_leader() {
     let cluster = Cluster::started().await;
-    let _nodes = Nodes::start(&cluster, 1).await;
+    let _nodes = FakeNodes::start(&cluster, 1).await;
     let started = Instant::now();
     loop {
         let leader = cluster.leader().await;
         let (one, other) = ((leader + 1) % 3, (leader + 2) % 3);
-        if names(&cluster, one, leader).await && names(&cluster, other, leader).await {
+        if names_leader(&cluster, one, leader).await && names_leader(&cluster, other, leader).await
+        {
             return;
         }
-        // A follower learns of the leader a moment later, and the lead may change.
+        // A follower learns of the leader a moment later, and the leader may change.
         assert!(
-            started.elapsed() < PATIENCE,
+            started.elapsed() < TIMEOUT,
             "not both followers name metad-{}",
             leader + 1
         );
@@ -144,10 +103,11 @@ async fn followers_name_the_leader() {
     }
 }
 
-/// Whether member `at` does not lead, and says in both ways that `leader` does.
-async fn names(cluster: &Cluster, at: usize, leader: usize) -> bool {
+/// Returns whether member `at` names `leader` both in a refusal and in its status.
+async fn names_leader(cluster: &Cluster, at: usize, leader: usize) -> bool {
     let name = format!("metad-{}", leader + 1);
-    let mut client = rpc::admin_client::AdminClient::new(raw(cluster, at, "client", Role::Client));
+    let mut client =
+        rpc::admin_client::AdminClient::new(cluster.channel(at, "client", Role::Client));
     let Err(status) = client
         .call(rpc::AdminMessage::pack(&AdminRequest::ListTopics))
         .await

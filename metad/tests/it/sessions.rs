@@ -1,107 +1,71 @@
-//! Sessions: what metad learns of a node that dies, and what it does not believe.
+//! Tests what the leader concludes from nodes' sessions.
 
-use crate::cluster::{Cluster, PATIENCE, until};
-use crate::nodes::{Nodes, heartbeat, registration};
+use crate::cluster::{Cluster, TIMEOUT, list_nodes, until};
+use crate::nodes::{FakeNodes, heartbeat, registration};
 use seam_grpc as rpc;
-use seam_transport::Role;
 use seam_wire::NodeId;
 use std::time::{Duration, Instant};
 
-/// By then a broken session has told what it can.
-const BREAK_SHOWS: Duration = Duration::from_secs(3);
+/// The time within which the leader reacts to a broken session.
+const REACTION_TIME: Duration = Duration::from_secs(3);
 
-async fn states(cluster: &Cluster) -> Vec<String> {
-    let admin = cluster.client("client", Role::Client);
-    let nodes = admin
-        .admin::<Vec<seam_wire::admin::NodeInfo>>(seam_wire::admin::AdminRequest::ListNodes)
-        .await
-        .unwrap();
-    nodes.into_iter().map(|node| node.state).collect()
-}
-
-/// A node dies: its session breaks. If metad was paused since that was opened, the break proves
-/// nothing to it; then the node opens another and loses that too.
-async fn die(cluster: &Cluster, nodes: &Nodes, id: u32, wanted: &[&str]) {
+/// Breaks the node's session and waits until the nodes have the `wanted` states. The leader ignores
+/// a break if it was paused since the session opened, so this function then breaks a new session.
+async fn kill_until(nodes: &FakeNodes, id: u32, wanted: &[&str]) {
     nodes.kill(NodeId(id));
     let started = Instant::now();
     loop {
         let broken = Instant::now();
-        while broken.elapsed() < BREAK_SHOWS {
-            if states(cluster).await == wanted {
+        while broken.elapsed() < REACTION_TIME {
+            if nodes.states().await == wanted {
                 return;
             }
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
-        assert!(started.elapsed() < PATIENCE, "never {wanted:?}");
+        assert!(started.elapsed() < TIMEOUT, "never {wanted:?}");
         if let Ok(mut session) = nodes.clients[&NodeId(id)]
             .open_session(heartbeat(NodeId(id)))
             .await
         {
-            // What it answers is of no interest: with the answer, metad knows the session.
+            // Any answer shows that the leader knows the session.
             drop(session.answer().await);
         }
     }
 }
 
-/// Silence alone would take longer than this test may.
+/// The heartbeat timeout is longer than the test may run, so only the broken session can cause
+/// this.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_is_dead_when_its_session_broke_and_no_other_is_opened() {
     let mut cluster = Cluster::new();
-    cluster.suspect_ms = 10 * u64::try_from(PATIENCE.as_millis()).unwrap();
+    cluster.suspect_ms = 10 * u64::try_from(TIMEOUT.as_millis()).unwrap();
     cluster.start_all().await;
-    let nodes = Nodes::start(&cluster, 3).await;
-    die(&cluster, &nodes, 2, &["live", "dead", "live"]).await;
+    let nodes = FakeNodes::start(&cluster, 3).await;
+    kill_until(&nodes, 2, &["live", "dead", "live"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn sessions_move_to_the_next_leader_and_nobody_is_suspected() {
     let mut cluster = Cluster::started().await;
-    let nodes = Nodes::start(&cluster, 3).await;
+    let nodes = FakeNodes::start(&cluster, 3).await;
     let old = cluster.leader().await;
     cluster.kill(old).await;
-    // On whoever leads: that may change again on a busy machine.
-    let shown = || {
-        cluster
-            .members
-            .iter()
-            .flatten()
-            .map(|member| member.registry().render())
-            .collect::<Vec<_>>()
-    };
-    let standing = || {
-        shown()
-            .iter()
-            .any(|text| text.lines().any(|line| line == "seam_metad_sessions 3"))
-            .then_some(())
-    };
-    until("three sessions", standing).await;
-    assert_eq!(states(&cluster).await, ["live"; 3]);
-    die(&cluster, &nodes, 1, &["dead", "live", "live"]).await;
-    let texts = shown().join("\n");
-    let broken = texts
-        .lines()
-        .filter_map(|line| line.strip_prefix("seam_metad_sessions_broken_total "));
-    assert!(
-        broken
-            .map(|count| count.parse::<u64>().unwrap())
-            .sum::<u64>()
-            >= 1,
-        "{texts}"
-    );
+    // Check all members, because the leader may change again on a busy machine.
+    let has_all_sessions = |at: &usize| cluster.metric(*at, "sessions") == 3;
+    until("three sessions", || (0..3).find(has_all_sessions)).await;
+    assert_eq!(nodes.states().await, ["live"; 3]);
+    kill_until(&nodes, 1, &["dead", "live", "live"]).await;
+    assert!((0..3).any(|at| cluster.metric(at, "sessions_broken_total") >= 1));
 }
 
-/// Its process lives and its session stands, so it is no dead node: what an operator needs to know
-/// is told beside that.
+/// A node with a failed disk still sends heartbeats and is not dead, so operators need a separate
+/// flag.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_failed_disk_is_told_to_operators() {
+async fn operators_see_a_failed_disk() {
     let cluster = Cluster::started().await;
-    let nodes = Nodes::start(&cluster, 2).await;
-    let admin = cluster.client("client", Role::Client);
+    let nodes = FakeNodes::start(&cluster, 2).await;
     let failed = async || -> Vec<bool> {
-        let nodes = admin
-            .admin::<Vec<seam_wire::admin::NodeInfo>>(seam_wire::admin::AdminRequest::ListNodes)
-            .await
-            .unwrap();
+        let nodes = list_nodes(&nodes.admin).await;
         nodes.into_iter().map(|node| node.disk_failed).collect()
     };
     assert_eq!(failed().await, [false, false]);
@@ -110,10 +74,10 @@ async fn a_failed_disk_is_told_to_operators() {
         disk_failed: true,
         ..heartbeat(NodeId(2))
     };
-    let told = async {
+    let reported = async {
         loop {
             let mut session = nodes.clients[&NodeId(2)].open_session(beat).await.unwrap();
-            // Until then its session was gone, and it may count as dead.
+            // The node had no session for a moment, so it may be marked dead.
             if !session.answer().await.unwrap().known {
                 nodes.clients[&NodeId(2)]
                     .register(registration(NodeId(2)))
@@ -125,18 +89,18 @@ async fn a_failed_disk_is_told_to_operators() {
             }
         }
     };
-    tokio::time::timeout(PATIENCE, told)
+    tokio::time::timeout(TIMEOUT, reported)
         .await
-        .expect("the failed disk is told");
+        .expect("the failed disk is reported");
 }
 
-/// As when a configuration is copied to another machine.
+/// This happens when a configuration is copied to another machine.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_second_process_with_the_id_of_one_that_lives_is_refused_and_the_first_goes_on() {
+async fn a_second_process_with_a_running_nodes_id_is_refused() {
     let mut cluster = Cluster::new();
     cluster.suspect_ms = 6000;
     cluster.start_all().await;
-    let nodes = Nodes::start(&cluster, 2).await;
+    let nodes = FakeNodes::start(&cluster, 2).await;
     let copy = rpc::RegisterRequest {
         incarnation: 2,
         ..registration(NodeId(1))
@@ -150,8 +114,8 @@ async fn a_second_process_with_the_id_of_one_that_lives_is_refused_and_the_first
         if refusal.is_final() {
             break refusal;
         }
-        assert!(started.elapsed() < PATIENCE, "never for good: {refusal}");
+        assert!(started.elapsed() < TIMEOUT, "never final: {refusal}");
     };
     assert!(refusal.to_string().contains("runs already"), "{refusal}");
-    assert_eq!(states(&cluster).await, ["live"; 2]);
+    assert_eq!(nodes.states().await, ["live"; 2]);
 }

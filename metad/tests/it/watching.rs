@@ -1,38 +1,21 @@
-//! Watch streams: complete, in order, over the death of members; bounded for the slow.
+//! Tests that watch streams deliver every version in order, also when members fail or the watcher
+//! lags.
 
-use crate::cluster::{Cluster, PATIENCE, until};
-use crate::nodes::{Nodes, registration};
+use crate::cluster::{Cluster, TIMEOUT, until};
+use crate::nodes::{FakeNodes, registration};
 use seam_grpc as rpc;
 use seam_transport::Role;
-use seam_transport::grpc::{GrpcConfig, channel};
+use seam_transport::grpc::GrpcConfig;
 use seam_transport::meta_client::{MetaClient, MetaClientConfig};
 use seam_wire::NodeId;
 use seam_wire::meta::MetaUpdate;
 use std::time::Duration;
 
-/// Each version once, none left out, after the first update which may be a snapshot.
-fn assert_unbroken(versions: &[(u64, bool)]) {
-    for pair in versions.windows(2) {
-        let [(before, _), (after, reset)] = pair else {
-            unreachable!()
-        };
-        assert!(
-            *reset || *after == before + 1,
-            "{after} follows {before}: {versions:?}"
-        );
-    }
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn a_watch_outlives_every_member_and_misses_no_version() {
     let mut cluster = Cluster::started().await;
-    let nodes = Nodes::start(&cluster, 5).await;
-    let admin = cluster.client("client", Role::Client);
-    admin
-        .create_topic("clicks", Default::default())
-        .await
-        .unwrap();
-    let mut head = nodes.open_segment().await;
+    let nodes = FakeNodes::start(&cluster, 5).await;
+    let mut head = nodes.create_topic().await;
     for at in 0..3 {
         head = nodes.roll(&head).await;
         cluster.kill(at).await;
@@ -41,28 +24,19 @@ async fn a_watch_outlives_every_member_and_misses_no_version() {
     }
     cluster.leader().await;
     let (version, _) = cluster.fingerprint().await;
-    until("the watcher is up to date", || {
-        nodes
-            .known
-            .versions()
-            .last()
-            .is_some_and(|(last, _)| *last >= version)
-            .then_some(())
+    let versions = until("the watcher is up to date", || {
+        let versions = nodes.watched.lock().versions.clone();
+        (versions.last()?.0 >= version).then_some(versions)
     })
     .await;
-    let versions = nodes.known.versions();
-    assert_unbroken(&versions);
-    assert_eq!(
-        versions.iter().filter(|(_, reset)| *reset).count(),
-        1,
-        "resumed by version: {versions:?}"
-    );
+    // One snapshot comes first, and then each version exactly once.
+    let first = versions[0].0;
+    let expected = (first..).map(|version| (version, version == first));
+    assert_eq!(versions, Vec::from_iter(expected.take(versions.len())));
 }
 
-/// A member is frozen, not dead: its connection stays open and says nothing. It is left for
-/// another.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_silent_member_is_left() {
+async fn a_client_leaves_a_frozen_member_for_another() {
     let cluster = Cluster::started().await;
     // A listener that accepts and never answers stands in for a frozen member, first in the list.
     let silent = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -83,10 +57,9 @@ async fn a_silent_member_is_left() {
     let client = MetaClient::new(&members, &tls, &GrpcConfig::default(), config).unwrap();
     let registered = client.register(registration(NodeId(1)));
     let mut watch = client.watch(0, "segd-1");
-    let (registered, first) =
-        tokio::join!(registered, tokio::time::timeout(PATIENCE, watch.next()));
-    // The leader may be the one behind the silent address; then nobody can register, but any other
-    // member is watched.
+    let (registered, first) = tokio::join!(registered, tokio::time::timeout(TIMEOUT, watch.next()));
+    // If the frozen member is the leader, the registration fails, but any other member serves the
+    // watch.
     if cluster.leader().await != 0 {
         registered.unwrap();
     }
@@ -97,17 +70,15 @@ async fn a_silent_member_is_left() {
     held.abort();
 }
 
-/// A place that is no longer in the ring cannot be resumed from: the watcher gets the whole state,
-/// and knows it.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_watcher_too_far_behind_gets_the_whole_state() {
     let mut cluster = Cluster::new();
     cluster.limits.watch_updates = 4;
     cluster.start_all().await;
-    let _nodes = Nodes::start(&cluster, 8).await;
+    let _nodes = FakeNodes::start(&cluster, 8).await;
     let client = cluster.client("router-1", Role::Router);
     let mut watch = client.watch(1, "router-1");
-    let update = tokio::time::timeout(PATIENCE, watch.next())
+    let update = tokio::time::timeout(TIMEOUT, watch.next())
         .await
         .unwrap()
         .unwrap();
@@ -118,33 +89,18 @@ async fn a_watcher_too_far_behind_gets_the_whole_state() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_idle_watch_shows_signs_of_life() {
+async fn an_idle_watch_sends_keep_alives() {
     let cluster = Cluster::started().await;
     let at = cluster.leader().await;
-    let tls = cluster.tls("router-1", Role::Router);
     let name = format!("metad-{}", at + 1);
-    let channel = channel(
-        &cluster.addr(at).to_string(),
-        &name,
-        &tls,
-        &GrpcConfig::default(),
-    )
-    .unwrap();
+    let channel = cluster.channel(at, "router-1", Role::Router);
     let mut client = rpc::metadata_client::MetadataClient::new(channel);
     let request = rpc::WatchRequest {
         after_version: 0,
         who: "idle".to_owned(),
     };
     let answer = client.watch(request).await.unwrap();
-    assert_eq!(
-        answer
-            .metadata()
-            .get("seam-leader")
-            .unwrap()
-            .to_str()
-            .unwrap(),
-        name
-    );
+    assert_eq!(answer.metadata().get("seam-leader").unwrap(), &name);
     let mut stream = answer.into_inner();
     let mut seen = Vec::new();
     for _ in 0..4 {

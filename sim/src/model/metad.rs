@@ -4,7 +4,7 @@
 
 use super::layout::{Layout, NEW, OLD, ROOT, SPARE, START, boundary};
 use super::message::Msg;
-use metad_core::{Command, MetaLimits, Meta, OpeningStats, Outcome, RollBy};
+use metad_core::{Command, Meta, MetaLimits, OpeningStats, Outcome, RollBy};
 use seam_wire::meta::{Binder, MetaItem, SegmentSpec, SegmentState};
 use seam_wire::msg::Decision;
 use seam_wire::{Epoch, Incarnation, NodeId, SegmentId, TopicId};
@@ -29,7 +29,7 @@ fn must(meta: &mut Meta, command: Command) {
 
 fn commit_roll(segment: SegmentId, decision: Decision, by: RollBy) -> Command {
     let Decision { end, next } = decision;
-    Command::CommitRoll {
+    Command::CommitRoll(metad_core::RollDecision {
         segment,
         end,
         next,
@@ -39,7 +39,7 @@ fn commit_roll(segment: SegmentId, decision: Decision, by: RollBy) -> Command {
         recovery: None,
         bytes: 0,
         sealed_at_ms: 0,
-    }
+    })
 }
 
 fn prepare(spec: &SegmentSpec) -> Command {
@@ -71,13 +71,13 @@ impl Metad {
         }
         let mut meta = Meta::new(limits);
         for id in 1..=6 {
-            let register = Command::RegisterNode {
+            let register = Command::RegisterNode(metad_core::Registration {
                 id: NodeId(id),
                 name: format!("segd-{id}"),
                 addr: format!("a:{id}"),
                 domain: format!("d-{id}"),
                 incarnation: INCARNATION,
-            };
+            });
             must(&mut meta, register);
         }
         let create = Command::CreateTopic {
@@ -165,7 +165,7 @@ impl Metad {
         match self {
             Metad::Real(meta) => {
                 let candidate = layout.candidate(epoch);
-                let recover = Command::Recover {
+                let recover = Command::Recover(metad_core::Appointment {
                     segment: OLD,
                     agent: layout.node_of(epoch),
                     agent_incarnation: INCARNATION,
@@ -173,7 +173,7 @@ impl Metad {
                     replicas: layout.spec(candidate).replicas,
                     trace: None,
                     loss_accepted: false,
-                };
+                });
                 let outcome = meta.apply(&recover).outcome;
                 assert_eq!(outcome, Outcome::Appointed { epoch, candidate });
                 must(meta, ready(layout, candidate));

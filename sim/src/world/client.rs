@@ -12,7 +12,8 @@ use bytes::Bytes;
 use client_core::SendError;
 use client_core::accumulate::ClosedBatch;
 use client_core::producer::{Effect, Input, ProducerSettings, RangeProducer, StreamId};
-use metad_core::{Admin, Answer};
+use metad_core::Answer;
+use seam_wire::admin::AdminChange;
 use seam_wire::batch::{BatchBuilder, Compression};
 use seam_wire::msg::{FromRouter, ToRouter};
 use seam_wire::{Certainty, Offset, ProducerId};
@@ -107,7 +108,7 @@ impl World {
     /// metad to create it and the others wait.
     pub(super) fn load(&mut self, n: u8) {
         if n == 0 && self.metad.meta.topic_named(TOPIC).is_none() {
-            let request = Admin::CreateTopic {
+            let request = AdminChange::CreateTopic {
                 name: TOPIC.to_owned(),
                 config: self.plan.topic.clone(),
             };

@@ -2,7 +2,8 @@
 
 use super::net::{PipeId, SentFrame};
 use bytes::Bytes;
-use metad_core::{Admin, Answer};
+use metad_core::Answer;
+use seam_wire::admin::AdminChange;
 use seam_wire::msg::Peer;
 use seam_wire::report::Report;
 use seam_wire::{Incarnation, NodeId, SegmentId};
@@ -54,7 +55,7 @@ pub enum Ask {
         incarnation: Incarnation,
         report: Report,
     },
-    Admin(Admin),
+    Admin(AdminChange),
 }
 
 /// Identifies a request to metad and the process that waits for its answer.

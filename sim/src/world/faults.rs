@@ -5,8 +5,8 @@ use super::event::{Act, Ask, Proc};
 use super::fault::{Fault, Moment, Then};
 use super::sectors::Sectors;
 use super::trace::trace;
-use metad_core::Admin;
 use seam_journal::sim::Fault as DiskFault;
+use seam_wire::admin::AdminChange;
 use seam_wire::meta::NodeState;
 use segd_core::io::Counter;
 
@@ -183,7 +183,7 @@ impl World {
             return;
         }
         if let Some(leader) = self.metad.leader.filter(|_| state != NodeState::Dead) {
-            let request = Admin::DrainNode { node, drain };
+            let request = AdminChange::DrainNode { node, drain };
             self.ask(Proc::Client(0), leader, Ask::Admin(request));
         }
         if !drain {
@@ -193,7 +193,7 @@ impl World {
 
     /// Asks metad's leader to roll every range, and ignores the answer.
     pub(super) fn ask_roll(&mut self) {
-        let request = Admin::RollTopic {
+        let request = AdminChange::RollTopic {
             name: super::client::TOPIC.to_owned(),
             range_index: None,
         };

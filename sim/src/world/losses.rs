@@ -11,7 +11,7 @@ use super::plan::Plan;
 use super::rng::Rng;
 use super::sometimes::Sometimes;
 use super::trace::trace;
-use metad_core::Admin;
+use seam_wire::admin::AdminChange;
 use seam_wire::meta::{SegmentState, SegmentView};
 use seam_wire::msg::Decision;
 use seam_wire::topic::AckMode;
@@ -129,7 +129,7 @@ impl World {
             } else if self.now - since >= patience_us {
                 trace!(self, "an operator accepts the loss of {segment}");
                 let name = super::client::TOPIC.to_owned();
-                let accept = Admin::AcceptLoss {
+                let accept = AdminChange::AcceptLoss {
                     name,
                     range_index: view.index,
                     segment,

@@ -10,7 +10,7 @@ use super::event::{Ask, Caller, Proc, What};
 use super::net::PipeId;
 use super::sometimes::Sometimes;
 use metad_core::{
-    Command, Effect, Input, Meta, MetaLimits, Planner, ReplyId, SessionId, Timing, Token,
+    Command, Effect, Input, Meta, MetaLimits, Planner, PlannerTiming, ReplyId, SessionId, Token,
 };
 use seam_wire::meta::MetaItem;
 use seam_wire::report::Report;
@@ -68,7 +68,7 @@ pub struct Metad {
 
 impl Metad {
     /// Creates `members` members without a leader. `candidates` limits the candidates per segment.
-    pub fn new(members: u8, timing: Timing, candidates: u32) -> Self {
+    pub fn new(members: u8, timing: PlannerTiming, candidates: u32) -> Self {
         let meta = Meta::new(MetaLimits {
             candidates,
             ..MetaLimits::default()
@@ -106,9 +106,9 @@ impl Metad {
     }
 
     /// Returns the leader's counts of unfinished work, or zeros if there is no leader.
-    pub fn waits(&self) -> metad_core::Waits {
+    pub fn waits(&self) -> metad_core::Backlog {
         self.leader
-            .map(|leader| self.members[usize::from(leader)].planner.waits())
+            .map(|leader| self.members[usize::from(leader)].planner.backlog())
             .unwrap_or_default()
     }
 }
@@ -243,32 +243,35 @@ impl World {
 
 fn input_of(ask: Ask, reply: ReplyId) -> Input {
     match ask {
-        Ask::Register { node, incarnation } => Input::Register {
-            id: node,
-            name: format!("segd-{}", node.0),
-            addr: format!("10.0.0.{}:7000", node.0),
-            domain: format!("rack-{}", node.0 % 4),
-            incarnation,
+        Ask::Register { node, incarnation } => Input::Register(
+            metad_core::Registration {
+                id: node,
+                name: format!("segd-{}", node.0),
+                addr: format!("10.0.0.{}:7000", node.0),
+                domain: format!("rack-{}", node.0 % 4),
+                incarnation,
+            },
             reply,
-        },
+        ),
         Ask::Heartbeat {
             session,
             node,
             incarnation,
             write_bytes_per_s,
-            open_segments,
+            open_segments: _,
             disk_failed,
-        } => Input::Heartbeat {
-            session: SessionId(session.0),
-            round_trip_us: 0,
-            node,
-            incarnation,
-            free_bytes: 1 << 40,
-            write_bytes_per_s,
-            open_segments,
-            disk_failed,
+        } => Input::Heartbeat(
+            metad_core::Heartbeat {
+                session: SessionId(session.0),
+                round_trip_us: 0,
+                node,
+                incarnation,
+                free_bytes: 1 << 40,
+                write_bytes_per_s,
+                disk_failed,
+            },
             reply,
-        },
+        ),
         Ask::Report {
             node,
             incarnation,

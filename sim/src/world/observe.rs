@@ -63,14 +63,14 @@ impl World {
             }
         }
         match command {
-            Command::CommitRoll {
+            Command::CommitRoll(metad_core::RollDecision {
                 segment,
                 by,
                 next,
                 recovery,
                 end,
                 ..
-            } if *outcome == Outcome::Done => {
+            }) if *outcome == Outcome::Done => {
                 let Some(view) = self.metad.meta.segment(*segment) else {
                     return;
                 };
@@ -107,7 +107,7 @@ impl World {
                     }
                 }
             }
-            Command::Recover { expected_epoch, .. }
+            Command::Recover(metad_core::Appointment { expected_epoch, .. })
                 if matches!(outcome, Outcome::Appointed { .. }) =>
             {
                 self.reached(Sometimes::SecondAgent, expected_epoch.0 > 0);

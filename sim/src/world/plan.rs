@@ -7,7 +7,7 @@ use super::draw_faults;
 use super::event::Proc;
 use super::fault::Fault;
 use super::rng::Rng;
-use metad_core::Timing;
+use metad_core::PlannerTiming;
 use router_core::{ForwarderSettings, RelaySettings};
 use seam_wire::topic::{AckMode, Anticipation, Placement, TopicConfig};
 use segd_core::node::NodeSettings;
@@ -184,7 +184,7 @@ pub struct Plan {
     pub metad: MetadPlan,
     /// The timeouts of metad's planner.
     #[serde(skip, default = "fast_timing")]
-    pub timing: Timing,
+    pub timing: PlannerTiming,
     /// The most candidates that metad allows per segment.
     pub candidates: u32,
     #[serde(skip, default = "fast_settings")]
@@ -371,8 +371,8 @@ fn draw_net(rng: &mut Rng) -> NetPlan {
 }
 
 /// Returns timeouts that are short enough to expire within a short run.
-fn fast_timing() -> Timing {
-    Timing {
+fn fast_timing() -> PlannerTiming {
+    PlannerTiming {
         node_heartbeat_ms: 100,
         node_suspect_ms: 500,
         session_grace_ms: 60,

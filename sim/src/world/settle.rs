@@ -208,7 +208,7 @@ impl World {
         }
         for (node, segd) in (1..).zip(&self.segds) {
             let on_disk = segd.disk.segments().into_iter();
-            let deleted = on_disk.filter(|id| meta.has_left(*id));
+            let deleted = on_disk.filter(|id| meta.was_removed(*id));
             missing.extend(deleted.map(|id| format!("segd-{node} still has the deleted {id}")));
         }
     }

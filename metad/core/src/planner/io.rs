@@ -1,58 +1,58 @@
-//! What goes into the planner and what comes out. The shell carries these; it decides nothing.
+//! The planner's inputs, effects and answers.
 
-use crate::command::{Command, Outcome};
-pub use seam_wire::admin::AdminChange as Admin;
+use crate::{Command, Outcome, Registration};
+use seam_wire::admin::AdminChange;
 use seam_wire::error::WireError;
 use seam_wire::report::Report;
-pub use seam_wire::topic::AlterTopic as TopicPatch;
 use seam_wire::{Epoch, Incarnation, NodeId, SegmentId, Tick, TopicId, TraceContext};
 
-/// A caller who waits for an answer; the shell draws it, unique among those unanswered.
+/// Identifies a caller that waits for an answer. The shell chooses it, unique among all waiting
+/// callers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ReplyId(pub u64);
 
-/// A proposal of this planner; comes back with `Applied`, or with `Lost`.
+/// Identifies a proposal. The shell passes it back in `Applied` or `Lost`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Token(pub u64);
 
-/// One stream of heartbeats from a node to this leader, numbered by the shell and never reused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+/// Identifies one heartbeat stream from a node to this leader. A newer session has a higher number.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SessionId(pub u64);
 
-/// Something happened.
+/// A node's periodic message to the leader.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Heartbeat {
+    pub node: NodeId,
+    pub incarnation: Incarnation,
+    /// Free space on the node's disk.
+    pub free_bytes: u64,
+    /// The node's recent write rate.
+    pub write_bytes_per_s: u64,
+    pub disk_failed: bool,
+    /// The session on which the heartbeat arrived.
+    pub session: SessionId,
+    /// Round-trip time of the previous heartbeat, measured by the node. 0 if not known yet.
+    pub round_trip_us: u64,
+}
+
+/// An event that the planner reacts to. Each input with a [`ReplyId`] gets exactly one
+/// [`Effect::Reply`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Input {
-    /// This member leads, and its state holds every command committed before its term.
+    /// This member is now the leader, and has applied every command of earlier terms.
     BecameLeader,
-    /// It does not lead any more. Every caller is told so.
+    /// This member is no longer the leader. All waiting callers get `NotLeader`.
     LostLeadership,
-    /// Time passed; call at `next_deadline` at the latest.
+    /// The planner's timer expired.
     Tick,
-    Register {
-        id: NodeId,
-        name: String,
-        addr: String,
-        domain: String,
-        incarnation: Incarnation,
-        reply: ReplyId,
-    },
-    Heartbeat {
-        node: NodeId,
-        incarnation: Incarnation,
-        free_bytes: u64,
-        write_bytes_per_s: u64,
-        open_segments: u32,
-        disk_failed: bool,
-        /// The stream it came on.
-        session: SessionId,
-        /// Of the heartbeat before, as the node measured it; 0: not known yet.
-        round_trip_us: u64,
-        reply: ReplyId,
-    },
-    /// The stream of heartbeats broke or ended, and not by our own doing.
+    /// A node asks to join the cluster, or to rejoin it.
+    Register(Registration, ReplyId),
+    Heartbeat(Heartbeat, ReplyId),
+    /// A node's heartbeat stream ended, and the leader did not close it.
     SessionBroken {
         session: SessionId,
     },
+    /// This incarnation of `node` reports on one segment.
     Report {
         node: NodeId,
         incarnation: Incarnation,
@@ -60,81 +60,82 @@ pub enum Input {
         reply: ReplyId,
     },
     Admin {
-        request: Admin,
+        request: AdminChange,
         reply: ReplyId,
     },
-    /// The next command of the log was applied to the `Meta` that comes with this call; `token` if
-    /// this planner proposed it in this term. On the leader every applied command comes in, in
-    /// order.
+    /// The shell applied the next command of the log to `Meta`. The leader's planner must get every
+    /// command, in order. `token` is set if this process proposed the command.
     Applied {
         token: Option<Token>,
         command: Command,
         outcome: Outcome,
     },
-    /// The log refused the proposal, or nobody knows what became of it.
+    /// The log refused the proposal, or its outcome is unknown.
     Lost {
         token: Token,
     },
 }
 
-/// An answer to a caller.
+/// The planner's answer to a caller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// Ask another member: this one does not lead.
+    /// This member is not the leader. The caller must ask another member.
     NotLeader,
-    /// `known: false`: register (again).
-    Heartbeat {
-        known: bool,
-    },
+    /// If `known` is false, the node must register (again).
+    Heartbeat { known: bool },
     Registered {
+        /// The metadata version that contains the registration.
         version: u64,
+        /// The interval at which the leader expects heartbeats.
         heartbeat_ms: u32,
         /// Every segment planned before this registration has a lower id.
         next_segment: SegmentId,
     },
-    /// `done: false`: try again later. `why` is for people; empty when all is well.
-    Report {
-        done: bool,
-        why: String,
-    },
+    /// If `done` is false, the node must repeat the report later. `why` explains a refusal or
+    /// delay, and is empty on success.
+    Report { done: bool, why: String },
     /// The topic was created or altered.
     Topic(TopicId),
+    /// The topic was deleted.
     Deleted,
+    /// The order to drain, or to stop draining, is recorded. Segments may not have moved yet.
     Drained,
     /// The head segments that were asked to roll.
     Rolling(Vec<SegmentId>),
-    /// The loss is accepted: this agent fixes the end by those that answer, and this candidate
-    /// follows behind a gap entry.
-    LossAccepted {
-        epoch: Epoch,
-        candidate: SegmentId,
-    },
-    /// It did not happen, or may have, as the error says.
+    /// The loss is accepted. The agent of `epoch` ends the head with the replicas that answer, and
+    /// `candidate` follows it, starting with a gap entry.
+    LossAccepted { epoch: Epoch, candidate: SegmentId },
+    /// The request failed. The error says whether it may still have taken effect.
     Failed(WireError),
 }
 
-/// What the shell is to do.
+impl Answer {
+    /// Returns an [`Answer::Report`].
+    pub(super) fn report(done: bool, why: String) -> Answer {
+        Answer::Report { done, why }
+    }
+}
+
+/// An action that the shell must carry out.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// Append to the log; report back with `Applied` or `Lost`.
-    Propose {
-        token: Token,
-        command: Command,
-    },
-    Reply {
-        id: ReplyId,
-        answer: Answer,
-    },
-    /// A step of a traced roll or recovery is over.
+    /// Append the command to the log, and report the result with `Applied` or `Lost`.
+    Propose { token: Token, command: Command },
+    /// Send the answer to the waiting caller.
+    Reply { id: ReplyId, answer: Answer },
+    /// Record a tracing span.
     Step(Step),
 }
 
-/// A step of a traced roll or recovery, on this leader's clock.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// A finished step of a traced roll or recovery.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step {
+    /// The parent of the step's span.
     pub trace: TraceContext,
+    /// The span's name.
     pub name: &'static str,
+    /// The old segment, which the roll or recovery ends.
     pub segment: SegmentId,
-    pub from: Tick,
-    pub to: Tick,
+    /// The step's start and end on this leader's clock.
+    pub time: std::ops::Range<Tick>,
 }

@@ -1,213 +1,203 @@
-//! Who is suspected, and who is taken for dead. Liveness is not guessed: it takes one of two signs.
+//! The failure detector. The leader declares a node dead in two cases:
 //!
-//! - The node's session (the stream its heartbeats come on) broke, and it did not open another
-//!   within the grace: a process that is killed loses its connections at once.
-//! - Silence for `node_suspect_ms` on a session that stands: the process, or its machine, is
-//!   stopped.
+//! - The node's session broke, and the node opened no new one within the grace period. A killed
+//!   process loses its connections immediately.
+//! - The node sent no heartbeat for `node_suspect_ms`. Its process or machine has stopped.
 //!
-//! Only what this leader watched itself counts: a new leader, or one that was paused, gives every
-//! node a full period, and a session that was opened before the pause proves nothing when it
-//! breaks. And a leader that hears nobody at all is itself cut off: it judges no one, and when it
-//! hears again starts to count anew.
+//! Only this leader's own observations count. After an election or a pause of the leader, every
+//! node gets a full timeout. A leader that receives no heartbeats at all assumes that it is
+//! isolated itself, and declares no node dead.
 
-use super::Planner;
-use super::io::{Effect, SessionId};
-use crate::command::Command;
-use crate::limits::Timing;
-use crate::state::Meta;
+use super::{Answer, Context, Heartbeat, Planner, ReplyId, SessionId};
+use crate::Command;
 use seam_wire::meta::NodeState;
-use seam_wire::{NodeId, Tick};
-use std::collections::{BTreeMap, BTreeSet};
+use seam_wire::{Incarnation, NodeId, Tick};
+use std::collections::BTreeMap;
 
 /// The newest session of a node.
-#[derive(Clone, Copy, Debug)]
-struct Session {
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Session {
     id: SessionId,
+    /// The round-trip time that the node last reported.
     round_trip_us: u64,
-    /// Opened since this leader last was paused: its break is a sign.
-    fresh: bool,
-    /// It broke; at this moment the node is given up.
-    over_at: Option<Tick>,
+    /// The leader was paused after the session opened, so a break may be the leader's own fault.
+    predates_pause: bool,
+    /// Set when the session breaks. The node counts as dead from this time, unless it reconnects.
+    pub grace_ends_at: Option<Tick>,
 }
 
+/// What this leader has observed of one node since the node last registered.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct NodeHealth {
+    /// Time of the last heartbeat or registration, or the time at which the leader restarted the
+    /// timeout.
+    pub last_seen: Tick,
+    /// The value of `last_seen` just before the latest registration, if this leader knew the node.
+    pub last_seen_before_restart: Option<Tick>,
+    /// The latest heartbeat. `None` until the first one arrives.
+    pub heartbeat: Option<Heartbeat>,
+    pub session: Option<Session>,
+    /// This leader has declared the node dead. The log may not have recorded that yet.
+    pub declared_dead: bool,
+    /// Another process that tries to register with this node's id, and the time of its first try.
+    pub rival: Option<(Incarnation, Tick)>,
+}
+
+impl NodeHealth {
+    fn new(last_seen: Tick) -> Self {
+        NodeHealth {
+            last_seen,
+            ..NodeHealth::default()
+        }
+    }
+
+    /// Returns whether the latest heartbeat reported a failed disk.
+    pub fn disk_failed(&self) -> bool {
+        self.heartbeat.is_some_and(|beat| beat.disk_failed)
+    }
+
+    /// Returns whether the node's session broke and the node has not opened a new one.
+    pub fn session_is_broken(&self) -> bool {
+        self.session.is_some_and(|s| s.grace_ends_at.is_some())
+    }
+}
+
+/// The state of the failure detector.
 #[derive(Debug, Default)]
 pub(super) struct Liveness {
-    sessions: BTreeMap<NodeId, Session>,
-    /// Taken for dead by this leader; the log may not say so yet.
-    given_up: BTreeSet<NodeId>,
-    /// At the last check nobody was heard.
-    deaf: bool,
-    /// When this leader began to watch, or was last paused: nodes whose sessions ended by that are
-    /// about to open others.
-    watches_since: Tick,
-    next_check: Tick,
+    pub nodes: BTreeMap<NodeId, NodeHealth>,
+    /// No node was responsive at the last check.
+    isolated: bool,
+    /// When this leader was elected or last resumed from a pause.
+    pub observing_since: Tick,
+    /// When the leader next looks for dead nodes.
+    pub next_check: Tick,
 }
 
 impl Liveness {
-    pub fn next_check(&self) -> Tick {
-        self.next_check
-    }
-
-    pub fn lead_from(&mut self, now: Tick) {
-        self.next_check = now;
-        self.watches_since = now;
-    }
-
-    /// Its session stands, or it had no time yet to open one with this leader.
-    pub fn may_stand(&self, now: Tick, node: NodeId, patience_ms: u64) -> bool {
-        match self.sessions.get(&node) {
-            Some(session) => session.over_at.is_none(),
-            None => now <= self.watches_since.after_ms(patience_ms),
+    /// Starts a full timeout for every registered node.
+    pub fn new(cx: Context<'_>) -> Self {
+        let ids = cx.meta.nodes.keys();
+        Liveness {
+            nodes: ids.map(|id| (*id, NodeHealth::new(cx.now))).collect(),
+            isolated: false,
+            observing_since: cx.now,
+            next_check: cx.now,
         }
     }
 
-    /// A heartbeat came on this session. The newest session is the one that counts: a late
-    /// heartbeat of a broken one does not mend it.
-    pub fn note_session(&mut self, node: NodeId, id: SessionId, round_trip_us: u64) {
-        self.given_up.remove(&node);
-        match self.sessions.get_mut(&node) {
-            Some(known) if known.id == id => known.round_trip_us = round_trip_us,
-            Some(known) if known.id > id => {}
-            Some(_) | None => {
-                self.sessions.insert(
-                    node,
-                    Session {
-                        id,
-                        round_trip_us,
-                        fresh: true,
-                        over_at: None,
-                    },
-                );
-            }
+    /// Resets the observations of a node that has registered.
+    pub fn note_registered(&mut self, now: Tick, id: NodeId) {
+        let mut health = NodeHealth::new(now);
+        health.last_seen_before_restart = self.nodes.get(&id).map(|old| old.last_seen);
+        self.nodes.insert(id, health);
+    }
+
+    /// Restarts all timeouts, forgets broken sessions, and stops counting a break of the others as
+    /// a failure.
+    pub fn resume_after_pause(&mut self, now: Tick) {
+        self.restart_timeouts(now);
+        self.observing_since = now;
+        for NodeHealth { session, .. } in self.nodes.values_mut() {
+            session.take_if(|s| s.grace_ends_at.is_some());
+            session.iter_mut().for_each(|s| s.predates_pause = true);
         }
     }
 
-    /// Of sessions that were replaced meanwhile nothing is known here, and nothing follows.
-    pub fn session_broken(&mut self, now: Tick, id: SessionId, timing: &Timing) {
-        let Some((node, session)) = self
-            .sessions
-            .iter_mut()
-            .find(|(_, s)| s.id == id && s.over_at.is_none())
-        else {
-            return;
-        };
-        if !session.fresh {
-            let node = *node;
-            self.sessions.remove(&node);
-            return;
+    fn restart_timeouts(&mut self, now: Tick) {
+        for node in self.nodes.values_mut() {
+            node.last_seen = now;
+            // The new `last_seen` must not count as proof that the node outlived a rival's try.
+            node.rival = None;
         }
-        let over_at = Tick(
-            now.0
-                .saturating_add(timing.session_grace_us(session.round_trip_us)),
-        );
-        session.over_at = Some(over_at);
-        self.next_check = self.next_check.min(over_at);
-    }
-
-    /// Its session broke, and no other was opened yet.
-    pub fn is_suspected(&self, node: NodeId) -> bool {
-        self.sessions
-            .get(&node)
-            .is_some_and(|s| s.over_at.is_some())
-    }
-
-    pub fn is_given_up(&self, node: NodeId) -> bool {
-        self.given_up.contains(&node)
-    }
-
-    /// It registered: a new life, or the old one that was wrongly given up.
-    pub fn forgive(&mut self, node: NodeId) {
-        self.given_up.remove(&node);
-        self.sessions.remove(&node);
-    }
-
-    fn is_over(&self, now: Tick, node: NodeId) -> bool {
-        self.sessions
-            .get(&node)
-            .and_then(|s| s.over_at)
-            .is_some_and(|at| at <= now)
-    }
-
-    /// What was seen so far proves nothing: sessions that broke are as if they had never been,
-    /// those that stand may break for reasons of our own.
-    fn start_anew(&mut self, now: Tick) {
-        self.watches_since = now;
-        self.sessions.retain(|_, s| s.over_at.is_none());
-        self.sessions.values_mut().for_each(|s| s.fresh = false);
     }
 }
 
 impl Planner {
-    /// After a pause of our own, silence of others proves nothing.
-    pub(super) fn note_time(&mut self, now: Tick) {
-        if now.since(self.seen) > self.timing.pause_us() {
-            self.give_a_full_period(now);
-        }
+    /// Returns the observations of a node. They are empty for a node that this member does not
+    /// observe.
+    pub(super) fn health(&self, cx: Context<'_>, id: NodeId) -> NodeHealth {
+        let observed = self.liveness.nodes.get(&id).copied();
+        observed.unwrap_or(NodeHealth::new(cx.now))
     }
 
-    fn give_a_full_period(&mut self, now: Tick) {
-        self.excuse_silence(now);
-        self.liveness.start_anew(now);
+    /// Returns whether so much time has passed since the last input that this process must have
+    /// been paused.
+    pub(super) fn was_paused(&self, now: Tick) -> bool {
+        now.since(self.last_input_at) > self.timing.pause_us()
     }
 
-    /// As if all had just been heard. Claims would take that for signs of life.
-    fn excuse_silence(&mut self, now: Tick) {
-        self.heard.values_mut().for_each(|h| h.last = now);
-        self.claims.clear();
-    }
-
-    pub(super) fn check_nodes(&mut self, now: Tick, meta: &Meta, out: &mut Vec<Effect>) {
-        if now < self.liveness.next_check {
+    /// Answers a heartbeat, and records it if the node is alive and registered in that incarnation.
+    pub(super) fn on_heartbeat(&mut self, cx: Context<'_>, beat: Heartbeat, reply: ReplyId) {
+        let known = cx.meta.check_alive(beat.node, beat.incarnation).is_ok();
+        self.reply(reply, Answer::Heartbeat { known });
+        if !known {
             return;
         }
-        let deaf = !self.hears_anyone(now, meta);
-        let was_deaf = std::mem::replace(&mut self.liveness.deaf, deaf);
-        if was_deaf && !self.liveness.deaf {
-            self.excuse_silence(now);
+        if !self.is_reachable(cx, beat.node) || beat.disk_failed {
+            self.dirty.extend(cx.meta.ranges.keys());
         }
-        for (id, node) in &meta.nodes {
-            let last = self
-                .heard
-                .entry(*id)
-                .or_insert(super::nodes::Heard::at(now))
-                .last;
-            let is_silent = now > last.after_ms(self.timing.node_suspect_ms);
-            if !node.is_dead()
-                && !self.liveness.deaf
-                && (is_silent || self.liveness.is_over(now, *id))
-            {
-                // The ranges need not wait for the log: what they do about it is safe even if the
-                // node lives.
-                if self.liveness.given_up.insert(*id) {
-                    self.dirty.extend(meta.ranges.keys().copied());
-                }
-                let incarnation = node.view.incarnation;
-                self.propose(
-                    now,
-                    Command::SetNodeState {
-                        id: *id,
-                        incarnation,
-                        state: NodeState::Dead,
-                    },
-                    out,
-                );
-            }
+        let health = self.liveness.nodes.entry(beat.node).or_default();
+        health.last_seen = cx.now;
+        health.heartbeat = Some(beat);
+        health.declared_dead = false;
+        // Only a newer session replaces a broken one. A late heartbeat does not repair it.
+        health.session.take_if(|session| session.id < beat.session);
+        let session = health.session.get_or_insert(Session {
+            id: beat.session,
+            ..Session::default()
+        });
+        if session.id == beat.session {
+            session.round_trip_us = beat.round_trip_us;
         }
-        let regular = now.after_ms(self.timing.node_heartbeat_ms);
-        let graces = self
-            .liveness
-            .sessions
-            .values()
-            .filter_map(|s| s.over_at)
-            .filter(|at| *at > now);
-        self.liveness.next_check = graces.fold(regular, Tick::min);
     }
 
-    /// Whether anyone answers this leader: if nobody does, it is more likely cut off itself than
-    /// all of them dead.
-    fn hears_anyone(&self, now: Tick, meta: &Meta) -> bool {
-        meta.nodes
-            .iter()
-            .any(|(id, node)| !node.is_dead() && self.answers(now, *id))
+    /// Starts the grace period of the session's node. Ignores a session that was replaced or
+    /// predates a pause.
+    pub(super) fn on_session_broken(&mut self, now: Tick, id: SessionId) {
+        for NodeHealth { session, .. } in self.liveness.nodes.values_mut() {
+            session.take_if(|s| s.id == id && s.predates_pause);
+            if let Some(session) = session
+                && session.id == id
+                && session.grace_ends_at.is_none()
+            {
+                let end = now.after_us(self.timing.session_grace_us(session.round_trip_us));
+                session.grace_ends_at = Some(end);
+                self.liveness.next_check = self.liveness.next_check.min(end);
+            }
+        }
+    }
+
+    /// Proposes `Dead` for every node whose timeout or grace period has ended, and schedules the
+    /// next check.
+    pub(super) fn detect_dead_nodes(&mut self, cx: Context<'_>) {
+        let responsive = |id: &NodeId| cx.meta.is_alive(*id) && self.is_responsive(cx, *id);
+        let isolated = !cx.meta.nodes.keys().any(responsive);
+        if std::mem::replace(&mut self.liveness.isolated, isolated) && !isolated {
+            self.liveness.restart_timeouts(cx.now);
+        }
+        self.liveness.next_check = cx.now.after_ms(self.timing.node_heartbeat_ms);
+        for node in cx.meta.nodes() {
+            let health = self.liveness.nodes.entry(node.id);
+            let health = health.or_insert(NodeHealth::new(cx.now));
+            let mut timed_out = cx.now > health.last_seen.after_ms(self.timing.node_suspect_ms);
+            match health.session.and_then(|session| session.grace_ends_at) {
+                Some(end) if end <= cx.now => timed_out = true,
+                Some(end) => self.liveness.next_check = self.liveness.next_check.min(end),
+                None => {}
+            }
+            if timed_out && !isolated && node.state != NodeState::Dead {
+                // Recoveries need not wait for the log: they are safe even if the node is alive.
+                if !std::mem::replace(&mut health.declared_dead, true) {
+                    self.dirty.extend(cx.meta.ranges.keys());
+                }
+                let command = Command::SetNodeState {
+                    id: node.id,
+                    incarnation: node.incarnation,
+                    state: NodeState::Dead,
+                };
+                self.propose(cx, command);
+            }
+        }
     }
 }

@@ -1,126 +1,79 @@
-//! Ends that no answer can decide: too many replicas are lost, or do not know where their tails
-//! end. The range waits, and says so, until one of them comes back, or an operator gives up what
-//! none of those that answer holds.
+//! Handles a head whose end no recovery can find, because fewer replicas than the recovery quorum
+//! can answer. The range is stuck until a replica returns or an operator accepts the loss.
 
-use super::Planner;
-use super::io::Answer;
-use crate::command::Command;
-use crate::state::Meta;
-use seam_wire::error::{ErrorCode, WireError};
+use super::admin::{invalid, unavailable};
+use super::proposals::Waiter;
+use super::{Answer, Context, Planner, ReplyId};
+use crate::Meta;
+use seam_wire::error::WireError;
 use seam_wire::{NodeId, RangeId, SegmentId, Tick};
 
-/// What an operator's word leads to.
-pub(super) enum Acceptance {
-    /// An agent is to be appointed.
-    Appoint(Command),
-    /// It was accepted before, and an agent is at work.
-    AtWork(Answer),
-}
-
 impl Planner {
-    /// Why nothing can be written to the range, where its head needs a recovery that no answer can
-    /// bring to an end. For people: it names the replicas and the way out.
+    /// If the range is stuck, returns a message for operators that names the missing replicas and
+    /// the remedy.
     pub fn stuck(&self, now: Tick, meta: &Meta, range: RangeId) -> Option<String> {
-        let head = meta.ranges.get(&range)?.head?;
-        self.undecidable(now, meta, head)
-    }
-
-    /// Why nobody serves the range as far as can be seen here, though no decision follows from it:
-    /// none of its head's replicas is heard, and neither is any other node, or those would be taken
-    /// for dead.
-    pub fn unserved(&self, now: Tick, meta: &Meta, range: RangeId) -> Option<String> {
-        let segment = meta.known(meta.ranges.get(&range)?.head?);
-        let is_unheard = |node: &NodeId| self.is_silent(now, *node) || self.is_lost(meta, *node);
-        let names = segment.replicas.iter().map(|id| {
-            meta.nodes
-                .get(id)
-                .map_or(id.to_string(), |n| n.view.name.clone())
-        });
-        segment.replicas.iter().all(is_unheard).then(|| {
-            format!(
-                "nothing is heard of {}: start them, or mend the network between them and metad",
-                names.collect::<Vec<_>>().join(", ")
-            )
-        })
-    }
-
-    /// The replicas of the head that cannot say where it ends, if too many are.
-    fn undecidable(&self, now: Tick, meta: &Meta, id: SegmentId) -> Option<String> {
-        let segment = meta.known(id);
-        if !self.needs_recovery(now, meta, id, segment) {
-            return None;
-        }
-        let mute = self.mute.get(&id).map(Vec::as_slice).unwrap_or_default();
-        let is_gone = |node: &NodeId| self.is_lost(meta, *node);
-        let why = |node: &NodeId| {
-            let name = meta
-                .nodes
-                .get(node)
-                .map_or_else(|| node.to_string(), |node| node.view.name.clone());
-            if is_gone(node) {
-                format!("{name} is down or its disk failed")
-            } else {
-                format!("{name} lost its copy or its end")
+        let cx = Context { now, meta };
+        let id = meta.ranges.get(&range)?.head?;
+        let head = meta.record(id);
+        let problem = |node: &NodeId| {
+            let name = &meta.node(*node)?.name;
+            if self.is_lost(cx, *node) {
+                return Some(format!("{name} is down or its disk failed"));
             }
+            let damaged = self.damaged_replicas.get(&id)?.contains(node);
+            damaged.then(|| format!("{name} lost its copy or the end of it"))
         };
-        let silent: Vec<&NodeId> = segment
-            .replicas
-            .iter()
-            .filter(|n| is_gone(n) || mute.contains(n))
-            .collect();
-        let needed = segment.quorum().recovery();
-        let left = segment.replicas.len() - silent.len();
-        (left < needed).then(|| {
-            let reasons: Vec<String> = silent.into_iter().map(why).collect();
+        let problems: Vec<String> = head.replicas.iter().filter_map(problem).collect();
+        let (needed, all) = (head.quorum().recovery(), head.replicas.len());
+        (self.needs_recovery(cx, id) && all - problems.len() < needed).then(|| {
             format!(
-                "the end of {id} cannot be decided: {needed} of its {} replicas must answer, and {}; bring them back, or give \
-                 up what is lost with `seam range accept-loss`",
-                segment.replicas.len(),
-                reasons.join(", ")
+                "the end of {id} cannot be decided: {needed} of its {all} replicas must answer, \
+                 and {}; bring them back, or give up the lost records with \
+                 `seam range accept-loss`",
+                problems.join(", ")
             )
         })
     }
 
-    /// An operator gives up what nobody can tell of `segment`, which must be the head, `head`, and
-    /// stuck. Who asks again (his answer was lost, or he is impatient) takes the work from no
-    /// agent: else none would come to an end.
+    /// If every replica of the range's head is silent or lost, returns a message for operators that
+    /// names them.
+    pub fn unserved(&self, now: Tick, meta: &Meta, range: RangeId) -> Option<String> {
+        let cx = Context { now, meta };
+        let replicas = &meta.record(meta.ranges.get(&range)?.head?).replicas;
+        let is_absent = |id: &NodeId| self.is_silent(cx, *id) || self.is_lost(cx, *id);
+        replicas.iter().all(is_absent).then(|| {
+            let nodes = replicas.iter().filter_map(|id| meta.node(*id));
+            let names = Vec::from_iter(nodes.map(|node| node.name.as_str())).join(", ");
+            format!("no heartbeats from {names}: start them, or repair their network path to metad")
+        })
+    }
+
+    /// Appoints an agent that ends the stuck `head` without a recovery quorum, and answers `reply`
+    /// then. On an error the caller must answer. A repeated request leaves a working agent in
+    /// place, because replacing it each time would let no agent finish.
     pub(super) fn accept_loss(
-        &self,
-        now: Tick,
-        meta: &Meta,
+        &mut self,
+        cx: Context<'_>,
         head: SegmentId,
-        segment: SegmentId,
-    ) -> Result<Acceptance, WireError> {
-        let refused = |why: String| WireError::refused(ErrorCode::InvalidArgument, why);
-        if head != segment {
-            return Err(refused(format!(
-                "the head of this range is {head}, not {segment}: nothing was given up"
-            )));
+        reply: ReplyId,
+    ) -> Result<(), WireError> {
+        let segment = cx.meta.record(head);
+        match segment.recovery.as_deref().filter(|r| r.loss_accepted) {
+            Some(recovery) if self.agent_is_working(cx, head, recovery) => {
+                let (epoch, candidate) = (recovery.epoch, recovery.candidate);
+                self.reply(reply, Answer::LossAccepted { epoch, candidate });
+            }
+            None if self.stuck(cx.now, cx.meta, segment.range).is_none() => {
+                return Err(invalid(format!(
+                    "nothing has to be given up: enough replicas of {head} may still report its \
+                     end; nothing was changed"
+                )));
+            }
+            _ => {
+                let command = self.next_appointment(cx, head, true).map_err(unavailable)?;
+                self.propose_for(cx, command, Waiter::Request(reply));
+            }
         }
-        let accepted = meta
-            .known(head)
-            .recovery
-            .as_deref()
-            .filter(|recovery| recovery.loss_accepted);
-        if let Some(recovery) =
-            accepted.filter(|recovery| self.is_at_work(now, meta, head, recovery))
-        {
-            let (epoch, candidate) = (recovery.epoch, recovery.candidate);
-            return Ok(Acceptance::AtWork(Answer::LossAccepted {
-                epoch,
-                candidate,
-            }));
-        }
-        if accepted.is_none() && self.undecidable(now, meta, head).is_none() {
-            let why = format!(
-                "nothing has to be given up: as far as is known here, enough replicas of {head} can say where it ends, or may \
-                 yet; nothing was changed"
-            );
-            return Err(refused(why));
-        }
-        let appointment = self
-            .appointment(now, meta, head, true)
-            .map(Acceptance::Appoint);
-        appointment.map_err(|why| WireError::retry(ErrorCode::Unavailable, why))
+        Ok(())
     }
 }

@@ -1,303 +1,156 @@
-//! Who is heard, and who is fit for what: to hold a new segment, to recover one, to keep what it
-//! has. Who is taken for dead is decided in `liveness`.
+//! Combines the replicated state with the leader's observations to tell which nodes are usable, and
+//! places segments on them.
 
-use super::Planner;
-use super::io::SessionId;
-use crate::command::Command;
-use crate::placement::{self, Ask, Candidate, Fitness, NoPlace};
-use crate::state::Meta;
-use crate::state::records::{Node, Segment};
+use super::{Context, Planner};
+use crate::placement::{Fitness, NodeLoad, PlacementRequest, TooFewNodes, add_load, place};
+use crate::state::records::{NodeRecord, SegmentRecord};
+use crate::{Command, Meta};
 use seam_wire::meta::{NodeState, NodeView};
-use seam_wire::topic::{Placement, TopicConfig};
-use seam_wire::{Incarnation, NodeId, Tick};
-use std::collections::BTreeMap;
+use seam_wire::topic::TopicConfig;
+use seam_wire::{NodeId, SegmentId, Tick};
 
-/// The last heartbeat of a node.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Heard {
-    pub last: Tick,
-    /// `None` until the first heartbeat to this leader.
-    pub free_bytes: Option<u64>,
-    pub write_bytes_per_s: u64,
-    pub open_segments: u32,
-    pub disk_failed: bool,
-}
-
-impl Heard {
-    pub fn at(now: Tick) -> Heard {
-        Heard {
-            last: now,
-            free_bytes: None,
-            write_bytes_per_s: 0,
-            open_segments: 0,
-            disk_failed: false,
-        }
-    }
-}
-
-/// A node as an operator asks for it: the committed view and what this leader heard.
+/// A node as operators see it: its committed view and its latest heartbeat.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeReport {
     pub view: NodeView,
-    /// Segments that are planned, ready or open here.
+    /// Number of planned, ready or open segments whose primary is this node.
     pub primaries: u32,
+    /// Number of planned, ready or open segments with a replica on this node, in any role.
     pub replicas: u32,
-    /// `None` where this member has heard nothing: it does not lead, or not for long.
+    /// Free disk space. `None` if this member has received no heartbeat from the node.
     pub free_bytes: Option<u64>,
+    /// The node's write rate, or 0 without a heartbeat.
     pub write_bytes_per_s: u64,
-    /// Open segments as the node itself counts them.
-    pub open_segments: u32,
     pub disk_failed: bool,
+    /// Time since the latest heartbeat. `None` if this member has received none.
     pub heartbeat_age_ms: Option<u64>,
-    /// Nothing was heard of it for longer than the suspicion time, and yet it is not taken for
-    /// dead: see `liveness`.
+    /// The node's heartbeats have timed out, but it is not marked dead. This lasts while the leader
+    /// receives no heartbeats from any node.
     pub silent: bool,
 }
 
 impl Planner {
-    /// Every registered node, by id.
+    /// Describes every registered node, in id order.
     pub fn nodes(&self, now: Tick, meta: &Meta) -> Vec<NodeReport> {
-        let report = |(id, node): (&NodeId, &Node)| {
-            let heard = self.heard.get(id);
+        let cx = Context { now, meta };
+        let report = |(&id, node): (&NodeId, &NodeRecord)| {
+            let health = self.health(cx, id);
             NodeReport {
                 view: node.view.clone(),
                 primaries: node.primaries,
                 replicas: node.replicas,
-                free_bytes: heard.and_then(|h| h.free_bytes),
-                write_bytes_per_s: heard.map_or(0, |h| h.write_bytes_per_s),
-                open_segments: heard.map_or(0, |h| h.open_segments),
-                disk_failed: heard.is_some_and(|h| h.disk_failed),
-                heartbeat_age_ms: heard
-                    .filter(|h| h.free_bytes.is_some())
-                    .map(|h| now.since(h.last) / 1000),
-                silent: !node.is_dead() && self.is_silent(now, *id),
+                free_bytes: health.heartbeat.map(|beat| beat.free_bytes),
+                write_bytes_per_s: health.heartbeat.map_or(0, |beat| beat.write_bytes_per_s),
+                disk_failed: health.disk_failed(),
+                heartbeat_age_ms: health.heartbeat.map(|_| now.since(health.last_seen) / 1000),
+                silent: meta.is_alive(id) && self.is_silent(cx, id),
             }
         };
         meta.nodes.iter().map(report).collect()
     }
 
-    /// Nothing came from it for longer than the suspicion time, and this leader was there to hear
-    /// it.
-    pub(super) fn is_silent(&self, now: Tick, id: NodeId) -> bool {
-        let is_awake = now.since(self.seen) <= self.timing.pause_us();
-        let is_overdue = |heard: &Heard| now > heard.last.after_ms(self.timing.node_suspect_ms);
-        self.leads && is_awake && self.heard.get(&id).is_some_and(is_overdue)
+    /// Returns whether the node sent no heartbeat for `node_suspect_ms` while this member led and
+    /// was not paused.
+    pub(super) fn is_silent(&self, cx: Context<'_>, id: NodeId) -> bool {
+        let last_seen = self.health(cx, id).last_seen;
+        !self.was_paused(cx.now) && cx.now > last_seen.after_ms(self.timing.node_suspect_ms)
     }
 
-    /// Whether the node is registered in this life and not taken for dead.
-    pub(super) fn take_heartbeat(
-        &mut self,
-        now: Tick,
-        meta: &Meta,
-        (id, incarnation): (NodeId, Incarnation),
-        (session, round_trip_us): (SessionId, u64),
-        beat: Heard,
-    ) -> bool {
-        let known = meta
-            .nodes
-            .get(&id)
-            .is_some_and(|n| n.view.incarnation == incarnation && !n.is_dead());
-        if known {
-            let was_reachable = self.is_reachable(now, meta, id);
-            let before = self.heard.insert(id, beat);
-            self.liveness.note_session(id, session, round_trip_us);
-            if !was_reachable || before.is_some_and(|b| b.disk_failed != beat.disk_failed) {
-                self.dirty.extend(meta.ranges.keys().copied());
-            }
-        }
-        known
+    /// Returns whether the node sent this leader a heartbeat recently and its session is not
+    /// broken.
+    pub(super) fn is_responsive(&self, cx: Context<'_>, id: NodeId) -> bool {
+        let health = self.health(cx, id);
+        let recent = cx.now <= health.last_seen.after_ms(self.timing.unresponsive_ms());
+        health.heartbeat.is_some() && recent && !health.session_is_broken()
     }
 
-    pub(super) fn fitness(&self, now: Tick, id: NodeId, node: &Node) -> Fitness {
-        let heard = self.heard.get(&id);
-        if heard.is_some_and(|h| h.disk_failed) {
-            return Fitness::DiskFailed;
-        }
-        if self.liveness.is_given_up(id) {
-            return Fitness::Dead;
-        }
-        match node.view.state {
-            NodeState::Dead => Fitness::Dead,
-            NodeState::Draining => Fitness::Draining,
-            NodeState::Live if self.answers(now, id) => Fitness::Usable,
-            NodeState::Live => Fitness::Suspect,
-        }
+    /// Returns whether the node is responsive and not lost.
+    pub(super) fn is_reachable(&self, cx: Context<'_>, id: NodeId) -> bool {
+        self.is_responsive(cx, id) && !self.is_lost(cx, id)
     }
 
-    /// This leader itself heard from it, lately, and its session stands.
-    pub(super) fn answers(&self, now: Tick, id: NodeId) -> bool {
-        let fresh =
-            |h: &Heard| h.free_bytes.is_some() && now <= h.last.after_ms(self.timing.quiet_ms());
-        self.heard.get(&id).is_some_and(fresh) && !self.liveness.is_suspected(id)
+    /// Returns whether the node is dead or its disk has failed.
+    pub(super) fn is_lost(&self, cx: Context<'_>, id: NodeId) -> bool {
+        matches!(self.fitness(cx, id), Fitness::Dead | Fitness::DiskFailed)
     }
 
-    /// It answers, and is not lost.
-    pub(super) fn is_reachable(&self, now: Tick, meta: &Meta, id: NodeId) -> bool {
-        self.answers(now, id) && !self.is_lost(meta, id)
+    /// Returns whether the segment's primary is lost, or has restarted since it opened the segment.
+    pub(super) fn primary_failed(&self, cx: Context<'_>, segment: &SegmentRecord) -> bool {
+        cx.meta.primary_restarted(segment) || self.is_lost(cx, segment.primary())
     }
 
-    /// Taken for dead, or its disk is out of service: no copy there can grow.
-    pub(super) fn is_lost(&self, meta: &Meta, id: NodeId) -> bool {
-        let disk_failed = self.heard.get(&id).is_some_and(|h| h.disk_failed);
-        disk_failed
-            || self.liveness.is_given_up(id)
-            || meta.nodes.get(&id).is_none_or(|n| n.is_dead())
-    }
-
-    /// Lost, or an operator wants it empty: a segment should not stay there.
-    pub(super) fn is_leaving(&self, meta: &Meta, id: NodeId) -> bool {
-        let draining = meta
-            .nodes
-            .get(&id)
-            .is_some_and(|n| n.view.state == NodeState::Draining);
-        draining || self.is_lost(meta, id)
-    }
-
-    /// The process that may write this segment is over.
-    pub(super) fn primary_is_over(&self, meta: &Meta, segment: &Segment) -> bool {
-        let id = segment.primary();
-        let current = meta.nodes.get(&id).map(|n| n.view.incarnation);
-        let restarted = segment
-            .primary_incarnation
-            .is_some_and(|i| Some(i) != current);
-        restarted || self.is_lost(meta, id)
-    }
-
-    /// Replicas for a segment of this topic on healthy nodes alone.
-    pub(super) fn place_strict(
-        &self,
-        now: Tick,
-        meta: &Meta,
-        config: &TopicConfig,
-        prior: &[NodeId],
-        turn: u64,
-    ) -> Result<Vec<NodeId>, NoPlace> {
-        let replicas = usize::from(config.replicas);
-        self.place(now, meta, config, replicas, prior, turn, &[])
-    }
-
-    /// Replicas for a successor: healthy nodes, or as many as a quorum needs and the rest to come
-    /// back.
-    pub(super) fn place_successor(
-        &self,
-        now: Tick,
-        meta: &Meta,
-        config: &TopicConfig,
-        prior: &[NodeId],
-        avoid: &[NodeId],
-    ) -> Result<Vec<NodeId>, NoPlace> {
-        self.place(now, meta, config, config.quorum().open(), prior, 0, avoid)
-    }
-
-    #[expect(
-        clippy::too_many_arguments,
-        reason = "each is one part of the question"
-    )]
-    fn place(
-        &self,
-        now: Tick,
-        meta: &Meta,
-        config: &TopicConfig,
-        min_usable: usize,
-        prior: &[NodeId],
-        turn: u64,
-        avoid: &[NodeId],
-    ) -> Result<Vec<NodeId>, NoPlace> {
-        let ask = Ask {
-            replicas: usize::from(config.replicas),
-            min_usable,
-            policy: config.placement,
-            prior,
-            turn,
-            avoid,
-            segment_bytes: config.segment_bytes,
+    /// Returns whether a replica is on a lost or draining node, and enough healthy nodes exist for
+    /// a full replica set.
+    pub(super) fn should_move(&self, cx: Context<'_>, segment: &SegmentRecord) -> bool {
+        let can_stay = |id: &NodeId| {
+            matches!(
+                self.fitness(cx, *id),
+                Fitness::Usable | Fitness::Unresponsive
+            )
         };
-        placement::place(&self.candidates(now, meta), &ask)
+        let request = PlacementRequest::new(cx.meta.config_of(segment), &segment.replicas);
+        !segment.replicas.iter().all(can_stay) && place(&self.node_loads(cx), &request).is_ok()
     }
 
-    /// The nodes with their load, that of proposals on their way included.
-    fn candidates(&self, now: Tick, meta: &Meta) -> Vec<Candidate> {
-        let mut coming: BTreeMap<NodeId, (u32, u32)> = BTreeMap::new();
-        for replicas in self.pending.commands().flat_map(replica_sets) {
-            for (i, node) in replicas.iter().enumerate() {
-                let load = coming.entry(*node).or_default();
-                load.0 += u32::from(i == 0);
-                load.1 += 1;
-            }
-        }
-        let candidate = |(id, node): (&NodeId, &Node)| {
-            let (primaries, replicas) = coming.get(id).copied().unwrap_or_default();
-            let heard = self.heard.get(id);
-            Candidate {
-                id: *id,
-                domain: node.view.domain.clone(),
-                fitness: self.fitness(now, *id, node),
-                free_bytes: heard.and_then(|h| h.free_bytes),
-                write_bytes_per_s: heard.map_or(0, |h| h.write_bytes_per_s),
-                primaries: node.primaries + primaries,
-                replicas: node.replicas + replicas,
-            }
-        };
-        meta.nodes.iter().map(candidate).collect()
+    /// Chooses the replicas of a candidate, primary first. Only the quorum that opens the candidate
+    /// must be healthy. `prior` holds the old segment's replicas. The primaries of the `earlier`
+    /// candidates are chosen last.
+    pub(super) fn place_candidate(
+        &self,
+        cx: Context<'_>,
+        config: &TopicConfig,
+        prior: &[NodeId],
+        earlier: &[SegmentId],
+    ) -> Result<Vec<NodeId>, TooFewNodes> {
+        let primary = |id: &SegmentId| cx.meta.record(*id).primary();
+        let mut request = PlacementRequest::new(config, prior);
+        request.min_usable = config.quorum().open();
+        request.avoid = earlier.iter().map(primary).collect();
+        place(&self.node_loads(cx), &request)
     }
 
-    /// Places the first segments of all ranges of a new topic, each aware of those before it.
+    /// Chooses healthy replicas for the first segment of each range of a new topic, in range order.
     pub(super) fn place_topic(
         &self,
-        now: Tick,
-        meta: &Meta,
+        cx: Context<'_>,
         config: &TopicConfig,
-    ) -> Result<Vec<Vec<NodeId>>, NoPlace> {
-        let mut nodes = self.candidates(now, meta);
-        let mut placements = Vec::with_capacity(config.ranges as usize);
-        for turn in 0..u64::from(config.ranges) {
-            let replicas = usize::from(config.replicas);
-            let ask = Ask {
-                replicas,
-                min_usable: replicas,
-                policy: first_policy(config.placement),
-                prior: &[],
-                turn,
-                avoid: &[],
-                segment_bytes: config.segment_bytes,
-            };
-            let placed = placement::place(&nodes, &ask)?;
-            for node in nodes.iter_mut().filter(|n| placed.contains(&n.id)) {
-                node.replicas += 1;
-                node.primaries += u32::from(placed.first() == Some(&node.id));
-            }
-            placements.push(placed);
+    ) -> Result<Vec<Vec<NodeId>>, TooFewNodes> {
+        let mut nodes = self.node_loads(cx);
+        let mut request = PlacementRequest::new(config, &[]);
+        let place_range = |index| {
+            request.rotation = index;
+            place(&nodes, &request).inspect(|replicas| add_load(&mut nodes, replicas))
+        };
+        (0..config.ranges as usize).map(place_range).collect()
+    }
+
+    fn fitness(&self, cx: Context<'_>, id: NodeId) -> Fitness {
+        let health = self.health(cx, id);
+        match cx.meta.node(id).map(|node| node.state) {
+            _ if health.disk_failed() => Fitness::DiskFailed,
+            _ if health.declared_dead => Fitness::Dead,
+            Some(NodeState::Dead) | None => Fitness::Dead,
+            Some(NodeState::Draining) => Fitness::Draining,
+            Some(NodeState::Live) if self.is_responsive(cx, id) => Fitness::Usable,
+            Some(NodeState::Live) => Fitness::Unresponsive,
         }
-        Ok(placements)
     }
-}
 
-/// A first segment has no primary to stay with.
-fn first_policy(policy: Placement) -> Placement {
-    match policy {
-        Placement::Balanced | Placement::Sticky => Placement::Balanced,
-        Placement::RoundRobin => Placement::RoundRobin,
-    }
-}
-
-fn replica_sets(command: &Command) -> Vec<&[NodeId]> {
-    match command {
-        Command::CreateTopic { placements, .. } => placements.iter().map(Vec::as_slice).collect(),
-        Command::PrepareRoot { replicas, .. }
-        | Command::Prepare { replicas, .. }
-        | Command::Recover { replicas, .. } => vec![replicas],
-        Command::RegisterNode { .. }
-        | Command::SetNodeState { .. }
-        | Command::AlterTopic { .. }
-        | Command::DeleteTopic { .. }
-        | Command::MarkReady { .. }
-        | Command::AskRelease { .. }
-        | Command::Released { .. }
-        | Command::CommitRoll { .. }
-        | Command::Trim { .. }
-        | Command::ConfirmReclaimed { .. }
-        | Command::RequestRoll { .. }
-        | Command::GateOpened { .. }
-        | Command::RollRecorded { .. } => Vec::new(),
+    /// Returns the load of every node, including the segments of proposals in flight.
+    fn node_loads(&self, cx: Context<'_>) -> Vec<NodeLoad> {
+        let load = |node: NodeReport| NodeLoad {
+            id: node.view.id,
+            domain: node.view.domain,
+            fitness: self.fitness(cx, node.view.id),
+            free_bytes: node.free_bytes,
+            write_bytes_per_s: node.write_bytes_per_s,
+            primaries: node.primaries,
+            replicas: node.replicas,
+        };
+        let mut nodes: Vec<_> = self.nodes(cx.now, cx.meta).into_iter().map(load).collect();
+        for replicas in self.proposals.commands().flat_map(Command::placements) {
+            add_load(&mut nodes, replicas);
+        }
+        nodes
     }
 }

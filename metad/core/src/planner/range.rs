@@ -1,303 +1,193 @@
-//! What a range should have: an open first segment, a healthy primary, a successor where one is
-//! wanted.
-//!
-//! Compares the committed state with that and proposes the one step that is missing. Looking twice
-//! does no harm.
+//! Reconciles one range with the state that it should have: an open head with a healthy primary,
+//! and a ready successor if one was requested. Reconciling twice does no harm.
 
-use super::Planner;
-use super::io::Effect;
-use super::pending::Subject;
-use crate::command::Command;
-use crate::history::OpeningStats;
-use crate::state::Meta;
-use crate::state::records::Segment;
+use super::admin::roll_request;
+use super::proposals::Subject;
+use super::{Context, Planner};
+use crate::{Command, OpeningStats};
 use seam_wire::meta::{Binder, RollReason};
 use seam_wire::topic::TopicConfig;
-use seam_wire::{NodeId, RangeId, SegmentId, Tick, TraceContext};
+use seam_wire::{RangeId, SegmentId, Tick, TraceContext};
 
-/// A successor that was asked for.
+/// A primary's request for a successor, from its `SoftMark` report.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Want {
-    /// A candidate of this attempt or a later one is wanted.
-    pub attempt: u32,
-    /// When that was first heard.
-    pub since: Tick,
+pub(super) struct SuccessorRequest {
+    /// The primary accepts only candidates with this attempt number or a higher one.
+    pub min_attempt: u32,
+    /// When the first request for `min_attempt` arrived.
+    pub received_at: Tick,
+    /// The trace that the primary started for this roll.
     pub trace: Option<TraceContext>,
 }
 
-/// Timers and measures of one candidate, from `Prepare` until it is chosen.
+/// The leader's timer and measurements for one candidate.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Watched {
-    /// Its `Prepare` was committed, or this leader first saw it.
-    pub since: Tick,
+pub(super) struct CandidateTimes {
+    /// When the candidate was committed, or when this leader first saw it. The ready timeout runs
+    /// from here.
+    pub planned_at: Tick,
+    /// How long the candidate's placement and commit took.
     pub opening: OpeningStats,
+    /// How long the log took to commit the first `MarkReady`. 0 until then.
     pub ready_us: u64,
 }
 
-impl Watched {
-    pub fn since(now: Tick) -> Watched {
-        Watched {
-            since: now,
+impl CandidateTimes {
+    pub fn new(planned_at: Tick) -> Self {
+        CandidateTimes {
+            planned_at,
             opening: OpeningStats::default(),
             ready_us: 0,
         }
     }
 }
 
-/// How it stands with a wish.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Ensured {
-    /// Fulfilled, or on its way without us.
-    There,
-    /// A proposal about it is on its way.
+/// The result of trying to provide a successor or a recovery agent.
+pub(super) enum Provision {
+    /// A suitable one exists already.
+    Exists,
+    /// The command that creates one is in flight.
     Proposed,
-    /// Not now; says why.
-    Waiting(String),
+    /// None can be created now, for the given reason.
+    Blocked(String),
 }
 
 impl Planner {
-    pub(super) fn look_at(&mut self, now: Tick, meta: &Meta, id: RangeId, out: &mut Vec<Effect>) {
-        let Some(range) = meta.ranges.get(&id) else {
+    /// Proposes the next steps that the range needs, if any.
+    pub(super) fn reconcile(&mut self, cx: Context<'_>, range: RangeId) {
+        let Ok(config) = cx.meta.live_config(range) else {
             return;
         };
-        let Some(topic) = meta.topics.get(&range.topic).filter(|t| !t.deleted) else {
-            return;
+        let Some(id) = cx.meta.ranges[&range].head else {
+            return self.ensure_first_segment(cx, range, config);
         };
-        let Some(head) = range.head else {
-            self.look_at_roots(now, meta, id, topic.config(), out);
-            return;
-        };
-        self.look_at_head(now, meta, head, out);
-        for candidate in below(meta, head) {
-            if meta.known(candidate).is_ready() && self.is_wanted(meta, candidate) {
-                self.ensure_successor(now, meta, candidate, out);
+        let head = cx.meta.record(id);
+        if self.needs_recovery(cx, id) {
+            self.ensure_recovery(cx, id);
+        } else {
+            // One request is enough: it stays in the segment's view until the segment is sealed.
+            if head.roll_requested == 0 && self.should_move(cx, head) {
+                let lost = head.replicas.iter().any(|node| self.is_lost(cx, *node));
+                let reason = if lost {
+                    RollReason::ReplicaLost
+                } else {
+                    RollReason::Drain
+                };
+                self.propose(cx, roll_request(cx.meta, id, reason));
+            }
+            self.ensure_successor_if_requested(cx, id);
+        }
+        // A ready candidate may take appends and fill up before metad records the roll into it.
+        for candidate in cx.meta.with_descendants(head.candidates.clone()) {
+            if cx.meta.record(candidate).is_ready() {
+                self.ensure_successor_if_requested(cx, candidate);
             }
         }
     }
 
-    fn look_at_head(&mut self, now: Tick, meta: &Meta, id: SegmentId, out: &mut Vec<Effect>) {
-        let head = meta.known(id);
-        if self.needs_recovery(now, meta, id, head) {
-            self.ensure_recovery(now, meta, id, out);
-            return;
+    fn ensure_successor_if_requested(&mut self, cx: Context<'_>, id: SegmentId) {
+        let segment = cx.meta.record(id);
+        // An earlier attempt shows that the primary asked, perhaps under an earlier leader.
+        let primary_asked = self.successor_requests.contains_key(&id) || segment.attempts > 0;
+        if primary_asked || segment.roll_requested > 0 {
+            self.ensure_successor(cx, id);
         }
-        // One request is enough: it stands in the state until the segment is sealed.
-        if head.roll_requested == 0 && self.could_move(now, meta, head) {
-            let lost = head.replicas.iter().any(|n| self.is_lost(meta, *n));
-            let reason = if lost {
-                RollReason::ReplicaLost
-            } else {
-                RollReason::Drain
+    }
+
+    /// Proposes a candidate to follow segment `id`, unless a viable one is ready or within its
+    /// ready timeout. At the candidate limit, asks the primary to release one first.
+    pub(super) fn ensure_successor(&mut self, cx: Context<'_>, id: SegmentId) -> Provision {
+        if self.proposals.contains(&Subject::CandidateAfter(id)) {
+            return Provision::Proposed;
+        }
+        let meta = cx.meta;
+        let prior = meta.record(id);
+        let attempt = prior.attempts + 1;
+        let request = self.successor_requests.get(&id).copied();
+        let min_attempt = request.map_or(1, |r| r.min_attempt).min(attempt);
+        let waiting = meta.waiting_candidates(&prior.candidates, Binder::Primary);
+        let mut viable = waiting.clone();
+        viable.retain(|c| meta.record(*c).attempt >= min_attempt && self.is_viable(cx, *c));
+        let any_ready = viable.iter().any(|c| meta.record(*c).is_ready());
+        if any_ready
+            || viable
+                .last()
+                .is_some_and(|c| self.wait_for(cx, *c, waiting.len()))
+        {
+            return Provision::Exists;
+        }
+        if waiting.len() >= meta.limits.candidates as usize {
+            self.ask_to_release_one(cx, &waiting);
+            return Provision::Blocked("too many candidates; one is being released".to_owned());
+        }
+        // After a failure, the next sweep or change of a node tries again.
+        let replicas =
+            match self.place_candidate(cx, meta.config_of(prior), &prior.replicas, &waiting) {
+                Ok(replicas) => replicas,
+                Err(error) => return Provision::Blocked(error.to_string()),
             };
-            let trace = head.trace;
-            self.propose(
-                now,
-                Command::RequestRoll {
-                    segment: id,
-                    expected: 0,
-                    reason,
-                    trace,
-                },
-                out,
-            );
-        }
-        if self.is_wanted(meta, id) {
-            self.ensure_successor(now, meta, id, out);
-        }
-    }
-
-    /// Some replica is lost or leaves, and there are healthy nodes enough to be rid of it.
-    fn could_move(&self, now: Tick, meta: &Meta, segment: &Segment) -> bool {
-        segment.replicas.iter().any(|n| self.is_leaving(meta, *n))
-            && self
-                .place_strict(now, meta, config_of(meta, segment), &segment.replicas, 0)
-                .is_ok()
-    }
-
-    /// Someone asked for a successor: now, or (as the state shows) an earlier leader.
-    fn is_wanted(&self, meta: &Meta, id: SegmentId) -> bool {
-        let segment = meta.known(id);
-        self.wants.contains_key(&id) || segment.roll_requested > 0 || segment.attempts > 0
-    }
-
-    /// A fit candidate that is ready, or one that still has time to become it; else the next
-    /// attempt.
-    pub(super) fn ensure_successor(
-        &mut self,
-        now: Tick,
-        meta: &Meta,
-        id: SegmentId,
-        out: &mut Vec<Effect>,
-    ) -> Ensured {
-        if self.pending.has(&Subject::Candidate(id)) {
-            return Ensured::Proposed;
-        }
-        let prior = meta.known(id);
-        let wanted = self
-            .wants
-            .get(&id)
-            .map_or(1, |w| w.attempt)
-            .min(prior.attempts + 1);
-        let live: Vec<SegmentId> = prior
-            .candidates
-            .iter()
-            .copied()
-            .filter(|c| meta.known(*c).is_candidate() && meta.known(*c).binder == Binder::Primary)
-            .collect();
-        let serves = |c: &SegmentId| {
-            meta.known(*c).attempt >= wanted && self.is_fit(now, meta, meta.known(*c))
+        let command = Command::Prepare {
+            prior: id,
+            attempt,
+            replicas,
+            trace: prior.trace.or(request.and_then(|r| r.trace)),
         };
-        let fit: Vec<SegmentId> = live.iter().copied().filter(serves).collect();
-        if fit.iter().any(|c| meta.known(*c).is_ready()) {
-            return Ensured::There;
-        }
-        if self.has_time(now, meta, prior.range, &fit, live.len()) {
-            return Ensured::There;
-        }
-        if live.len() >= meta.limits().candidates as usize {
-            return self.ask_release(now, meta, &live, out);
-        }
-        let avoid: Vec<NodeId> = live.iter().map(|c| meta.known(*c).primary()).collect();
-        match self.place_successor(now, meta, config_of(meta, prior), &prior.replicas, &avoid) {
-            Ok(replicas) => {
-                let trace = prior.trace.or(self.wants.get(&id).and_then(|w| w.trace));
-                self.propose(
-                    now,
-                    Command::Prepare {
-                        prior: id,
-                        attempt: prior.attempts + 1,
-                        replicas,
-                        trace,
-                    },
-                    out,
-                );
-                Ensured::Proposed
-            }
-            // The sweep and every change of a node look again.
-            Err(no_place) => Ensured::Waiting(no_place.to_string()),
+        self.propose(cx, command);
+        Provision::Proposed
+    }
+
+    /// Proposes another first segment for a range without a head, unless a viable one is within its
+    /// ready timeout.
+    fn ensure_first_segment(&mut self, cx: Context<'_>, range: RangeId, config: &TopicConfig) {
+        let record = &cx.meta.ranges[&range];
+        let waiting = cx.meta.waiting_candidates(&record.roots, Binder::Root);
+        let newest_viable = waiting.iter().rfind(|c| self.is_viable(cx, **c));
+        if !self.proposals.contains(&Subject::PrepareRoot(range))
+            && !newest_viable.is_some_and(|c| self.wait_for(cx, *c, waiting.len()))
+            && let Ok(replicas) = self.place_candidate(cx, config, &[], &waiting)
+        {
+            let command = Command::PrepareRoot {
+                range,
+                attempt: record.root_attempts + 1,
+                replicas,
+            };
+            self.propose(cx, command);
         }
     }
 
-    /// Whether the newest of the fit candidates is still within its time to open. The more of them
-    /// wait, the longer it is: nodes that are slow would only be slower for another one.
-    fn has_time(
-        &mut self,
-        now: Tick,
-        meta: &Meta,
-        range: RangeId,
-        fit: &[SegmentId],
-        live: usize,
-    ) -> bool {
-        let Some(newest) = fit.iter().copied().max_by_key(|c| meta.known(*c).attempt) else {
-            return false;
-        };
-        let doublings = live.saturating_sub(1).min(3) as u32;
-        let since = self
-            .watched
-            .entry(newest)
-            .or_insert(Watched::since(now))
-            .since;
-        let until = since.after_ms(self.timing.ready_timeout_ms << doublings);
-        if now < until {
-            self.wake(until, range);
-        }
-        now < until
+    /// Returns the times of `candidate`. They start at `now` if this leader has none yet.
+    pub(super) fn times_of(&mut self, now: Tick, candidate: SegmentId) -> &mut CandidateTimes {
+        let entry = self.candidate_times.entry(candidate);
+        entry.or_insert(CandidateTimes::new(now))
     }
 
-    /// A candidate worth waiting for: its primary can open it (or still holds it open), and no
-    /// replica of it is lost or leaving, unless there is nowhere better to go.
-    fn is_fit(&self, now: Tick, meta: &Meta, candidate: &Segment) -> bool {
-        !self.primary_is_over(meta, candidate)
-            && (candidate
-                .replicas
-                .iter()
-                .all(|n| !self.is_leaving(meta, *n))
-                || !self.could_move(now, meta, candidate))
+    /// Sets a timer for the candidate's ready timeout, or returns `false` if the timeout has
+    /// passed. The timeout grows with the number of `waiting` candidates, because yet another one
+    /// would only slow the nodes down.
+    fn wait_for(&mut self, cx: Context<'_>, candidate: SegmentId, waiting: usize) -> bool {
+        let timeout_ms = self.timing.ready_timeout_ms << waiting.saturating_sub(1).min(3);
+        let planned_at = self.times_of(cx.now, candidate).planned_at;
+        let deadline = planned_at.after_ms(timeout_ms);
+        if cx.now < deadline {
+            self.wakeups
+                .insert((deadline, cx.meta.record(candidate).range));
+        }
+        cx.now < deadline
     }
 
-    /// At the limit: the binder is asked to give one back, one at a time: the oldest unfit one,
-    /// else the oldest (L3).
-    fn ask_release(
-        &mut self,
-        now: Tick,
-        meta: &Meta,
-        live: &[SegmentId],
-        out: &mut Vec<Effect>,
-    ) -> Ensured {
-        let why = "the limit of candidates is reached; one of them is being released".to_owned();
-        if live.iter().any(|c| meta.known(*c).release_asked) {
-            return Ensured::Waiting(why);
-        }
-        let rank = |c: &&SegmentId| {
-            (
-                self.is_fit(now, meta, meta.known(**c)),
-                meta.known(**c).attempt,
-            )
-        };
-        if let Some(segment) = live.iter().min_by_key(rank).copied() {
-            self.propose(now, Command::AskRelease { segment }, out);
-        }
-        Ensured::Waiting(why)
+    /// Returns whether the candidate's primary works and its replicas need not move.
+    fn is_viable(&self, cx: Context<'_>, candidate: SegmentId) -> bool {
+        let candidate = cx.meta.record(candidate);
+        !self.primary_failed(cx, candidate) && !self.should_move(cx, candidate)
     }
 
-    /// A range whose first segment is not open yet: a first segment that can still become ready,
-    /// else the next attempt.
-    fn look_at_roots(
-        &mut self,
-        now: Tick,
-        meta: &Meta,
-        id: RangeId,
-        config: &TopicConfig,
-        out: &mut Vec<Effect>,
-    ) {
-        let Some(range) = meta.ranges.get(&id) else {
-            return;
-        };
-        let live: Vec<SegmentId> = range
-            .roots
-            .iter()
-            .copied()
-            .filter(|c| meta.known(*c).is_candidate())
-            .collect();
-        let fit: Vec<SegmentId> = live
-            .iter()
-            .copied()
-            .filter(|c| self.is_fit(now, meta, meta.known(*c)))
-            .collect();
-        if self.pending.has(&Subject::Root(id)) || self.has_time(now, meta, id, &fit, live.len()) {
-            return;
-        }
-        let avoid: Vec<NodeId> = live.iter().map(|c| meta.known(*c).primary()).collect();
-        // No place: the sweep and every change of a node look again.
-        if let Ok(replicas) = self.place_successor(now, meta, config, &[], &avoid) {
-            self.propose(
-                now,
-                Command::PrepareRoot {
-                    range: id,
-                    attempt: range.root_attempts + 1,
-                    replicas,
-                },
-                out,
-            );
+    /// Asks the old primary to release the oldest unviable candidate, or else the oldest. Only one
+    /// release runs at a time.
+    fn ask_to_release_one(&mut self, cx: Context<'_>, waiting: &[SegmentId]) {
+        if !waiting.iter().any(|c| cx.meta.record(*c).release_asked)
+            && let Some(&segment) = waiting.iter().min_by_key(|c| self.is_viable(cx, **c))
+        {
+            self.propose(cx, Command::AskRelease { segment });
         }
     }
-}
-
-/// The settings a successor of this segment is prepared with.
-pub(super) fn config_of<'a>(meta: &'a Meta, segment: &Segment) -> &'a TopicConfig {
-    meta.topics
-        .get(&segment.topic)
-        .expect("a segment has its topic")
-        .config()
-}
-
-/// Everything prepared to follow this segment, and to follow that.
-fn below(meta: &Meta, head: SegmentId) -> Vec<SegmentId> {
-    let mut todo = meta.known(head).candidates.clone();
-    let mut found = Vec::new();
-    while let Some(id) = todo.pop() {
-        found.push(id);
-        todo.extend(meta.known(id).candidates.iter());
-    }
-    found
 }

@@ -1,256 +1,219 @@
-//! Agents: when an open segment needs one, who it is, and when another takes over.
+//! Decides when a head needs a recovery, appoints the agent, and replaces an agent that fails.
 //!
-//! Each appointment has a new epoch and its own candidate (V1, V5), so appointing too often is
-//! safe, only slow. Recoveries are paced: after a power loss of all nodes every range wants one at
-//! once.
+//! Each appointment has a new epoch and its own candidate, so appointing too often is slow but
+//! safe. The number of concurrent recoveries is limited, because after a power loss every range
+//! needs one.
 
-use super::Planner;
-use super::io::Effect;
-use super::pending::Subject;
-use super::range::{Ensured, config_of};
-use crate::command::Command;
-use crate::history::{RecoveryCause, RecoveryStats};
-use crate::state::Meta;
-use crate::state::records::Segment;
+use super::proposals::Subject;
+use super::range::Provision;
+use super::{Context, Planner};
+use crate::{Appointment, Command, RecoveryCause, RecoveryStats};
 use seam_wire::meta::Recovery;
 use seam_wire::report::AgentStats;
 use seam_wire::{Epoch, NodeId, SegmentId, Tick};
 
-/// A complaint older than this many times the patience is forgotten, if nobody repeats it.
-const COMPLAINT_PATIENCES: u64 = 3;
+/// A `Stalled` report that is not repeated expires after this multiple of `recovery_patience_ms`.
+const STALL_EXPIRY_FACTOR: u64 = 3;
 
-/// A segment found in need of a recovery.
+/// How the leader noticed that a segment needs a recovery. Only statistics and traces use this.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Suspect {
-    pub cause: RecoveryCause,
-    /// When its primary was last heard of, or the complaint came.
-    pub heard: Tick,
-    /// When that was found.
-    pub found: Tick,
+pub(super) struct Detection {
+    cause: RecoveryCause,
+    /// When the primary was last seen, or when the stall or disk failure was reported.
+    pub since: Tick,
+    /// When the leader concluded that a recovery is needed.
+    pub at: Tick,
 }
 
-/// A running recovery, as this leader watches it.
+/// The leader's timer and measurements for a segment's current recovery agent.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Appointed {
-    pub epoch: Epoch,
-    pub deadline: Tick,
-    /// Appointments for this segment that this leader saw.
-    pub times: u32,
-    /// When it was proposed and committed; unknown to a later leader.
-    pub took: Option<(Tick, Tick)>,
-    /// When the agent's word first came.
-    pub heard: Option<Tick>,
+pub(super) struct AgentTimes {
+    epoch: Epoch,
+    /// When the leader replaces the agent.
+    deadline: Tick,
+    /// Number of earlier agents that this leader has seen for the segment.
+    retries: u32,
+    /// When the appointment was proposed. `None` if it was committed under an earlier leader.
+    proposed_at: Option<Tick>,
+    /// When the appointment was committed, or when this leader first saw it.
+    appointed_at: Tick,
+    /// When the agent's first `Recovered` report arrived.
+    reported_at: Option<Tick>,
 }
 
 impl Planner {
-    pub(super) fn needs_recovery(
-        &self,
-        now: Tick,
-        meta: &Meta,
-        id: SegmentId,
-        segment: &Segment,
-    ) -> bool {
-        segment.recovery.is_some()
-            || self.primary_is_over(meta, segment)
-            || self.is_stalled(now, id)
+    /// Returns whether head `id` is under recovery, has a failed primary, or was recently reported
+    /// stalled.
+    pub(super) fn needs_recovery(&self, cx: Context<'_>, id: SegmentId) -> bool {
+        let segment = cx.meta.record(id);
+        let expiry_ms = self.timing.recovery_patience_ms * STALL_EXPIRY_FACTOR;
+        let stalled_at = self.stalled_at.get(&id);
+        let stalled = stalled_at.is_some_and(|at| cx.now < at.after_ms(expiry_ms));
+        segment.recovery.is_some() || self.primary_failed(cx, segment) || stalled
     }
 
-    fn is_stalled(&self, now: Tick, id: SegmentId) -> bool {
-        let patience_ms = self.timing.recovery_patience_ms * COMPLAINT_PATIENCES;
-        self.stalled
-            .get(&id)
-            .is_some_and(|complaint| now < complaint.after_ms(patience_ms))
-    }
-
-    /// An agent at work within its patience, else a new one.
-    pub(super) fn ensure_recovery(
-        &mut self,
-        now: Tick,
-        meta: &Meta,
-        id: SegmentId,
-        out: &mut Vec<Effect>,
-    ) -> Ensured {
-        if self.pending.has(&Subject::Candidate(id)) {
-            return Ensured::Proposed;
+    /// Proposes a recovery agent for head `id`, unless an agent is working on it or too many
+    /// recoveries are running.
+    pub(super) fn ensure_recovery(&mut self, cx: Context<'_>, id: SegmentId) -> Provision {
+        if self.proposals.contains(&Subject::CandidateAfter(id)) {
+            return Provision::Proposed;
         }
-        let segment = meta.known(id);
-        self.suspect(now, meta, id, segment);
+        let segment = cx.meta.record(id);
+        self.note_detection(cx, id);
         if let Some(recovery) = segment.recovery.as_deref() {
-            let deadline = self.deadline_of(now, id, recovery.epoch);
-            if self.agent_can_finish(meta, recovery) && now < deadline {
-                self.wake(deadline, segment.range);
-                return Ensured::There;
+            // A new leader gives the agent that it finds the full time.
+            if self.recoveries.get(&id).map(|times| times.epoch) != Some(recovery.epoch) {
+                self.start_agent_timer(cx.now, id, recovery.epoch, None);
+            }
+            if self.agent_is_working(cx, id, recovery) {
+                self.wakeups
+                    .insert((self.recoveries[&id].deadline, segment.range));
+                return Provision::Exists;
             }
         }
-        if self.running(now, id) >= self.timing.recoveries as usize {
+        if self.count_other_recoveries(cx.now, id) >= self.timing.recoveries as usize {
             self.paced.insert(segment.range);
-            return Ensured::Waiting("other recoveries run first".to_owned());
+            return Provision::Blocked("too many other recoveries are running".to_owned());
         }
-        // An accepted loss is not taken back.
-        let loss_accepted = segment
-            .recovery
-            .as_ref()
-            .is_some_and(|recovery| recovery.loss_accepted);
-        match self.appointment(now, meta, id, loss_accepted) {
+        match self.next_appointment(cx, id, segment.loss_accepted()) {
             Ok(command) => {
-                self.propose(now, command, out);
-                Ensured::Proposed
+                self.propose(cx, command);
+                Provision::Proposed
             }
-            Err(why) => Ensured::Waiting(why),
+            Err(why) => Provision::Blocked(why),
         }
     }
 
-    /// The next agent with its candidate. Errors: why there can be none now.
-    pub(super) fn appointment(
+    /// Returns the `Recover` command with the next agent for head `id` and its candidate, or the
+    /// reason why none is possible now. With `loss_accepted`, no recovery quorum has to be
+    /// reachable.
+    pub(super) fn next_appointment(
         &self,
-        now: Tick,
-        meta: &Meta,
+        cx: Context<'_>,
         id: SegmentId,
         loss_accepted: bool,
     ) -> Result<Command, String> {
-        let segment = meta.known(id);
-        let reachable: Vec<NodeId> = segment
-            .replicas
-            .iter()
-            .copied()
-            .filter(|n| self.is_reachable(now, meta, *n))
-            .collect();
-        let needed = segment.quorum().recovery();
+        let segment = cx.meta.record(id);
+        let (all, needed) = (&segment.replicas, segment.quorum().recovery());
+        let mut reachable = all.clone();
+        reachable.retain(|node| self.is_reachable(cx, *node));
         if reachable.len() < needed && !loss_accepted {
-            let of = &segment.replicas;
             return Err(format!(
-                "recovery of {id} needs {needed} of {of:?}, reachable are {reachable:?}"
+                "recovery of {id} needs {needed} of {all:?}, but only {reachable:?} are reachable"
             ));
         }
-        let replicas = self
-            .place_successor(now, meta, config_of(meta, segment), &segment.replicas, &[])
-            .map_err(|no_place| no_place.to_string())?;
-        // With a loss accepted and no replica in reach, anybody can say that there is nothing.
-        let mute = self.mute.get(&id).map(Vec::as_slice).unwrap_or_default();
-        let agent = choose_agent(segment, &reachable, mute).or(replicas.first().copied());
-        let agent = agent.ok_or_else(|| format!("no replica of {id} is reachable"))?;
-        let node = meta
-            .nodes
-            .get(&agent)
-            .ok_or_else(|| format!("{agent} is not registered"))?;
-        Ok(Command::Recover {
+        let placed = self.place_candidate(cx, cx.meta.config_of(segment), all, &[]);
+        let replicas = placed.map_err(|error| error.to_string())?;
+        // Without any reachable replica, any node can report that no records are left.
+        let agent = self.choose_agent(cx, id, reachable).unwrap_or(replicas[0]);
+        Ok(Command::Recover(Appointment {
             segment: id,
             agent,
-            agent_incarnation: node.view.incarnation,
+            agent_incarnation: cx.meta.nodes[&agent].view.incarnation,
             expected_epoch: segment.epoch(),
             replicas,
             trace: None,
             loss_accepted,
+        }))
+    }
+
+    /// Picks one of `nodes`. Above all it avoids damaged replicas, which have nothing to copy from;
+    /// then the agent that just failed; then the primary, where the fault most likely is.
+    fn choose_agent(
+        &self,
+        cx: Context<'_>,
+        id: SegmentId,
+        mut nodes: Vec<NodeId>,
+    ) -> Option<NodeId> {
+        let segment = cx.meta.record(id);
+        let previous = segment.recovery.as_ref().map(|recovery| recovery.agent);
+        let damaged = self.damaged_replicas.get(&id);
+        let rotation = segment.epoch().0 as usize % nodes.len().max(1);
+        nodes.rotate_left(rotation);
+        nodes.into_iter().min_by_key(|&node| {
+            let is_damaged = damaged.is_some_and(|damaged| damaged.contains(&node));
+            (
+                is_damaged,
+                Some(node) == previous,
+                node == segment.primary(),
+            )
         })
     }
 
-    /// The agent's process lives, and so does that of its candidate's primary.
-    fn agent_can_finish(&self, meta: &Meta, recovery: &Recovery) -> bool {
-        let life = meta.nodes.get(&recovery.agent).map(|n| n.view.incarnation);
-        let candidate = meta
-            .segments
-            .get(&recovery.candidate)
-            .filter(|c| c.is_candidate());
-        life == Some(recovery.agent_incarnation)
-            && !self.is_lost(meta, recovery.agent)
-            && candidate.is_some_and(|candidate| !self.primary_is_over(meta, candidate))
-    }
-
-    /// The agent can finish, and has time left as far as this leader knows.
-    pub(super) fn is_at_work(
+    /// Returns whether the agent has time left, and neither the agent nor its candidate's primary
+    /// has failed.
+    pub(super) fn agent_is_working(
         &self,
-        now: Tick,
-        meta: &Meta,
+        cx: Context<'_>,
         id: SegmentId,
         recovery: &Recovery,
     ) -> bool {
-        let appointed = self
-            .recoveries
-            .get(&id)
-            .filter(|appointed| appointed.epoch == recovery.epoch);
-        self.agent_can_finish(meta, recovery)
-            && appointed.is_none_or(|appointed| now < appointed.deadline)
+        let times = self.recoveries.get(&id);
+        let candidate = cx.meta.segments.get(&recovery.candidate);
+        times.is_none_or(|times| times.epoch != recovery.epoch || cx.now < times.deadline)
+            && cx.meta.incarnation(recovery.agent) == Some(recovery.agent_incarnation)
+            && !self.is_lost(cx, recovery.agent)
+            && candidate.is_some_and(|c| c.state.is_candidate() && !self.primary_failed(cx, c))
     }
 
-    /// A new leader gives the agent it finds a full patience.
-    fn deadline_of(&mut self, now: Tick, id: SegmentId, epoch: Epoch) -> Tick {
-        match self.recoveries.get(&id) {
-            Some(appointed) if appointed.epoch == epoch => appointed.deadline,
-            Some(_) | None => self.note_appointed(now, id, epoch),
-        }
+    /// Sets the deadline of a new agent for segment `id`, and clears the segment's `Stalled`
+    /// report. The time allowed doubles with each agent, at most four times.
+    pub(super) fn start_agent_timer(
+        &mut self,
+        now: Tick,
+        id: SegmentId,
+        epoch: Epoch,
+        proposed_at: Option<Tick>,
+    ) {
+        let retries = self.recoveries.get(&id).map_or(0, |old| old.retries + 1);
+        let times = AgentTimes {
+            epoch,
+            deadline: now.after_ms(self.timing.recovery_patience_ms << retries.min(4)),
+            retries,
+            proposed_at,
+            appointed_at: now,
+            reported_at: None,
+        };
+        self.recoveries.insert(id, times);
+        self.stalled_at.remove(&id);
     }
 
-    pub(super) fn note_appointed(&mut self, now: Tick, id: SegmentId, epoch: Epoch) -> Tick {
-        let times = self.recoveries.get(&id).map_or(0, |a| a.times) + 1;
-        let deadline = now.after_ms(self.timing.recovery_patience_ms << (times - 1).min(4));
-        self.recoveries.insert(
-            id,
-            Appointed {
-                epoch,
-                deadline,
-                times,
-                took: None,
-                heard: None,
-            },
-        );
-        self.stalled.remove(&id);
-        deadline
-    }
-
+    /// Forgets the recovery of segment `id`, and marks the ranges that waited for their turn as
+    /// dirty.
     pub(super) fn end_recovery(&mut self, id: SegmentId) {
-        self.stalled.remove(&id);
-        self.suspects.remove(&id);
-        self.mute.remove(&id);
+        self.stalled_at.remove(&id);
+        self.detections.remove(&id);
+        self.damaged_replicas.remove(&id);
         if self.recoveries.remove(&id).is_some() {
             self.dirty.append(&mut self.paced);
         }
     }
 
-    /// Remembers, for the record, why and since when this segment needs a recovery.
-    fn suspect(&mut self, now: Tick, meta: &Meta, id: SegmentId, segment: &Segment) {
-        let node = segment.primary();
-        let heard = self.heard.get(&node);
-        let current = meta.nodes.get(&node).map(|n| n.view.incarnation);
-        let restarted = segment
-            .primary_incarnation
-            .is_some_and(|life| Some(life) != current);
-        let last = heard.map_or(now, |h| h.last);
-        let (cause, heard) = if restarted {
-            (
-                RecoveryCause::Restarted,
-                self.last_lives.get(&node).copied().unwrap_or(now),
-            )
-        } else if heard.is_some_and(|h| h.disk_failed) {
-            (RecoveryCause::DiskFailed, now)
-        } else if self.primary_is_over(meta, segment) {
-            let broke = self.liveness.is_suspected(node);
-            (
-                if broke {
-                    RecoveryCause::SessionBroken
-                } else {
-                    RecoveryCause::Silent
-                },
-                last,
-            )
-        } else if let Some(complaint) = self.stalled.get(&id) {
-            (RecoveryCause::Stalled, *complaint)
+    /// Records why the segment needs a recovery, unless a cause is recorded already.
+    fn note_detection(&mut self, cx: Context<'_>, id: SegmentId) {
+        let (segment, at) = (cx.meta.record(id), cx.now);
+        let primary = self.health(cx, segment.primary());
+        let lost = self.is_lost(cx, segment.primary());
+        let (cause, since) = if cx.meta.primary_restarted(segment) {
+            let last_seen = primary.last_seen_before_restart.unwrap_or(at);
+            (RecoveryCause::Restarted, last_seen)
+        } else if primary.disk_failed() {
+            (RecoveryCause::DiskFailed, at)
+        } else if lost && primary.session_is_broken() {
+            (RecoveryCause::SessionBroken, primary.last_seen)
+        } else if lost {
+            (RecoveryCause::Silent, primary.last_seen)
+        } else if let Some(reported_at) = self.stalled_at.get(&id) {
+            (RecoveryCause::Stalled, *reported_at)
         } else {
-            return; // Appointed under an earlier leader, who knew.
+            return; // Only the leader that appointed the agent knew the cause.
         };
-        self.suspects.entry(id).or_insert(Suspect {
-            cause,
-            heard,
-            found: now,
-        });
+        let detection = Detection { cause, since, at };
+        self.detections.entry(id).or_insert(detection);
     }
 
-    pub(super) fn note_appointment_took(&mut self, now: Tick, id: SegmentId, proposed: Tick) {
-        if let Some(appointed) = self.recoveries.get_mut(&id) {
-            appointed.took = Some((proposed, now));
-        }
-    }
-
-    /// How the recovery went, now that its agent is done. What this leader did not see is 0.
+    /// Returns the measurements of a recovery whose agent has reported its result. Durations that
+    /// this leader did not observe are 0. Repeated reports get the same values as the first.
     pub(super) fn recovery_stats(
         &mut self,
         now: Tick,
@@ -258,55 +221,33 @@ impl Planner {
         (epoch, agent): (Epoch, NodeId),
         stats: AgentStats,
     ) -> RecoveryStats {
-        let suspect = self.suspects.get(&id).copied();
-        let appointed = self.recoveries.get_mut(&id).filter(|a| a.epoch == epoch);
-        // The first time it is told: a repetition makes the same command.
-        let heard = appointed.map(|a| (a.took, *a.heard.get_or_insert(now)));
-        let took = heard.and_then(|(took, heard)| {
-            took.map(|(proposed, committed)| (proposed, committed, heard))
-        });
-        RecoveryStats {
+        let detection = self.detections.get(&id);
+        let mut result = RecoveryStats {
             epoch,
             agent,
-            cause: suspect.map(|s| s.cause),
-            detect_us: suspect.map_or(0, |s| s.found.since(s.heard)),
-            wait_us: suspect
-                .zip(took)
-                .map_or(0, |(s, (proposed, _, _))| proposed.since(s.found)),
-            appoint_us: took.map_or(0, |(proposed, committed, _)| committed.since(proposed)),
-            work_us: took.map_or(0, |(_, committed, heard)| heard.since(committed)),
+            cause: detection.map(|d| d.cause),
+            detect_us: detection.map_or(0, |d| d.at.since(d.since)),
+            wait_us: 0,
+            appoint_us: 0,
+            work_us: 0,
             stats,
+        };
+        if let Some(times) = self.recoveries.get_mut(&id).filter(|t| t.epoch == epoch)
+            && let Some(proposed_at) = times.proposed_at
+        {
+            let reported_at = times.reported_at.get_or_insert(now);
+            result.wait_us = detection.map_or(0, |d| proposed_at.since(d.at));
+            result.appoint_us = times.appointed_at.since(proposed_at);
+            result.work_us = reported_at.since(times.appointed_at);
         }
+        result
     }
 
-    /// Other recoveries that run within their patience, or are about to.
-    fn running(&self, now: Tick, but: SegmentId) -> usize {
-        let appointed = self
-            .recoveries
-            .iter()
-            .filter(|(id, a)| **id != but && now < a.deadline)
-            .count();
-        appointed
-            + self
-                .pending
-                .commands()
-                .filter(|c| matches!(c, Command::Recover { .. }))
-                .count()
+    /// Counts the recoveries of other segments that are proposed or within their deadline.
+    fn count_other_recoveries(&self, now: Tick, except: SegmentId) -> usize {
+        let others = self.recoveries.iter().filter(|(id, _)| **id != except);
+        let is_appointment = |command: &&Command| matches!(command, Command::Recover(_));
+        others.filter(|(_, times)| now < times.deadline).count()
+            + self.proposals.commands().filter(is_appointment).count()
     }
-}
-
-/// The primary's node last: what is wrong is most likely there. Not the agent that just failed, if
-/// there is another; and before all not one that is `mute`: it has no copy to bring the others up
-/// from.
-fn choose_agent(segment: &Segment, reachable: &[NodeId], mute: &[NodeId]) -> Option<NodeId> {
-    let previous = segment.recovery.as_ref().map(|r| r.agent);
-    let turn = segment.epoch().0 as usize % reachable.len().max(1);
-    let order = (0..reachable.len()).map(|i| reachable[(i + turn) % reachable.len()]);
-    order.min_by_key(|n| {
-        (
-            mute.contains(n),
-            Some(*n) == previous,
-            *n == segment.primary(),
-        )
-    })
 }

@@ -1,113 +1,127 @@
-//! What nodes say, turned into commands. A report that is not worth a command is answered at once;
-//! the rest are answered when their command is applied. Those that cannot be served yet are told to
-//! come again, and do.
+//! Turns nodes' reports into commands. A report that needs a command is answered when the command
+//! is applied. All others are answered immediately, either as done or as to be repeated later.
 
-use super::Planner;
-use super::io::{Answer, Effect, ReplyId};
-use super::pending::{Subject, Waiter};
-use super::range::{Ensured, Want};
-use crate::command::{Command, RollBy};
-use crate::history::OpeningStats;
-use crate::state::Meta;
-use crate::state::records::Segment;
+use super::proposals::{Subject, Waiter};
+use super::range::{Provision, SuccessorRequest};
+use super::{Answer, Context, Planner, ReplyId};
+use crate::{Command, OpeningStats, RollBy, RollDecision};
 use seam_wire::meta::SegmentState;
 use seam_wire::report::Report;
-use seam_wire::{Incarnation, NodeId, Offset, SegmentId, Tick};
+use seam_wire::{Incarnation, NodeId, SegmentId};
 
-/// What to do about a report.
+/// What the planner does about a report.
 enum Verdict {
-    /// `done: true`; the reason is for people, empty when all is well.
-    Done(String),
-    /// `done: false`: come again.
-    Again(String),
-    /// Answered when the command is applied.
+    /// Answer that the report is handled.
+    Done,
+    /// Answer that the report is invalid or obsolete, for this reason. The node does not repeat it.
+    Ignore(String),
+    /// Answer that the node must repeat the report later, for this reason.
+    Retry(String),
+    /// Propose the command, and answer when it is applied.
     Propose(Command),
-    /// Answered when whatever is on its way about this subject is applied.
+    /// Answer when the proposal in flight for this subject is applied.
     Join(Subject),
 }
 
+impl Verdict {
+    /// Returns the verdict for a report that asked for a successor or an agent for segment `id`.
+    fn of(provision: Provision, id: SegmentId) -> Verdict {
+        match provision {
+            Provision::Exists => Verdict::Done,
+            Provision::Proposed => Verdict::Join(Subject::CandidateAfter(id)),
+            Provision::Blocked(why) => Verdict::Retry(why),
+        }
+    }
+}
+
 impl Planner {
-    pub(super) fn take_report(
+    /// Handles a report, and answers `reply` now or when the report's command is applied.
+    pub(super) fn on_report(
         &mut self,
-        now: Tick,
-        meta: &Meta,
-        from: (NodeId, Incarnation),
+        cx: Context<'_>,
+        sender: (NodeId, Incarnation),
         report: Report,
         reply: ReplyId,
-        out: &mut Vec<Effect>,
     ) {
-        let id = segment_of(&report);
-        let verdict = match meta.segments.get(&id) {
-            Some(segment) => self.judge(now, meta, from, report, id, segment, out),
-            None if meta.has_left(id) => Verdict::Done(format!("{id} is gone")),
-            // Nodes learn ids from committed state alone: it is this state that lags (a leader
-            // deposed and not told yet). A `done` would silence the report for ever.
-            None => Verdict::Again(format!("{id} is not known here yet; tell the leader again")),
-        };
-        let answer = match verdict {
-            Verdict::Done(why) => Answer::Report { done: true, why },
-            Verdict::Again(why) => Answer::Report { done: false, why },
-            Verdict::Propose(command) => {
-                self.propose_for(now, command, Waiter::Report(reply), out);
-                return;
-            }
-            Verdict::Join(subject) => match self.pending.about(&subject) {
-                Some(proposal) => {
-                    proposal.waiters.push(Waiter::Report(reply));
-                    return;
-                }
-                None => Answer::Report {
-                    done: false,
-                    why: "try again".to_owned(),
-                },
+        let waiter = Waiter::Report(reply);
+        let answer = match self.judge(cx, sender, report) {
+            Verdict::Done => Answer::report(true, String::new()),
+            Verdict::Ignore(why) => Answer::report(true, why),
+            Verdict::Retry(why) => Answer::report(false, why),
+            Verdict::Propose(command) => return self.propose_for(cx, command, waiter),
+            Verdict::Join(subject) => match self.proposals.get_mut(&subject) {
+                Some(proposal) => return proposal.waiters.push(waiter),
+                None => Answer::report(false, "try again".to_owned()),
             },
         };
-        out.push(Effect::Reply { id: reply, answer });
+        self.reply(reply, answer);
     }
 
-    #[expect(
-        clippy::too_many_arguments,
-        reason = "one report with all it is judged by"
-    )]
-    fn judge(
-        &mut self,
-        now: Tick,
-        meta: &Meta,
-        (node, incarnation): (NodeId, Incarnation),
-        report: Report,
-        id: SegmentId,
-        segment: &Segment,
-        out: &mut Vec<Effect>,
-    ) -> Verdict {
+    fn judge(&mut self, cx: Context<'_>, sender: (NodeId, Incarnation), report: Report) -> Verdict {
+        let ((node, incarnation), id) = (sender, report.segment());
+        let segment = match cx.meta.segments.get(&id) {
+            Some(segment) => segment,
+            None if cx.meta.was_removed(id) => return Verdict::Ignore(format!("{id} was deleted")),
+            // Nodes learn only committed ids, so this member is a deposed leader that lags. The
+            // node must keep the report for the real leader.
+            None => return Verdict::Retry(format!("this member does not know {id} yet")),
+        };
+        let is_not = |role| Verdict::Ignore(format!("{node} ({incarnation}) is no {role} of {id}"));
+        let from_primary = segment.primary() == node;
+        let opened_by = segment.primary_incarnation;
+        let agent_in = |epoch| {
+            Some(
+                segment
+                    .recovery
+                    .as_ref()
+                    .filter(|r| r.epoch == epoch)?
+                    .agent,
+            )
+        };
         match report {
-            Report::SoftMark { attempt, trace, .. } => {
-                if segment.primary() != node
-                    || segment
-                        .primary_incarnation
-                        .is_some_and(|i| i != incarnation)
-                {
-                    return Verdict::Done(format!(
-                        "{node} in {incarnation} is not the primary of {id}"
-                    ));
-                }
-                let want = Want {
-                    attempt,
-                    since: now,
+            Report::SoftMark { attempt, trace, .. }
+                if from_primary && opened_by.is_none_or(|opener| opener == incarnation) =>
+            {
+                let request = SuccessorRequest {
+                    min_attempt: attempt,
+                    received_at: cx.now,
                     trace,
                 };
-                self.soft_mark(now, meta, id, segment, want, out)
+                self.on_soft_mark(cx, id, request)
             }
             Report::Ready {
                 open_on,
-                incarnation: life,
+                incarnation: opener,
                 ..
-            } => {
-                if segment.primary() != node || life != incarnation {
-                    return Verdict::Done(format!(
-                        "{node} in {incarnation} is not the primary of {id}"
-                    ));
+            } if from_primary && opener == incarnation => {
+                let nothing_new = match &segment.state {
+                    SegmentState::Ready { open_on: known } => {
+                        open_on.iter().all(|node| known.contains(node))
+                    }
+                    state => state.start().is_some(),
+                };
+                if nothing_new && opened_by == Some(incarnation) {
+                    return Verdict::Done;
                 }
-                self.ready(now, id, segment, open_on, life)
+                let opening = self.candidate_times.get(&id).map(|times| OpeningStats {
+                    open_us: cx.now.since(times.planned_at),
+                    ..times.opening
+                });
+                Verdict::Propose(Command::MarkReady {
+                    segment: id,
+                    open_on,
+                    incarnation,
+                    opening: opening.unwrap_or_default(),
+                })
+            }
+            Report::GateOpened { segment, gate } if from_primary => {
+                if let Some(record_us) = self.commit_durations_us.remove(&segment) {
+                    self.propose(cx, Command::RollRecorded { segment, record_us });
+                }
+                Verdict::Propose(Command::GateOpened { segment, gate })
+            }
+            Report::SoftMark { .. } | Report::Ready { .. } | Report::GateOpened { .. } => {
+                is_not("primary")
             }
             Report::Sealed {
                 start,
@@ -116,256 +130,119 @@ impl Planner {
                 stats,
                 ..
             } => {
-                let may_know = |s: &Segment| s.replicas.contains(&node);
-                if !may_know(segment) && !meta.segments.get(&next).is_some_and(may_know) {
-                    return Verdict::Done(format!("{node} holds no replica of {id} or {next}"));
+                if !cx.meta.has_replica(id, node) && !cx.meta.has_replica(next, node) {
+                    return is_not("replica");
                 }
                 if let Some(known) = segment.open_start().filter(|known| *known != start) {
-                    return Verdict::Done(format!("R3: {id} starts at {known}, not at {start}"));
+                    return Verdict::Ignore(format!("R3: {id} starts at {known}, not at {start}"));
                 }
-                if self.is_on_its_way(id, (end, next), RollBy::Planned) {
-                    return Verdict::Join(Subject::Commit(id));
-                }
-                let ready_us = self.watched.get(&next).map_or(0, |w| w.ready_us);
-                commit(
-                    segment,
-                    end,
-                    next,
-                    Command::CommitRoll {
-                        segment: id,
-                        end,
-                        next,
-                        by: RollBy::Planned,
-                        bytes: stats.bytes,
-                        stats: Box::new(stats),
-                        ready_us,
-                        recovery: None,
-                        sealed_at_ms: self.unix_ms(now),
-                    },
-                )
-            }
-            Report::GateOpened { gate, .. } => {
-                if segment.primary() != node {
-                    return Verdict::Done(format!("{node} is not the primary of {id}"));
-                }
-                if let Some(recorded) = self.recorded.remove_entry(&id) {
-                    self.propose_recorded(now, recorded, out);
-                }
-                Verdict::Propose(Command::GateOpened { segment: id, gate })
-            }
-            Report::Released { .. } => {
-                if segment.is_leaving() {
-                    return Verdict::Done(String::new());
-                }
-                Verdict::Propose(Command::Released {
-                    segment: id,
-                    node,
-                    incarnation,
-                })
-            }
-            Report::Reclaimed { node: of, .. } => {
-                if of != node {
-                    return Verdict::Done(format!("{node} cannot speak for {of}"));
-                }
-                if segment.is_leaving() && !segment.unconfirmed.contains(&node) {
-                    return Verdict::Done(String::new());
-                }
-                Verdict::Propose(Command::ConfirmReclaimed { segment: id, node })
-            }
-            Report::Stalled { .. } => self.stalled(now, meta, node, id, out),
-            Report::Undecidable { epoch, mute, .. } => {
-                if segment
-                    .recovery
-                    .as_ref()
-                    .is_some_and(|r| (r.epoch, r.agent) == (epoch, node))
-                {
-                    self.mute.insert(id, mute);
-                }
-                Verdict::Done(String::new())
+                let mut roll = RollDecision::new(id, end, next, RollBy::Planned);
+                roll.bytes = stats.bytes;
+                *roll.stats = stats;
+                self.on_decision(cx, roll)
             }
             Report::Recovered {
                 epoch,
                 end,
                 next,
-                stats: agent,
+                stats,
                 ..
             } => {
-                let is_other = segment
-                    .recovery
-                    .as_ref()
-                    .is_some_and(|r| r.epoch == epoch && r.agent != node);
-                if is_other {
-                    return Verdict::Done(format!("{node} is not the agent of {id} in {epoch}"));
+                if agent_in(epoch).is_some_and(|agent| agent != node) {
+                    return is_not("recovery agent");
                 }
-                let (by, stats) = (RollBy::Recovery(epoch), Box::default());
-                if self.is_on_its_way(id, (end, next), by) {
-                    return Verdict::Join(Subject::Commit(id));
+                let mut roll = RollDecision::new(id, end, next, RollBy::Recovery(epoch));
+                roll.bytes = stats.bytes;
+                roll.recovery = Some(self.recovery_stats(cx.now, id, (epoch, node), stats).into());
+                self.on_decision(cx, roll)
+            }
+            Report::Released { .. } if segment.state.is_discarded() => Verdict::Done,
+            Report::Released { segment } => Verdict::Propose(Command::Released {
+                segment,
+                node,
+                incarnation,
+            }),
+            Report::Reclaimed { node: other, .. } if other != node => {
+                Verdict::Ignore(format!("{node} cannot confirm a deletion for {other}"))
+            }
+            Report::Reclaimed { .. } => {
+                if segment.state.is_discarded() && !segment.unconfirmed.contains(&node) {
+                    return Verdict::Done;
                 }
-                let ready_us = self.watched.get(&next).map_or(0, |w| w.ready_us);
-                let recovery = Some(Box::new(self.recovery_stats(now, id, (epoch, node), agent)));
-                let (bytes, sealed_at_ms) = (agent.bytes, self.unix_ms(now));
-                let command = Command::CommitRoll {
-                    segment: id,
-                    end,
-                    next,
-                    by,
-                    stats,
-                    ready_us,
-                    recovery,
-                    bytes,
-                    sealed_at_ms,
-                };
-                if meta
-                    .segments
-                    .get(&next)
-                    .is_some_and(|s| s.state == SegmentState::Planned)
-                {
-                    self.fixed.insert(next, command);
-                    return Verdict::Again(format!("{next} is not ready yet"));
+                Verdict::Propose(Command::ConfirmReclaimed { segment: id, node })
+            }
+            Report::Stalled { .. } => {
+                let mut involved = segment.candidates.iter().chain([&id]);
+                if !involved.any(|segment| cx.meta.has_replica(*segment, node)) {
+                    return is_not("replica");
                 }
-                commit(segment, end, next, command)
+                self.on_stalled(cx, id)
+            }
+            Report::Undecidable { epoch, mute, .. } => {
+                if agent_in(epoch) == Some(node) {
+                    self.damaged_replicas.insert(id, mute);
+                }
+                Verdict::Done
             }
         }
     }
 
-    /// The same decision is proposed already, with an earlier time of sealing.
-    fn is_on_its_way(&mut self, id: SegmentId, decision: (Offset, SegmentId), who: RollBy) -> bool {
-        self.pending
-            .about(&Subject::Commit(id))
-            .is_some_and(|proposal| match proposal.command {
-                Command::CommitRoll { end, next, by, .. } => (end, next) == decision && by == who,
-                _ => false,
-            })
+    /// Handles the end and successor that a primary or an agent reported.
+    fn on_decision(&mut self, cx: Context<'_>, mut roll: RollDecision) -> Verdict {
+        let (subject, next) = (Subject::CommitRoll(roll.segment), roll.next);
+        // A repeated report would get a later `sealed_at_ms`, so compare only the decision.
+        if let Some(Command::CommitRoll(first)) =
+            self.proposals.get_mut(&subject).map(|p| &p.command)
+            && (first.decision(), first.by) == (roll.decision(), roll.by)
+        {
+            return Verdict::Join(subject);
+        }
+        if cx.meta.record(roll.segment).state.decision() == Some(roll.decision()) {
+            return Verdict::Done;
+        }
+        roll.ready_us = self.candidate_times.get(&next).map_or(0, |t| t.ready_us);
+        roll.sealed_at_ms = self.unix_ms(cx.now);
+        let next_state = cx.meta.segments.get(&next).map(|next| &next.state);
+        if roll.by != RollBy::Planned && next_state == Some(&SegmentState::Planned) {
+            self.deferred_commits
+                .insert(next, Command::CommitRoll(roll));
+            return Verdict::Retry(format!("{next} is not ready yet"));
+        }
+        Verdict::Propose(Command::CommitRoll(roll))
     }
 
-    fn soft_mark(
-        &mut self,
-        now: Tick,
-        meta: &Meta,
-        id: SegmentId,
-        segment: &Segment,
-        asked: Want,
-        out: &mut Vec<Effect>,
-    ) -> Verdict {
+    fn on_soft_mark(&mut self, cx: Context<'_>, id: SegmentId, new: SuccessorRequest) -> Verdict {
+        let segment = cx.meta.record(id);
         if segment.state == SegmentState::Planned {
-            return Verdict::Again(format!("{id} is not ready itself"));
+            return Verdict::Retry(format!("{id} is not ready yet"));
         }
-        if segment.open_start().is_none() && !segment.is_ready() {
-            return Verdict::Done(format!("{id} is {}", segment.state_name()));
+        if !segment.state.is_unsealed() {
+            return Verdict::Ignore(format!("{id} is {}", segment.state.name()));
         }
-        let want = self.wants.entry(id).or_insert(asked);
-        if asked.attempt > want.attempt {
-            *want = asked;
+        let request = self.successor_requests.entry(id).or_insert(new);
+        if new.min_attempt > request.min_attempt {
+            *request = new;
         }
-        if segment.open_start().is_some() && self.needs_recovery(now, meta, id, segment) {
+        if segment.open_start().is_some() && self.needs_recovery(cx, id) {
             self.dirty.insert(segment.range);
-            return Verdict::Again(format!("{id} is being recovered"));
+            return Verdict::Retry(format!("{id} is being recovered"));
         }
-        verdict_of(self.ensure_successor(now, meta, id, out), id)
+        Verdict::of(self.ensure_successor(cx, id), id)
     }
 
-    fn ready(
-        &mut self,
-        now: Tick,
-        id: SegmentId,
-        segment: &Segment,
-        open_on: Vec<NodeId>,
-        incarnation: Incarnation,
-    ) -> Verdict {
-        let adds_nothing = match &segment.state {
-            SegmentState::Ready { open_on: known } => open_on.iter().all(|n| known.contains(n)),
-            SegmentState::Open { .. }
-            | SegmentState::Sealed { .. }
-            | SegmentState::Trimmed { .. } => true,
-            SegmentState::Planned | SegmentState::Reclaiming | SegmentState::Reclaimed => false,
-        };
-        if adds_nothing && segment.primary_incarnation == Some(incarnation) {
-            return Verdict::Done(String::new());
+    /// Starts a recovery of the stalled head. A stalled candidate waits for the head's end, so the
+    /// head is recovered in that case too.
+    fn on_stalled(&mut self, cx: Context<'_>, id: SegmentId) -> Verdict {
+        let segment = cx.meta.record(id);
+        if let Some(prior) = segment.prior.filter(|_| segment.state.is_candidate()) {
+            return self.on_stalled(cx, prior);
         }
-        let watched = self.watched.get(&id);
-        let open_us = watched.map_or(0, |w| now.since(w.since));
-        let opening = OpeningStats {
-            open_us,
-            ..watched.map_or(OpeningStats::default(), |w| w.opening)
-        };
-        Verdict::Propose(Command::MarkReady {
-            segment: id,
-            open_on,
-            incarnation,
-            opening,
-        })
-    }
-
-    /// A segment cannot go on. What is to be recovered is the open segment it hangs from: itself,
-    /// or the one whose roll is not decided.
-    fn stalled(
-        &mut self,
-        now: Tick,
-        meta: &Meta,
-        node: NodeId,
-        id: SegmentId,
-        out: &mut Vec<Effect>,
-    ) -> Verdict {
-        let complained = meta.known(id);
-        let holds = |s: &SegmentId| meta.known(*s).replicas.contains(&node);
-        if !holds(&id) && !complained.candidates.iter().any(holds) {
-            return Verdict::Done(format!("{node} has no part in {id}"));
-        }
-        let mut open = id;
-        while let (true, Some(prior)) = (meta.known(open).is_candidate(), meta.known(open).prior) {
-            open = prior;
-        }
-        let segment = meta.known(open);
         if segment.open_start().is_none() {
-            return Verdict::Done(format!("{open} is {}", segment.state_name()));
+            return Verdict::Ignore(format!("{id} is {}", segment.state.name()));
         }
         if segment.recovery.is_none() {
-            self.stalled.insert(open, now);
+            self.stalled_at.insert(id, cx.now);
         }
-        verdict_of(self.ensure_recovery(now, meta, open, out), open)
-    }
-}
-
-fn verdict_of(ensured: Ensured, id: SegmentId) -> Verdict {
-    match ensured {
-        Ensured::There => Verdict::Done(String::new()),
-        Ensured::Proposed => Verdict::Join(Subject::Candidate(id)),
-        Ensured::Waiting(why) => Verdict::Again(why),
-    }
-}
-
-/// A decision, unless it is recorded already. Out of chain order it comes again.
-fn commit(segment: &Segment, end: Offset, next: SegmentId, command: Command) -> Verdict {
-    let is_recorded = match segment.state {
-        SegmentState::Sealed {
-            end: e, next: n, ..
-        }
-        | SegmentState::Trimmed {
-            end: e, next: n, ..
-        } => (e, n) == (end, next),
-        SegmentState::Planned
-        | SegmentState::Ready { .. }
-        | SegmentState::Open { .. }
-        | SegmentState::Reclaiming
-        | SegmentState::Reclaimed => false,
-    };
-    if is_recorded {
-        Verdict::Done(String::new())
-    } else {
-        Verdict::Propose(command)
-    }
-}
-
-fn segment_of(report: &Report) -> SegmentId {
-    match report {
-        Report::SoftMark { segment, .. }
-        | Report::Ready { segment, .. }
-        | Report::Sealed { segment, .. }
-        | Report::GateOpened { segment, .. }
-        | Report::Released { segment }
-        | Report::Reclaimed { segment, .. }
-        | Report::Stalled { segment }
-        | Report::Undecidable { segment, .. }
-        | Report::Recovered { segment, .. } => *segment,
+        Verdict::of(self.ensure_recovery(cx, id), id)
     }
 }

@@ -1,92 +1,48 @@
-//! Retention: which sealed segments of a range are too many, or too old. Whole ones, oldest first,
-//! never the open one nor the newest sealed one that has records.
+//! Chooses the sealed segments that retention deletes, oldest first. The newest sealed segment with
+//! records always stays, and so does everything after it.
 //!
-//! Decided from the committed state and the leader's wall clock; the decision stands in the
-//! command. The settings are the topic's newest, so a change holds at once; else it is looked at
-//! with each sweep, not at the roll, where a commit more and the deletion of files would be felt.
+//! The planner trims at each sweep, with the topic's newest settings. It does not trim at a roll,
+//! where another commit and the deletion of files would delay the new segment's first records.
 
-use super::Planner;
-use super::io::Effect;
-use crate::command::Command;
-use crate::state::Meta;
-use crate::state::records::Segment;
-use seam_wire::meta::SegmentState;
-use seam_wire::topic::TopicConfig;
+use super::{Context, Planner};
+use crate::Command;
 use seam_wire::{RangeId, Tick};
 
-/// Segments trimmed by one command: bounds what one entry of the log may do. The next look takes
-/// the next ones.
-const AT_ONCE: usize = 64;
+/// Limits the work of one log entry. The next sweep trims the rest.
+const MAX_SEGMENTS_PER_TRIM: usize = 64;
 
 impl Planner {
-    /// The wall clock of this process, read at `now`: milliseconds since 1970. It may jump; a seal
-    /// that a wrong clock dated is trimmed too early or too late by so much, and nothing else
-    /// depends on it.
+    /// Tells the planner that the wall clock read `unix_ms` at `now`. The clock may jump: it only
+    /// dates seals, so an error makes retention by age early or late by the same amount.
     pub fn set_wall_clock(&mut self, now: Tick, unix_ms: u64) {
-        self.wall = (now, unix_ms);
+        self.wall_clock = (now, unix_ms);
     }
 
-    /// Milliseconds since 1970.
+    /// Converts `now` to Unix time in milliseconds.
     pub(super) fn unix_ms(&self, now: Tick) -> u64 {
-        let (at, unix_ms) = self.wall;
+        let (at, unix_ms) = self.wall_clock;
         unix_ms.saturating_add(now.since(at) / 1000)
     }
 
-    /// Moves the start of a range's log past what its topic does not want kept.
-    pub(super) fn trim_if_due(
-        &mut self,
-        now: Tick,
-        meta: &Meta,
-        id: RangeId,
-        out: &mut Vec<Effect>,
-    ) {
-        let Some(range) = meta.ranges.get(&id) else {
-            return;
-        };
-        let Some(topic) = meta.topics.get(&range.topic).filter(|topic| !topic.deleted) else {
-            return;
-        };
-        let config = topic.config();
-        if config.retention_bytes == 0 && config.retention_ms == 0 {
-            return;
-        }
-        let (Some(first), Some(last_filled)) = (range.first, range.last_filled) else {
-            return;
-        };
-        let unix_ms = self.unix_ms(now);
-        let mut kept_bytes = range.sealed_bytes;
+    /// Returns the `Trim` command for the segments of `range` that exceed the retention limits, if
+    /// any do.
+    pub(super) fn due_trim(&self, cx: Context<'_>, range: RangeId) -> Option<Command> {
+        let config = cx.meta.live_config(range).ok()?;
+        let record = &cx.meta.ranges[&range];
+        let (first, last_filled) = (record.first?, record.last_filled?);
+        let mut newer_bytes = record.sealed_bytes;
         let mut keep = first;
-        for _ in 0..AT_ONCE {
-            let segment = meta.known(keep);
-            let SegmentState::Sealed { next, .. } = segment.state else {
-                break;
-            };
-            if keep == last_filled || !is_over(segment, config, kept_bytes, unix_ms) {
+        for _ in 0..MAX_SEGMENTS_PER_TRIM {
+            let segment = cx.meta.record(keep);
+            newer_bytes -= segment.bytes;
+            let age_ms = self.unix_ms(cx.now).saturating_sub(segment.sealed_at_ms);
+            let too_old = config.retention_ms > 0 && age_ms >= config.retention_ms;
+            let surplus = config.retention_bytes > 0 && newer_bytes >= config.retention_bytes;
+            if keep == last_filled || !(too_old || surplus) {
                 break;
             }
-            kept_bytes -= segment.bytes;
-            keep = next;
+            keep = segment.state.decision()?.next;
         }
-        if keep != first {
-            self.propose(
-                now,
-                Command::Trim {
-                    range: id,
-                    first,
-                    keep,
-                },
-                out,
-            );
-        }
+        (keep != first).then_some(Command::Trim { range, first, keep })
     }
-}
-
-/// Older than the topic keeps segments; or without it the newest ones still make up the bytes asked
-/// for.
-fn is_over(segment: &Segment, config: &TopicConfig, kept_bytes: u64, unix_ms: u64) -> bool {
-    let age_ms = unix_ms.saturating_sub(segment.sealed_at_ms);
-    let too_old = config.retention_ms > 0 && age_ms >= config.retention_ms;
-    let too_many =
-        config.retention_bytes > 0 && kept_bytes - segment.bytes >= config.retention_bytes;
-    too_old || too_many
 }

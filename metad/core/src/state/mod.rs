@@ -1,11 +1,11 @@
-//! The replicated state: a function of the committed log alone (R11).
+//! The replicated state. It is a function of the committed log alone (invariant R11), so it uses no
+//! clock, no random numbers and no hash maps.
 //!
-//! `apply` checks first and changes after, so that a refused command changes nothing but the
-//! version. Each kind of command has its file; the few transitions of a segment are all in
-//! `transitions`. No clock, no randomness, no hash maps.
+//! Each command's handler checks first and changes afterwards, so a refused command changes only
+//! the version.
 
-mod cluster;
 mod invariants;
+mod nodes;
 mod prepare;
 mod read;
 mod reclaim;
@@ -17,77 +17,83 @@ mod transitions;
 mod trim;
 
 pub use invariants::Violation;
-pub use read::{Kept, RangeView};
+pub use read::{RangeView, SealInfo};
 pub use snapshot::RestoreError;
 
-use crate::command::{Command, Outcome, Refusal};
-use crate::limits::MetaLimits;
-use records::{Node, Range, Segment, Topic};
+use crate::{Command, MetaLimits, Outcome, Refusal};
+use records::{NodeRecord, RangeRecord, SegmentRecord, TopicRecord};
 use seam_wire::meta::{MetaItem, SegmentView};
 use seam_wire::{NodeId, RangeId, SegmentId, TopicId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How many candidates there were, and what became of them: `made == used + reclaimed + open`
-/// (R10).
+/// What became of all candidates so far. `made == used + reclaimed + open` (invariant R10).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Counters {
+pub struct CandidateCounts {
+    /// Candidates ever created. Every segment starts as one.
     pub made: u64,
-    /// Chosen: they entered a chain.
+    /// Candidates that entered a chain.
     pub used: u64,
-    /// Not chosen, and gone from every disk.
+    /// Candidates that were not chosen and that all live replicas have deleted.
     pub reclaimed: u64,
-    /// Planned, ready or being reclaimed.
+    /// Candidates that are planned, ready or being reclaimed now.
     pub open: u64,
 }
 
-/// metad's state. Cheap to read, `Clone + Eq + Hash` so that a model checker can hold it.
+/// The cluster's metadata. The order of the fields is part of the snapshot format.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Meta {
+    /// Number of commands applied so far, including refused ones.
     version: u64,
-    limits: MetaLimits,
+    pub(crate) limits: MetaLimits,
+    /// One above the highest topic id used so far.
     pub(crate) next_topic: u64,
+    /// The id of the next new range.
     next_range: u64,
+    /// The id of the next new segment.
     next_segment: u64,
-    pub(crate) nodes: BTreeMap<NodeId, Node>,
-    pub(crate) topics: BTreeMap<TopicId, Topic>,
+    /// Every node that ever registered.
+    pub(crate) nodes: BTreeMap<NodeId, NodeRecord>,
+    /// Every topic, including deleted ones.
+    topics: BTreeMap<TopicId, TopicRecord>,
+    /// The topics that are not deleted, by name.
     names: BTreeMap<String, TopicId>,
-    pub(crate) ranges: BTreeMap<RangeId, Range>,
-    pub(crate) segments: BTreeMap<SegmentId, Segment>,
-    /// Segments whose replicas are to delete them and confirm: `Reclaiming` and `Trimmed`.
-    leaving: BTreeSet<SegmentId>,
-    counters: Counters,
-    /// Segments that left the state, as `counters` counts them: (used, reclaimed).
-    left: (u64, u64),
+    pub(crate) ranges: BTreeMap<RangeId, RangeRecord>,
+    /// Every segment that may still be on the disk of a live node.
+    pub(crate) segments: BTreeMap<SegmentId, SegmentRecord>,
+    /// An index of the reclaiming and trimmed segments, which wait for their replicas to delete
+    /// them.
+    discarded: BTreeSet<SegmentId>,
+    counters: CandidateCounts,
+    /// Number of segments removed from `segments` that had been in a chain.
+    removed_chosen: u64,
+    /// Number of segments removed from `segments` that had never been in a chain.
+    removed_unchosen: u64,
+    /// Empty except during [`Meta::apply`].
+    #[serde(skip)]
+    changed: ChangedViews,
 }
 
-/// What a command did.
+/// The result of applying a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Applied {
     pub outcome: Outcome,
-    /// The views that changed, as they are now: nodes, topics, segments, each by id. Empty for a
+    /// The new value of each view that changed: nodes, then topics, then segments. Empty for a
     /// refused command.
     pub items: Vec<MetaItem>,
 }
 
-/// Ids touched by one command.
-#[derive(Debug, Default)]
-struct Changes {
-    nodes: BTreeSet<NodeId>,
-    topics: BTreeSet<TopicId>,
-    segments: BTreeSet<SegmentId>,
-    /// The last views of segments that left the state.
-    left: BTreeMap<SegmentId, SegmentView>,
+/// The views that the current command has changed, and that watchers must receive.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+struct ChangedViews {
+    node: Option<NodeId>,
+    topic: Option<TopicId>,
+    /// The value is the final view of a segment that was removed, and `None` for all others.
+    segments: BTreeMap<SegmentId, Option<Box<SegmentView>>>,
 }
 
-impl Changes {
-    fn is_empty(&self) -> bool {
-        self.nodes.is_empty()
-            && self.topics.is_empty()
-            && self.segments.is_empty()
-            && self.left.is_empty()
-    }
-}
+/// What the handler of a command returns.
+type CommandResult = Result<Outcome, Refusal>;
 
 impl Default for Meta {
     fn default() -> Self {
@@ -96,7 +102,7 @@ impl Default for Meta {
 }
 
 impl Meta {
-    /// The empty state. Every member must start with the same limits.
+    /// Creates the empty state. Every member must start with the same limits.
     pub fn new(limits: MetaLimits) -> Self {
         Meta {
             version: 0,
@@ -109,174 +115,128 @@ impl Meta {
             names: BTreeMap::new(),
             ranges: BTreeMap::new(),
             segments: BTreeMap::new(),
-            leaving: BTreeSet::new(),
-            counters: Counters::default(),
-            left: (0, 0),
+            discarded: BTreeSet::new(),
+            counters: CandidateCounts::default(),
+            removed_chosen: 0,
+            removed_unchosen: 0,
+            changed: ChangedViews::default(),
         }
     }
 
-    /// Applies the next command of the log. Total: any command in any state has an outcome.
+    /// Applies the next command of the log. Every command has an outcome in every state.
     ///
     /// # Panics
-    /// When an invariant is broken: going on would spread the damage.
+    /// Panics if an invariant is broken, because continuing would spread the damage.
     pub fn apply(&mut self, command: &Command) -> Applied {
         self.version += 1;
-        let mut changes = Changes::default();
-        let outcome = match self.dispatch(command, &mut changes) {
-            Ok(outcome) => outcome,
-            Err(why) => {
-                assert!(
-                    changes.is_empty(),
-                    "a refused command changes nothing: {command:?} changed {changes:?}"
-                );
-                Outcome::Refused { why }
-            }
-        };
-        self.assert_after(&changes, command);
-        Applied {
-            outcome,
-            items: self.items(&changes),
+        let result = self.dispatch(command);
+        let changed = std::mem::take(&mut self.changed);
+        assert!(
+            result.is_ok() || changed == ChangedViews::default(),
+            "{command:?} was refused but changed {changed:?}"
+        );
+        if let Err(violation) = self.check_after_change(changed.segments.keys()) {
+            panic!("after {command:?}: {violation}");
         }
+        let node = changed.node.and_then(|id| self.node(id).cloned());
+        let topic = changed.topic.and_then(|id| self.topic(id));
+        let mut items = Vec::from_iter(node.map(MetaItem::Node));
+        items.extend(topic.map(MetaItem::Topic));
+        for (id, final_view) in changed.segments {
+            let view = self.segment(id).or(final_view.map(|view| *view));
+            items.extend(view.map(MetaItem::Segment));
+        }
+        let outcome = result.unwrap_or_else(|why| Outcome::Refused { why });
+        Applied { outcome, items }
     }
 
-    fn dispatch(&mut self, command: &Command, ch: &mut Changes) -> Result<Outcome, Refusal> {
+    fn dispatch(&mut self, command: &Command) -> CommandResult {
+        use Command::*;
         match command {
-            Command::RegisterNode {
-                id,
-                name,
-                addr,
-                domain,
-                incarnation,
-            } => self.register_node(*id, name, addr, domain, *incarnation, ch),
-            Command::SetNodeState {
+            RegisterNode(node) => self.register_node(node),
+            SetNodeState {
                 id,
                 incarnation,
                 state,
-            } => self.set_node_state(*id, *incarnation, *state, ch),
-            Command::CreateTopic {
+            } => self.set_node_state(*id, *incarnation, *state),
+            CreateTopic {
                 id,
                 name,
                 config,
                 placements,
-            } => self.create_topic(*id, name, config, placements, ch),
-            Command::AlterTopic {
+            } => self.create_topic(*id, name, config, placements),
+            AlterTopic {
                 topic,
                 expected,
                 config,
-            } => self.alter_topic(*topic, expected, config, ch),
-            Command::DeleteTopic { topic } => self.delete_topic(*topic, ch),
-            Command::PrepareRoot {
+            } => self.alter_topic(*topic, expected, config),
+            DeleteTopic { topic } => self.delete_topic(*topic),
+            PrepareRoot {
                 range,
                 attempt,
                 replicas,
-            } => self.prepare_root(*range, *attempt, replicas, ch),
-            Command::Prepare {
+            } => self.prepare_root(*range, *attempt, replicas),
+            Prepare {
                 prior,
                 attempt,
                 replicas,
                 trace,
-            } => self.prepare(*prior, *attempt, replicas, *trace, ch),
-            Command::MarkReady {
+            } => self.prepare(*prior, *attempt, replicas, *trace),
+            MarkReady {
                 segment,
                 open_on,
                 incarnation,
                 opening,
-            } => self.mark_ready(*segment, open_on, *incarnation, *opening, ch),
-            Command::AskRelease { segment } => self.ask_release(*segment, ch),
-            Command::Released {
+            } => self.mark_ready(*segment, open_on, *incarnation, *opening),
+            AskRelease { segment } => self.ask_release(*segment),
+            Released {
                 segment,
                 node,
                 incarnation,
-            } => self.released(*segment, *node, *incarnation, ch),
-            Command::Recover {
-                segment,
-                agent,
-                agent_incarnation,
-                expected_epoch,
-                replicas,
-                trace,
-                loss_accepted,
-            } => {
-                let how = (replicas.as_slice(), *trace, *loss_accepted);
-                self.recover(
-                    *segment,
-                    (*agent, *agent_incarnation),
-                    *expected_epoch,
-                    how,
-                    ch,
-                )
-            }
-            Command::CommitRoll {
-                segment,
-                end,
-                next,
-                by,
-                stats,
-                ready_us,
-                recovery,
-                bytes,
-                sealed_at_ms,
-            } => {
-                let measured = (**stats, *ready_us, recovery.as_deref().copied());
-                self.commit_roll(
-                    *segment,
-                    (*end, *next),
-                    *by,
-                    measured,
-                    (*bytes, *sealed_at_ms),
-                    ch,
-                )
-            }
-            Command::Trim { range, first, keep } => self.trim(*range, *first, *keep, ch),
-            Command::ConfirmReclaimed { segment, node } => {
-                self.confirm_reclaimed(*segment, *node, ch)
-            }
-            Command::RequestRoll {
+            } => self.released(*segment, *node, *incarnation),
+            Recover(appointment) => self.recover(appointment),
+            CommitRoll(roll) => self.commit_roll(roll),
+            Trim { range, first, keep } => self.trim(*range, *first, *keep),
+            ConfirmReclaimed { segment, node } => self.confirm_reclaimed(*segment, *node),
+            RequestRoll {
                 segment,
                 expected,
                 reason,
                 trace,
-            } => self.request_roll(*segment, *expected, (*reason, *trace), ch),
-            Command::GateOpened { segment, gate } => self.gate_opened(*segment, *gate),
-            Command::RollRecorded { segment, record_us } => {
-                self.roll_recorded(*segment, *record_us)
-            }
+            } => self.request_roll(*segment, *expected, *reason, *trace),
+            GateOpened { segment, gate } => self.gate_opened(*segment, *gate),
+            RollRecorded { segment, record_us } => self.roll_recorded(*segment, *record_us),
         }
     }
 
-    fn items(&self, ch: &Changes) -> Vec<MetaItem> {
-        let nodes = ch
-            .nodes
-            .iter()
-            .filter_map(|id| self.node(*id).cloned().map(MetaItem::Node));
-        let topics = ch
-            .topics
-            .iter()
-            .filter_map(|id| self.topic(*id).map(MetaItem::Topic));
-        let segment = |id: &SegmentId| {
-            self.segment(*id)
-                .or_else(|| ch.left.get(id).cloned())
-                .map(MetaItem::Segment)
-        };
-        let segments = ch.segments.iter().filter_map(segment);
-        nodes.chain(topics).chain(segments).collect()
-    }
-
-    pub(crate) fn seg(&self, id: SegmentId) -> Result<&Segment, Refusal> {
+    /// Returns the record of a segment that may not exist.
+    pub(crate) fn try_record(&self, id: SegmentId) -> Result<&SegmentRecord, Refusal> {
         self.segments.get(&id).ok_or(Refusal::UnknownSegment(id))
     }
 
-    /// A segment that a record names and that cannot have left: a head, a candidate, the prior of a
-    /// candidate, the next of a sealed one. Its presence is an invariant.
-    pub(crate) fn known(&self, id: SegmentId) -> &Segment {
-        self.segments
-            .get(&id)
-            .expect("a segment that a chain or a candidate hangs from does not leave the state")
+    /// Returns the record of a segment that must exist, such as a head or a listed candidate.
+    /// Panics otherwise.
+    pub(crate) fn record(&self, id: SegmentId) -> &SegmentRecord {
+        self.segments.get(&id).expect("a linked segment exists")
     }
 
-    fn known_mut(&mut self, id: SegmentId) -> &mut Segment {
-        self.segments
-            .get_mut(&id)
-            .expect("a segment that a chain or a candidate hangs from does not leave the state")
+    /// Like [`Meta::record`], for a change that watchers do not see.
+    fn record_mut(&mut self, id: SegmentId) -> &mut SegmentRecord {
+        self.segments.get_mut(&id).expect("a linked segment exists")
+    }
+
+    /// Like [`Meta::record_mut`], and marks the segment's view as changed.
+    fn change(&mut self, id: SegmentId) -> &mut SegmentRecord {
+        self.changed.segments.insert(id, None);
+        self.record_mut(id)
+    }
+
+    fn range_mut(&mut self, id: RangeId) -> &mut RangeRecord {
+        self.ranges.get_mut(&id).expect("ranges are never removed")
+    }
+
+    /// Returns the refusal of a command that does not apply to segment `id` in its current state.
+    fn wrong_state(&self, id: SegmentId) -> Refusal {
+        Refusal::WrongState(id, self.record(id).state.name())
     }
 }

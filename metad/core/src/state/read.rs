@@ -1,58 +1,53 @@
-//! Reading the state: views for watchers, chains and records for operators. Changes nothing.
+//! Read-only access to the state, for watchers, operators and the planner.
 
-use super::records::Segment;
-use super::{Counters, Meta};
-use crate::history::RollRecord;
-use crate::limits::MetaLimits;
-use seam_wire::meta::{MetaItem, NodeView, SegmentSpec, SegmentState, SegmentView, TopicView};
+use super::records::SegmentRecord;
+use super::{CandidateCounts, Meta};
+use crate::RollRecord;
+use seam_wire::meta::{Binder, MetaItem, NodeView, SegmentSpec, SegmentView, TopicView};
 use seam_wire::{NodeId, Offset, RangeId, SegmentId, TopicId};
 
-/// A range as an operator asks for it.
+/// A range as operators see it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RangeView {
     pub id: RangeId,
     pub topic: TopicId,
+    /// The range's position in its topic, from 0.
     pub index: u32,
-    /// The open segment of the chain; `None` until the first one is ready, and after the topic's
-    /// deletion.
+    /// The open segment. `None` until the first segment opens, and after the topic is deleted.
     pub head: Option<SegmentId>,
-    /// Where the log starts: 0 until retention moves it.
+    /// The log start. It is 0 until retention trims a segment.
     pub start: Offset,
-    /// Bytes of the sealed segments that are kept.
+    /// Total size of the sealed segments that are not trimmed.
     pub sealed_bytes: u64,
 }
 
-/// What retention knows of a sealed segment.
+/// The size and seal time of a segment. Both are 0 until the segment is sealed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Kept {
+pub struct SealInfo {
+    /// Total size of the segment's batches.
     pub bytes: u64,
-    /// Milliseconds since 1970, by the wall clock of the leader that recorded the seal; 0: not
-    /// sealed.
+    /// Unix time on the leader that recorded the seal.
     pub sealed_at_ms: u64,
 }
 
 impl Meta {
-    /// Commands applied so far.
+    /// Returns the number of commands applied so far, including refused ones.
     pub fn version(&self) -> u64 {
         self.version
     }
 
-    /// For model checkers: two states that differ in the number of refused commands alone become
-    /// equal.
+    /// Resets the version to 0, so that a model checker treats states as equal that differ only in
+    /// their version.
     pub fn forget_version(&mut self) {
         self.version = 0;
     }
 
-    /// The id that the next planned segment gets: all that were ever planned lie below.
+    /// Returns the id that the next new segment gets. All earlier segments have lower ids.
     pub fn next_segment(&self) -> SegmentId {
         SegmentId(self.next_segment)
     }
 
-    pub fn limits(&self) -> MetaLimits {
-        self.limits
-    }
-
-    pub fn counters(&self) -> Counters {
+    pub fn counters(&self) -> CandidateCounts {
         self.counters
     }
 
@@ -60,11 +55,12 @@ impl Meta {
         self.nodes.get(&id).map(|n| &n.view)
     }
 
+    /// Returns all registered nodes, including dead ones, in id order.
     pub fn nodes(&self) -> impl Iterator<Item = &NodeView> {
         self.nodes.values().map(|n| &n.view)
     }
 
-    /// Deleted topics included.
+    /// Returns a topic, even a deleted one.
     pub fn topic(&self, id: TopicId) -> Option<TopicView> {
         self.topics.get(&id).map(|t| TopicView {
             id,
@@ -75,12 +71,12 @@ impl Meta {
         })
     }
 
-    /// Topics that are not deleted, by name.
+    /// Returns the topics that are not deleted, in name order.
     pub fn topics(&self) -> impl Iterator<Item = TopicView> {
         self.names.values().filter_map(|id| self.topic(*id))
     }
 
-    /// The topic of this name, unless deleted.
+    /// Returns the topic with this name, unless it is deleted.
     pub fn topic_named(&self, name: &str) -> Option<TopicView> {
         self.names.get(name).and_then(|id| self.topic(*id))
     }
@@ -96,22 +92,22 @@ impl Meta {
         })
     }
 
-    /// Of a segment of the chain.
-    pub fn kept(&self, id: SegmentId) -> Option<Kept> {
-        self.segments.get(&id).map(|s| Kept {
+    /// Returns a segment's size and seal time, or `None` for an unknown segment.
+    pub fn seal_info(&self, id: SegmentId) -> Option<SealInfo> {
+        self.segments.get(&id).map(|s| SealInfo {
             bytes: s.bytes,
             sealed_at_ms: s.sealed_at_ms,
         })
     }
 
-    /// Every segment that the state holds, by id.
+    /// Returns all segments in any state, in id order.
     pub fn segments(&self) -> impl Iterator<Item = SegmentView> {
         self.segments.iter().map(|(id, s)| self.view(*id, s))
     }
 
-    /// The id was given out, and its segment is no longer in the state: gone from every disk, or to
-    /// be deleted by those that were away.
-    pub fn has_left(&self, id: SegmentId) -> bool {
+    /// Returns whether the segment once existed and was removed after all live replicas had deleted
+    /// it.
+    pub fn was_removed(&self, id: SegmentId) -> bool {
         id.0 < self.next_segment && !self.segments.contains_key(&id)
     }
 
@@ -119,12 +115,7 @@ impl Meta {
         self.segments.get(&id).map(|s| self.view(id, s))
     }
 
-    fn view(&self, id: SegmentId, s: &Segment) -> SegmentView {
-        let topic = self.topics.get(&s.topic).expect("a segment has its topic");
-        let config = topic
-            .configs
-            .get(s.config as usize)
-            .expect("a segment has its settings");
+    fn view(&self, id: SegmentId, s: &SegmentRecord) -> SegmentView {
         SegmentView {
             spec: SegmentSpec {
                 id,
@@ -135,7 +126,7 @@ impl Meta {
                 replicas: s.replicas.clone(),
                 ack_quorum: s.ack_quorum,
                 binder: s.binder,
-                config: config.clone(),
+                config: self.topics[&s.topic].configs[s.config_index as usize].clone(),
             },
             state: s.state.clone(),
             primary_incarnation: s.primary_incarnation,
@@ -147,81 +138,70 @@ impl Meta {
         }
     }
 
-    /// The chain of a range from its first segment to its open one. Empty for a deleted topic.
+    /// Returns the segments of a range from its log start to its head. Empty for a deleted topic.
     pub fn chain(&self, range: RangeId) -> impl Iterator<Item = SegmentId> {
-        let first = self.ranges.get(&range).and_then(|r| r.first);
-        let in_chain = move |id: &SegmentId| self.segments.get(id).is_some_and(|s| !s.is_leaving());
-        std::iter::successors(first, |id| match self.segments.get(id).map(|s| &s.state) {
-            Some(SegmentState::Sealed { next, .. }) => Some(*next),
-            Some(
-                SegmentState::Planned
-                | SegmentState::Ready { .. }
-                | SegmentState::Open { .. }
-                | SegmentState::Trimmed { .. }
-                | SegmentState::Reclaiming
-                | SegmentState::Reclaimed,
-            )
-            | None => None,
-        })
-        .filter(in_chain)
+        let first = self.ranges.get(&range).and_then(|range| range.first);
+        let first = first.filter(|id| !self.is_discarded(*id));
+        std::iter::successors(first, |id| self.segments.get(id)?.next_in_chain())
     }
 
-    /// Every segment of a range that is outside the chain and not gone yet: planned, ready or
-    /// reclaiming, by id. Not those of a deleted topic, nor those that hang from a trimmed segment.
+    /// Returns a range's planned, ready and reclaiming candidates, in id order. Omits the
+    /// candidates of segments that have left the chain.
     pub fn candidates(&self, range: RangeId) -> Vec<SegmentId> {
-        let Some(record) = self.ranges.get(&range) else {
-            return Vec::new();
-        };
-        let mut todo = record.roots.clone();
-        todo.extend(
-            self.chain(range)
-                .filter_map(|id| self.segments.get(&id))
-                .flat_map(|s| s.candidates.iter()),
-        );
-        let mut found = Vec::new();
-        while let Some(id) = todo.pop() {
-            found.push(id);
-            todo.extend(self.known(id).candidates.iter());
-        }
+        let roots = self.ranges.get(&range).into_iter().flat_map(|r| &r.roots);
+        let successors = self.chain(range).flat_map(|id| &self.record(id).candidates);
+        let mut found = self.with_descendants(roots.chain(successors).copied().collect());
         found.sort_unstable();
         found
     }
 
-    /// Roll records of a range, oldest first; the last `last` of them, all that are kept for 0.
+    /// Returns `segments` together with their candidates, recursively.
+    pub(crate) fn with_descendants(&self, mut segments: Vec<SegmentId>) -> Vec<SegmentId> {
+        let mut found = Vec::new();
+        while let Some(id) = segments.pop() {
+            found.push(id);
+            segments.extend(&self.record(id).candidates);
+        }
+        found
+    }
+
+    /// Returns those of `ids` that are planned or ready and have the given begin right, in the same
+    /// order.
+    pub(crate) fn waiting_candidates(&self, ids: &[SegmentId], right: Binder) -> Vec<SegmentId> {
+        let waits = |s: &SegmentRecord| s.state.is_candidate() && s.binder == right;
+        Vec::from_iter(ids.iter().copied().filter(|id| waits(self.record(*id))))
+    }
+
+    /// Returns whether segment `id` exists and has a replica on `node`.
+    pub(crate) fn has_replica(&self, id: SegmentId, node: NodeId) -> bool {
+        self.try_record(id)
+            .is_ok_and(|s| s.replicas.contains(&node))
+    }
+
+    /// Returns the `last` newest roll records of a range, oldest first. 0 means all that are kept.
     pub fn history(&self, range: RangeId, last: usize) -> impl Iterator<Item = &RollRecord> {
-        let history = self.ranges.get(&range).map(|r| &r.history);
-        let skip = history.map_or(0, |h| {
-            if last == 0 {
-                0
-            } else {
-                h.len().saturating_sub(last)
-            }
-        });
-        history.into_iter().flatten().skip(skip)
+        self.ranges.get(&range).into_iter().flat_map(move |range| {
+            let older = range.history.len().saturating_sub(last);
+            range.history.range(if last == 0 { 0 } else { older }..)
+        })
     }
 
-    /// Everything, for a watcher that knows nothing: nodes, topics (deleted ones too), segments,
-    /// and which ids were given out.
+    /// Returns everything that a new watcher needs: all nodes, topics (deleted ones too) and
+    /// segments, and the next segment id.
     pub fn all_items(&self) -> Vec<MetaItem> {
-        let nodes = self.nodes.values().map(|n| MetaItem::Node(n.view.clone()));
-        let topics = self
-            .topics
-            .keys()
-            .filter_map(|id| self.topic(*id).map(MetaItem::Topic));
-        let segments = self
-            .segments
-            .iter()
-            .map(|(id, s)| MetaItem::Segment(self.view(*id, s)));
+        let topics = self.topics.keys().filter_map(|id| self.topic(*id));
         let next_segment = self.next_segment();
-        let ids = (next_segment > SegmentId(1)).then_some(MetaItem::Ids { next_segment });
-        nodes.chain(topics).chain(segments).chain(ids).collect()
+        let mut items: Vec<_> = self.nodes().cloned().map(MetaItem::Node).collect();
+        items.extend(topics.map(MetaItem::Topic));
+        items.extend(self.segments().map(MetaItem::Segment));
+        items.extend((next_segment > SegmentId(1)).then_some(MetaItem::Ids { next_segment }));
+        items
     }
 
-    /// Segments whose replicas have not all confirmed that they are gone, with those that are
-    /// missing.
+    /// Returns each reclaiming or trimmed segment, with the replicas that have not yet confirmed
+    /// its deletion.
     pub fn reclaiming(&self) -> impl Iterator<Item = (SegmentId, &[NodeId])> {
-        self.leaving
-            .iter()
-            .map(|id| (*id, self.known(*id).unconfirmed.as_slice()))
+        let ids = self.discarded.iter();
+        ids.map(|id| (*id, self.record(*id).unconfirmed.as_slice()))
     }
 }

@@ -1,102 +1,73 @@
-//! Commands that take candidates back. Before its prior is decided, a candidate is reclaimed only
-//! after its binder, alive and not yet switched, gave it back (V8); after that, when every replica
-//! said that nothing is left of it (R10).
+//! Applies the commands that release candidates and confirm deletions.
+//!
+//! Until the old segment is sealed, its primary may switch to any ready candidate without asking
+//! metad. So metad reclaims such a candidate only after that primary has released it.
 
-use super::prepare::wrong_state;
-use super::{Changes, Meta};
-use crate::command::{Outcome, Refusal};
-use seam_wire::meta::{Binder, SegmentState};
+use super::nodes::check_incarnation;
+use super::{CommandResult, Meta};
+use crate::{Outcome, Refusal};
+use seam_wire::meta::Binder;
 use seam_wire::traps::{self, Trap};
 use seam_wire::{Incarnation, NodeId, SegmentId};
 
 impl Meta {
-    /// Leaving, or left.
-    fn is_gone(&self, id: SegmentId) -> bool {
-        self.has_left(id) || self.segments.get(&id).is_some_and(|s| s.is_leaving())
+    /// Returns whether the segment is being deleted or was removed already.
+    pub(super) fn is_discarded(&self, id: SegmentId) -> bool {
+        self.was_removed(id) || self.try_record(id).is_ok_and(|s| s.state.is_discarded())
     }
 
-    pub(super) fn ask_release(
-        &mut self,
-        id: SegmentId,
-        ch: &mut Changes,
-    ) -> Result<Outcome, Refusal> {
-        if self.is_gone(id) {
+    /// Sets the flag in the candidate's view that asks the old primary to release it.
+    pub(super) fn ask_release(&mut self, id: SegmentId) -> CommandResult {
+        if self.is_discarded(id) {
             return Ok(Outcome::Done);
         }
-        let segment = self.seg(id)?;
-        if !segment.is_candidate() {
-            return Err(wrong_state(id, segment));
+        let segment = self.try_record(id)?;
+        if !segment.state.is_candidate() {
+            return Err(self.wrong_state(id));
         }
         if segment.binder != Binder::Primary {
-            return Err(Refusal::WrongBinder { next: id });
+            return Err(Refusal::NoBeginRight(id));
         }
         if traps::active(Trap::EarlyReclaim) {
-            self.reclaim_trees(vec![id], ch);
-            return Ok(Outcome::Done);
-        }
-        if !segment.release_asked {
-            self.known_mut(id).release_asked = true;
-            ch.segments.insert(id);
+            self.reclaim_trees(vec![id]);
+        } else if !segment.release_asked {
+            self.change(id).release_asked = true;
         }
         Ok(Outcome::Done)
     }
 
+    /// Reclaims a candidate that the old primary, `node`, has released at metad's request.
     pub(super) fn released(
         &mut self,
         id: SegmentId,
         node: NodeId,
         incarnation: Incarnation,
-        ch: &mut Changes,
-    ) -> Result<Outcome, Refusal> {
-        if self.is_gone(id) {
+    ) -> CommandResult {
+        if self.is_discarded(id) {
             return Ok(Outcome::Done);
         }
-        let segment = self.seg(id)?;
-        if !segment.is_candidate() {
-            return Err(wrong_state(id, segment));
+        let segment = self.try_record(id)?;
+        if !segment.state.is_candidate() {
+            return Err(self.wrong_state(id));
         }
-        if !segment.release_asked {
-            return Err(Refusal::NotAsked { segment: id });
+        let prior = segment.prior.filter(|_| segment.release_asked);
+        let old = self.record(prior.ok_or(Refusal::ReleaseNotAsked(id))?);
+        if old.primary() != node {
+            return Err(Refusal::NoBeginRight(id));
         }
-        let prior = segment
-            .prior
-            .expect("a release is asked only of a primary's candidate");
-        let binder = self.known(prior);
-        if binder.primary() != node {
-            return Err(Refusal::WrongBinder { next: id });
-        }
-        // Another life of the binder's node cannot speak for the one that may have switched.
-        let current = binder.primary_incarnation.unwrap_or_default();
-        if current != incarnation {
-            return Err(Refusal::StaleIncarnation {
-                node,
-                current,
-                given: incarnation,
-            });
-        }
-        self.reclaim_trees(vec![id], ch);
+        // A restarted primary does not know whether its earlier incarnation switched.
+        let opener = old.primary_incarnation.unwrap_or_default();
+        check_incarnation(node, opener, incarnation)?;
+        self.reclaim_trees(vec![id]);
         Ok(Outcome::Done)
     }
 
-    pub(super) fn confirm_reclaimed(
-        &mut self,
-        id: SegmentId,
-        node: NodeId,
-        ch: &mut Changes,
-    ) -> Result<Outcome, Refusal> {
-        if self.has_left(id) {
-            return Ok(Outcome::Done);
+    /// Records that `node` has deleted its replica. Refused for a segment that is still in use.
+    pub(super) fn confirm_reclaimed(&mut self, id: SegmentId, node: NodeId) -> CommandResult {
+        if !self.was_removed(id) && !self.try_record(id)?.state.is_discarded() {
+            return Err(self.wrong_state(id));
         }
-        let segment = self.seg(id)?;
-        match segment.state {
-            SegmentState::Trimmed { .. } | SegmentState::Reclaiming | SegmentState::Reclaimed => {
-                self.confirm(id, node, ch);
-                Ok(Outcome::Done)
-            }
-            SegmentState::Planned
-            | SegmentState::Ready { .. }
-            | SegmentState::Open { .. }
-            | SegmentState::Sealed { .. } => Err(wrong_state(id, segment)),
-        }
+        self.confirm_deletion(id, node);
+        Ok(Outcome::Done)
     }
 }

@@ -1,7 +1,9 @@
-//! The records of the state as they are kept: smaller than the views that travel.
+//! The stored form of nodes, topics, ranges and segments. The order of the fields is part of the
+//! snapshot format.
 
-use crate::history::{Phases, RollRecord};
 use seam_wire::meta::{Binder, NodeState, NodeView, Recovery, RollReason, SegmentState};
+use seam_wire::report::GateStats;
+use seam_wire::roll::{OpeningStats, RollRecord};
 use seam_wire::topic::TopicConfig;
 use seam_wire::{
     Epoch, Incarnation, NodeId, Offset, Quorum, RangeId, SegmentId, TopicId, TraceContext,
@@ -10,24 +12,20 @@ use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) struct Node {
+pub(crate) struct NodeRecord {
     pub view: NodeView,
-    /// An operator's wish; outlives death and return.
+    /// An operator has ordered a drain. Unlike `view.state`, this stays set while the node is dead.
     pub draining: bool,
-    /// Planned, ready and open segments it is the first replica of.
+    /// Number of planned, ready or open segments whose primary is this node.
     pub primaries: u32,
-    /// Planned, ready and open segments it holds in any role.
+    /// Number of planned, ready or open segments with a replica on this node, in any role.
     pub replicas: u32,
 }
 
-impl Node {
-    pub fn is_dead(&self) -> bool {
-        self.view.state == NodeState::Dead
-    }
-
-    /// The state a node that lives has.
-    pub fn alive_state(draining: bool) -> NodeState {
-        if draining {
+impl NodeRecord {
+    /// Returns the state that the node has while it is not dead.
+    pub fn alive_state(&self) -> NodeState {
+        if self.draining {
             NodeState::Draining
         } else {
             NodeState::Live
@@ -36,90 +34,104 @@ impl Node {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) struct Topic {
+pub(crate) struct TopicRecord {
     pub name: String,
-    /// Every version of the settings; the last one holds. Segments point at the one they were
+    /// Every version of the settings, oldest first. Each segment refers to the version that it was
     /// prepared with.
     pub configs: Vec<TopicConfig>,
+    /// The topic's ranges, in index order.
     pub ranges: Vec<RangeId>,
+    /// A deleted topic keeps its record, so that its id is never reused.
     pub deleted: bool,
 }
 
-impl Topic {
+impl TopicRecord {
+    /// Returns the current settings.
     pub fn config(&self) -> &TopicConfig {
-        self.configs
-            .last()
-            .expect("a topic is created with its settings")
-    }
-
-    pub fn config_index(&self) -> u32 {
-        (self.configs.len() - 1) as u32
+        self.configs.last().expect("a topic always has settings")
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) struct Range {
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct RangeRecord {
     pub topic: TopicId,
+    /// The range's position in its topic, from 0.
     pub index: u32,
-    /// The first segment of the chain, once one is open. Retention moves it on.
+    /// The oldest segment that is not trimmed. `None` until the first segment opens.
     pub first: Option<SegmentId>,
-    /// Where the log starts: the start of `first`. Only rises.
+    /// The log start, which is the start of `first`. It never decreases.
     pub start: Offset,
-    /// Of the sealed segments of the chain.
+    /// Total size of the sealed segments in the chain.
     pub sealed_bytes: u64,
-    /// The newest sealed segment that has records. It and what follows it stays, whatever its age:
-    /// a successor that has not begun may need the producer table at its end.
+    /// The newest sealed segment that has records. Retention never trims it, because a new primary
+    /// may need its producer table.
     pub last_filled: Option<SegmentId>,
-    /// The open segment of the chain.
+    /// The open segment. `None` until the first segment opens, and after the topic is deleted.
     pub head: Option<SegmentId>,
-    /// First segments prepared so far; the last attempt's number.
+    /// Number of candidates ever prepared for the range's first segment.
     pub root_attempts: u32,
-    /// First segments that are not chosen and not reclaimed.
+    /// Candidates for the first segment that are not chosen and not yet fully deleted, oldest
+    /// first.
     pub roots: Vec<SegmentId>,
+    /// The most recent rolls, oldest first.
     pub history: VecDeque<RollRecord>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) struct Segment {
+pub(crate) struct SegmentRecord {
     pub topic: TopicId,
     pub range: RangeId,
+    /// The segment that this one follows, or is prepared to follow. `None` for a range's first
+    /// segment.
     pub prior: Option<SegmentId>,
+    /// The segment's number among the candidates of `prior`, from 1.
     pub attempt: u32,
+    /// The primary first, then the followers.
     pub replicas: Vec<NodeId>,
     pub ack_quorum: u8,
+    /// Who may give the segment its start offset.
     pub binder: Binder,
-    /// Index into the topic's settings.
-    pub config: u32,
+    /// The index in [`TopicRecord::configs`] of the settings that the segment was prepared with.
+    pub config_index: u32,
     pub state: SegmentState,
-    /// It was once in the chain. Its bytes are never deleted but by retention, or with the whole
-    /// topic.
+    /// The segment is or was in the chain. Only retention or the deletion of its topic may delete
+    /// it.
     pub chosen: bool,
-    /// Of its batches, once sealed.
+    /// Total size of the segment's batches. 0 until it is sealed.
     pub bytes: u64,
-    /// The deciding leader's wall clock, milliseconds since 1970, once sealed.
+    /// Unix time on the leader that recorded the seal. 0 until the segment is sealed.
     pub sealed_at_ms: u64,
+    /// The incarnation of the primary that opened the segment; no other may write it. `None` until
+    /// the segment is ready.
     pub primary_incarnation: Option<Incarnation>,
+    /// The latest recovery of this segment, running or finished.
     pub recovery: Option<Box<Recovery>>,
+    /// metad has asked the old primary to give up this candidate.
     pub release_asked: bool,
+    /// Number of times that metad has asked the primary to roll.
     pub roll_requested: u32,
+    /// The reason for the latest such request.
     pub roll_reason: Option<RollReason>,
-    /// The trace of the roll or recovery that ends it.
+    /// The trace of the roll or recovery that ends this segment.
     pub trace: Option<TraceContext>,
-    /// Candidates prepared to follow this segment so far; the last attempt's number.
+    /// Number of candidates ever prepared to follow this segment.
     pub attempts: u32,
-    /// Candidates to follow this segment that are not chosen and not gone.
+    /// Candidates to follow this segment that are not chosen and not yet fully deleted, oldest
+    /// first.
     pub candidates: Vec<SegmentId>,
-    /// While reclaiming or trimmed: replicas that did not confirm yet.
+    /// While the segment is reclaiming or trimmed: the replicas that have not confirmed its
+    /// deletion.
     pub unconfirmed: Vec<NodeId>,
-    pub phases: Phases,
+    /// How long the segment took to open. `CommitRoll` copies this into the roll's record.
+    pub opening: OpeningStats,
+    /// The primary's gate measurements, if they arrived before the roll into this segment was
+    /// recorded.
+    pub gate: GateStats,
 }
 
-impl Segment {
+impl SegmentRecord {
     pub fn primary(&self) -> NodeId {
-        *self
-            .replicas
-            .first()
-            .expect("a segment is refused without replicas")
+        self.replicas[0]
     }
 
     pub fn quorum(&self) -> Quorum {
@@ -129,60 +141,29 @@ impl Segment {
         }
     }
 
+    /// Returns the epoch of the latest recovery, or the primary's epoch if there was none.
     pub fn epoch(&self) -> Epoch {
         self.recovery.as_ref().map_or(Epoch::PRIMARY, |r| r.epoch)
     }
 
-    /// Planned or ready: it may still be chosen.
-    pub fn is_candidate(&self) -> bool {
-        match self.state {
-            SegmentState::Planned | SegmentState::Ready { .. } => true,
-            SegmentState::Open { .. }
-            | SegmentState::Sealed { .. }
-            | SegmentState::Trimmed { .. }
-            | SegmentState::Reclaiming
-            | SegmentState::Reclaimed => false,
-        }
+    /// Returns whether an operator has accepted the loss of the segment's last records.
+    pub fn loss_accepted(&self) -> bool {
+        self.recovery.as_ref().is_some_and(|r| r.loss_accepted)
     }
 
+    /// Returns whether the segment is a candidate in state `Ready`.
     pub fn is_ready(&self) -> bool {
         matches!(self.state, SegmentState::Ready { .. })
     }
 
+    /// Returns the start offset if the segment is its range's head.
     pub fn open_start(&self) -> Option<Offset> {
-        match self.state {
-            SegmentState::Open { start } => Some(start),
-            SegmentState::Planned
-            | SegmentState::Ready { .. }
-            | SegmentState::Sealed { .. }
-            | SegmentState::Trimmed { .. }
-            | SegmentState::Reclaiming
-            | SegmentState::Reclaimed => None,
-        }
+        self.state.start().filter(|_| self.state.is_unsealed())
     }
 
-    /// Its replicas are to delete it.
-    pub fn is_leaving(&self) -> bool {
-        matches!(
-            self.state,
-            SegmentState::Trimmed { .. } | SegmentState::Reclaiming | SegmentState::Reclaimed
-        )
-    }
-
-    /// Counts towards the load of its nodes.
-    pub fn is_active(&self) -> bool {
-        self.is_candidate() || self.open_start().is_some()
-    }
-
-    pub fn state_name(&self) -> &'static str {
-        match self.state {
-            SegmentState::Planned => "planned",
-            SegmentState::Ready { .. } => "ready",
-            SegmentState::Open { .. } => "open",
-            SegmentState::Sealed { .. } => "sealed",
-            SegmentState::Trimmed { .. } => "trimmed",
-            SegmentState::Reclaiming => "reclaiming",
-            SegmentState::Reclaimed => "reclaimed",
-        }
+    /// Returns the successor if the segment is sealed and not trimmed.
+    pub fn next_in_chain(&self) -> Option<SegmentId> {
+        let next = self.state.decision()?.next;
+        (!self.state.is_discarded()).then_some(next)
     }
 }

@@ -1,196 +1,132 @@
-//! Commands that record a roll: the decision itself, in chain order and once (R3, R5), the wish for
-//! one, and its figures.
+//! Applies the commands that request a roll, record its decision and store its measurements.
+//!
+//! Rolls are recorded in chain order, and a recorded decision never changes (invariants R3 and R5).
 
-use super::prepare::wrong_state;
-use super::{Changes, Meta};
-use crate::command::{Outcome, Refusal, RollBy};
-use crate::history::{RecoveryStats, RollRecord};
-use seam_wire::meta::{Binder, RollReason, SegmentState};
-use seam_wire::report::{GateStats, RollStats};
-use seam_wire::{Offset, SegmentId, TraceContext};
+use super::{CommandResult, Meta};
+use crate::{Outcome, Refusal, RollBy, RollDecision, RollRecord};
+use seam_wire::meta::{Binder, RollReason};
+use seam_wire::report::GateStats;
+use seam_wire::{Epoch, Offset, SegmentId, TraceContext};
 
 impl Meta {
-    pub(super) fn commit_roll(
-        &mut self,
-        id: SegmentId,
-        (end, next): (Offset, SegmentId),
-        by: RollBy,
-        (stats, ready_us, recovery): (RollStats, u64, Option<RecoveryStats>),
-        kept: (u64, u64),
-        ch: &mut Changes,
-    ) -> Result<Outcome, Refusal> {
-        let segment = self.seg(id)?;
-        let start = match segment.state {
-            SegmentState::Open { start } => start,
-            SegmentState::Sealed {
-                end: e, next: n, ..
-            } if (e, n) == (end, next) => return Ok(Outcome::Done),
-            SegmentState::Sealed { end, next, .. } => {
-                return Err(Refusal::Decided {
-                    segment: id,
-                    end,
-                    next,
-                });
-            }
-            SegmentState::Planned | SegmentState::Ready { .. } => {
-                return Err(Refusal::NotInChain { segment: id });
-            }
-            SegmentState::Trimmed {
-                end: e, next: n, ..
-            } if (e, n) == (end, next) => return Ok(Outcome::Done),
-            SegmentState::Trimmed { end, next, .. } => {
-                return Err(Refusal::Decided {
-                    segment: id,
-                    end,
-                    next,
-                });
-            }
-            SegmentState::Reclaiming | SegmentState::Reclaimed => {
-                return Err(wrong_state(id, segment));
-            }
+    /// Checks that the segment is its range's head, and returns its start offset.
+    pub(super) fn check_is_head(&self, id: SegmentId) -> Result<Offset, Refusal> {
+        let segment = self.try_record(id)?;
+        let refusal = || match segment.state.decision() {
+            Some(decision) => Refusal::Decided(id, decision),
+            None if segment.state.is_candidate() => Refusal::NotInChain(id),
+            None => self.wrong_state(id),
         };
+        segment.open_start().ok_or_else(refusal)
+    }
+
+    /// Seals the head, makes its successor the new head, reclaims the other candidates, and adds
+    /// the roll to the range's history.
+    pub(super) fn commit_roll(&mut self, roll: &RollDecision) -> CommandResult {
+        let (segment, end, next) = (roll.segment, roll.end, roll.next);
+        let old = self.try_record(segment)?;
+        if old.state.decision() == Some(roll.decision()) {
+            return Ok(Outcome::Done);
+        }
+        let start = self.check_is_head(segment)?;
         if end < start {
-            return Err(Refusal::EndBelowStart {
-                segment: id,
-                start,
-                end,
-            });
+            return Err(Refusal::EndBelowStart { start, end });
         }
-        let successor = self.seg(next)?;
-        if successor.prior != Some(id) {
-            return Err(Refusal::NotACandidate { segment: id, next });
+        let new = self.try_record(next)?;
+        if new.prior != Some(segment) {
+            return Err(Refusal::NotACandidate { segment, next });
         }
-        if !successor.is_candidate() {
-            return Err(wrong_state(next, successor));
+        if !new.state.is_candidate() {
+            return Err(self.wrong_state(next));
         }
-        check_binder(next, successor.binder, by, segment.epoch())?;
-        // A segment of the chain whose headers never reached a disk could never be recovered:
-        // nobody may answer for it.
-        if !successor.is_ready() {
-            return Err(Refusal::NotReady { next });
+        if !may_choose(roll.by, new.binder, old.epoch()) {
+            return Err(Refusal::NoBeginRight(next));
+        }
+        // If its headers never reached a disk, no replica could answer a recovery of the new head.
+        if !new.is_ready() {
+            return Err(Refusal::NotReady(next));
         }
 
-        let phases = successor.phases;
         let record = RollRecord {
-            range: segment.range,
-            segment: id,
+            range: old.range,
+            segment,
             next,
             start,
             end,
-            by_recovery: by != RollBy::Planned,
-            stats,
-            opening: phases.opening,
-            ready_us,
+            by_recovery: roll.by != RollBy::Planned,
+            stats: *roll.stats,
+            opening: new.opening,
+            ready_us: roll.ready_us,
             record_us: 0,
-            gate: phases.gate,
-            recovery,
+            gate: new.gate,
+            recovery: roll.recovery.as_deref().copied(),
         };
-        self.seal(id, (end, next), kept, ch);
-        self.choose(next, end, ch);
-        let others = self.known(id).candidates.clone();
-        self.reclaim_trees(others, ch);
-        self.remember(record);
+        self.seal(roll);
+        self.make_head(next, end);
+        let limit = self.limits.history as usize;
+        let history = &mut self.range_mut(record.range).history;
+        history.push_back(record);
+        history.drain(..history.len().saturating_sub(limit));
         Ok(Outcome::Done)
     }
 
-    fn remember(&mut self, record: RollRecord) {
-        let keep = self.limits.history as usize;
-        let history = &mut self
-            .ranges
-            .get_mut(&record.range)
-            .expect("a segment has its range")
-            .history;
-        history.push_back(record);
-        while history.len() > keep {
-            history.pop_front();
-        }
-    }
-
+    /// Raises the head's count of roll requests by one, if the count is `given`. `trace` is used
+    /// only if the roll has no trace yet.
     pub(super) fn request_roll(
         &mut self,
         id: SegmentId,
-        expected: u32,
-        (reason, trace): (RollReason, Option<TraceContext>),
-        ch: &mut Changes,
-    ) -> Result<Outcome, Refusal> {
-        let segment = self.seg(id)?;
+        given: u32,
+        reason: RollReason,
+        trace: Option<TraceContext>,
+    ) -> CommandResult {
+        let segment = self.try_record(id)?;
         let current = segment.roll_requested;
-        if current == expected.wrapping_add(1) {
+        if current == given.wrapping_add(1) {
             return Ok(Outcome::Done);
         }
-        if segment.open_start().is_none() {
-            return Err(wrong_state(id, segment));
+        segment.open_start().ok_or_else(|| self.wrong_state(id))?;
+        if current != given {
+            return Err(Refusal::StaleRollRequest { current, given });
         }
-        if current != expected {
-            return Err(Refusal::WrongNonce {
-                segment: id,
-                current,
-                expected,
-            });
-        }
-        let segment = self.known_mut(id);
-        segment.roll_requested = expected.wrapping_add(1);
+        let segment = self.change(id);
+        segment.roll_requested = given.wrapping_add(1);
         segment.roll_reason = Some(reason);
-        self.trace_roll(id, trace, ch);
-        ch.segments.insert(id);
+        segment.trace = segment.trace.or(trace);
         Ok(Outcome::Done)
     }
 
-    pub(super) fn gate_opened(
-        &mut self,
-        id: SegmentId,
-        gate: GateStats,
-    ) -> Result<Outcome, Refusal> {
-        if let Some(record) = self.record_of(id)? {
-            record.gate = gate;
-        } else {
-            self.known_mut(id).phases.gate = gate;
+    /// Stores the gate measurements in the record of the roll into `id`, or in the segment until
+    /// that record exists.
+    pub(super) fn gate_opened(&mut self, id: SegmentId, gate: GateStats) -> CommandResult {
+        match self.roll_into(id)? {
+            Some(roll) => roll.gate = gate,
+            None => self.record_mut(id).gate = gate,
         }
         Ok(Outcome::Done)
     }
 
-    pub(super) fn roll_recorded(
-        &mut self,
-        id: SegmentId,
-        record_us: u64,
-    ) -> Result<Outcome, Refusal> {
-        if let Some(record) = self.record_of(id)? {
-            record.record_us = record_us;
+    /// Stores how long the roll into `id` took to commit, if the history still has that roll.
+    pub(super) fn roll_recorded(&mut self, id: SegmentId, record_us: u64) -> CommandResult {
+        if let Some(roll) = self.roll_into(id)? {
+            roll.record_us = record_us;
         }
         Ok(Outcome::Done)
     }
 
-    /// The record of the roll into this segment, if it is still kept.
-    fn record_of(&mut self, next: SegmentId) -> Result<Option<&mut RollRecord>, Refusal> {
-        let range = self.seg(next)?.range;
-        let history = &mut self
-            .ranges
-            .get_mut(&range)
-            .expect("a segment has its range")
-            .history;
-        Ok(history.iter_mut().rev().find(|r| r.next == next))
+    fn roll_into(&mut self, next: SegmentId) -> Result<Option<&mut RollRecord>, Refusal> {
+        let history = &mut self.range_mut(self.try_record(next)?.range).history;
+        Ok(history.iter_mut().rfind(|roll| roll.next == next))
     }
 }
 
-/// R13: a primary begins only its own candidates; an agent its own, or the one a seal entry of the
-/// primary names.
-fn check_binder(
-    next: SegmentId,
-    binder: Binder,
-    by: RollBy,
-    current: seam_wire::Epoch,
-) -> Result<(), Refusal> {
-    let fits = match (by, binder) {
-        (RollBy::Planned, Binder::Primary) => true,
-        (RollBy::Recovery(epoch), Binder::Primary) => epoch.0 >= 1 && epoch <= current,
-        (RollBy::Recovery(epoch), Binder::Recovery(of) | Binder::Loss(of)) => {
-            epoch == of && epoch <= current
+/// A primary may choose only its own candidates. An agent may choose its own, or the primary's
+/// candidate that it found in a seal entry (invariant R13).
+fn may_choose(by: RollBy, right: Binder, current: Epoch) -> bool {
+    match by {
+        RollBy::Planned => right == Binder::Primary,
+        RollBy::Recovery(epoch) => {
+            let was_appointed = Epoch::PRIMARY < epoch && epoch <= current;
+            was_appointed && (right == Binder::Primary || right.epoch() == Some(epoch))
         }
-        (RollBy::Planned, Binder::Recovery(_) | Binder::Loss(_)) | (_, Binder::Root) => false,
-    };
-    if fits {
-        Ok(())
-    } else {
-        Err(Refusal::WrongBinder { next })
     }
 }

@@ -1,181 +1,156 @@
-//! Commands about topics: created with their ranges and first segments, altered for what is
-//! prepared from then on (retention at once), deleted.
+//! Applies the commands that create, alter and delete topics.
 
-use super::records::{Range, Topic};
-use super::{Changes, Meta};
-use crate::command::{Outcome, Refusal};
+use super::records::{SegmentRecord, TopicRecord};
+use super::{CommandResult, Meta};
+use crate::{Outcome, Refusal};
 use seam_wire::meta::Binder;
 use seam_wire::topic::{TopicConfig, validate_name};
-use seam_wire::{NodeId, Offset, RangeId, TopicId};
-use std::collections::{BTreeSet, VecDeque};
+use seam_wire::{NodeId, RangeId, TopicId};
+use std::collections::BTreeSet;
 
-/// How far above the next free id a topic's id may lie: more creations than are ever on their way
-/// at once.
+/// How far a new topic's id may lie above the next free id. Far fewer creations are ever in flight.
 const MAX_TOPIC_GAP: u64 = 1 << 20;
 
 impl Meta {
+    /// Returns the current settings of the range's topic. Refuses if the range is unknown or the
+    /// topic is deleted.
+    pub(crate) fn live_config(&self, id: RangeId) -> Result<&TopicConfig, Refusal> {
+        let range = self.ranges.get(&id).ok_or(Refusal::UnknownRange(id))?;
+        let topic = self.topics.get(&range.topic).filter(|topic| !topic.deleted);
+        Ok(topic.ok_or(Refusal::TopicDeleted(range.topic))?.config())
+    }
+
+    /// Returns the current settings of the segment's topic, which may be newer than the segment's
+    /// own.
+    pub(crate) fn config_of(&self, segment: &SegmentRecord) -> &TopicConfig {
+        self.topics[&segment.topic].config()
+    }
+
+    /// Creates a topic, its ranges, and a first candidate for each range on the replicas in
+    /// `placements`.
     pub(super) fn create_topic(
         &mut self,
         id: TopicId,
         name: &str,
         config: &TopicConfig,
         placements: &[Vec<NodeId>],
-        ch: &mut Changes,
-    ) -> Result<Outcome, Refusal> {
-        if let Some(topic) = self.topics.get(&id) {
-            let is_repeat =
-                topic.name == name && !topic.deleted && topic.configs.first() == Some(config);
-            if is_repeat {
+    ) -> CommandResult {
+        if let Some(&holder) = self.names.get(name) {
+            if holder == id && self.topics[&id].configs.first() == Some(config) {
                 return Ok(Outcome::Created { topic: id });
             }
+            return Err(Refusal::TopicExists { name: name.into() });
         }
-        if self.names.contains_key(name) {
-            return Err(Refusal::TopicExists {
-                name: name.to_owned(),
-            });
+        // The log may reorder proposals, so any unused id is accepted.
+        let next = TopicId(self.next_topic);
+        if self.topics.contains_key(&id) || id.0 > next.0.saturating_add(MAX_TOPIC_GAP) {
+            return Err(Refusal::StaleTopicId { given: id, next });
         }
-        // Proposals may be applied in another order than they were made, so any id is good that was
-        // never used.
-        let is_far = id.0 > self.next_topic.saturating_add(MAX_TOPIC_GAP);
-        if self.topics.contains_key(&id) || is_far {
-            return Err(Refusal::StaleTopicId {
-                given: id,
-                next: TopicId(self.next_topic),
-            });
-        }
-        validate_name(name).map_err(|e| Refusal::BadConfig(e.to_string()))?;
-        config
-            .validate()
-            .map_err(|e| Refusal::BadConfig(e.to_string()))?;
-        if placements.len() != config.ranges as usize {
-            let why = format!(
-                "{} placements for {} ranges",
-                placements.len(),
-                config.ranges
-            );
+        validate_name(name).map_err(bad_config)?;
+        config.validate().map_err(bad_config)?;
+        let count = placements.len();
+        if count != config.ranges as usize {
+            let why = format!("{count} placements for {} ranges", config.ranges);
             return Err(Refusal::BadReplicas(why));
         }
         for replicas in placements {
-            self.check_replicas(replicas, config, usize::from(config.replicas))?;
+            self.check_replicas(replicas, config, config.replicas.into())?;
         }
-        self.next_topic = self.next_topic.max(id.0 + 1);
-        self.names.insert(name.to_owned(), id);
-        let ranges: Vec<RangeId> = (0..placements.len() as u64)
-            .map(|i| RangeId(self.next_range + i))
-            .collect();
-        self.next_range += ranges.len() as u64;
-        let topic = Topic {
+
+        let topic = TopicRecord {
             name: name.to_owned(),
             configs: vec![config.clone()],
-            ranges: ranges.clone(),
+            ranges: (self.next_range..).take(count).map(RangeId).collect(),
             deleted: false,
         };
+        self.next_topic = self.next_topic.max(id.0 + 1);
+        self.names.insert(name.to_owned(), id);
         self.topics.insert(id, topic);
-        ch.topics.insert(id);
-        for (index, (range, replicas)) in ranges.iter().zip(placements).enumerate() {
-            let record = Range {
-                topic: id,
-                index: index as u32,
-                first: None,
-                start: Offset(0),
-                sealed_bytes: 0,
-                last_filled: None,
-                head: None,
-                root_attempts: 0,
-                roots: Vec::new(),
-                history: VecDeque::new(),
-            };
-            self.ranges.insert(*range, record);
-            self.make_candidate(*range, None, replicas, Binder::Root, ch);
+        self.changed.topic = Some(id);
+        for (index, replicas) in (0..).zip(placements) {
+            let range = RangeId(self.next_range);
+            self.next_range += 1;
+            let record = self.ranges.entry(range).or_default();
+            record.topic = id;
+            record.index = index;
+            self.create_candidate(range, None, replicas, Binder::Root);
         }
         Ok(Outcome::Created { topic: id })
     }
 
+    /// Makes `config` the topic's settings if they currently equal `expected`. The number of ranges
+    /// cannot change.
     pub(super) fn alter_topic(
         &mut self,
         id: TopicId,
         expected: &TopicConfig,
         config: &TopicConfig,
-        ch: &mut Changes,
-    ) -> Result<Outcome, Refusal> {
+    ) -> CommandResult {
         let topic = self.topics.get_mut(&id).ok_or(Refusal::UnknownTopic(id))?;
         if topic.deleted {
-            return Err(Refusal::TopicDeleted { topic: id });
+            return Err(Refusal::TopicDeleted(id));
         }
         if topic.config() == config {
             return Ok(Outcome::Done);
         }
         if topic.config() != expected {
-            return Err(Refusal::StaleConfig { topic: id });
+            return Err(Refusal::StaleConfig(id));
         }
         if config.ranges != expected.ranges {
             return Err(Refusal::RangesFixed(expected.ranges));
         }
-        config
-            .validate()
-            .map_err(|e| Refusal::BadConfig(e.to_string()))?;
+        config.validate().map_err(bad_config)?;
         topic.configs.push(config.clone());
-        ch.topics.insert(id);
+        self.changed.topic = Some(id);
         Ok(Outcome::Done)
     }
 
-    pub(super) fn delete_topic(
-        &mut self,
-        id: TopicId,
-        ch: &mut Changes,
-    ) -> Result<Outcome, Refusal> {
+    /// Marks the topic deleted, frees its name and reclaims all its segments.
+    pub(super) fn delete_topic(&mut self, id: TopicId) -> CommandResult {
         let topic = self.topics.get_mut(&id).ok_or(Refusal::UnknownTopic(id))?;
         if topic.deleted {
             return Ok(Outcome::Done);
         }
         topic.deleted = true;
         self.names.remove(&topic.name);
-        ch.topics.insert(id);
-        let mut doomed = Vec::new();
+        self.changed.topic = Some(id);
         for range in topic.ranges.clone() {
-            let range = self.ranges.get_mut(&range).expect("a topic has its ranges");
+            let range = self.range_mut(range);
             range.head = None;
             range.sealed_bytes = 0;
             range.last_filled = None;
             range.history.clear();
-            doomed.extend(range.first);
-            doomed.extend(range.roots.iter().copied());
+            let oldest = range.first.iter().chain(&range.roots).copied().collect();
+            self.reclaim_trees(oldest);
         }
-        self.reclaim_trees(doomed, ch);
         Ok(Outcome::Done)
     }
 
-    /// Distinct, registered, a live primary, and at least `min_alive` of them not dead.
+    /// Checks that `replicas` are as many distinct registered nodes as the topic needs, and that at
+    /// least `min_alive` of them, including the primary, are alive.
     pub(super) fn check_replicas(
         &self,
         replicas: &[NodeId],
         config: &TopicConfig,
         min_alive: usize,
     ) -> Result<(), Refusal> {
-        let bad = |why: String| Err(Refusal::BadReplicas(why));
-        if replicas.len() != usize::from(config.replicas) {
-            return bad(format!(
-                "{} replicas, the topic has {}",
-                replicas.len(),
-                config.replicas
-            ));
-        }
-        if replicas.iter().collect::<BTreeSet<_>>().len() != replicas.len() {
-            return bad("the same node twice".to_owned());
-        }
-        let mut alive = 0;
-        for (i, id) in replicas.iter().enumerate() {
-            let node = self.nodes.get(id).ok_or(Refusal::UnknownNode(*id))?;
-            if i == 0 && node.is_dead() {
-                return bad(format!("the primary {id} is dead"));
-            }
-            alive += usize::from(!node.is_dead());
-        }
-        if alive < min_alive {
-            return bad(format!(
-                "only {alive} of the {min_alive} nodes needed are alive"
-            ));
-        }
-        Ok(())
+        let needed = usize::from(config.replicas);
+        let alive = replicas.iter().filter(|id| self.is_alive(**id)).count();
+        let why = if replicas.len() != needed || BTreeSet::from_iter(replicas).len() != needed {
+            format!("{replicas:?} are not {needed} distinct nodes")
+        } else if let Some(unknown) = replicas.iter().find(|id| self.node(**id).is_none()) {
+            return Err(Refusal::UnknownNode(*unknown));
+        } else if !self.is_alive(replicas[0]) {
+            format!("the primary {} is dead", replicas[0])
+        } else if alive < min_alive {
+            format!("only {alive} of the {min_alive} nodes needed are alive")
+        } else {
+            return Ok(());
+        };
+        Err(Refusal::BadReplicas(why))
     }
+}
+
+fn bad_config(why: impl ToString) -> Refusal {
+    Refusal::BadConfig(why.to_string())
 }

@@ -1,65 +1,46 @@
-//! The transitions of a segment, each in one place: made, chosen, sealed, trimmed or reclaiming,
-//! gone. They check nothing a command could get wrong; they assert what no command may break, and
-//! keep counters and node loads in step (R10).
+//! Moves segments through their life cycle: created, made head, sealed, discarded, removed.
+//!
+//! The callers have validated the command already. These functions keep the candidate counts, the
+//! nodes' loads and the set of changed views up to date.
 
-use super::records::Segment;
-use super::{Changes, Meta};
-use crate::history::Phases;
+use super::Meta;
+use super::records::SegmentRecord;
+use crate::RollDecision;
 use seam_wire::meta::{Binder, SegmentState};
 use seam_wire::traps::{self, Trap};
 use seam_wire::{NodeId, Offset, RangeId, SegmentId};
 
 impl Meta {
-    /// Makes a candidate with the next id. Its settings and ack quorum are those of the topic now.
-    pub(super) fn make_candidate(
+    /// Creates a planned segment with a new id and the topic's current settings. `prior` is `None`
+    /// for a range's first segment.
+    pub(super) fn create_candidate(
         &mut self,
         range: RangeId,
         prior: Option<SegmentId>,
         replicas: &[NodeId],
         binder: Binder,
-        ch: &mut Changes,
     ) -> SegmentId {
-        let id = self.next_id();
+        let id = self.allocate_id();
         let mut replicas = replicas.to_vec();
         if traps::active(Trap::PlacementInApply) {
             let by = traps::private_number() % replicas.len();
             replicas.rotate_left(by);
         }
-        let range_record = self
-            .ranges
-            .get_mut(&range)
-            .expect("the caller looked the range up");
-        let topic = self
-            .topics
-            .get(&range_record.topic)
-            .expect("a range has its topic");
-        let (topic_id, config, ack_quorum) = (
-            range_record.topic,
-            topic.config_index(),
-            topic.config().ack_quorum,
-        );
-        let attempt = match prior {
-            None => {
-                range_record.root_attempts += 1;
-                range_record.roots.push(id);
-                range_record.root_attempts
-            }
-            Some(prior) => {
-                let prior = self.known_mut(prior);
-                prior.attempts += 1;
-                prior.candidates.push(id);
-                prior.attempts
-            }
+        let attempts = match prior {
+            Some(prior) => &mut self.record_mut(prior).attempts,
+            None => &mut self.range_mut(range).root_attempts,
         };
-        let segment = Segment {
-            topic: topic_id,
+        *attempts += 1;
+        let (attempt, topic) = (*attempts, self.ranges[&range].topic);
+        let segment = SegmentRecord {
+            topic,
             range,
             prior,
             attempt,
             replicas,
-            ack_quorum,
+            ack_quorum: self.topics[&topic].config().ack_quorum,
             binder,
-            config,
+            config_index: self.topics[&topic].configs.len() as u32 - 1,
             state: SegmentState::Planned,
             chosen: false,
             bytes: 0,
@@ -73,201 +54,143 @@ impl Meta {
             attempts: 0,
             candidates: Vec::new(),
             unconfirmed: Vec::new(),
-            phases: Phases::default(),
+            opening: Default::default(),
+            gate: Default::default(),
         };
         self.segments.insert(id, segment);
-        self.add_load(id);
+        self.changed.segments.insert(id, None);
+        self.candidate_list_of(id).push(id);
+        self.update_loads(id, |count| *count += 1);
         self.counters.made += 1;
         self.counters.open += 1;
-        ch.segments.insert(id);
         id
     }
 
-    /// Never reused.
-    fn next_id(&mut self) -> SegmentId {
+    /// Returns a segment id that was never used.
+    fn allocate_id(&mut self) -> SegmentId {
         if traps::active(Trap::IdReused)
-            && let Some(free) = (1..self.next_segment)
-                .map(SegmentId)
-                .find(|id| !self.segments.contains_key(id))
+            && let Some(id) = (1..self.next_segment).find(|id| self.was_removed(SegmentId(*id)))
         {
-            return free;
+            return SegmentId(id);
         }
-        let id = SegmentId(self.next_segment);
         self.next_segment += 1;
-        id
+        SegmentId(self.next_segment - 1)
     }
 
-    /// The candidate enters the chain with this start.
-    pub(super) fn choose(&mut self, id: SegmentId, start: Offset, ch: &mut Changes) {
-        self.leave_parent(id);
-        let segment = self.known_mut(id);
-        assert!(
-            segment.is_candidate() && !segment.chosen,
-            "R3: one start, ever: {id} is {}",
-            segment.state_name()
-        );
+    /// Makes a candidate its range's head, and reclaims the candidates that competed with it.
+    pub(super) fn make_head(&mut self, id: SegmentId, start: Offset) {
+        let segment = self.change(id);
+        let is_new = segment.state.is_candidate() && !segment.chosen;
+        assert!(is_new, "R3: {id} gets a second start: {segment:?}");
         segment.state = SegmentState::Open { start };
         segment.chosen = true;
         segment.release_asked = false;
-        let (range, prior) = (segment.range, segment.prior);
-        let range = self
-            .ranges
-            .get_mut(&range)
-            .expect("a segment has its range");
+        let range = self.range_mut(self.record(id).range);
         range.head = Some(id);
-        if prior.is_none() {
-            range.first = Some(id);
-            range.start = start;
-        }
+        range.first.get_or_insert(id);
         self.counters.used += 1;
         self.counters.open -= 1;
-        ch.segments.insert(id);
+        self.candidate_list_of(id).retain(|other| *other != id);
+        let competitors = self.candidate_list_of(id).clone();
+        self.reclaim_trees(competitors);
     }
 
-    /// The open segment's end and next, for ever; what it holds and when it was sealed, for
-    /// retention.
-    pub(super) fn seal(
-        &mut self,
-        id: SegmentId,
-        (end, next): (Offset, SegmentId),
-        (bytes, sealed_at_ms): (u64, u64),
-        ch: &mut Changes,
-    ) {
-        self.drop_load(id);
-        let segment = self.known_mut(id);
-        let start = segment
-            .open_start()
-            .expect("R5: only an open segment is decided, and once");
+    /// Records the head's end, successor, size and seal time.
+    pub(super) fn seal(&mut self, roll: &RollDecision) {
+        let (id, end, next) = (roll.segment, roll.end, roll.next);
+        self.update_loads(id, |count| *count -= 1);
+        let segment = self.change(id);
+        let start = segment.open_start().expect("R5: only the head is sealed");
         segment.state = SegmentState::Sealed { start, end, next };
-        segment.bytes = bytes;
-        segment.sealed_at_ms = sealed_at_ms;
-        let range = segment.range;
-        let range = self
-            .ranges
-            .get_mut(&range)
-            .expect("a segment has its range");
-        range.sealed_bytes = range.sealed_bytes.saturating_add(bytes);
+        segment.bytes = roll.bytes;
+        segment.sealed_at_ms = roll.sealed_at_ms;
+        let range = self.range_mut(self.record(id).range);
+        range.sealed_bytes = range.sealed_bytes.saturating_add(roll.bytes);
         if end > start {
             range.last_filled = Some(id);
         }
-        ch.segments.insert(id);
     }
 
-    /// Takes these segments back, and whatever was prepared to follow them (and, of a deleted
-    /// topic, what followed).
-    pub(super) fn reclaim_trees(&mut self, mut todo: Vec<SegmentId>, ch: &mut Changes) {
-        while let Some(id) = todo.pop() {
-            let Some(segment) = self.segments.get(&id).filter(|s| !s.is_leaving()) else {
+    /// Starts reclaiming `segments` and, recursively, their candidates and successors.
+    pub(super) fn reclaim_trees(&mut self, mut segments: Vec<SegmentId>) {
+        while let Some(id) = segments.pop() {
+            if self.is_discarded(id) {
                 continue;
-            };
-            if let SegmentState::Sealed { next, .. } = segment.state {
-                todo.push(next);
             }
-            todo.extend(segment.candidates.iter().copied());
-            if segment.is_active() {
-                self.drop_load(id);
+            let segment = self.record(id);
+            segments.extend(segment.next_in_chain());
+            segments.extend(&segment.candidates);
+            if segment.state.is_unsealed() {
+                self.update_loads(id, |count| *count -= 1);
             }
-            self.leave(id, SegmentState::Reclaiming, ch);
+            self.discard(id, SegmentState::Reclaiming);
         }
     }
 
-    /// Its replicas are to delete it: every one that lives must confirm before the state lets go of
-    /// it. A dead one counts as having confirmed: it reconciles its disk with this state when it
-    /// returns.
-    pub(super) fn leave(&mut self, id: SegmentId, state: SegmentState, ch: &mut Changes) {
-        let is_alive = |n: &NodeId| self.nodes.get(n).is_some_and(|n| !n.is_dead());
-        let unconfirmed: Vec<NodeId> = self
-            .known(id)
-            .replicas
-            .iter()
-            .copied()
-            .filter(is_alive)
-            .collect();
-        let segment = self.known_mut(id);
+    /// Sets `state`, `Reclaiming` or `Trimmed`, which tells the replicas to delete the segment.
+    /// Only live replicas must confirm; a dead node cleans up its disk when it returns.
+    pub(super) fn discard(&mut self, id: SegmentId, state: SegmentState) {
+        let mut unconfirmed = self.record(id).replicas.clone();
+        unconfirmed.retain(|node| self.is_alive(*node));
+        let segment = self.change(id);
         segment.state = state;
         segment.unconfirmed = unconfirmed;
-        self.leaving.insert(id);
-        ch.segments.insert(id);
-        self.drop_if_gone(id, ch);
+        self.discarded.insert(id);
+        self.remove_if_deleted(id);
     }
 
-    pub(super) fn confirm(&mut self, id: SegmentId, node: NodeId, ch: &mut Changes) {
-        // One that several were waiting for may have left with the last of them.
+    /// Stops waiting for `node` to delete the segment, and removes the segment if nothing else is
+    /// outstanding. Ignores an unknown segment.
+    pub(super) fn confirm_deletion(&mut self, id: SegmentId, node: NodeId) {
         if let Some(segment) = self.segments.get_mut(&id) {
-            segment.unconfirmed.retain(|n| *n != node);
-            self.drop_if_gone(id, ch);
+            segment.unconfirmed.retain(|other| *other != node);
+            self.remove_if_deleted(id);
         }
     }
 
-    /// Once all confirmed, and nothing hangs from it any more, it leaves the state: ids are never
-    /// reused, and an unknown one is refused. So the state is bounded by what is kept, not by what
-    /// ever was.
-    fn drop_if_gone(&mut self, mut id: SegmentId, ch: &mut Changes) {
-        while let Some(segment) = self.segments.get(&id) {
-            if !segment.is_leaving()
-                || !segment.unconfirmed.is_empty()
-                || !segment.candidates.is_empty()
-            {
-                return;
+    /// Removes a discarded segment once all replicas have confirmed and its candidates are removed.
+    /// This keeps the state from growing with the cluster's age.
+    fn remove_if_deleted(&mut self, id: SegmentId) {
+        let segment = self.record_mut(id);
+        let waits = !segment.unconfirmed.is_empty() || !segment.candidates.is_empty();
+        if waits || !segment.state.is_discarded() {
+            return;
+        }
+        segment.state = SegmentState::Reclaimed;
+        let waiting_prior = segment.prior.filter(|_| !segment.chosen);
+        if segment.chosen {
+            self.removed_chosen += 1;
+        } else {
+            self.candidate_list_of(id).retain(|other| *other != id);
+            self.removed_unchosen += 1;
+            self.counters.reclaimed += 1;
+            self.counters.open -= 1;
+        }
+        let final_view = self.segment(id).map(Box::new);
+        self.changed.segments.insert(id, final_view);
+        self.segments.remove(&id);
+        self.discarded.remove(&id);
+        if let Some(prior) = waiting_prior {
+            self.remove_if_deleted(prior);
+        }
+    }
+
+    /// Returns the list that holds this candidate and its competitors.
+    fn candidate_list_of(&mut self, candidate: SegmentId) -> &mut Vec<SegmentId> {
+        match self.record(candidate).prior {
+            Some(prior) => &mut self.record_mut(prior).candidates,
+            None => &mut self.range_mut(self.record(candidate).range).roots,
+        }
+    }
+
+    /// Calls `update` on each load counter in which the segment counts.
+    fn update_loads(&mut self, id: SegmentId, update: fn(&mut u32)) {
+        for (position, node) in self.segments[&id].replicas.iter().enumerate() {
+            let node = self.nodes.get_mut(node).expect("nodes are never removed");
+            update(&mut node.replicas);
+            if position == 0 {
+                update(&mut node.primaries);
             }
-            let parent = segment.prior.filter(|_| !segment.chosen);
-            self.leave_parent(id);
-            let segment = self.known_mut(id);
-            segment.state = SegmentState::Reclaimed;
-            let chosen = segment.chosen;
-            let last_view = self.segment(id).expect("it was just seen");
-            self.segments.remove(&id);
-            self.leaving.remove(&id);
-            if chosen {
-                self.left.0 += 1;
-            } else {
-                self.left.1 += 1;
-                self.counters.reclaimed += 1;
-                self.counters.open -= 1;
-            }
-            ch.segments.insert(id);
-            ch.left.insert(id, last_view);
-            // The parent may have waited for this one.
-            let Some(parent) = parent else { return };
-            id = parent;
-        }
-    }
-
-    fn leave_parent(&mut self, id: SegmentId) {
-        let segment = self.known(id);
-        let (prior, range) = (segment.prior, segment.range);
-        let siblings = match prior {
-            // The prior of a segment of the chain may be gone.
-            Some(prior) => self
-                .segments
-                .get_mut(&prior)
-                .map(|prior| &mut prior.candidates),
-            None => self.ranges.get_mut(&range).map(|range| &mut range.roots),
-        };
-        if let Some(siblings) = siblings {
-            siblings.retain(|s| *s != id);
-        }
-    }
-
-    fn add_load(&mut self, id: SegmentId) {
-        for (i, node) in self.known(id).replicas.clone().into_iter().enumerate() {
-            let node = self
-                .nodes
-                .get_mut(&node)
-                .expect("replicas are registered, and nodes never leave");
-            node.replicas += 1;
-            node.primaries += u32::from(i == 0);
-        }
-    }
-
-    fn drop_load(&mut self, id: SegmentId) {
-        for (i, node) in self.known(id).replicas.clone().into_iter().enumerate() {
-            let node = self
-                .nodes
-                .get_mut(&node)
-                .expect("replicas are registered, and nodes never leave");
-            node.replicas -= 1;
-            node.primaries -= u32::from(i == 0);
         }
     }
 }

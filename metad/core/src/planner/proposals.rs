@@ -1,0 +1,263 @@
+//! Tracks the proposals that the log has not applied yet, and gives each waiting caller exactly one
+//! answer.
+//!
+//! At most one proposal per subject is in flight, so reconciling the same state twice proposes only
+//! once. Forgetting a proposal is safe, because every command is a compare-and-set.
+
+use super::{Answer, Context, Effect, Planner, ReplyId, Token};
+use crate::{Command, Outcome};
+use seam_wire::error::{ErrorCode, WireError};
+use seam_wire::{NodeId, RangeId, SegmentId, Tick, TopicId};
+use std::collections::BTreeMap;
+
+/// What a proposal changes. A variant without a comment stands for the [`Command`] of the same
+/// name.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Subject {
+    /// A node's registration or state.
+    Node(NodeId),
+    /// The creation of a topic with this name.
+    CreateTopic(String),
+    /// A topic's settings or its deletion.
+    Topic(TopicId),
+    PrepareRoot(RangeId),
+    /// The next candidate to follow this segment. `Prepare` and `Recover` both create one.
+    CandidateAfter(SegmentId),
+    MarkReady(SegmentId),
+    AskRelease(SegmentId),
+    Released(SegmentId),
+    CommitRoll(SegmentId),
+    Trim(RangeId),
+    ConfirmReclaimed(SegmentId, NodeId),
+    RequestRoll(SegmentId),
+    GateOpened(SegmentId),
+    RollRecorded(SegmentId),
+}
+
+impl Subject {
+    fn of(command: &Command) -> Subject {
+        use Command::*;
+        match command {
+            RegisterNode(node) => Subject::Node(node.id),
+            SetNodeState { id, .. } => Subject::Node(*id),
+            CreateTopic { name, .. } => Subject::CreateTopic(name.clone()),
+            AlterTopic { topic, .. } | DeleteTopic { topic } => Subject::Topic(*topic),
+            PrepareRoot { range, .. } => Subject::PrepareRoot(*range),
+            Prepare { prior, .. } => Subject::CandidateAfter(*prior),
+            Recover(appointment) => Subject::CandidateAfter(appointment.segment),
+            MarkReady { segment, .. } => Subject::MarkReady(*segment),
+            AskRelease { segment } => Subject::AskRelease(*segment),
+            Released { segment, .. } => Subject::Released(*segment),
+            CommitRoll(roll) => Subject::CommitRoll(roll.segment),
+            Trim { range, .. } => Subject::Trim(*range),
+            ConfirmReclaimed { segment, node } => Subject::ConfirmReclaimed(*segment, *node),
+            RequestRoll { segment, .. } => Subject::RequestRoll(*segment),
+            GateOpened { segment, .. } => Subject::GateOpened(*segment),
+            RollRecorded { segment, .. } => Subject::RollRecorded(*segment),
+        }
+    }
+}
+
+/// A caller that waits for the outcome of a proposal.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Waiter {
+    /// A node that sent a report.
+    Report(ReplyId),
+    /// A registration, or an admin request that needs only this one command.
+    Request(ReplyId),
+    /// A `RollTopic` request, which needs one command per head. The segment is this command's head.
+    Roll(ReplyId, SegmentId),
+}
+
+/// Progress of a `RollTopic` request.
+#[derive(Clone, Debug, Default)]
+pub(super) struct RollCall {
+    /// Number of `RequestRoll` commands that have no outcome yet.
+    pub outstanding: usize,
+    /// The heads that were successfully asked to roll so far.
+    rolling: Vec<SegmentId>,
+}
+
+/// A command in flight, with the callers that wait for its outcome.
+#[derive(Clone, Debug)]
+pub(super) struct Proposal {
+    pub command: Command,
+    pub waiters: Vec<Waiter>,
+    proposed_at: Tick,
+}
+
+/// The proposals in flight.
+#[derive(Debug, Default)]
+pub(super) struct Proposals {
+    /// The number of the newest token issued.
+    last_token: u64,
+    /// Tokens rise over time, so the oldest proposal comes first.
+    by_token: BTreeMap<Token, Proposal>,
+    /// An index into `by_token`.
+    by_subject: BTreeMap<Subject, Token>,
+}
+
+impl Proposals {
+    /// Returns the proposal in flight for `subject`.
+    pub fn get_mut(&mut self, subject: &Subject) -> Option<&mut Proposal> {
+        self.by_token.get_mut(self.by_subject.get(subject)?)
+    }
+
+    /// Returns whether a proposal for `subject` is in flight.
+    pub fn contains(&self, subject: &Subject) -> bool {
+        self.by_subject.contains_key(subject)
+    }
+
+    /// Returns the commands in flight, oldest first.
+    pub fn commands(&self) -> impl Iterator<Item = &Command> {
+        self.by_token.values().map(|proposal| &proposal.command)
+    }
+
+    fn remove(&mut self, token: Token) -> Option<Proposal> {
+        let proposal = self.by_token.remove(&token)?;
+        self.by_subject.remove(&Subject::of(&proposal.command));
+        Some(proposal)
+    }
+}
+
+impl Planner {
+    /// Proposes `command`, unless a proposal with the same subject is in flight.
+    pub(super) fn propose(&mut self, cx: Context<'_>, command: Command) {
+        let subject = Subject::of(&command);
+        if self.proposals.contains(&subject) {
+            return;
+        }
+        self.proposals.last_token += 1;
+        let token = Token(self.proposals.last_token);
+        let proposal = Proposal {
+            command: command.clone(),
+            waiters: Vec::new(),
+            proposed_at: cx.now,
+        };
+        self.proposals.by_subject.insert(subject, token);
+        self.proposals.by_token.insert(token, proposal);
+        self.out.push(Effect::Propose { token, command });
+    }
+
+    /// Proposes `command` and answers `waiter` when it is applied. The waiter joins an equal
+    /// command in flight. If a different command with the same subject is in flight, the waiter
+    /// must retry.
+    pub(super) fn propose_for(&mut self, cx: Context<'_>, command: Command, waiter: Waiter) {
+        self.propose(cx, command.clone());
+        match (self.proposals.get_mut(&Subject::of(&command)), waiter) {
+            (Some(proposal), _) if proposal.command == command => proposal.waiters.push(waiter),
+            // Another request asks the same head to roll, which serves this caller too.
+            (_, Waiter::Roll(id, head)) => self.count_roll_outcome(id, Some(head)),
+            _ => {
+                let why = "a conflicting change is in progress; try again";
+                self.fail(waiter, WireError::retry(ErrorCode::Unavailable, why));
+            }
+        }
+    }
+
+    /// Returns the time at which the oldest proposal times out, and its token.
+    pub(super) fn next_proposal_timeout(&self) -> Option<(Tick, Token)> {
+        let (token, oldest) = self.proposals.by_token.first_key_value()?;
+        let timeout = oldest.proposed_at.after_ms(self.timing.propose_timeout_ms);
+        Some((timeout, *token))
+    }
+
+    /// Removes an applied proposal and answers its waiters. Returns when it was proposed, or `None`
+    /// if it was abandoned earlier.
+    pub(super) fn finish_proposal(
+        &mut self,
+        cx: Context<'_>,
+        token: Token,
+        outcome: &Outcome,
+    ) -> Option<Tick> {
+        let proposal = self.proposals.remove(token)?;
+        for waiter in proposal.waiters {
+            match (waiter, outcome.refusal()) {
+                (Waiter::Roll(id, head), None) => self.count_roll_outcome(id, Some(head)),
+                // The head was sealed meanwhile, so it has rolled already.
+                (Waiter::Roll(id, _), Some(_)) => self.count_roll_outcome(id, None),
+                (_, Some(refusal)) => self.fail(waiter, refusal.into()),
+                (Waiter::Report(id), None) => self.reply(id, Answer::report(true, String::new())),
+                (Waiter::Request(id), None) => {
+                    self.reply(id, self.success_answer(cx, &proposal.command, outcome))
+                }
+            }
+        }
+        Some(proposal.proposed_at)
+    }
+
+    /// Removes a proposal that was lost or timed out, and tells its waiters that the outcome is
+    /// unknown.
+    pub(super) fn abandon_proposal(&mut self, token: Token) {
+        let Some(proposal) = self.proposals.remove(token) else {
+            return;
+        };
+        // Only this leader knows the measurement, so no caller would repeat it.
+        if let Command::RollRecorded { segment, record_us } = proposal.command {
+            self.commit_durations_us.insert(segment, record_us);
+        }
+        let why = "the log did not answer in time: the change may or may not have been made";
+        for waiter in proposal.waiters {
+            self.fail(waiter, WireError::unknown(ErrorCode::Unavailable, why));
+        }
+    }
+
+    /// Removes all proposals and answers their waiters with `NotLeader`.
+    pub(super) fn cancel_proposals(&mut self) {
+        self.proposals.by_subject.clear();
+        let proposals = std::mem::take(&mut self.proposals.by_token);
+        for waiter in proposals.into_values().flat_map(|p| p.waiters) {
+            self.answer_once(waiter, Answer::NotLeader);
+        }
+    }
+
+    fn fail(&mut self, waiter: Waiter, error: WireError) {
+        let answer = match waiter {
+            Waiter::Report(_) => Answer::report(!error.retryable, error.detail),
+            Waiter::Request(_) | Waiter::Roll(..) => Answer::Failed(error),
+        };
+        self.answer_once(waiter, answer);
+    }
+
+    /// Answers `waiter`, unless it belongs to a `RollTopic` request that has failed already.
+    fn answer_once(&mut self, waiter: Waiter, answer: Answer) {
+        let (Waiter::Report(id) | Waiter::Request(id) | Waiter::Roll(id, _)) = waiter;
+        if !matches!(waiter, Waiter::Roll(..)) || self.roll_calls.remove(&id).is_some() {
+            self.reply(id, answer);
+        }
+    }
+
+    /// Counts one command of a `RollTopic` request as finished, and answers after the last one.
+    fn count_roll_outcome(&mut self, id: ReplyId, rolling: Option<SegmentId>) {
+        let Some(mut call) = self.roll_calls.remove(&id) else {
+            return;
+        };
+        call.outstanding -= 1;
+        call.rolling.extend(rolling);
+        if call.outstanding == 0 {
+            return self.reply(id, Answer::Rolling(call.rolling));
+        }
+        self.roll_calls.insert(id, call);
+    }
+
+    fn success_answer(&self, cx: Context<'_>, command: &Command, outcome: &Outcome) -> Answer {
+        match (command, outcome) {
+            (Command::RegisterNode(_), _) => Answer::Registered {
+                version: cx.meta.version(),
+                heartbeat_ms: u32::try_from(self.timing.node_heartbeat_ms).unwrap_or(u32::MAX),
+                next_segment: cx.meta.next_segment(),
+            },
+            (Command::AlterTopic { topic, .. }, _) => Answer::Topic(*topic),
+            (Command::DeleteTopic { .. }, _) => Answer::Deleted,
+            (Command::SetNodeState { .. }, _) => Answer::Drained,
+            (_, Outcome::Created { topic }) => Answer::Topic(*topic),
+            (_, &Outcome::Appointed { epoch, candidate }) => {
+                Answer::LossAccepted { epoch, candidate }
+            }
+            _ => {
+                let why = format!("an admin request became {command:?}: this is a bug");
+                Answer::Failed(WireError::unknown(ErrorCode::Internal, why))
+            }
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! Registers nodes, and keeps two processes from using one node id, as happens when a configuration
+//! is copied to another machine.
+//!
+//! The leader refuses a new process while the registered one may be running. Refusals never enter
+//! the log. A broken session shows that a process has ended. After a power loss or an election no
+//! session breaks, so a short silence counts too.
+
+use super::admin::{invalid, unavailable};
+use super::proposals::Waiter;
+use super::{Answer, Context, Planner, ReplyId};
+use crate::{Command, Refusal, Registration};
+use seam_wire::NodeId;
+use seam_wire::error::{ErrorCode, WireError};
+
+impl Planner {
+    /// Proposes the registration, or refuses it immediately.
+    pub(super) fn on_register(&mut self, cx: Context<'_>, node: Registration, reply: ReplyId) {
+        match self.admit(cx, &node) {
+            Ok(()) => self.propose_for(cx, Command::RegisterNode(node), Waiter::Request(reply)),
+            Err(error) => self.reply(reply, Answer::Failed(error)),
+        }
+    }
+
+    /// Checks that the process may register now. The error is retryable while it is unclear whether
+    /// the previous process has ended.
+    fn admit(&mut self, cx: Context<'_>, new: &Registration) -> Result<(), WireError> {
+        let name = &new.name;
+        let addr = cx.meta.node(new.id).map_or("", |holder| &holder.addr);
+        cx.meta.check_registration(new).map_err(|why| match why {
+            Refusal::StaleIncarnation { .. } => invalid(format!(
+                "a newer process at {addr} has registered as {name}: stop the process that should \
+                 not run, then restart the other (if there is no other process, the clock of this \
+                 machine is behind)"
+            )),
+            why => WireError::from(&why),
+        })?;
+        if cx.meta.incarnation(new.id) == Some(new.incarnation) || !self.may_run(cx, new.id) {
+            return Ok(());
+        }
+        let holder = self.liveness.nodes.entry(new.id).or_default();
+        holder.rival.take_if(|(rival, _)| *rival != new.incarnation);
+        let (_, first_try) = *holder.rival.get_or_insert((new.incarnation, cx.now));
+        // A heartbeat soon after the first try may be a late one from a process that has ended.
+        if holder.last_seen <= first_try.after_ms(self.timing.unresponsive_ms()) {
+            let why = format!("another process may still be running as {name}, at {addr}");
+            return Err(unavailable(why));
+        }
+        let why = format!(
+            "{name} runs already, at {addr}, and two processes cannot share an id: stop that \
+             process, or give this one its own id, name, certificate and empty data_dir"
+        );
+        Err(WireError::refused(ErrorCode::AlreadyExists, why))
+    }
+
+    /// Returns whether the process that is registered under `id` may still be running.
+    fn may_run(&self, cx: Context<'_>, id: NodeId) -> bool {
+        let is_recent = |at| cx.now.since(at) <= self.timing.unresponsive_ms() * 1000;
+        self.liveness.nodes.get(&id).is_some_and(|health| {
+            let connected = match health.session {
+                Some(_) => !health.session_is_broken(),
+                // The node may not have had time to open a session with this leader.
+                None => is_recent(self.liveness.observing_since),
+            };
+            let alive = cx.meta.is_alive(id) && !health.declared_dead;
+            alive && connected && is_recent(health.last_seen)
+        })
+    }
+}

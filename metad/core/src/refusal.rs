@@ -1,0 +1,119 @@
+//! The reasons for which the state refuses a command.
+
+use seam_wire::error::{ErrorCode, WireError};
+use seam_wire::msg::Decision;
+use seam_wire::{Epoch, Incarnation, NodeId, Offset, RangeId, SegmentId, TopicId};
+use thiserror::Error;
+
+/// Why a command was refused. `current` is a value in the state, and `given` the value in the
+/// command.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+pub enum Refusal {
+    #[error("{0} never registered")]
+    UnknownNode(NodeId),
+    #[error("{0} does not exist")]
+    UnknownTopic(TopicId),
+    #[error("{0} does not exist")]
+    UnknownRange(RangeId),
+    #[error("{0} does not exist")]
+    UnknownSegment(SegmentId),
+    #[error("{0} is deleted")]
+    TopicDeleted(TopicId),
+    #[error("{node} has incarnation {current}, not {given}: register with a higher incarnation")]
+    StaleIncarnation {
+        node: NodeId,
+        current: Incarnation,
+        given: Incarnation,
+    },
+    #[error("{0} is marked dead: register again")]
+    NodeDead(NodeId),
+    /// The id is registered with another name, or the name with another id.
+    #[error("node name {name:?} belongs to {holder}: give each node its own id and name")]
+    NodeNameConflict { name: String, holder: NodeId },
+    #[error("topic {name:?} exists already")]
+    TopicExists { name: String },
+    #[error("topic id {given} is not free, the next free one is {next}: try again")]
+    StaleTopicId { given: TopicId, next: TopicId },
+    /// The topic's name or settings are invalid, for this reason.
+    #[error("{0}")]
+    BadConfig(String),
+    #[error("the settings of {0} changed meanwhile: read them and try again")]
+    StaleConfig(TopicId),
+    #[error("the topic has {0} ranges, and that number cannot change")]
+    RangesFixed(u32),
+    #[error("bad replica set: {0}")]
+    BadReplicas(String),
+    #[error("the next attempt is {expected}, not {given}")]
+    WrongAttempt { expected: u32, given: u32 },
+    #[error("{prior} has {limit} candidates that are not reclaimed; one must be released first")]
+    TooManyCandidates { prior: SegmentId, limit: u32 },
+    #[error("{range} needs no first segment: its head is {head}")]
+    RangeOpen { range: RangeId, head: SegmentId },
+    /// The command does not apply to a segment in the named state.
+    #[error("{0} is {1}")]
+    WrongState(SegmentId, &'static str),
+    #[error("{0} is not in the chain yet: the roll into it is not recorded; try again")]
+    NotInChain(SegmentId),
+    #[error("{0} is sealed already: end {end}, successor {next}", end = .1.end, next = .1.next)]
+    Decided(SegmentId, Decision),
+    #[error("{first} is not the oldest segment of {range}")]
+    WrongFirst { range: RangeId, first: SegmentId },
+    #[error("the log cannot start at {keep}: {why}")]
+    NotTrimmable { keep: SegmentId, why: &'static str },
+    #[error("{next} was not prepared to follow {segment}")]
+    NotACandidate { segment: SegmentId, next: SegmentId },
+    #[error("{0} is not open on a quorum of its replicas yet; try again")]
+    NotReady(SegmentId),
+    #[error("the right to begin or release {0} belongs to another primary or agent")]
+    NoBeginRight(SegmentId),
+    #[error("the segment's end {end} lies below its start {start}")]
+    EndBelowStart { start: Offset, end: Offset },
+    #[error("the segment's epoch is {current}, not {given}")]
+    WrongEpoch { current: Epoch, given: Epoch },
+    #[error("an operator accepted the loss of records of {0}, and that cannot be undone")]
+    LossAccepted(SegmentId),
+    #[error("{agent} holds no replica of {segment}")]
+    NotAReplica { segment: SegmentId, agent: NodeId },
+    #[error("metad did not ask for the release of {0}")]
+    ReleaseNotAsked(SegmentId),
+    #[error("the segment has had {current} roll requests, not {given}")]
+    StaleRollRequest { current: u32, given: u32 },
+}
+
+impl Refusal {
+    /// Returns whether the request behind the command may succeed when it is repeated later.
+    pub fn is_retryable(&self) -> bool {
+        use Refusal::*;
+        match self {
+            // The registration of a newer incarnation may be in flight.
+            StaleIncarnation { current, given, .. } => given > current,
+            // Nodes may register or return.
+            UnknownNode(_) | NodeDead(_) | BadReplicas(_) => true,
+            // Another command won the compare-and-set.
+            StaleTopicId { .. }
+            | StaleConfig(_)
+            | StaleRollRequest { .. }
+            | WrongAttempt { .. }
+            | WrongFirst { .. } => true,
+            // An earlier step is not finished.
+            TooManyCandidates { .. } | NotInChain(_) | NotReady(_) => true,
+            _ => false,
+        }
+    }
+}
+
+impl From<&Refusal> for WireError {
+    fn from(why: &Refusal) -> WireError {
+        if why.is_retryable() {
+            return WireError::retry(ErrorCode::Unavailable, why.to_string());
+        }
+        let code = match why {
+            Refusal::TopicExists { .. } => ErrorCode::AlreadyExists,
+            Refusal::UnknownTopic(_) | Refusal::TopicDeleted(_) => ErrorCode::UnknownTopic,
+            Refusal::UnknownRange(_) => ErrorCode::UnknownRange,
+            Refusal::UnknownSegment(_) => ErrorCode::UnknownSegment,
+            _ => ErrorCode::InvalidArgument,
+        };
+        WireError::refused(code, why.to_string())
+    }
+}

@@ -1,0 +1,115 @@
+//! Applies the commands that register, drain and mark nodes dead, and answers questions about their
+//! incarnations.
+
+use super::records::{NodeRecord, SegmentRecord};
+use super::{CommandResult, Meta};
+use crate::{Outcome, Refusal, Registration};
+use seam_wire::meta::{NodeState, NodeView};
+use seam_wire::{Incarnation, NodeId};
+
+impl Meta {
+    /// Returns the incarnation in which the node last registered.
+    pub(crate) fn incarnation(&self, id: NodeId) -> Option<Incarnation> {
+        self.node(id).map(|node| node.incarnation)
+    }
+
+    /// Returns whether the node is registered and not marked dead.
+    pub(crate) fn is_alive(&self, id: NodeId) -> bool {
+        self.node(id).is_some_and(|n| n.state != NodeState::Dead)
+    }
+
+    /// Returns whether the segment's primary has restarted since it opened the segment.
+    pub(crate) fn primary_restarted(&self, segment: &SegmentRecord) -> bool {
+        let opener = segment.primary_incarnation;
+        opener.is_some() && opener != self.incarnation(segment.primary())
+    }
+
+    /// Checks that the node is registered in exactly this incarnation and not marked dead.
+    pub(crate) fn check_alive(&self, id: NodeId, incarnation: Incarnation) -> Result<(), Refusal> {
+        let current = self.incarnation(id).ok_or(Refusal::UnknownNode(id))?;
+        check_incarnation(id, current, incarnation)?;
+        self.is_alive(id).then_some(()).ok_or(Refusal::NodeDead(id))
+    }
+
+    /// Checks that id and name conflict with no other node, and that the incarnation is not
+    /// outdated. A refusal is final.
+    pub(crate) fn check_registration(&self, new: &Registration) -> Result<(), Refusal> {
+        // Two machines with one id would each answer for the other's replicas.
+        let conflicts = |node: &&NodeView| (node.name == new.name) != (node.id == new.id);
+        if let Some(other) = self.nodes().find(conflicts) {
+            return Err(Refusal::NodeNameConflict {
+                name: other.name.clone(),
+                holder: other.id,
+            });
+        }
+        match self.incarnation(new.id) {
+            Some(current) if current > new.incarnation => {
+                check_incarnation(new.id, current, new.incarnation)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Applies [`crate::Command::RegisterNode`]. A known node keeps its load and its drain order.
+    pub(super) fn register_node(&mut self, new: &Registration) -> CommandResult {
+        self.check_registration(new)?;
+        let old = self.nodes.get(&new.id);
+        let node = NodeRecord {
+            view: NodeView {
+                id: new.id,
+                name: new.name.clone(),
+                addr: new.addr.clone(),
+                domain: new.domain.clone(),
+                incarnation: new.incarnation,
+                state: old.map_or(NodeState::Live, NodeRecord::alive_state),
+            },
+            draining: old.is_some_and(|old| old.draining),
+            primaries: old.map_or(0, |old| old.primaries),
+            replicas: old.map_or(0, |old| old.replicas),
+        };
+        self.changed.node = (old != Some(&node)).then_some(new.id);
+        self.nodes.insert(new.id, node);
+        Ok(Outcome::Done)
+    }
+
+    /// Applies [`crate::Command::SetNodeState`]. A dead node counts as having confirmed all
+    /// deletions, because it cleans up its disk when it returns.
+    pub(super) fn set_node_state(
+        &mut self,
+        id: NodeId,
+        incarnation: Incarnation,
+        state: NodeState,
+    ) -> CommandResult {
+        let node = self.nodes.get_mut(&id).ok_or(Refusal::UnknownNode(id))?;
+        check_incarnation(id, node.view.incarnation, incarnation)?;
+        let before = (node.draining, node.view.state);
+        if state != NodeState::Dead {
+            node.draining = state == NodeState::Draining;
+        }
+        // Only a registration brings a dead node back.
+        if node.view.state != NodeState::Dead {
+            node.view.state = state;
+        }
+        self.changed.node = (before != (node.draining, node.view.state)).then_some(id);
+        if state == NodeState::Dead {
+            for segment in self.discarded.clone() {
+                self.confirm_deletion(segment, id);
+            }
+        }
+        Ok(Outcome::Done)
+    }
+}
+
+/// Refuses unless the `given` incarnation of `node` equals the `current` one.
+pub(super) fn check_incarnation(
+    node: NodeId,
+    current: Incarnation,
+    given: Incarnation,
+) -> Result<(), Refusal> {
+    let stale = Refusal::StaleIncarnation {
+        node,
+        current,
+        given,
+    };
+    if current == given { Ok(()) } else { Err(stale) }
+}

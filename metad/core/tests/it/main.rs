@@ -1,0 +1,14 @@
+//! Tests of the replicated state and the planner, through the crate's public interface.
+
+#![allow(clippy::unwrap_used)]
+
+mod commands;
+mod common;
+mod liveness;
+mod planner;
+mod recovery;
+mod registration;
+mod replay;
+mod retention;
+mod rig;
+mod trim;

@@ -1,0 +1,33 @@
+//! The command line of `metad`. It is part of the library so that the async code is compiled only
+//! once.
+
+use crate::Metad;
+use crate::config::MetadConfig;
+use clap::Parser;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+/// Runs one member of Seamlog's metadata service.
+#[derive(Parser)]
+#[command(version, about)]
+struct Args {
+    /// This member's settings file (TOML). See docs/settings.md.
+    #[arg(long, value_name = "FILE")]
+    config: PathBuf,
+}
+
+/// Parses the command line and runs a member until SIGTERM, SIGINT or a failure.
+pub fn main() -> ExitCode {
+    let result = run(Args::parse()).inspect_err(|why| eprintln!("metad: {why:#}"));
+    result.map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
+}
+
+fn run(args: Args) -> anyhow::Result<()> {
+    let config: MetadConfig = seam_transport::config::load_toml(&args.config)?;
+    tokio::runtime::Runtime::new()?.block_on(async {
+        let (telemetry, stop) = seam_transport::service::init("metad", &config.name)?;
+        let outcome = Metad::start(config).await?.run_until(stop).await;
+        telemetry.shutdown().await;
+        Ok(outcome?)
+    })
+}
