@@ -39,35 +39,35 @@ macro_rules! traps {
 
 traps! {
     /// Any node may begin a candidate, even without the right to do so.
-    V1AnyBinder = "anyone-begins" | "V1",
+    AnyoneBegins = "anyone-begins" | "V1",
     /// A recovery agent copies seal entries, and the gate counts the copies as votes.
-    V2CopiesVote = "copied-seals-vote" | "V2",
+    CopiedSealsVote = "copied-seals-vote" | "V2",
     /// A primary switches while its own gate is closed.
-    V3SwitchBehindClosedGate = "switch-behind-closed-gate" | "V3",
+    SwitchBehindClosedGate = "switch-behind-closed-gate" | "V3",
     /// A restarted primary resumes writing its segment.
-    V4ResumeAfterRestart = "primary-resumes" | "V4",
+    PrimaryResumes = "primary-resumes" | "V4",
     /// A restarted recovery agent continues under its old epoch.
-    V5AgentResumes = "agent-resumes" | "V5",
+    AgentResumes = "agent-resumes" | "V5",
     /// A write that was in flight during a fence is acknowledged, and its seal entry votes.
-    V6FenceNotRechecked = "fence-not-rechecked" | "V6",
+    FenceNotRechecked = "fence-not-rechecked" | "V6",
     /// A node that lost its disk answers a recovery as an empty replica.
-    V7LostDiskVotes = "lost-disk-votes" | "V7",
+    LostDiskVotes = "lost-disk-votes" | "V7",
     /// A primary switches to a candidate that it has released.
-    V8ReleasedIsChosen = "released-is-chosen" | "V8",
+    ReleasedIsChosen = "released-is-chosen" | "V8",
     /// A primary answers a retry before the original append is committed.
-    P2EarlyDuplicate = "early-duplicate" | "P2",
+    EarlyDuplicate = "early-duplicate" | "P2",
     /// A replica acknowledges a journal write that completes after a fence.
-    P3LateAck = "ack-after-fence" | "P3",
+    AckAfterFence = "ack-after-fence" | "P3",
     /// A segment's end is taken as inclusive, and underflows for an empty first segment.
-    P4InclusiveEnd = "inclusive-end" | "P4",
+    InclusiveEnd = "inclusive-end" | "P4",
     /// A primary shows its end to readers at the switch, before the end is decided.
-    P8EndShownEarly = "end-shown-early" | "P8",
+    EndShownEarly = "end-shown-early" | "P8",
     /// A recovery waits for an ack quorum of copies, even from unreachable replicas.
-    L1RecoveryWaitsForAll = "recovery-waits-for-all" | "L1",
+    RecoveryWaitsForAll = "recovery-waits-for-all" | "L1",
     /// A successor never starts if its one `Begin` message is lost.
-    L2BeginOnce = "begin-sent-once" | "L2",
+    BeginSentOnce = "begin-sent-once" | "L2",
     /// A primary never releases a candidate.
-    L3NoRelease = "no-release" | "L3",
+    NoRelease = "no-release" | "L3",
     /// A replica answers `Stored` before the sync.
     AckBeforeSync = "ack-before-sync",
     /// A replica answers a recovery agent without being fenced.

@@ -71,8 +71,8 @@ impl Fence {
 
     /// Returns true if a finished write may be acknowledged. The fence may have risen meanwhile.
     pub fn admits_completion(&self, epoch: Epoch) -> bool {
-        traps::active(Trap::V6FenceNotRechecked)
-            || traps::active(Trap::P3LateAck)
+        traps::active(Trap::FenceNotRechecked)
+            || traps::active(Trap::AckAfterFence)
             || self.admits(epoch)
     }
 

@@ -74,7 +74,7 @@ impl Handoff {
     /// is set, it must be open on all its replicas, so that it does not start under-replicated.
     pub fn best(&self, allow_partial: bool) -> Option<SegmentId> {
         let usable = self.candidates.iter().filter(|(id, candidate)| {
-            let released = self.released.contains(id) && !traps::active(Trap::V8ReleasedIsChosen);
+            let released = self.released.contains(id) && !traps::active(Trap::ReleasedIsChosen);
             let open_enough =
                 candidate.open_on == candidate.replicas || (allow_partial && candidate.open_on > 0);
             (candidate.answers && !released && open_enough) || traps::active(Trap::BeforeReady)

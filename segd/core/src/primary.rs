@@ -114,7 +114,7 @@ impl Primary {
         start: Offset,
     ) -> Result<bool, BeginRefused> {
         let rightful = prior == self.prior && by == self.binder;
-        if !rightful && !traps::active(Trap::V1AnyBinder) {
+        if !rightful && !traps::active(Trap::AnyoneBegins) {
             return Err(BeginRefused::NotEntitled);
         }
         match self.phase {
@@ -170,7 +170,7 @@ impl Primary {
     /// Returns true if the segment takes appends and its gate is open.
     pub fn may_switch(&self) -> bool {
         self.phase == Phase::Open
-            && (self.gate.is_open() || traps::active(Trap::V3SwitchBehindClosedGate))
+            && (self.gate.is_open() || traps::active(Trap::SwitchBehindClosedGate))
     }
 
     /// Ends the segment after its last assigned offset, and returns the seal entry to replicate.
@@ -284,7 +284,7 @@ impl Primary {
     /// Returns the end and the successor in the phase `Decided`.
     pub fn decision(&self) -> Option<Decision> {
         let decided = matches!(self.phase, Phase::Decided(_));
-        (decided || traps::active(Trap::P8EndShownEarly)).then_some(self.seal()?.decision())
+        (decided || traps::active(Trap::EndShownEarly)).then_some(self.seal()?.decision())
     }
 }
 

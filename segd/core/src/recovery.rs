@@ -101,7 +101,7 @@ impl Agent {
         let seal = self.answers.values().find_map(|tail| tail.seal);
         let ends = self.answers.values().map(|tail| tail.durable_end);
         let mut highest = ends.max().unwrap_or(self.start);
-        if traps::active(Trap::P4InclusiveEnd) {
+        if traps::active(Trap::InclusiveEnd) {
             highest = Offset(highest.0.saturating_sub(1)).plus(1);
         }
         let (end, next) = (highest.max(self.start), self.candidate);
@@ -175,7 +175,7 @@ impl Agent {
             self.replicas - self.unable.len()
         };
         let mut needed = self.quorum.max(self.ack_quorum.min(reachable));
-        if traps::active(Trap::L1RecoveryWaitsForAll) {
+        if traps::active(Trap::RecoveryWaitsForAll) {
             needed = self.ack_quorum;
         }
         if self.loss_rounds.is_some() {

@@ -148,7 +148,7 @@ impl Replica {
             decision: state.decision,
             watchers: BTreeSet::new(),
             tail_known: state.tail_known
-                || traps::active(Trap::V7LostDiskVotes)
+                || traps::active(Trap::LostDiskVotes)
                 || traps::active(Trap::CleanStopBelieved),
         }
     }
@@ -167,7 +167,7 @@ impl Replica {
         if past_end || !self.fence.admits(write.epoch) {
             return Accept::Ignore;
         }
-        let copies_count = traps::active(Trap::V2CopiesVote);
+        let copies_count = traps::active(Trap::CopiedSealsVote);
         let seal = write
             .seal
             .filter(|_| write.epoch == Epoch::PRIMARY || copies_count);
@@ -218,8 +218,8 @@ impl Replica {
         if seal {
             self.seal_durable = true;
             self.seal_votes = self.fence.was_never_raised()
-                || traps::active(Trap::V2CopiesVote)
-                || traps::active(Trap::V6FenceNotRechecked);
+                || traps::active(Trap::CopiedSealsVote)
+                || traps::active(Trap::FenceNotRechecked);
         }
         self.fence.admits_completion(epoch).then(|| self.stored())
     }

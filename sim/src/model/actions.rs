@@ -171,7 +171,7 @@ fn faults(config: &ModelConfig, trap: Trap, state: &ModelState, out: &mut Vec<Ac
             out.push(Action::LoseDisk { node });
         }
     }
-    if trap == Trap::V5AgentResumes && state.crashed_agents & (1 << state.facts.epoch.0) != 0 {
+    if trap == Trap::AgentResumes && state.crashed_agents & (1 << state.facts.epoch.0) != 0 {
         out.push(Action::AgentResumes(state.facts.epoch));
     }
 }

@@ -251,7 +251,7 @@ impl RecoveryRun {
         self.reading_for.remove(&to);
         let (start, end) = (self.order.start, self.agent.decision()?.end);
         let chunk = chunk.split_to(end);
-        let copies_seal = traps::active(Trap::V2CopiesVote) && chunk.next == end;
+        let copies_seal = traps::active(Trap::CopiedSealsVote) && chunk.next == end;
         let seal = local.state.tail().seal.filter(|_| copies_seal);
         if chunk.is_empty() && seal.is_none() {
             return None;

@@ -72,7 +72,7 @@ impl Segment {
     fn entitled_primary(&self, view: &SegmentView, cx: &Context<'_>) -> Option<Primary> {
         let (spec, replica) = (&view.spec, &self.role.replica()?.state);
         let entitled = match view.state {
-            _ if traps::active(Trap::V4ResumeAfterRestart) => view.state.is_candidate(),
+            _ if traps::active(Trap::PrimaryResumes) => view.state.is_candidate(),
             // A view older than this process may hide that an earlier process reported `Ready`.
             SegmentState::Planned => cx.metadata.is_current(cx.me, cx.incarnation),
             SegmentState::Ready { .. } => view.primary_incarnation == Some(cx.incarnation),
@@ -100,7 +100,7 @@ impl Segment {
         let order = view.recovery.as_ref()?;
         self.drop_recovery_below(order.epoch, cx);
         let appointed = order.agent == cx.me
-            && (order.agent_incarnation == cx.incarnation || traps::active(Trap::V5AgentResumes));
+            && (order.agent_incarnation == cx.incarnation || traps::active(Trap::AgentResumes));
         if appointed && self.recovery.is_none() && matches!(view.state, SegmentState::Open { .. }) {
             let recovery = RecoveryRun::start(&view.spec, order, cx);
             self.recovery = Some(Box::new(recovery));

@@ -306,7 +306,7 @@ impl Segment {
         let tail = tail.unwrap_or(Replica::new(cx.segment).tail());
         let raise = match self.role.replica_mut().filter(|r| r.header_durable) {
             // A missing replica may have been lost, so it must not answer as an empty one.
-            None => traps::active(Trap::V7LostDiskVotes).then_some(Raise::Answer),
+            None => traps::active(Trap::LostDiskVotes).then_some(Raise::Answer),
             Some(_) if traps::active(Trap::UnfencedRead) => Some(Raise::Answer),
             Some(replica) if loss_accepted => replica.state.fence_accepting_loss(epoch, agent),
             Some(replica) => replica.state.fence(epoch, agent),

@@ -32,7 +32,7 @@ impl Step<'_> {
     fn start_agent(&mut self, epoch: Epoch) {
         let layout = self.layout;
         let candidate = match self.trap {
-            Trap::V1AnyBinder => NEW,
+            Trap::AnyoneBegins => NEW,
             _ => layout.candidate(epoch),
         };
         let agent = Agent::new(&layout.spec(OLD), epoch, candidate, START);
@@ -86,7 +86,7 @@ impl Step<'_> {
         for (node, held) in behind {
             self.copy(epoch, node, held, decision);
         }
-        if self.trap == Trap::V2CopiesVote {
+        if self.trap == Trap::CopiedSealsVote {
             self.copy_seal(epoch, decision);
         }
         if decision.next == candidate {

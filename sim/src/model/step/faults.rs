@@ -17,7 +17,7 @@ impl Step<'_> {
         let vote = self.site_mut(node).edit(|site| site.restart(kept));
         self.note_vote(node, self.state.site(node).valid_vote_on_disk());
         self.after_restart(node, vote);
-        if self.trap == Trap::V4ResumeAfterRestart && node == PRIMARY_NODE {
+        if self.trap == Trap::PrimaryResumes && node == PRIMARY_NODE {
             self.writer_resumes();
         }
     }

@@ -85,7 +85,7 @@ impl Step<'_> {
             }
             Msg::Recorded(OLD, decision) => self.writer_settles(decision),
             Msg::SpareReady => writer.edit(|writer| writer.learn_candidate(self.layout, SPARE)),
-            Msg::ReleaseAsked { .. } if self.trap == Trap::L3NoRelease => {}
+            Msg::ReleaseAsked { .. } if self.trap == Trap::NoRelease => {}
             Msg::ReleaseAsked { segment } => {
                 if writer.edit(|writer| writer.handoff.release(segment)) {
                     self.send(Msg::Released { segment });

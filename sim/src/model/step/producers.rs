@@ -62,7 +62,7 @@ impl Step<'_> {
             // A duplicate is answered only after its original is committed (invariant R14). Records
             // in the successor itself are acked when they commit.
             Verdict::Duplicate { base_offset } if base_offset < start => {
-                if (is_open && base_offset < committed) || self.trap == Trap::P2EarlyDuplicate {
+                if (is_open && base_offset < committed) || self.trap == Trap::EarlyDuplicate {
                     if !self.is_decided(OLD, boundary(start, segment)) {
                         self.breaks(Breach::EarlyRetry);
                     }

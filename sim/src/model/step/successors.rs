@@ -68,7 +68,7 @@ impl Step<'_> {
 
     /// Begins a successor at the start that a vote or metad names, in case `Begin` was lost.
     fn begin_as_known(&mut self, segment: SegmentId, start: Offset) {
-        if self.trap != Trap::L2BeginOnce {
+        if self.trap != Trap::BeginSentOnce {
             let below = self.log_below(self.layout.prior(segment), start);
             self.begin(segment, self.layout.spec(segment).binder, start, below);
         }

@@ -93,7 +93,7 @@ impl Writer {
     fn ack_retry(&mut self, ack: PendingAck, cx: &mut Context<'_>) {
         cx.count(Counter::Duplicates);
         let committed = self.primary.gate().is_open() && Some(ack.end) <= self.primary.committed();
-        if committed || traps::active(Trap::P2EarlyDuplicate) {
+        if committed || traps::active(Trap::EarlyDuplicate) {
             ack.send(None, cx);
         } else {
             self.window.retries.insert(ack);

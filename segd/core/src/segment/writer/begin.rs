@@ -149,7 +149,7 @@ impl Writer {
     /// Notes a start that did not come with `Begin`, and tries to begin. `hash` is the hash of the
     /// producer table at `start`, if known.
     pub(super) fn learn_start(&mut self, start: Offset, hash: Option<u64>, cx: &mut Context<'_>) {
-        if self.primary.start().is_none() && !traps::active(Trap::L2BeginOnce) {
+        if self.primary.start().is_none() && !traps::active(Trap::BeginSentOnce) {
             self.pending_start.offset = Some(start);
             self.pending_start.table_hash = hash;
             self.try_to_begin(cx);

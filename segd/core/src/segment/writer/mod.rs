@@ -147,7 +147,7 @@ impl Writer {
     pub(super) fn on_view(&mut self, view: &SegmentView, cx: &mut Context<'_>) {
         if let Some(start) = view.state.retained_start() {
             let chosen = view.primary_incarnation.unwrap_or(cx.incarnation);
-            if chosen == cx.incarnation || traps::active(Trap::V4ResumeAfterRestart) {
+            if chosen == cx.incarnation || traps::active(Trap::PrimaryResumes) {
                 // The start implies the old segment's decision, even if that segment is deleted.
                 let (end, next) = (start, cx.segment);
                 self.primary.prior_decided(Decision { end, next });

@@ -160,7 +160,7 @@ impl Writer {
         } else {
             handoff.remove(id); // Its primary has restarted and may no longer write it.
         }
-        let release = view.release_asked && !traps::active(Trap::L3NoRelease);
+        let release = view.release_asked && !traps::active(Trap::NoRelease);
         if release && !self.primary.is_closed() && self.roll.handoff.release(id) {
             cx.report(Report::Released { segment: id });
         }
@@ -278,7 +278,7 @@ impl Writer {
 
     /// Repeats an unanswered `Begin`, with the whole producer table in case the early one was lost.
     pub fn repeat_begin(&self, cx: &mut Context<'_>) {
-        if self.roll.begun_at.is_none() && !traps::active(Trap::L2BeginOnce) {
+        if self.roll.begun_at.is_none() && !traps::active(Trap::BeginSentOnce) {
             self.send_begin(None, cx);
         }
     }
