@@ -46,7 +46,7 @@ pub(super) struct RangeReader {
     source: Arc<TopicSource>,
     /// The index of the range in its topic.
     range: u32,
-    /// Makes the reader follow and decode whatever `source` says. A timestamp search needs both.
+    /// Makes the reader follow and decode, regardless of `source`. A timestamp search needs both.
     pub is_probe: bool,
     clock: PausingClock,
     runner: Runner<Tail>,

@@ -107,9 +107,13 @@ impl Groups {
         })
     }
 
-    async fn describe_topic(&self, topic: String, of: &TopicShares) -> Result<GroupTopic, Error> {
+    async fn describe_topic(
+        &self,
+        topic: String,
+        state: &TopicShares,
+    ) -> Result<GroupTopic, Error> {
         let (mut ranges, mut was_recreated) = (Vec::new(), false);
-        for (range, share) in (0u32..).zip(&of.shares) {
+        for (range, share) in (0u32..).zip(&state.shares) {
             let (id, ends) = match self.client.find_range(&topic, range).await {
                 Err(Error::Request { source, .. }) if source.code.is_unknown_topic_or_range() => {
                     (None, None)
@@ -117,7 +121,7 @@ impl Groups {
                 found => Some(found?).unzip(),
             };
             // The offsets of a deleted topic do not apply to a new topic with the same name.
-            was_recreated |= range == 0 && id.is_some_and(|id| id != of.first_range);
+            was_recreated |= range == 0 && id.is_some_and(|id| id != state.first_range);
             let committed = share.committed.filter(|_| !was_recreated);
             let resume_at = |ends: Offsets| committed.unwrap_or_default().max(ends.earliest);
             ranges.push(GroupRange {

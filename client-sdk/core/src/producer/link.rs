@@ -130,7 +130,7 @@ impl<T> RangeProducer<T> {
                 out.push(Effect::Close { stream });
                 self.stalls_total += 1;
                 self.stalls = self.stalls.saturating_add(1);
-                self.break_link(now, "the router took the batches and was silent".to_owned());
+                self.break_link(now, "the router did not answer the appends".to_owned());
             }
             Link::Idle | Link::Open(_) => {}
         }

@@ -224,11 +224,10 @@ impl<T> RangeProducer<T> {
                 (None, _) => "no answer came".to_owned(),
             };
             let error = if batch.may_exist || batch.is_in_flight() {
-                let detail =
-                    format!("sent, but not acknowledged within the deadline; last: {cause}");
+                let detail = format!("sent, but not acknowledged within the deadline: {cause}");
                 SendError::unknown(ErrorCode::DeadlineExceeded, detail)
             } else {
-                let detail = format!("it could not be sent within the deadline; last: {cause}");
+                let detail = format!("the record could not be sent within the deadline: {cause}");
                 SendError::retry(ErrorCode::DeadlineExceeded, detail)
             };
             self.complete(index, Err(error), out);

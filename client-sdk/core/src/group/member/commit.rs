@@ -34,11 +34,16 @@ pub(super) struct PendingCommit {
 
 impl Commits {
     /// Notes the outcome of the commit `seq`. Returns the answer if the application waits for one.
-    pub fn on_folded(&mut self, seq: u64, of: &[RangeOffset], outcome: &Outcome) -> Option<Effect> {
+    pub fn on_folded(
+        &mut self,
+        seq: u64,
+        offsets: &[RangeOffset],
+        outcome: &Outcome,
+    ) -> Option<Effect> {
         let fenced = match outcome {
             Outcome::Applied => Vec::new(),
             Outcome::Fenced(ranges) => ranges.clone(),
-            _ => of.iter().map(|offset| offset.range).collect(),
+            _ => offsets.iter().map(|offset| offset.range).collect(),
         };
         if self.final_seq == Some(seq) {
             self.final_fenced.clone_from(&fenced);
@@ -99,10 +104,15 @@ impl Member {
 
     /// Commits the start offset of each range that has no commit, so that a later owner starts at
     /// the same record. Repeats the commit after a session timeout.
-    pub(super) fn commit_starts(&mut self, now: Tick, of: &Positions, out: &mut Vec<Effect>) {
+    pub(super) fn commit_starts(
+        &mut self,
+        now: Tick,
+        positions: &Positions,
+        out: &mut Vec<Effect>,
+    ) {
         let is_old = |at| now.since(at) >= self.settings.session_timeout_us;
         let mut starts = Claims::new();
-        for (&range, position) in of {
+        for (&range, position) in positions {
             if self.committed(range).is_none()
                 && let Some(owned) = self.owned.get_mut(&range)
                 && owned.term == position.term
