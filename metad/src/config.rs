@@ -5,7 +5,8 @@ mod etcd;
 pub use etcd::EtcdConfig;
 
 use metad_core::PlannerTiming;
-use metad_log::raft::{Limits, Member, Settings, Timing as LogTiming};
+use metad_log::LogLimits;
+use metad_log::raft::{RaftMember, RaftSettings, RaftStorageLimits, RaftTiming};
 use seam_transport::TlsPaths;
 use seam_transport::grpc::GrpcConfig;
 use serde::Deserialize;
@@ -94,7 +95,7 @@ pub struct TimingConfig {
 
 impl Default for TimingConfig {
     fn default() -> Self {
-        let (log, nodes) = (LogTiming::default(), PlannerTiming::default());
+        let (log, nodes) = (RaftTiming::default(), PlannerTiming::default());
         TimingConfig {
             heartbeat_ms: log.heartbeat_ms,
             election_min_ms: log.election_min_ms,
@@ -136,12 +137,12 @@ pub struct LimitsConfig {
 
 impl Default for LimitsConfig {
     fn default() -> Self {
-        let log = Limits::default();
+        let (log, storage) = (LogLimits::default(), RaftStorageLimits::default());
         LimitsConfig {
             snapshot_log_bytes: log.snapshot_log_bytes,
             snapshot_log_entries: log.snapshot_log_entries,
-            keep_log_bytes: log.keep_log_bytes,
-            keep_log_entries: log.keep_log_entries,
+            keep_log_bytes: storage.keep_log_bytes,
+            keep_log_entries: storage.keep_log_entries,
             watch_updates: 16_384,
             watch_bytes: 32 << 20,
             watchers: 4096,
@@ -167,34 +168,37 @@ impl MetadConfig {
     }
 
     /// Returns the settings of the embedded Raft log.
-    pub fn log_settings(&self) -> Settings {
-        let member = |member: &MemberConfig| Member {
+    pub fn log_settings(&self) -> RaftSettings {
+        let member = |member: &MemberConfig| RaftMember {
             id: member.id,
             name: member.name.clone(),
             addr: member.addr.clone(),
         };
-        Settings {
+        RaftSettings {
             id: self.id,
             data_dir: self.data_dir.clone(),
             members: self.members.iter().map(member).collect(),
-            timing: LogTiming {
+            timing: RaftTiming {
                 heartbeat_ms: self.timing.heartbeat_ms,
                 election_min_ms: self.timing.election_min_ms,
                 election_max_ms: self.timing.election_max_ms,
             },
-            limits: Limits {
+            limits: LogLimits {
                 snapshot_log_bytes: self.limits.snapshot_log_bytes,
                 snapshot_log_entries: self.limits.snapshot_log_entries,
+                ..LogLimits::default()
+            },
+            storage: RaftStorageLimits {
                 keep_log_bytes: self.limits.keep_log_bytes,
                 keep_log_entries: self.limits.keep_log_entries,
-                ..Limits::default()
+                ..RaftStorageLimits::default()
             },
         }
     }
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
 
     const FILE: &str = r#"
@@ -225,21 +229,21 @@ mod tests {
         assert_eq!(config.planner_timing(), PlannerTiming::default());
     }
 
+    /// Returns settings with a table `[etcd]` that has one endpoint and the lines `more`.
+    pub fn with_etcd(more: &str) -> MetadConfig {
+        let file = format!("{FILE}\n[etcd]\nendpoints = [\"http://10.0.0.1:2379\"]\n{more}");
+        toml::from_str(&file).unwrap()
+    }
+
+    #[cfg(feature = "etcd")]
     #[tokio::test]
     async fn a_log_in_etcd_needs_only_its_endpoints() {
-        let there = |more: &str| {
-            let file = format!("{FILE}\n[etcd]\nendpoints = [\"http://10.0.0.1:2379\"]\n{more}");
-            toml::from_str::<MetadConfig>(&file).unwrap()
-        };
-        let settings = there("").etcd_settings().await.unwrap().unwrap();
+        let convert = async |all: MetadConfig| all.etcd.as_ref().unwrap().settings(&all).await;
+        let settings = convert(with_etcd("")).await.unwrap();
         assert_eq!(settings.validate(), Ok(()));
         assert_eq!(settings.name, "metad-1");
-        let why = there("cert = \"metad.crt\"")
-            .etcd_settings()
-            .await
-            .unwrap_err()
-            .to_string();
-        assert!(why.contains("cert and key"), "{why}");
+        let why = convert(with_etcd("cert = \"a.crt\"")).await.unwrap_err();
+        assert!(why.to_string().contains("cert and key"), "{why}");
     }
 
     #[test]

@@ -1,57 +1,50 @@
-//! Which log this member is on: the embedded Raft, or an etcd cluster.
+//! Starts the metadata log that the settings ask for: the embedded Raft log, or a log in etcd.
 
-use crate::config::MetadConfig;
+use crate::config::{EtcdConfig, MetadConfig};
 use crate::server::StartError;
-use metad_log::etcd::{EtcdLog, Settings};
-use metad_log::raft::{Admit, Dialer, Member, RaftLog};
+use metad_log::raft::{Admit, Dialer, RaftLog, RaftMember};
 use metad_log::{MetaLog, StateMachine};
-use seam_journal::{Disk, open_shared_dir, whole};
+use seam_journal::{open_shared_dir, whole};
 use seam_transport::TlsMaterial;
 use seam_transport::grpc::channel;
-use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use tonic::service::Routes;
 
-/// What a member on etcd leaves in its data folder: the prefix of its keys.
-const ON_ETCD: &str = "on-etcd";
-/// What the embedded log leaves there.
-const ON_RAFT: &str = "member";
+/// The file that marks a data folder as used with etcd. It holds the key prefix.
+const ETCD_MARKER: &str = "on-etcd";
+/// A file that the embedded log always creates in its data folder.
+const RAFT_MARKER: &str = "member";
 
-/// The log of this member.
+/// This member's running metadata log.
 #[derive(Clone)]
 pub enum Log {
+    /// The embedded log, whose members call each other.
     Raft(Arc<RaftLog>),
+    /// A log that is replicated outside metad, such as in etcd.
     External(Arc<dyn MetaLog>),
 }
 
 impl Log {
+    /// Starts the configured log, which applies its commands to the empty `state`.
     pub async fn start(
         config: &MetadConfig,
         state: Box<dyn StateMachine>,
         tls: &TlsMaterial,
     ) -> Result<Log, StartError> {
-        let settings = config.etcd_settings().await?;
-        let data = |why: String| StartError::Data {
-            dir: config.data_dir.clone(),
-            why,
-        };
-        check_folder(&config.data_dir, settings.as_ref())
-            .map_err(|why| data(why.to_string()))?
-            .map_err(data)?;
-        if let Some(settings) = settings {
-            return Ok(Log::External(EtcdLog::start(settings, state).await?));
+        if let Some(etcd) = &config.etcd {
+            return start_etcd(config, etcd, state).await.map(Log::External);
         }
+        claim_folder(&config.data_dir, None)?;
         let (tls, grpc) = (tls.clone(), config.grpc.clone());
-        let dial: Dialer = Arc::new(move |member: &Member| {
-            channel(&member.addr, &member.name, &tls, &grpc)
-                .expect("every address was tried at start")
+        let dial: Dialer = Arc::new(move |member: &RaftMember| {
+            channel(&member.addr, &member.name, &tls, &grpc).expect("addresses were validated")
         });
-        Ok(Log::Raft(
-            RaftLog::start(config.log_settings(), state, dial).await?,
-        ))
+        let raft = RaftLog::start(config.log_settings(), state, dial).await?;
+        Ok(Log::Raft(raft))
     }
 
+    /// Returns the log through the interface that all kinds of log share.
     pub fn meta(&self) -> Arc<dyn MetaLog> {
         match self {
             Log::Raft(log) => log.clone(),
@@ -59,7 +52,7 @@ impl Log {
         }
     }
 
-    /// What other members call, if they call each other at all.
+    /// Returns the gRPC service that other members call. An external log has none.
     pub fn routes(&self, admit: Admit) -> Routes {
         match self {
             Log::Raft(log) => Routes::new(log.service(admit)),
@@ -67,7 +60,7 @@ impl Log {
         }
     }
 
-    /// Round trips to other members as last measured, in microseconds.
+    /// Returns each other member's name and last measured round trip. Empty for an external log.
     pub fn round_trips_us(&self) -> Vec<(String, u64)> {
         match self {
             Log::Raft(log) => log.round_trips_us(),
@@ -76,74 +69,85 @@ impl Log {
     }
 }
 
-/// A member that changed its log would begin with an empty state, and a cluster that forgot all its
-/// topics would go on. The inner error says which settings do not fit the folder.
-fn check_folder(dir: &Path, etcd: Option<&Settings>) -> io::Result<Result<(), String>> {
-    let home: Arc<dyn Disk> = open_shared_dir(dir).map_err(io::Error::other)?;
-    let prefix = whole::read(&*home, ON_ETCD)?;
-    Ok(match (etcd, prefix) {
-        (Some(settings), Some(prefix)) if prefix == settings.prefix.as_bytes() => Ok(()),
-        (Some(_), Some(prefix)) => Err(format!(
-            "this member's log is below {} in etcd; `prefix` under [etcd] must stay as it was",
-            String::from_utf8_lossy(&prefix)
-        )),
-        (Some(_), None) if whole::read(&*home, ON_RAFT)?.is_some() => {
-            Err("this is a member of an embedded log; take [etcd] out of its settings, or give it another data_dir"
-                .to_owned())
+#[cfg(feature = "etcd")]
+async fn start_etcd(
+    config: &MetadConfig,
+    etcd: &EtcdConfig,
+    state: Box<dyn StateMachine>,
+) -> Result<Arc<dyn MetaLog>, StartError> {
+    let settings = etcd.settings(config).await?;
+    claim_folder(&config.data_dir, Some(&etcd.prefix))?;
+    Ok(metad_etcd::EtcdLog::start(settings, state).await?)
+}
+
+#[cfg(not(feature = "etcd"))]
+async fn start_etcd(
+    _: &MetadConfig,
+    _: &EtcdConfig,
+    _: Box<dyn StateMachine>,
+) -> Result<Arc<dyn MetaLog>, StartError> {
+    Err(StartError::BuiltWithoutEtcd)
+}
+
+/// Fails if the data folder was used with another log, and marks a new folder that is used with
+/// etcd. A member that changed its log would silently start without any topics.
+fn claim_folder(dir: &Path, etcd_prefix: Option<&str>) -> Result<(), StartError> {
+    let check = || {
+        let home = open_shared_dir(dir)?;
+        match (etcd_prefix, whole::read(&*home, ETCD_MARKER)?) {
+            (Some(prefix), Some(stored)) if stored != prefix.as_bytes() => anyhow::bail!(
+                "this member's log is below {} in etcd; `prefix` under [etcd] must not change",
+                String::from_utf8_lossy(&stored)
+            ),
+            (Some(_), None) if whole::read(&*home, RAFT_MARKER)?.is_some() => anyhow::bail!(
+                "this member has an embedded log; remove [etcd], or use another data_dir"
+            ),
+            (None, Some(_)) => anyhow::bail!(
+                "this member's log is in etcd; restore [etcd], or use another data_dir"
+            ),
+            (Some(prefix), None) => Ok(whole::replace(&*home, ETCD_MARKER, &[prefix.as_bytes()])?),
+            (Some(_), Some(_)) | (None, None) => Ok(()),
         }
-        (Some(settings), None) => {
-            whole::replace(&*home, ON_ETCD, &[settings.prefix.as_bytes()])?;
-            Ok(())
-        }
-        (None, Some(_)) => {
-            Err("this member's log is in etcd; put [etcd] back into its settings, or give it another data_dir"
-                .to_owned())
-        }
-        (None, None) => Ok(()),
+    };
+    check().map_err(|why| StartError::Data {
+        dir: dir.to_owned(),
+        why: why.to_string(),
     })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use metad_log::etcd::Limits;
-    use std::time::Duration;
 
     #[test]
     fn a_member_does_not_change_its_log() {
-        let settings = |prefix: &str| Settings {
-            name: "metad-1".to_owned(),
-            endpoints: vec!["http://127.0.0.1:2379".to_owned()],
-            prefix: prefix.to_owned(),
-            tls: None,
-            user: None,
-            lease: Duration::from_secs(2),
-            limits: Limits::default(),
-        };
         let dir = tempfile::tempdir().unwrap();
-        assert_eq!(check_folder(dir.path(), None).unwrap(), Ok(()));
-        assert_eq!(
-            check_folder(dir.path(), Some(&settings("/a"))).unwrap(),
-            Ok(())
-        );
-        assert_eq!(
-            check_folder(dir.path(), Some(&settings("/a"))).unwrap(),
-            Ok(())
-        );
-        assert!(
-            check_folder(dir.path(), Some(&settings("/b")))
-                .unwrap()
-                .is_err_and(|why| why.contains("below /a"))
-        );
-        assert!(check_folder(dir.path(), None).unwrap().is_err());
+        for prefix in [None, Some("/a"), Some("/a")] {
+            claim_folder(dir.path(), prefix).unwrap();
+        }
+        let why = claim_folder(dir.path(), Some("/b")).unwrap_err();
+        assert!(why.to_string().contains("below /a"), "{why}");
+        assert!(claim_folder(dir.path(), None).is_err());
 
         let embedded = tempfile::tempdir().unwrap();
-        std::fs::write(embedded.path().join(ON_RAFT), "1\n").unwrap();
-        assert_eq!(check_folder(embedded.path(), None).unwrap(), Ok(()));
-        assert!(
-            check_folder(embedded.path(), Some(&settings("/a")))
-                .unwrap()
-                .is_err()
-        );
+        std::fs::write(embedded.path().join(RAFT_MARKER), "1\n").unwrap();
+        claim_folder(embedded.path(), None).unwrap();
+        assert!(claim_folder(embedded.path(), Some("/a")).is_err());
+    }
+
+    /// Runs only with `--no-default-features`.
+    #[cfg(not(feature = "etcd"))]
+    #[tokio::test]
+    async fn a_build_without_etcd_refuses_the_etcd_table_and_names_the_feature() {
+        let dir = tempfile::tempdir().unwrap();
+        let ca = seam_transport::pki::DevCa::create(dir.path().join("pki")).unwrap();
+        ca.issue("metad-1", seam_transport::Role::Metad).unwrap();
+        let mut config = crate::config::tests::with_etcd("");
+        config.tls = ca.paths("metad-1");
+        config.data_dir = dir.path().join("data");
+        config.listen.set_port(0);
+        let why = crate::Metad::start(config).await.err().unwrap();
+        assert!(why.to_string().contains("feature `etcd`"), "{why}");
+        assert!(!dir.path().join("data").join(ETCD_MARKER).exists());
     }
 }

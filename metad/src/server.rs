@@ -8,7 +8,6 @@ use crate::log::Log;
 use crate::nodes::NodesService;
 use crate::{leadership, metrics};
 use metad_core::PlannerTiming;
-use metad_log::etcd::StartError as EtcdError;
 use metad_log::raft::{Admit, StartError as LogError};
 use metad_log::{MetaLog, StateMachine};
 use seam_grpc::admin_server::AdminServer;
@@ -46,8 +45,11 @@ pub enum StartError {
     Grpc(#[from] GrpcError),
     #[error(transparent)]
     Log(#[from] LogError),
+    #[cfg(feature = "etcd")]
     #[error(transparent)]
-    Etcd(#[from] EtcdError),
+    Etcd(#[from] metad_etcd::StartError),
+    #[error("[etcd] needs a metad built with the feature `etcd`; rebuild it, or remove [etcd]")]
+    BuiltWithoutEtcd,
     /// Only one of two settings that belong together is given. The fields are their names.
     #[error("[etcd] has one of {0} and {1}; give both or none")]
     Half(&'static str, &'static str),

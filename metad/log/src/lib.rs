@@ -1,15 +1,14 @@
-//! The replicated command log under the metadata state machine: a contract and three
-//! implementations.
+//! The replicated command log under metad's state. The log does not know what the commands mean.
 //!
-//! [`MetaLog`] and [`StateMachine`] are the contract, [`raft::RaftLog`] is the embedded Raft,
-//! [`etcd::EtcdLog`] a log in an etcd cluster, [`memory`] one within one process. What the commands
-//! mean is not known here.
+//! [`MetaLog`] and [`StateMachine`] are the interface. [`raft::RaftLog`] is the embedded Raft
+//! implementation, [`memory`] has one for tests, and the crate `metad-etcd` has one for etcd.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod contract;
-pub mod etcd;
+mod limits;
 pub mod memory;
 pub mod raft;
 
 pub use contract::{Leadership, LogStatus, MetaLog, ProposeError, RestoreError, StateMachine};
+pub use limits::LogLimits;

@@ -1,277 +1,178 @@
-//! A log within one process: members share one list of commands. For tests and for a single
-//! throw-away member.
+//! A metadata log for tests, whose members share one list of commands in one process.
 //!
-//! It fakes the network and the disk (whatever a member was told is durable at once, a member that
-//! left lost nothing) and keeps all else of the contract: one order, a quorum, leadership,
-//! restarts, snapshots for those far behind.
+//! There is no network or disk: every running member applies a command at once. Quorums,
+//! leadership, restarts and snapshots follow the contract of [`MetaLog`].
 
-use crate::contract::{Leadership, LogStatus, MetaLog, ProposeError, StateMachine};
+use crate::{Leadership, LogStatus, MetaLog, ProposeError, StateMachine};
 use bytes::Bytes;
-use futures::future::{BoxFuture, FutureExt};
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use std::collections::VecDeque;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// The members of a log in memory, present or not.
+/// A cluster of in-memory members. A member is identified by its position in the list of names.
 #[derive(Clone)]
-pub struct MemoryCluster {
-    shared: Arc<Mutex<Shared>>,
-}
+pub struct MemoryCluster(Arc<Mutex<SharedLog>>);
 
-struct Shared {
+#[derive(Default)]
+struct SharedLog {
     names: Vec<String>,
-    members: Vec<Member>,
+    /// The leadership channel of each member, running or not.
+    channels: Vec<watch::Sender<Leadership>>,
+    /// The state of each running member, by position.
+    running: BTreeMap<usize, Box<dyn StateMachine>>,
     term: u64,
+    /// The leader's position. `None` unless a majority is running.
     leader: Option<usize>,
-    /// Entries after the snapshot. `None` is an entry of the log's own, as at a change of leader.
-    entries: VecDeque<Option<Bytes>>,
-    snapshot: Option<(u64, Vec<u8>)>,
+    /// The last index used. As in Raft, each election uses one index without a command.
+    last_index: u64,
+    /// The commands after the snapshot, by index.
+    commands: BTreeMap<u64, Bytes>,
+    /// The state at `snapshot_index`.
+    snapshot: Vec<u8>,
+    /// 0 if there is no snapshot.
+    snapshot_index: u64,
+    /// The number of indexes after which the next snapshot is taken.
     snapshot_every: u64,
 }
 
-struct Member {
-    state: Option<Box<dyn StateMachine>>,
-    applied: u64,
-    leadership: watch::Sender<Leadership>,
-}
-
-impl Shared {
-    fn base(&self) -> u64 {
-        self.snapshot.as_ref().map_or(0, |(index, _)| *index)
-    }
-
-    fn last(&self) -> u64 {
-        self.base() + self.entries.len() as u64
-    }
-
+impl SharedLog {
     fn has_quorum(&self) -> bool {
-        self.members
-            .iter()
-            .filter(|member| member.state.is_some())
-            .count()
-            * 2
-            > self.members.len()
+        self.running.len() * 2 > self.names.len()
     }
 
-    /// Brings every present member to the end; returns what `who` answered to the last entry.
-    fn apply_all(&mut self, who: usize) -> Bytes {
-        let last = self.last();
-        let mut answer = Bytes::new();
-        for at in 0..self.members.len() {
-            let base = self.base();
-            let snapshot = self.snapshot.as_ref();
-            let member = &mut self.members[at];
-            let Some(state) = member.state.as_mut() else {
-                continue;
-            };
-            if member.applied < base {
-                let (index, bytes) = snapshot.expect("a base above 0 comes from a snapshot");
-                state
-                    .restore(*index, bytes)
-                    .expect("a snapshot of this process is readable");
-                member.applied = base;
-            }
-            while member.applied < last {
-                let next = member.applied + 1;
-                let entry =
-                    &self.entries[usize::try_from(next - base - 1).expect("entries fit in memory")];
-                let response = entry
-                    .as_ref()
-                    .map(|command| state.apply(next, command))
-                    .unwrap_or_default();
-                member.applied = next;
-                if at == who {
-                    answer = response;
-                }
-            }
-        }
-        self.compact();
-        answer
-    }
-
-    fn compact(&mut self) {
-        if (self.entries.len() as u64) < self.snapshot_every {
-            return;
-        }
-        let last = self.last();
-        let mut whole = self
-            .members
-            .iter()
-            .filter(|member| member.applied == last)
-            .filter_map(|member| member.state.as_ref());
-        if let Some(state) = whole.next() {
-            self.snapshot = Some((last, state.snapshot()));
-            self.entries.clear();
-        }
-    }
-
-    fn elect(&mut self, wanted: Option<usize>) {
-        let present = |at: &usize| self.members[*at].state.is_some();
-        let choice = wanted
-            .filter(present)
-            .or_else(|| (0..self.members.len()).find(present));
-        self.leader = if self.has_quorum() { choice } else { None };
-        if let Some(leader) = self.leader {
+    /// Makes `preferred`, or else the first running member, the leader if there is a quorum.
+    fn elect(&mut self, preferred: Option<usize>) {
+        let choice = preferred.or(self.running.keys().next().copied());
+        self.leader = choice.filter(|_| self.has_quorum());
+        if self.leader.is_some() {
             self.term += 1;
-            self.entries.push_back(None);
-            self.apply_all(leader);
+            self.last_index += 1;
         }
-        let name = self.leader.map(|at| self.names[at].clone());
-        for (at, member) in self.members.iter().enumerate() {
-            let now = Leadership {
+        for (at, channel) in self.channels.iter().enumerate() {
+            channel.send_replace(Leadership {
                 term: self.term,
                 is_leader: self.leader == Some(at),
-                leader: name.clone(),
-            };
-            member.leadership.send_replace(now);
+                leader: self.leader.map(|at| self.names[at].clone()),
+            });
         }
+    }
+
+    fn check_leads(&self, at: usize) -> Result<(), ProposeError> {
+        if !self.running.contains_key(&at) {
+            return Err(ProposeError::ShuttingDown);
+        }
+        if self.leader != Some(at) {
+            let leader = self.leader.map(|at| self.names[at].clone());
+            return Err(ProposeError::NotLeader { leader });
+        }
+        Ok(())
+    }
+
+    fn commit(&mut self, proposer: usize, command: Bytes) -> Result<(u64, Bytes), ProposeError> {
+        self.check_leads(proposer)?;
+        self.last_index += 1;
+        let mut response = Bytes::new(); // All members give the same response.
+        for state in self.running.values_mut() {
+            response = state.apply(self.last_index, &command);
+        }
+        self.commands.insert(self.last_index, command);
+        if self.last_index - self.snapshot_index >= self.snapshot_every {
+            self.snapshot = self.running[&proposer].snapshot();
+            self.snapshot_index = self.last_index;
+            self.commands.clear();
+        }
+        Ok((self.last_index, response))
     }
 }
 
 impl MemoryCluster {
-    /// A cluster of members with these names, all absent. A snapshot replaces the entries each
-    /// `snapshot_every`.
+    /// Creates a cluster in which no member runs yet. It takes a snapshot every `snapshot_every`
+    /// log indexes.
     pub fn new(names: Vec<String>, snapshot_every: u64) -> Self {
-        let members = names.iter().map(|_| Member {
-            state: None,
-            applied: 0,
-            leadership: watch::Sender::new(Leadership::default()),
-        });
-        let members = members.collect();
-        let shared = Shared {
+        MemoryCluster(Arc::new(Mutex::new(SharedLog {
+            channels: names.iter().map(|_| Default::default()).collect(),
             names,
-            members,
-            term: 0,
-            leader: None,
-            entries: VecDeque::new(),
-            snapshot: None,
-            snapshot_every: snapshot_every.max(1),
-        };
-        MemoryCluster {
-            shared: Arc::new(Mutex::new(shared)),
-        }
+            snapshot_every,
+            ..SharedLog::default()
+        })))
     }
 
-    /// Member `at` comes, or comes back, with a fresh state machine; it replays what it missed.
-    pub fn join(&self, at: usize, state: Box<dyn StateMachine>) -> Arc<MemoryLog> {
-        let mut shared = self.shared.lock();
-        shared.members[at].state = Some(state);
-        shared.members[at].applied = 0;
-        if shared.leader.is_none() {
-            shared.elect(None);
+    /// Starts or restarts the member at position `at`, and brings the empty `state` up to date.
+    pub fn join(&self, at: usize, mut state: Box<dyn StateMachine>) -> Arc<MemoryLog> {
+        let mut log = self.0.lock();
+        if log.snapshot_index > 0 {
+            let restored = state.restore(log.snapshot_index, &log.snapshot);
+            restored.expect("a snapshot from this process is readable");
         }
-        let last = shared.last();
-        shared.apply_all(at);
-        debug_assert!(shared.members[at].applied >= last);
-        Arc::new(MemoryLog {
-            at,
-            shared: self.shared.clone(),
-        })
-    }
-
-    /// Member `at` is gone, as if killed.
-    pub fn leave(&self, at: usize) {
-        let mut shared = self.shared.lock();
-        shared.members[at].state = None;
-        if shared.leader == Some(at) || !shared.has_quorum() {
-            shared.elect(None);
+        for (index, command) in &log.commands {
+            state.apply(*index, command);
         }
-    }
-
-    /// Makes `at` the leader, if it is there and a quorum is.
-    pub fn lead(&self, at: usize) {
-        self.shared.lock().elect(Some(at));
+        log.running.insert(at, state);
+        if log.leader.is_none() {
+            log.elect(None);
+        }
+        let log = self.0.clone();
+        Arc::new(MemoryLog { at, log })
     }
 }
 
-/// One member's handle.
+/// One member of a [`MemoryCluster`].
 pub struct MemoryLog {
+    /// The member's position in the cluster.
     at: usize,
-    shared: Arc<Mutex<Shared>>,
-}
-
-impl MemoryLog {
-    fn check(&self, shared: &Shared) -> Result<(), ProposeError> {
-        if shared.members[self.at].state.is_none() {
-            return Err(ProposeError::ShuttingDown);
-        }
-        if shared.leader != Some(self.at) {
-            return Err(ProposeError::NotLeader {
-                leader: shared.leader.map(|at| shared.names[at].clone()),
-            });
-        }
-        Ok(())
-    }
+    log: Arc<Mutex<SharedLog>>,
 }
 
 impl MetaLog for MemoryLog {
     fn propose(&self, command: Bytes) -> BoxFuture<'_, Result<(u64, Bytes), ProposeError>> {
-        async move {
-            let mut shared = self.shared.lock();
-            self.check(&shared)?;
-            shared.entries.push_back(Some(command));
-            let index = shared.last();
-            Ok((index, shared.apply_all(self.at)))
-        }
-        .boxed()
+        Box::pin(async { self.log.lock().commit(self.at, command) })
     }
 
     fn barrier(&self) -> BoxFuture<'_, Result<(), ProposeError>> {
-        async move { self.check(&self.shared.lock()) }.boxed()
+        Box::pin(async { self.log.lock().check_leads(self.at) })
     }
 
     fn caught_up(&self) -> BoxFuture<'_, ()> {
-        async {}.boxed() // A member that starts applies everything at once.
+        Box::pin(async {}) // `join` has applied everything.
     }
 
     fn leadership(&self) -> watch::Receiver<Leadership> {
-        self.shared.lock().members[self.at].leadership.subscribe()
+        self.log.lock().channels[self.at].subscribe()
     }
 
     fn status(&self) -> LogStatus {
-        let shared = self.shared.lock();
+        let log = self.log.lock();
         LogStatus {
-            term: shared.term,
-            last_index: shared.last(),
-            applied_index: shared.members[self.at].applied,
-            snapshot_index: shared.base(),
-            purged_index: shared.base(),
-            log_bytes: shared
-                .entries
-                .iter()
-                .flatten()
-                .map(|command| command.len() as u64)
-                .sum(),
-            snapshot_bytes: shared
-                .snapshot
-                .as_ref()
-                .map_or(0, |(_, bytes)| bytes.len() as u64),
+            term: log.term,
+            last_index: log.last_index,
+            applied_index: log.running.get(&self.at).map_or(0, |_| log.last_index),
+            snapshot_index: log.snapshot_index,
+            purged_index: log.snapshot_index,
+            log_bytes: log.commands.values().map(Bytes::len).sum::<usize>() as u64,
+            snapshot_bytes: log.snapshot.len() as u64,
             failed: None,
         }
     }
 
     fn transfer(&self) -> BoxFuture<'_, ()> {
-        async move {
-            let mut shared = self.shared.lock();
-            if shared.leader == Some(self.at) {
-                let other = (0..shared.members.len())
-                    .find(|at| *at != self.at && shared.members[*at].state.is_some());
-                if other.is_some() {
-                    shared.elect(other);
-                }
+        Box::pin(async {
+            let mut log = self.log.lock();
+            let other = log.running.keys().copied().find(|at| *at != self.at);
+            if log.leader == Some(self.at) && other.is_some() {
+                log.elect(other);
             }
-        }
-        .boxed()
+        })
     }
 
     fn shutdown(&self) -> BoxFuture<'_, ()> {
-        async move {
-            MemoryCluster {
-                shared: self.shared.clone(),
+        Box::pin(async {
+            let mut log = self.log.lock();
+            log.running.remove(&self.at);
+            if log.leader == Some(self.at) || !log.has_quorum() {
+                log.elect(None);
             }
-            .leave(self.at)
-        }
-        .boxed()
+        })
     }
 }

@@ -1,31 +1,34 @@
-//! `[etcd]` of `metad.toml`.
+//! The table `[etcd]` of `metad.toml`. A metad without the feature `etcd` parses it too, in order
+//! to refuse it with a clear message.
 
-use super::MetadConfig;
-use crate::server::StartError;
-use metad_log::etcd::{Limits, Settings, TlsFiles};
 use serde::Deserialize;
 use std::path::PathBuf;
-use std::time::Duration;
+#[cfg(feature = "etcd")]
+use {super::MetadConfig, crate::server::StartError, metad_etcd::EtcdSettings};
 
-/// An etcd cluster that holds the log. It should compact by itself
-/// (`--auto-compaction-retention=1h`).
+/// The etcd cluster that stores the metadata log. Run etcd with automatic compaction, for example
+/// `--auto-compaction-retention=1h`.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct EtcdConfig {
-    /// `https://host:2379`; one is used at a time, the next when it fails.
+    /// etcd's client URLs, such as `https://host:2379`. metad uses one at a time, and moves to the
+    /// next when it fails.
     pub endpoints: Vec<String>,
-    /// All keys begin with it. Each Seamlog cluster has its own. Default `/seamlog`.
+    /// The prefix of all keys. Give each Seamlog cluster its own, and never change it.
     #[serde(default = "default_prefix")]
     pub prefix: String,
-    /// Whom to trust, for https. PEM, as the next two; read again for each new connection.
+    /// The PEM file of the authority that signed etcd's certificates. Required for `https`. metad
+    /// reads this file, `cert` and `key` again for each new connection.
     pub ca: Option<PathBuf>,
-    /// Certificate and key of this client, where etcd asks for them.
+    /// The PEM file with metad's client certificate, if etcd requires one. Needs `ca` and `key`.
     pub cert: Option<PathBuf>,
+    /// The PEM file with the private key of `cert`.
     pub key: Option<PathBuf>,
-    /// Where etcd has users. The password is the file's content without the line's end.
+    /// The etcd user name, if etcd requires a login. Needs `password_file`.
     pub user: Option<String>,
+    /// The file that contains the user's password. Line breaks at its end are ignored.
     pub password_file: Option<PathBuf>,
-    /// A leader that is gone holds its place for so long. Seconds, at least 2, default 2.
+    /// Seconds after which another member takes over from a leader that has failed. At least 2.
     #[serde(default = "default_lease_s")]
     pub lease_s: u64,
 }
@@ -38,54 +41,33 @@ fn default_lease_s() -> u64 {
     2
 }
 
-impl MetadConfig {
-    /// The settings of a log in etcd, if it is there.
-    pub(crate) async fn etcd_settings(&self) -> Result<Option<Settings>, StartError> {
-        let Some(config) = &self.etcd else {
-            return Ok(None);
-        };
-        let user = match (&config.user, &config.password_file) {
-            (Some(user), Some(path)) => {
-                let password = tokio::fs::read_to_string(path).await;
-                let password = password.map_err(|source| StartError::Password {
-                    path: path.clone(),
-                    source,
-                })?;
-                Some((
-                    user.clone(),
-                    password.trim_end_matches(['\r', '\n']).to_owned(),
-                ))
-            }
-            (None, None) => None,
-            (Some(_), None) | (None, Some(_)) => {
-                return Err(StartError::Half("user", "password_file"));
-            }
-        };
-        let client = match (&config.cert, &config.key) {
-            (Some(cert), Some(key)) => Some((cert.clone(), key.clone())),
-            (None, None) => None,
-            (Some(_), None) | (None, Some(_)) => return Err(StartError::Half("cert", "key")),
-        };
-        let tls = match &config.ca {
-            Some(ca) => Some(TlsFiles {
-                ca: ca.clone(),
-                client,
-            }),
-            None if client.is_some() => return Err(StartError::Half("cert", "ca")),
-            None => None,
-        };
-        Ok(Some(Settings {
-            name: self.name.clone(),
-            endpoints: config.endpoints.clone(),
-            prefix: config.prefix.clone(),
-            tls,
-            user,
-            lease: Duration::from_secs(config.lease_s),
-            limits: Limits {
-                snapshot_log_bytes: self.limits.snapshot_log_bytes,
-                snapshot_log_entries: self.limits.snapshot_log_entries,
-                ..Limits::default()
+#[cfg(feature = "etcd")]
+impl EtcdConfig {
+    /// Reads the password file, and returns the settings of the etcd log for the member `config`.
+    pub(crate) async fn settings(&self, config: &MetadConfig) -> Result<EtcdSettings, StartError> {
+        let user = match (self.user.clone(), self.password_file.clone()) {
+            (Some(user), Some(path)) => match tokio::fs::read_to_string(&path).await {
+                Ok(password) => Some((user, password.trim_end_matches(['\r', '\n']).to_owned())),
+                Err(source) => return Err(StartError::Password { path, source }),
             },
-        }))
+            (None, None) => None,
+            _ => return Err(StartError::Half("user", "password_file")),
+        };
+        if self.cert.is_some() != self.key.is_some() {
+            return Err(StartError::Half("cert", "key"));
+        }
+        let (ca, client) = (self.ca.clone(), self.cert.clone().zip(self.key.clone()));
+        if client.is_some() && ca.is_none() {
+            return Err(StartError::Half("cert", "ca"));
+        }
+        Ok(EtcdSettings {
+            name: config.name.clone(),
+            endpoints: self.endpoints.clone(),
+            prefix: self.prefix.clone(),
+            tls: ca.map(|ca| metad_etcd::TlsFiles { ca, client }),
+            user,
+            lease: std::time::Duration::from_secs(self.lease_s),
+            limits: config.log_settings().limits,
+        })
     }
 }

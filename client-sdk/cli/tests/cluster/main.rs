@@ -8,7 +8,7 @@
 mod bad_input;
 mod certificates;
 mod docs;
-#[path = "../../../../metad/log/tests/conformance/etcd_server.rs"]
+#[path = "../../../../metad/etcd/tests/conformance/etcd_server.rs"]
 mod etcd_server;
 mod explain;
 mod faults;

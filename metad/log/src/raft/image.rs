@@ -1,83 +1,54 @@
-//! The log in memory: every entry back to the last purge, and where in the journal it lies. Pure;
-//! no I/O.
+//! The Raft log in memory: the vote and all entries since the last purge. This file does no I/O.
 //!
-//! A restart rebuilds it by playing the journal's records in order, so writing and recovering share
-//! one function.
+//! Every change is a journal [`LogRecord`], so a restart rebuilds the image by replaying the
+//! journal.
 
-use super::record::Record;
+use super::record::LogRecord;
 use super::types::{Entry, LogId, Vote};
 use std::collections::VecDeque;
 use std::io;
 
-/// A place in the journal; grows with every record.
-pub type Position = u64;
+/// The sequence number of a record in the journal.
+pub type JournalPosition = u64;
 
 #[derive(Clone, Debug)]
-struct Stored {
+struct StoredEntry {
     entry: Entry,
+    /// The size of the entry's journal record.
     bytes: u64,
-    position: Position,
+    position: JournalPosition,
 }
 
-/// What the journal says, played up to its end.
+/// The result of applying all journal records in order.
 #[derive(Clone, Debug, Default)]
-pub struct Image {
-    vote: Option<Vote>,
-    purged: Option<LogId>,
-    committed: Option<LogId>,
-    entries: VecDeque<Stored>,
-    bytes: u64,
-    /// Where the newest base lies: the journal must keep it.
-    base_position: Option<Position>,
+pub struct LogImage {
+    pub vote: Option<Vote>,
+    /// The last entry that was dropped because a snapshot covers it.
+    pub purged: Option<LogId>,
+    /// The last entry known to be committed. It is journaled only as part of other records.
+    pub committed: Option<LogId>,
+    /// Consecutive entries, oldest first.
+    entries: VecDeque<StoredEntry>,
+    /// The total size of the entries' records.
+    pub bytes: u64,
+    /// The position of the newest [`LogRecord::Base`], which the journal must keep.
+    base_position: Option<JournalPosition>,
 }
 
-impl Image {
-    pub fn vote(&self) -> Option<Vote> {
-        self.vote
-    }
-
-    pub fn purged(&self) -> Option<LogId> {
-        self.purged
-    }
-
-    pub fn committed(&self) -> Option<LogId> {
-        self.committed
-    }
-
-    /// Bytes of the entries held.
-    pub fn bytes(&self) -> u64 {
-        self.bytes
-    }
-
+impl LogImage {
+    /// Returns the id of the last entry, even if that entry was purged.
     pub fn last(&self) -> Option<LogId> {
-        self.entries
-            .back()
-            .map(|stored| stored.entry.log_id)
-            .or(self.purged)
+        let last = self.entries.back().map(|stored| stored.entry.log_id);
+        last.or(self.purged)
     }
 
-    /// Index of the first entry held, where there is one.
-    fn first_index(&self) -> Option<u64> {
-        self.entries.front().map(|stored| stored.entry.log_id.index)
-    }
-
-    /// Entries of `start..end` that are held, at least one where there is one, then no more than
-    /// fit `max_bytes`.
+    /// Returns the kept entries with an index in `start..end`, up to `max_bytes` in total. The
+    /// first entry is returned whatever its size.
     pub fn read(&self, start: u64, end: u64, max_bytes: u64) -> Vec<Entry> {
-        let Some(first) = self.first_index() else {
-            return Vec::new();
-        };
-        let from = usize::try_from(start.saturating_sub(first))
-            .unwrap_or(usize::MAX)
-            .min(self.entries.len());
-        let to = usize::try_from(end.saturating_sub(first))
-            .unwrap_or(usize::MAX)
-            .min(self.entries.len());
-        let mut taken = 0u64;
-        let mut read = Vec::new();
-        for stored in self.entries.range(from..to.max(from)) {
-            taken += stored.bytes;
-            if taken > max_bytes && !read.is_empty() {
+        let (mut bytes, mut read) = (0, Vec::new());
+        for stored in self.entries.range(self.count_below(start)..) {
+            bytes += stored.bytes;
+            if stored.entry.log_id.index >= end || (bytes > max_bytes && !read.is_empty()) {
                 break;
             }
             read.push(stored.entry.clone());
@@ -85,8 +56,14 @@ impl Image {
         read
     }
 
-    /// The highest index such that the entries after it take no more than `keep_bytes`.
-    pub fn index_keeping(&self, keep_bytes: u64) -> Option<u64> {
+    /// Returns the number of kept entries whose index is below `index`.
+    fn count_below(&self, index: u64) -> usize {
+        let is_below = |stored: &StoredEntry| stored.entry.log_id.index < index;
+        self.entries.partition_point(is_below)
+    }
+
+    /// Returns the last index to purge so that at most `keep_bytes` remain, or `None` if all fit.
+    pub fn last_index_to_purge(&self, keep_bytes: u64) -> Option<u64> {
         let mut kept = 0u64;
         for stored in self.entries.iter().rev() {
             kept += stored.bytes;
@@ -97,108 +74,82 @@ impl Image {
         None
     }
 
-    /// Bytes of the entries after `index`.
+    /// Returns the total size of the entries after `index`.
     pub fn bytes_after(&self, index: u64) -> u64 {
-        self.entries
-            .iter()
-            .rev()
-            .take_while(|stored| stored.entry.log_id.index > index)
-            .map(|stored| stored.bytes)
-            .sum()
+        let later = self.entries.range(self.count_below(index + 1)..);
+        later.map(|stored| stored.bytes).sum()
     }
 
-    /// Notes the committed id. It is written with the next record, never by itself.
-    pub fn note_committed(&mut self, committed: Option<LogId>) {
-        self.committed = committed;
-    }
-
-    /// The record that makes everything before the first entry held superfluous.
-    pub fn base(&self) -> Record {
-        Record::Base {
+    /// Returns a record that restates everything but the entries, so older records can be deleted.
+    pub fn base(&self) -> LogRecord {
+        LogRecord::Base {
             vote: self.vote,
             purged: self.purged,
             committed: self.committed,
         }
     }
 
-    /// Everything before this place is no longer needed.
-    pub fn release_below(&self) -> Option<Position> {
+    /// Returns the first journal position that is still needed, or `None` if all records are.
+    pub fn release_below(&self) -> Option<JournalPosition> {
         let first_entry = self.entries.front().map(|stored| stored.position);
         let base = self.base_position?;
-        // The base repeats the vote, so an older vote may go; a newer one lies behind the base
-        // anyway.
         Some(first_entry.map_or(base, |position| position.min(base)))
     }
 
-    /// Drops entries up to `upto`, inclusive, and remembers it.
+    /// Drops the entries up to and including `upto`.
     pub fn purge(&mut self, upto: LogId) {
-        while self.first_index().is_some_and(|index| index <= upto.index) {
-            if let Some(gone) = self.entries.pop_front() {
-                self.bytes -= gone.bytes;
-            }
+        for stored in self.entries.drain(..self.count_below(upto.index + 1)) {
+            self.bytes -= stored.bytes;
         }
         self.purged = self.purged.max(Some(upto));
     }
 
-    /// Drops entries after `after`; `None` drops all.
-    pub fn truncate(&mut self, after: Option<LogId>) {
-        let keep_to = after.map(|id| id.index);
-        while let Some(stored) = self.entries.back() {
-            if keep_to.is_some_and(|index| stored.entry.log_id.index <= index) {
-                break;
-            }
+    /// Drops the entries after `after`, or all entries for `None`.
+    fn truncate(&mut self, after: Option<LogId>) {
+        let keep = after.map_or(0, |id| self.count_below(id.index + 1));
+        for stored in self.entries.drain(keep..) {
             self.bytes -= stored.bytes;
-            self.entries.pop_back();
         }
     }
 
-    /// Plays one record that is found at an open. A base may stand before entries whose
-    /// predecessors were let go with older files, since a later base says so: that there is no hole
-    /// is seen at the end, by `check`.
-    ///
-    /// # Errors
-    /// As `play`.
-    pub fn replay(&mut self, record: Record, position: Position, bytes: u64) -> io::Result<()> {
+    /// Applies a record of `bytes` bytes at `position`. Fails if an entry does not follow the last.
+    pub fn apply(
+        &mut self,
+        record: LogRecord,
+        position: JournalPosition,
+        bytes: u64,
+    ) -> io::Result<()> {
+        if let LogRecord::Entry { entry, .. } = &record {
+            check_follows(entry, self.last())?;
+        }
+        self.replay(record, position, bytes)
+    }
+
+    /// Like [`LogImage::apply`], for startup: allows a hole before the first entry. The oldest
+    /// journal file may begin with an outdated base, and a later base may purge the hole. Call
+    /// [`LogImage::check`] after the last record.
+    pub fn replay(
+        &mut self,
+        record: LogRecord,
+        position: JournalPosition,
+        bytes: u64,
+    ) -> io::Result<()> {
         match record {
-            Record::Entry { committed, entry }
-                if self.entries.is_empty() && self.last() < Some(entry.log_id) =>
-            {
+            LogRecord::Entry { committed, entry } => {
+                if !self.entries.is_empty() || Some(entry.log_id) <= self.purged {
+                    check_follows(&entry, self.last())?;
+                }
                 self.committed = self.committed.max(committed);
-                self.store(entry, position, bytes);
-                Ok(())
+                self.bytes += bytes;
+                self.entries.push_back(StoredEntry {
+                    entry,
+                    bytes,
+                    position,
+                });
             }
-            record => self.play(record, position, bytes),
-        }
-    }
-
-    /// After all records of an open.
-    ///
-    /// # Errors
-    /// Entries are missing between what was purged and the first one held.
-    pub fn check(&self) -> io::Result<()> {
-        let (Some(purged), Some(first)) = (self.purged, self.first_index()) else {
-            return Ok(());
-        };
-        if purged.index + 1 == first {
-            Ok(())
-        } else {
-            Err(hole(first, self.purged))
-        }
-    }
-
-    /// Plays one record of `bytes` that lies at `position`.
-    ///
-    /// # Errors
-    /// A hole in the log: the journal lost a record, and going on would lose entries.
-    pub fn play(&mut self, record: Record, position: Position, bytes: u64) -> io::Result<()> {
-        match record {
-            Record::Entry { committed, entry } => {
-                self.committed = self.committed.max(committed);
-                self.push(entry, position, bytes)?;
-            }
-            Record::Vote(vote) => self.vote = Some(vote),
-            Record::Truncate { after } => self.truncate(after),
-            Record::Base {
+            LogRecord::Vote(vote) => self.vote = Some(vote),
+            LogRecord::Truncate { after } => self.truncate(after),
+            LogRecord::Base {
                 vote,
                 purged,
                 committed,
@@ -214,32 +165,21 @@ impl Image {
         Ok(())
     }
 
-    /// Appends an entry that lies at `position`.
-    pub fn push(&mut self, entry: Entry, position: Position, bytes: u64) -> io::Result<()> {
-        let index = entry.log_id.index;
-        // An empty log that was never purged takes any first index: its base lies further on in the
-        // journal.
-        let expected = self.last().map(|last| last.index + 1);
-        if expected.is_some_and(|expected| expected != index) {
-            return Err(hole(index, self.last()));
-        }
-        self.store(entry, position, bytes);
-        Ok(())
-    }
-
-    fn store(&mut self, entry: Entry, position: Position, bytes: u64) {
-        self.bytes += bytes;
-        self.entries.push_back(Stored {
-            entry,
-            bytes,
-            position,
-        });
+    /// Fails if entries are missing between the last purged entry and the first kept one.
+    pub fn check(&self) -> io::Result<()> {
+        let first = self.entries.front();
+        first.map_or(Ok(()), |first| check_follows(&first.entry, self.purged))
     }
 }
 
-fn hole(index: u64, before: Option<LogId>) -> io::Error {
-    let text = format!("entry {index} follows {before:?} in the metadata log: a hole");
-    io::Error::new(io::ErrorKind::InvalidData, text)
+/// Fails unless `entry` directly follows `before`. Without `before`, any index is allowed.
+fn check_follows(entry: &Entry, before: Option<LogId>) -> io::Result<()> {
+    let index = entry.log_id.index;
+    if before.is_none_or(|before| before.index + 1 == index) {
+        return Ok(());
+    }
+    let text = format!("the metadata log has a hole: entry {index} follows {before:?}");
+    Err(io::Error::new(io::ErrorKind::InvalidData, text))
 }
 
 #[cfg(test)]
@@ -248,12 +188,31 @@ mod tests {
     use crate::raft::types::Types;
     use openraft::testing::{blank_ent, log_id};
 
-    fn filled(indexes: std::ops::RangeInclusive<u64>) -> Image {
-        let mut image = Image::default();
+    /// Returns the id of the entry at `index` in term 1.
+    fn id(index: u64) -> LogId {
+        log_id::<Types>(1, 1, index)
+    }
+
+    fn entry(index: u64) -> LogRecord {
+        LogRecord::Entry {
+            committed: None,
+            entry: blank_ent::<Types>(1, 1, index),
+        }
+    }
+
+    fn base(purged: u64) -> LogRecord {
+        LogRecord::Base {
+            vote: Some(Vote::new(2, 1)),
+            purged: Some(id(purged)),
+            committed: None,
+        }
+    }
+
+    /// Returns entries of 100 bytes, each at ten times its index in the journal.
+    fn filled(indexes: std::ops::RangeInclusive<u64>) -> LogImage {
+        let mut image = LogImage::default();
         for index in indexes {
-            image
-                .push(blank_ent::<Types>(1, 1, index), index * 10, 100)
-                .unwrap();
+            image.apply(entry(index), index * 10, 100).unwrap();
         }
         image
     }
@@ -278,33 +237,24 @@ mod tests {
     #[test]
     fn bytes_follow_purge_and_truncate() {
         let mut image = filled(1..=10);
-        image.purge(log_id::<Types>(1, 1, 4));
-        assert_eq!(
-            (image.bytes(), image.purged().map(|id| id.index)),
-            (600, Some(4))
-        );
-        image.truncate(Some(log_id::<Types>(1, 1, 8)));
-        assert_eq!(
-            (image.bytes(), image.last().map(|id| id.index)),
-            (400, Some(8))
-        );
+        image.purge(id(4));
+        assert_eq!((image.bytes, image.purged), (600, Some(id(4))));
+        image.truncate(Some(id(8)));
+        assert_eq!((image.bytes, image.last()), (400, Some(id(8))));
         assert_eq!(image.bytes_after(6), 200);
-        assert_eq!(image.index_keeping(250), Some(6));
-        assert_eq!(image.index_keeping(400), None);
+        assert_eq!(image.last_index_to_purge(250), Some(6));
+        assert_eq!(image.last_index_to_purge(400), None);
         image.purge(log_id::<Types>(2, 1, 50));
-        assert_eq!(
-            (image.bytes(), image.last().map(|id| id.index)),
-            (0, Some(50))
-        );
+        assert_eq!((image.bytes, image.last().unwrap().index), (0, 50));
     }
 
     #[test]
     fn a_hole_is_refused() {
         let mut image = filled(1..=3);
-        assert!(image.push(blank_ent::<Types>(1, 1, 5), 50, 1).is_err());
-        image.purge(log_id::<Types>(1, 1, 7));
-        assert!(image.push(blank_ent::<Types>(1, 1, 9), 90, 1).is_err());
-        image.push(blank_ent::<Types>(1, 1, 8), 80, 1).unwrap();
+        assert!(image.apply(entry(5), 50, 1).is_err());
+        image.purge(id(7));
+        assert!(image.apply(entry(9), 90, 1).is_err());
+        image.apply(entry(8), 80, 1).unwrap();
     }
 
     #[test]
@@ -312,98 +262,47 @@ mod tests {
         let mut image = filled(1..=5);
         assert_eq!(image.release_below(), None, "without a base nothing may go");
         image.purge(log_id::<Types>(1, 1, 3));
-        image.play(image.base(), 60, 10).unwrap();
+        image.apply(image.base(), 60, 10).unwrap();
         assert_eq!(image.release_below(), Some(40));
         image.purge(log_id::<Types>(1, 1, 5));
-        image.play(image.base(), 70, 10).unwrap();
+        image.apply(image.base(), 70, 10).unwrap();
         assert_eq!(image.release_below(), Some(70));
     }
 
-    /// A member refused its own log for ever: the oldest file that was left began with a base, and
-    /// the entries right after that had gone with the file before, as a later base allowed.
+    /// A member once refused to start because its oldest journal file began with an outdated base,
+    /// whose next entries had been deleted with the file before.
     #[test]
     fn a_log_whose_oldest_file_begins_with_an_outdated_base_opens() {
-        let entry = |index| Record::Entry {
-            committed: None,
-            entry: blank_ent::<Types>(1, 1, index),
-        };
-        let base = |purged| Record::Base {
-            vote: None,
-            purged: Some(log_id::<Types>(1, 1, purged)),
-            committed: None,
-        };
-        let mut image = Image::default();
-        for (position, record) in [base(3), entry(7), entry(8), base(7), entry(9)]
-            .into_iter()
-            .enumerate()
-        {
-            image.replay(record, position as u64, 10).unwrap();
+        let mut image = LogImage::default();
+        for (position, record) in (0..).zip([base(3), entry(7), entry(8), base(7), entry(9)]) {
+            image.replay(record, position, 10).unwrap();
         }
         image.check().unwrap();
-        assert_eq!(
-            (indexes(&image.read(0, 100, u64::MAX)), image.bytes()),
-            (vec![8, 9], 20)
-        );
+        assert_eq!(indexes(&image.read(0, 100, u64::MAX)), [8, 9]);
+        assert_eq!(image.bytes, 20);
 
-        let mut lacking = Image::default();
+        // Without the later base the hole is an error, and so is any hole between entries.
+        let mut lacking = LogImage::default();
         lacking.replay(base(3), 0, 10).unwrap();
         lacking.replay(entry(7), 1, 10).unwrap();
-        assert!(
-            lacking.check().is_err(),
-            "no later base says that 4 to 6 may be gone"
-        );
-        assert!(
-            lacking.replay(entry(9), 2, 10).is_err(),
-            "and between entries nothing may be"
-        );
+        assert!(lacking.check().is_err());
+        assert!(lacking.replay(entry(9), 2, 10).is_err());
     }
 
     #[test]
     fn a_released_journal_plays_back_to_the_same_log() {
-        // Entries 4 and 5 are left of an older journal, then the base that says 3 was purged, then
-        // a new term.
-        let mut image = Image::default();
-        for index in [4, 5] {
-            let entry = blank_ent::<Types>(1, 1, index);
-            image
-                .play(
-                    Record::Entry {
-                        committed: None,
-                        entry,
-                    },
-                    index,
-                    10,
-                )
-                .unwrap();
-        }
-        let base = Record::Base {
-            vote: Some(Vote::new(2, 1)),
-            purged: Some(log_id::<Types>(1, 1, 3)),
-            committed: None,
+        // The journal starts at entry 4. After the base, a new leader replaces entry 5.
+        let mut image = filled(4..=5);
+        let truncate = LogRecord::Truncate { after: Some(id(4)) };
+        let replace = LogRecord::Entry {
+            committed: Some(id(4)),
+            entry: blank_ent::<Types>(2, 1, 5),
         };
-        image.play(base, 6, 10).unwrap();
-        image
-            .play(
-                Record::Truncate {
-                    after: Some(log_id::<Types>(1, 1, 4)),
-                },
-                7,
-                10,
-            )
-            .unwrap();
-        let entry = blank_ent::<Types>(2, 1, 5);
-        image
-            .play(
-                Record::Entry {
-                    committed: Some(log_id::<Types>(1, 1, 4)),
-                    entry,
-                },
-                8,
-                10,
-            )
-            .unwrap();
+        for (position, record) in (60..).zip([base(3), truncate, replace]) {
+            image.apply(record, position, 10).unwrap();
+        }
         assert_eq!(image.last(), Some(log_id::<Types>(2, 1, 5)));
-        assert_eq!(image.committed(), Some(log_id::<Types>(1, 1, 4)));
-        assert_eq!(image.vote(), Some(Vote::new(2, 1)));
+        assert_eq!(image.committed, Some(id(4)));
+        assert_eq!(image.vote, Some(Vote::new(2, 1)));
     }
 }

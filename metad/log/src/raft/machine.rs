@@ -1,8 +1,8 @@
-//! The state machine as openraft drives it: applied entries, membership, snapshots. The state
-//! itself is in memory and rebuilt at start from the snapshot file and the entries after it.
+//! Connects a [`StateMachine`] to openraft. The state lives in memory, and is rebuilt at startup
+//! from the snapshot file and the entries after it.
 
 use super::snapshot::SnapshotFile;
-use super::types::{LogId, Response, Snapshot, SnapshotMeta, StoredMembership, Types};
+use super::types::{LogId, Snapshot, SnapshotMeta, StoredMembership, Types};
 use crate::contract::StateMachine;
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
@@ -13,128 +13,108 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Figures the log reports without asking the state machine.
-#[derive(Debug, Default)]
-pub struct Progress {
+/// What the state machine shares with snapshot builders and with status queries.
+pub struct AppliedProgress {
+    /// The index of the last applied entry, or 0.
     pub applied_index: AtomicU64,
+    /// The last index that the newest snapshot covers, or 0.
     pub snapshot_index: AtomicU64,
+    /// The size of the newest snapshot.
     pub snapshot_bytes: AtomicU64,
-}
-
-/// The newest snapshot, in memory as on disk.
-type Newest = Arc<Mutex<Option<(SnapshotMeta, Bytes)>>>;
-
-/// openraft's view of a [`StateMachine`].
-pub struct Machine {
-    state: Box<dyn StateMachine>,
-    applied: Option<LogId>,
-    membership: StoredMembership,
     file: SnapshotFile,
-    newest: Newest,
-    progress: Arc<Progress>,
+    /// A copy of the snapshot in `file`. The lock is held while the file is written.
+    newest: Mutex<Option<Snapshot>>,
 }
 
-impl Machine {
-    /// Takes over `state`, which must be fresh, and brings it to the newest snapshot.
-    pub fn open(
-        state: Box<dyn StateMachine>,
-        file: SnapshotFile,
-        progress: Arc<Progress>,
-    ) -> io::Result<Self> {
-        let newest = file.read()?;
-        let mut machine = Machine {
+impl AppliedProgress {
+    fn note_snapshot(&self, snapshot: &Snapshot) {
+        let (index, bytes) = (last_index(snapshot), snapshot.snapshot.len() as u64);
+        self.snapshot_index.store(index, Ordering::Relaxed);
+        self.snapshot_bytes.store(bytes, Ordering::Relaxed);
+    }
+
+    /// Makes `snapshot` durable, unless a newer one was installed while it was being built.
+    async fn save(self: Arc<Self>, snapshot: Snapshot) -> io::Result<()> {
+        let saving = seam_work::blocking(move || {
+            let mut newest = self.newest.lock();
+            if newest.as_ref().and_then(|old| old.meta.last_log_id) <= snapshot.meta.last_log_id {
+                self.file.write(&snapshot.meta, &snapshot.snapshot)?;
+                self.note_snapshot(newest.insert(snapshot));
+            }
+            Ok(())
+        });
+        saving.await.map_err(io::Error::other)?
+    }
+}
+
+fn last_index(snapshot: &Snapshot) -> u64 {
+    snapshot.meta.last_log_id.map_or(0, |id| id.index)
+}
+
+/// A [`StateMachine`] with the bookkeeping that openraft needs.
+pub struct RaftMachine {
+    state: Box<dyn StateMachine>,
+    /// The last applied entry.
+    applied: Option<LogId>,
+    /// The last applied set of members.
+    membership: StoredMembership,
+    pub progress: Arc<AppliedProgress>,
+}
+
+impl RaftMachine {
+    /// Restores the empty `state` from `file`, if a snapshot exists. Blocks on the disk.
+    pub fn open(state: Box<dyn StateMachine>, file: SnapshotFile) -> io::Result<Self> {
+        let on_disk = file.read()?;
+        let newest = on_disk.map(|(meta, snapshot)| Snapshot { meta, snapshot });
+        let progress = Arc::new(AppliedProgress {
+            applied_index: 0.into(),
+            snapshot_index: 0.into(),
+            snapshot_bytes: 0.into(),
+            file,
+            newest: Mutex::new(newest.clone()),
+        });
+        let mut machine = RaftMachine {
             state,
             applied: None,
             membership: StoredMembership::default(),
-            file,
-            newest: Arc::new(Mutex::new(newest.clone())),
             progress,
         };
-        if let Some((meta, data)) = newest {
-            machine.adopt(&meta, &data)?;
+        if let Some(snapshot) = newest {
+            machine.progress.note_snapshot(&snapshot);
+            machine.restore(snapshot)?;
         }
         Ok(machine)
     }
 
-    fn adopt(&mut self, meta: &SnapshotMeta, data: &Bytes) -> io::Result<()> {
-        let index = meta.last_log_id.map_or(0, |id| id.index);
-        self.state
-            .restore(index, data)
-            .map_err(|why| io::Error::new(io::ErrorKind::InvalidData, why))?;
-        self.applied = meta.last_log_id;
-        self.membership = meta.last_membership.clone();
+    fn restore(&mut self, snapshot: Snapshot) -> io::Result<()> {
+        let index = last_index(&snapshot);
+        let restored = self.state.restore(index, &snapshot.snapshot);
+        restored.map_err(|why| io::Error::new(io::ErrorKind::InvalidData, why))?;
+        self.applied = snapshot.meta.last_log_id;
+        self.membership = snapshot.meta.last_membership;
         self.progress.applied_index.store(index, Ordering::Relaxed);
-        note_snapshot(&self.progress, meta, data);
         Ok(())
     }
 }
 
-fn note_snapshot(progress: &Progress, meta: &SnapshotMeta, data: &Bytes) {
-    progress
-        .snapshot_index
-        .store(meta.last_log_id.map_or(0, |id| id.index), Ordering::Relaxed);
-    progress
-        .snapshot_bytes
-        .store(data.len() as u64, Ordering::Relaxed);
+/// Writes an already serialized state to disk while later commands are applied.
+pub struct SnapshotWriter {
+    snapshot: Snapshot,
+    progress: Arc<AppliedProgress>,
 }
 
-/// Writes the file off the async threads; keeps the newest in memory only once it is durable.
-async fn persist(
-    file: &SnapshotFile,
-    newest: &Newest,
-    meta: SnapshotMeta,
-    data: Bytes,
-) -> io::Result<()> {
-    let (file, newest) = (file.clone(), newest.clone());
-    seam_work::blocking(move || {
-        // The lock orders writers: a snapshot being built never replaces a newer one that was
-        // installed.
-        let mut newest = newest.lock();
-        if newest
-            .as_ref()
-            .is_some_and(|(have, _)| have.last_log_id > meta.last_log_id)
-        {
-            return Ok(());
-        }
-        file.write(&meta, &data)?;
-        *newest = Some((meta, data));
-        Ok(())
-    })
-    .await
-    .map_err(io::Error::other)?
-}
-
-/// A state frozen at one index, to be written beside the commands that follow.
-pub struct Builder {
-    meta: SnapshotMeta,
-    data: Bytes,
-    file: SnapshotFile,
-    newest: Newest,
-    progress: Arc<Progress>,
-}
-
-impl RaftSnapshotBuilder<Types> for Builder {
+impl RaftSnapshotBuilder<Types> for SnapshotWriter {
     type SnapshotData = Bytes;
 
-    async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
-        persist(
-            &self.file,
-            &self.newest,
-            self.meta.clone(),
-            self.data.clone(),
-        )
-        .await?;
-        note_snapshot(&self.progress, &self.meta, &self.data);
-        Ok(Snapshot {
-            meta: self.meta.clone(),
-            snapshot: self.data.clone(),
-        })
+    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
+        self.progress.clone().save(self.snapshot.clone()).await?;
+        Ok(self.snapshot.clone())
     }
 }
 
-impl RaftStateMachine<Types> for Machine {
+impl RaftStateMachine<Types> for RaftMachine {
     type SnapshotData = Bytes;
-    type SnapshotBuilder = Builder;
+    type SnapshotBuilder = SnapshotWriter;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
         Ok((self.applied, self.membership.clone()))
@@ -158,40 +138,33 @@ impl RaftStateMachine<Types> for Machine {
             self.applied = Some(entry.log_id);
             self.progress.applied_index.store(index, Ordering::Relaxed);
             if let Some(responder) = responder {
-                responder.send(Response(response));
+                responder.send(response);
             }
         }
         Ok(())
     }
 
-    async fn get_snapshot_builder(&mut self) -> Builder {
-        Builder {
-            meta: SnapshotMeta {
-                last_log_id: self.applied,
-                last_membership: self.membership.clone(),
-            },
-            data: Bytes::from(self.state.snapshot()),
-            file: self.file.clone(),
-            newest: self.newest.clone(),
+    async fn get_snapshot_builder(&mut self) -> SnapshotWriter {
+        let meta = SnapshotMeta {
+            last_log_id: self.applied,
+            last_membership: self.membership.clone(),
+        };
+        let snapshot = Bytes::from(self.state.snapshot());
+        SnapshotWriter {
+            snapshot: Snapshot { meta, snapshot },
             progress: self.progress.clone(),
         }
     }
 
-    async fn install_snapshot(
-        &mut self,
-        meta: &SnapshotMeta,
-        snapshot: Bytes,
-    ) -> Result<(), io::Error> {
-        // Durable first: the log below it is purged as soon as this returns.
-        persist(&self.file, &self.newest, meta.clone(), snapshot.clone()).await?;
-        self.adopt(meta, &snapshot)
+    async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: Bytes) -> io::Result<()> {
+        let meta = meta.clone();
+        let snapshot = Snapshot { meta, snapshot };
+        // The snapshot must be durable first: openraft purges the log below it after this call.
+        self.progress.clone().save(snapshot.clone()).await?;
+        self.restore(snapshot)
     }
 
-    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
-        Ok(self
-            .newest
-            .lock()
-            .clone()
-            .map(|(meta, snapshot)| Snapshot { meta, snapshot }))
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
+        Ok(self.progress.newest.lock().clone())
     }
 }

@@ -1,11 +1,12 @@
-//! Whose data folder this is: a member's vote must never be cast from another member's disk.
+//! The file that names the owner of a data folder. A member that ran on another member's folder
+//! would break that member's votes and its own.
 
 use super::StartError;
 use seam_journal::{Disk, whole};
 
 const NAME: &str = "member";
 
-/// Makes the folder `id`'s, or checks that it is.
+/// Marks an unowned folder as belonging to member `id`. Fails if it belongs to another member.
 pub fn claim(home: &dyn Disk, id: u64) -> Result<(), StartError> {
     match whole::read(home, NAME)? {
         Some(found) if found.trim_ascii() == id.to_string().as_bytes() => Ok(()),

@@ -1,19 +1,16 @@
-//! The log as an embedded Raft: openraft over our journal, gRPC between members.
+//! The embedded Raft log: openraft, with Seamlog's journal as storage and gRPC between members. No
+//! code outside this folder depends on openraft.
 //!
-//! | module | what it is |
+//! | module | contents |
 //! | --- | --- |
-//! | `settings` | members, clocks, limits |
-//! | `types`, `codec` | openraft's types as used here, and their bytes on the wire |
-//! | `record`, `image`, `store` | the log on disk, in memory, and as openraft sees it |
+//! | `settings`, `types` | configuration; openraft's types and their encoding |
+//! | `record`, `image`, `store` | the log on disk, in memory, and as openraft uses it |
 //! | `machine`, `snapshot` | the applied state and its snapshot file |
-//! | `peers`, `network`, `service` | connections, the calling and the answering side |
-//! | `form`, `upkeep` | founding the cluster, bounding the log |
-//!
-//! Only this folder names openraft.
+//! | `peers`, `network`, `service` | connections; the calling and the answering side |
+//! | `bootstrap`, `member_file` | the first start and restarts |
+//! | `upkeep` | background tasks |
 
-mod again;
-mod codec;
-mod form;
+mod bootstrap;
 mod image;
 mod machine;
 mod member_file;
@@ -25,24 +22,22 @@ mod settings;
 mod snapshot;
 mod store;
 #[cfg(test)]
-mod suite;
+mod tests;
 mod types;
 mod upkeep;
 
 pub use peers::Dialer;
 pub use service::{Admit, RaftService};
-pub use settings::{Limits, Member, Settings, SettingsError, Timing};
+pub use settings::{RaftMember, RaftSettings, RaftStorageLimits, RaftTiming, SettingsError};
 
 use crate::contract::{Leadership, LogStatus, MetaLog, ProposeError, StateMachine};
+use bootstrap::{campaign_after_restart, form_cluster};
 use bytes::Bytes;
 use futures::future::{BoxFuture, FutureExt};
-use machine::{Machine, Progress};
-use network::Network;
+use machine::{AppliedProgress, RaftMachine};
 use openraft::async_runtime::WatchReceiver;
-use openraft::errors::{
-    ClientWriteError, ForwardReason, ForwardToLeader, LinearizableReadError, RaftError,
-};
-use openraft::{Config, Raft, ReadPolicy, SnapshotPolicy};
+use openraft::errors::{ClientWriteError, ForwardReason, ForwardToLeader, RaftError};
+use openraft::{Config, ReadPolicy, SnapshotPolicy};
 use peers::Peers;
 use seam_grpc::raft_server::RaftServer;
 use snapshot::SnapshotFile;
@@ -54,7 +49,9 @@ use store::LogStore;
 use thiserror::Error;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
-use types::{Command, Types};
+use tokio::time::timeout;
+use types::{Command, Raft, Types};
+use upkeep::{publish_leadership, purge_by_bytes, snapshot_by_bytes};
 
 /// Why a member cannot start.
 #[derive(Debug, Error)]
@@ -63,53 +60,52 @@ pub enum StartError {
     Settings(#[from] SettingsError),
     #[error("cannot open the metadata log: {0}")]
     Storage(#[from] io::Error),
-    #[error(
-        "the data folder belongs to member {found}, but this is member {id}; give each member a folder of its own"
-    )]
+    #[error("member {id} cannot use the data folder of member {found}; give each member its own")]
     OtherMember { id: u64, found: String },
     #[error("raft settings: {0}")]
     Config(#[from] openraft::ConfigError),
-    #[error("the metadata log does not start: {0}")]
+    #[error("cannot start the metadata log: {0}")]
     Raft(String),
 }
 
-/// How often a member that was just started looks whether it has caught up with its own log.
-const CATCH_UP_GLANCE: Duration = Duration::from_millis(2);
+/// How often `caught_up` checks whether the entries found at startup have been applied.
+const CATCH_UP_POLL: Duration = Duration::from_millis(2);
 
 /// One member of an embedded Raft log.
 pub struct RaftLog {
-    settings: Settings,
-    raft: Raft<Types, Machine>,
+    settings: RaftSettings,
+    raft: Raft,
     store: LogStore,
     peers: Peers,
-    progress: Arc<Progress>,
-    /// Index of the last entry found at the start.
-    restored: u64,
+    progress: Arc<AppliedProgress>,
+    /// The index of the last entry that was on disk at startup, or 0.
+    startup_index: u64,
     leadership: watch::Receiver<Leadership>,
-    in_flight: Arc<Semaphore>,
+    /// One permit for each further proposal that may be in flight.
+    in_flight: Semaphore,
+    /// `shutdown` was called.
     stopping: AtomicBool,
+    /// The background tasks. They are aborted at shutdown.
     tasks: parking_lot::Mutex<JoinSet<()>>,
 }
 
-fn config_of(settings: &Settings) -> Result<Config, openraft::ConfigError> {
+fn config_of(settings: &RaftSettings) -> Result<Config, openraft::ConfigError> {
     let (timing, limits) = (settings.timing, settings.limits);
     Config {
         cluster_name: "seamlog".to_owned(),
         heartbeat_interval: timing.heartbeat_ms,
         election_timeout_min: timing.election_min_ms,
         election_timeout_max: timing.election_max_ms,
-        install_snapshot_timeout: u64::try_from(limits.snapshot_timeout.as_millis())
-            .unwrap_or(u64::MAX),
-        // Entries are read in pieces of bounded bytes; this bounds the small ones.
+        install_snapshot_timeout: network::SNAPSHOT_TIMEOUT.as_secs() * 1000,
+        // The store limits each read in bytes. This limits the number of small entries.
         max_payload_entries: 1024,
         replication_lag_threshold: limits.snapshot_log_entries.saturating_mul(2),
         snapshot_policy: SnapshotPolicy::LogsSinceLast(limits.snapshot_log_entries),
-        max_in_snapshot_log_to_keep: limits.keep_log_entries,
-        // An entry goes out as soon as it is in memory: the followers' disks work beside ours.
+        max_in_snapshot_log_to_keep: settings.storage.keep_log_entries,
+        // Send each entry before it is durable here, so that all members sync at the same time.
         broadcast_submitted_on_append: Some(true),
-        // For that reason a leader that comes back must not lead on in its old term: followers may
-        // have entries of it that its own disk lost, and it would give their places to others.
-        // Alone in its cluster it cannot.
+        // Followers may therefore hold entries that the leader lost in a crash. If it continued in
+        // its old term, it would reuse their indexes. Only a single member may continue.
         enable_leader_restore: Some(settings.members.len() == 1),
         enable_pre_vote: Some(true),
         backoff: "100ms 200ms ..1s".to_owned(),
@@ -119,87 +115,70 @@ fn config_of(settings: &Settings) -> Result<Config, openraft::ConfigError> {
 }
 
 impl RaftLog {
-    /// Opens the member's log, brings `state` (which must be fresh) to the newest snapshot and
-    /// takes part in the cluster. Others can reach this member only once its [`RaftLog::service`]
-    /// is served.
+    /// Opens the member's data folder, restores the empty `state` from the newest snapshot, and
+    /// joins the cluster. The caller must serve [`RaftLog::service`] so that other members can
+    /// reach it.
     ///
     /// # Errors
-    /// Settings that cannot work, or a data folder that cannot be used.
+    /// The settings are invalid, or the data folder cannot be used.
     pub async fn start(
-        settings: Settings,
+        settings: RaftSettings,
         state: Box<dyn StateMachine>,
         dial: Dialer,
     ) -> Result<Arc<RaftLog>, StartError> {
         settings.validate()?;
         let config = Arc::new(config_of(&settings)?);
-        let dir = settings.data_dir.clone();
-        let (id, limits, timing) = (settings.id, settings.limits, settings.timing);
-        let home = seam_journal::open_shared_dir(&dir).map_err(io::Error::other)?;
-        member_file::claim(&*home, id)?;
-        let progress = Arc::new(Progress::default());
-        let opening = {
-            let progress = progress.clone();
-            seam_work::blocking(move || Machine::open(state, SnapshotFile::new(home), progress))
-        };
+        let home = seam_journal::open_shared_dir(&settings.data_dir).map_err(io::Error::other)?;
+        member_file::claim(&*home, settings.id)?;
+        let opening =
+            seam_work::blocking(move || RaftMachine::open(state, SnapshotFile::new(home)));
         let machine = opening.await.map_err(io::Error::other)??;
+        let progress = machine.progress.clone();
         let covered = progress.snapshot_index.load(Ordering::Relaxed);
-        let store = LogStore::open(dir.join("journal"), &limits, covered).await?;
-        let peers = Peers::new(&settings.members, id, &dial);
-        let network = Network {
-            peers: peers.clone(),
-            stall: Duration::from_millis(timing.election_max_ms),
-            snapshot_timeout: limits.snapshot_timeout,
-        };
-        let restored = store.last_index();
-        let has_led = store.was_led_by(id);
-        let raft = Raft::new(id, config, network, store.clone(), machine)
-            .await
-            .map_err(|why| StartError::Raft(why.to_string()))?;
+        let store = LogStore::open(&settings, covered).await?;
+        let peers = Peers::new(&settings, &dial);
+        let (startup_index, was_leader) = (store.last_index(), store.was_led_by(settings.id));
+        let raft = Raft::new(settings.id, config, peers.clone(), store.clone(), machine).await;
+        let raft = raft.map_err(|why| StartError::Raft(why.to_string()))?;
 
-        let (tell, leadership) = watch::channel(Leadership::default());
+        let heartbeat = Duration::from_millis(settings.timing.heartbeat_ms);
+        let (leaders, leadership) = watch::channel(Leadership::default());
         let mut tasks = JoinSet::new();
-        tasks.spawn(follow_leadership(raft.clone(), settings.clone(), tell));
-        tasks.spawn(
-            peers
-                .clone()
-                .keep_warm(Duration::from_millis(timing.heartbeat_ms)),
-        );
-        tasks.spawn(form::form(raft.clone(), peers.clone(), settings.clone()));
-        if has_led {
-            tasks.spawn(again::stand_again(
-                raft.clone(),
-                Duration::from_millis(timing.heartbeat_ms / 4),
-            ));
+        tasks.spawn(publish_leadership(raft.clone(), settings.clone(), leaders));
+        for peer in peers.all() {
+            tasks.spawn(peer.clone().keep_warm(heartbeat));
         }
-        tasks.spawn(upkeep::snapshot_by_bytes(raft.clone(), store.clone()));
-        tasks.spawn(upkeep::purge_by_bytes(raft.clone(), store.clone(), limits));
+        tasks.spawn(form_cluster(raft.clone(), peers.clone(), settings.clone()));
+        if was_leader {
+            tasks.spawn(campaign_after_restart(raft.clone(), heartbeat / 4));
+        }
+        let keep_bytes = settings.storage.keep_log_bytes;
+        tasks.spawn(snapshot_by_bytes(raft.clone(), store.clone()));
+        tasks.spawn(purge_by_bytes(raft.clone(), store.clone(), keep_bytes));
         Ok(Arc::new(RaftLog {
-            in_flight: Arc::new(Semaphore::new(limits.proposals)),
+            in_flight: Semaphore::new(settings.limits.proposals),
             settings,
             raft,
             store,
             peers,
             progress,
-            restored,
+            startup_index,
             leadership,
             stopping: AtomicBool::new(false),
             tasks: parking_lot::Mutex::new(tasks),
         }))
     }
 
-    /// The service other members call. `admit` lets members in and nobody else.
+    /// Returns the gRPC service that the other members call. `admit` must refuse everybody else.
     pub fn service(&self, admit: Admit) -> RaftServer<RaftService> {
-        RaftServer::new(RaftService::new(
-            self.raft.clone(),
-            admit,
-            self.settings.limits.snapshot_bytes,
-        ))
-        .max_decoding_message_size(peers::MESSAGE_BYTES)
-        .max_encoding_message_size(peers::MESSAGE_BYTES)
+        let raft = self.raft.clone();
+        RaftServer::new(RaftService { raft, admit })
+            .max_decoding_message_size(peers::MESSAGE_BYTES)
+            .max_encoding_message_size(peers::MESSAGE_BYTES)
     }
 
-    /// Round trips to the other members as last measured, in microseconds; 0 for one that was not
-    /// reached yet.
+    /// Returns the name of each other member with its last measured round trip, or 0 if it has not
+    /// been reached yet.
     pub fn round_trips_us(&self) -> Vec<(String, u64)> {
         self.peers
             .all()
@@ -209,162 +188,71 @@ impl RaftLog {
 
     fn refused(&self, forward: &ForwardToLeader<Types>) -> ProposeError {
         let leader = match forward.reason {
-            // This member still leads but has not heard from a quorum lately: trying here again is
-            // right.
+            // This member leads but has had no recent answer from a quorum. Retry here.
             ForwardReason::LeaseExpired => Some(self.settings.id),
             ForwardReason::NotLeader | ForwardReason::LeadershipTransfer => forward.leader_id,
         };
-        ProposeError::NotLeader {
-            leader: leader
-                .and_then(|id| self.settings.name_of(id))
-                .map(str::to_owned),
-        }
+        let leader = leader.and_then(|id| self.settings.name_of(id));
+        ProposeError::NotLeader { leader }
     }
 
-    async fn write(&self, command: Bytes) -> Result<(u64, Bytes), ProposeError> {
-        let limit = self.settings.limits.command_bytes;
-        if command.len() > limit {
-            return Err(ProposeError::TooLarge {
-                bytes: command.len(),
-                limit,
-            });
-        }
-        let _permit = self
-            .in_flight
-            .try_acquire()
-            .map_err(|_| ProposeError::Overloaded)?;
-        if self.stopping.load(Ordering::Acquire) {
-            return Err(ProposeError::ShuttingDown);
-        }
-        let write = self.raft.client_write(Command(command));
-        let Ok(outcome) = tokio::time::timeout(self.settings.limits.propose_timeout, write).await
-        else {
-            return Err(ProposeError::Unknown("not committed in time".to_owned()));
-        };
-        match outcome {
-            Ok(done) => Ok((done.log_id.index, done.data.0)),
-            Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward))) => {
-                Err(self.refused(&forward))
-            }
-            Err(RaftError::APIError(ClientWriteError::LogEntryDiscarded(_))) => {
-                Err(ProposeError::Unknown("leadership changed".to_owned()))
-            }
-            Err(RaftError::APIError(
-                why @ (ClientWriteError::ChangeMembershipError(_)
-                | ClientWriteError::PreconditionFailed(_)),
-            )) => Err(ProposeError::Unknown(why.to_string())),
-            Err(RaftError::Fatal(why)) => Err(ProposeError::Unknown(why.to_string())),
-        }
-    }
-
-    /// A leader that was restarted leads on in its old term, and the log's own read index knows of
-    /// nothing that was committed in this term before: what was found at the start counts as
-    /// committed too, as it will be.
-    async fn read_index(&self) -> Result<(), ProposeError> {
-        let read = async {
-            let read = self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await;
-            self.wait_until_caught_up().await;
-            read
-        };
-        match tokio::time::timeout(self.settings.limits.propose_timeout, read).await {
-            Err(_) => Err(ProposeError::Unknown("no quorum in time".to_owned())),
-            Ok(Ok(_)) => Ok(()),
-            Ok(Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)))) => {
-                Err(self.refused(&forward))
-            }
-            Ok(Err(RaftError::APIError(why @ LinearizableReadError::QuorumNotEnough(_)))) => {
-                Err(ProposeError::Unknown(why.to_string()))
-            }
-            Ok(Err(RaftError::Fatal(_))) => Err(ProposeError::ShuttingDown),
-        }
-    }
-
-    /// What was not committed at the start may have been taken back: then the log is shorter.
-    async fn wait_until_caught_up(&self) {
-        loop {
-            let last = self.store.last_index();
-            if self.progress.applied_index.load(Ordering::Acquire) >= self.restored.min(last) {
-                return;
-            }
-            tokio::time::sleep(CATCH_UP_GLANCE).await;
-        }
-    }
-
-    /// The other member with the longest log, while this one leads.
-    fn successor(&self) -> Option<u64> {
-        let metrics = self.raft.metrics();
-        let metrics = metrics.borrow_watched();
-        let replication = metrics.replication.as_ref()?;
-        let others = replication
-            .iter()
-            .filter(|(id, _)| **id != self.settings.id);
-        others
-            .max_by_key(|(_, matched)| **matched)
-            .map(|(id, _)| *id)
-    }
-
-    async fn hand_over(&self) {
-        let mut leadership = self.leadership();
-        // Twice: the chosen one may be stuck. An orderly stop goes on either way.
-        for _ in 0..2 {
-            if !leadership.borrow_and_update().is_leader {
-                return;
-            }
-            let Some(to) = self.successor() else { return };
-            if self.raft.trigger().transfer_leader(to).await.is_err() {
-                return;
-            }
-            let gone = leadership.wait_for(|now| !now.is_leader);
-            let bound = Duration::from_millis(self.settings.timing.election_min_ms) * 2;
-            if tokio::time::timeout(bound, gone).await.is_ok() {
-                return;
-            }
-        }
-    }
-}
-
-/// Turns openraft's view into ours until it stops.
-async fn follow_leadership(
-    raft: Raft<Types, Machine>,
-    settings: Settings,
-    tell: watch::Sender<Leadership>,
-) {
-    let mut metrics = raft.metrics();
-    loop {
-        let now = {
-            let metrics = metrics.borrow_and_update();
-            Leadership {
-                term: metrics.current_term,
-                is_leader: metrics.running_state.is_ok() && metrics.state.is_leader(),
-                leader: metrics
-                    .current_leader
-                    .and_then(|id| settings.name_of(id))
-                    .map(str::to_owned),
-            }
-        };
-        tell.send_if_modified(|told| {
-            let changed = *told != now;
-            *told = now;
-            changed
-        });
-        if metrics.changed().await.is_err() {
-            tell.send_modify(|told| told.is_leader = false);
-            return;
-        }
+    /// Returns the follower with the longest log, or `None` if this member has no followers.
+    fn best_follower(&self) -> Option<u64> {
+        let mut matched = self.raft.metrics().borrow_watched().replication.clone()?;
+        matched.remove(&self.settings.id);
+        let (id, _) = matched.into_iter().max_by_key(|(_, last)| *last)?;
+        Some(id)
     }
 }
 
 impl MetaLog for RaftLog {
     fn propose(&self, command: Bytes) -> BoxFuture<'_, Result<(u64, Bytes), ProposeError>> {
-        self.write(command).boxed()
+        Box::pin(async move {
+            let _permit = self.settings.limits.admit(&command, &self.in_flight)?;
+            if self.stopping.load(Ordering::Acquire) {
+                return Err(ProposeError::ShuttingDown);
+            }
+            let write = self.raft.client_write(Command(command));
+            match self.settings.limits.in_time(write).await? {
+                Ok(done) => Ok((done.log_id.index, done.data)),
+                Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward))) => {
+                    Err(self.refused(&forward))
+                }
+                Err(RaftError::APIError(ClientWriteError::LogEntryDiscarded(_))) => {
+                    Err(ProposeError::Unknown("leadership changed".to_owned()))
+                }
+                Err(why) => Err(ProposeError::Unknown(why.to_string())),
+            }
+        })
     }
 
     fn barrier(&self) -> BoxFuture<'_, Result<(), ProposeError>> {
-        self.read_index().boxed()
+        use openraft::errors::LinearizableReadError::ForwardToLeader;
+        let read = async {
+            let read = self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await;
+            // A single member continues in its old term after a restart, and openraft's read index
+            // does not cover what it had committed in that term.
+            self.caught_up().await;
+            read
+        };
+        Box::pin(async {
+            match self.settings.limits.in_time(read).await? {
+                Ok(_) => Ok(()),
+                Err(RaftError::APIError(ForwardToLeader(forward))) => Err(self.refused(&forward)),
+                Err(RaftError::APIError(why)) => Err(ProposeError::Unknown(why.to_string())),
+                Err(RaftError::Fatal(_)) => Err(ProposeError::ShuttingDown),
+            }
+        })
     }
 
     fn caught_up(&self) -> BoxFuture<'_, ()> {
-        self.wait_until_caught_up().boxed()
+        Box::pin(async {
+            // A new leader may truncate uncommitted entries that were found at startup.
+            let target = || self.startup_index.min(self.store.last_index());
+            while target() > self.progress.applied_index.load(Ordering::Acquire) {
+                tokio::time::sleep(CATCH_UP_POLL).await;
+            }
+        })
     }
 
     fn leadership(&self) -> watch::Receiver<Leadership> {
@@ -372,25 +260,35 @@ impl MetaLog for RaftLog {
     }
 
     fn status(&self) -> LogStatus {
-        let metrics = self.raft.metrics();
-        let metrics = metrics.borrow_watched();
+        let metrics = self.raft.metrics().borrow_watched().clone();
+        let failure = metrics.running_state.err().map(|why| why.to_string());
+        let image = self.store.image();
         LogStatus {
             term: metrics.current_term,
             last_index: metrics.last_log_index.unwrap_or(0),
             applied_index: self.progress.applied_index.load(Ordering::Relaxed),
             snapshot_index: self.progress.snapshot_index.load(Ordering::Relaxed),
-            purged_index: self.store.purged_index(),
-            log_bytes: self.store.bytes(),
+            purged_index: image.purged.map_or(0, |id| id.index),
+            log_bytes: image.bytes,
             snapshot_bytes: self.progress.snapshot_bytes.load(Ordering::Relaxed),
-            failed: match &metrics.running_state {
-                Ok(()) => None,
-                Err(why) => (!self.stopping.load(Ordering::Acquire)).then(|| why.to_string()),
-            },
+            failed: failure.filter(|_| !self.stopping.load(Ordering::Acquire)),
         }
     }
 
     fn transfer(&self) -> BoxFuture<'_, ()> {
-        self.hand_over().boxed()
+        Box::pin(async {
+            let mut leadership = self.leadership();
+            let limit = Duration::from_millis(self.settings.timing.election_min_ms) * 2;
+            // Try twice, because the first follower may not respond.
+            for _ in 0..2 {
+                let leads = leadership.borrow().is_leader;
+                if let Some(to) = self.best_follower().filter(|_| leads)
+                    && self.raft.trigger().transfer_leader(to).await.is_ok()
+                {
+                    drop(timeout(limit, leadership.wait_for(|now| !now.is_leader)).await);
+                }
+            }
+        })
     }
 
     fn shutdown(&self) -> BoxFuture<'_, ()> {
@@ -398,7 +296,7 @@ impl MetaLog for RaftLog {
             self.stopping.store(true, Ordering::Release);
             self.tasks.lock().abort_all();
             if let Err(why) = self.raft.shutdown().await {
-                tracing::warn!(%why, "the metadata log did not stop in order");
+                tracing::warn!(%why, "the metadata log did not shut down cleanly");
             }
             self.store.close().await;
         }

@@ -1,11 +1,9 @@
-//! The other members as this one reaches them: connections that are made ahead of need and kept.
+//! Connections to the other members, which are opened early and kept open.
 //!
-//! An election needs votes within its timeout; on a slow link, making a TCP and a TLS connection
-//! first would take three round trips of it. So every member keeps a warm connection to every
-//! other, and measures the round trip while at it.
+//! An election needs votes within its timeout. On a slow link, a new TCP and TLS connection would
+//! cost three extra round trips. So each member pings the others, which also measures round trips.
 
-use super::settings::Member;
-use bytes::Bytes;
+use super::settings::{RaftMember, RaftSettings};
 use seam_grpc::RaftMessage;
 use seam_grpc::raft_client::RaftClient;
 use std::collections::BTreeMap;
@@ -14,123 +12,107 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use tonic::transport::Channel;
 
-/// Makes a connection to a member that connects when first used and again whenever it broke.
-pub type Dialer = Arc<dyn Fn(&Member) -> Channel + Send + Sync>;
+/// Returns a channel to a member. The channel must connect on first use and reconnect by itself.
+pub type Dialer = Arc<dyn Fn(&RaftMember) -> Channel + Send + Sync>;
 
-/// No message between members is larger. Bytes.
+/// The size limit of one gRPC message between members.
 pub const MESSAGE_BYTES: usize = 16 << 20;
-/// How often an idle connection is tried. Also how often the round trip is measured.
-const WARM_EVERY: Duration = Duration::from_secs(1);
+/// The interval between pings.
+const PING_INTERVAL: Duration = Duration::from_secs(1);
 
-/// One other member.
-pub struct Peer {
-    pub member: Member,
-    /// Votes and entries.
-    pub control: Channel,
-    /// Heartbeats: never behind a queue of entries.
-    pub beat: Channel,
-    /// Snapshots: large, and in nobody's way.
-    pub bulk: Channel,
+/// Another member, with three separate connections to it.
+pub struct RaftPeer {
+    pub member: RaftMember,
+    /// For votes and log entries.
+    pub control: RaftClient<Channel>,
+    /// For heartbeats, which must not queue behind entries.
+    pub heartbeats: RaftClient<Channel>,
+    /// For snapshots, which must not delay anything else.
+    pub snapshots: RaftClient<Channel>,
     round_trip_us: AtomicU64,
 }
 
-impl Peer {
-    /// A client on one of the peer's connections.
-    pub fn client(channel: &Channel) -> RaftClient<Channel> {
-        RaftClient::new(channel.clone())
-            .max_decoding_message_size(MESSAGE_BYTES)
-            .max_encoding_message_size(MESSAGE_BYTES)
-    }
-
-    /// The last round trip measured, 0 before the first.
+impl RaftPeer {
+    /// Returns the round trip of the last answered ping, or 0 before the first.
     pub fn round_trip_us(&self) -> u64 {
         self.round_trip_us.load(Ordering::Relaxed)
     }
 
-    /// An empty pre-vote: answered with an empty body, changes nothing anywhere. Returns whether it
-    /// was answered.
-    async fn warm(&self, channel: &Channel) -> bool {
-        let started = Instant::now();
-        let mut client = Peer::client(channel);
-        let call = client.pre_vote(RaftMessage { body: Bytes::new() });
-        match tokio::time::timeout(WARM_EVERY * 5, call).await {
-            Ok(Ok(_)) => {
-                let micros = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
-                self.round_trip_us.store(micros, Ordering::Relaxed);
-                true
+    /// Sends an empty pre-vote, which the member only echoes. Returns true if it answered.
+    async fn ping(&self, mut client: RaftClient<Channel>) -> bool {
+        let (peer, started) = (&self.member.name, Instant::now());
+        let call = client.pre_vote(RaftMessage::default());
+        let answer = tokio::time::timeout(PING_INTERVAL * 5, call).await;
+        if !matches!(answer, Ok(Ok(_))) {
+            tracing::debug!(%peer, ?answer, "a ping to a metadata member failed");
+            return false;
+        }
+        let micros = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
+        self.round_trip_us.store(micros, Ordering::Relaxed);
+        true
+    }
+
+    /// Pings the control and heartbeat connections forever. Logs when the member becomes reachable
+    /// or unreachable, and when its round trip exceeds the `heartbeat` interval.
+    pub async fn keep_warm(self: Arc<Self>, heartbeat: Duration) {
+        let peer = &self.member.name;
+        let (mut was_reachable, mut was_slow) = (true, false);
+        loop {
+            let control = self.ping(self.control.clone());
+            let (reachable, _) = tokio::join!(control, self.ping(self.heartbeats.clone()));
+            match (was_reachable, reachable) {
+                (true, false) => tracing::warn!(%peer, "a metadata member is unreachable"),
+                (false, true) => tracing::info!(%peer, "a metadata member is reachable again"),
+                _ => {}
             }
-            Ok(Err(why)) => {
-                tracing::debug!(peer = %self.member.name, %why, "member not reached");
-                false
+            let round_trip = Duration::from_micros(self.round_trip_us());
+            if round_trip > heartbeat && !was_slow {
+                tracing::warn!(
+                    %peer, ?round_trip, ?heartbeat,
+                    "the round trip exceeds heartbeat_ms: an idle leader will lose its lease; \
+                     raise timing.heartbeat_ms"
+                );
             }
-            Err(_) => {
-                tracing::debug!(peer = %self.member.name, "member does not answer");
-                false
-            }
+            (was_reachable, was_slow) = (reachable, round_trip > heartbeat);
+            tokio::time::sleep(PING_INTERVAL).await;
         }
     }
 }
 
-/// All other members, by id.
+/// All members except this one. Clones share the connections.
 #[derive(Clone)]
 pub struct Peers {
-    by_id: Arc<BTreeMap<u64, Arc<Peer>>>,
+    pub by_id: BTreeMap<u64, Arc<RaftPeer>>,
+    /// How long an append may stay unanswered before its stream is abandoned.
+    pub append_timeout: Duration,
 }
 
 impl Peers {
-    /// Prepares connections to every member but `own`.
-    pub fn new(members: &[Member], own: u64, dial: &Dialer) -> Self {
-        let others = members.iter().filter(|member| member.id != own);
+    /// Creates the channels to the other members, without connecting yet.
+    pub fn new(settings: &RaftSettings, dial: &Dialer) -> Self {
+        let others = settings.members.iter().filter(|m| m.id != settings.id);
         let by_id = others.map(|member| {
-            let peer = Peer {
+            let client = || {
+                RaftClient::new(dial(member))
+                    .max_decoding_message_size(MESSAGE_BYTES)
+                    .max_encoding_message_size(MESSAGE_BYTES)
+            };
+            let peer = RaftPeer {
                 member: member.clone(),
-                control: dial(member),
-                beat: dial(member),
-                bulk: dial(member),
+                control: client(),
+                heartbeats: client(),
+                snapshots: client(),
                 round_trip_us: AtomicU64::new(0),
             };
             (member.id, Arc::new(peer))
         });
         Peers {
-            by_id: Arc::new(by_id.collect()),
+            by_id: by_id.collect(),
+            append_timeout: Duration::from_millis(settings.timing.election_max_ms),
         }
     }
 
-    pub fn get(&self, id: u64) -> Option<Arc<Peer>> {
-        self.by_id.get(&id).cloned()
-    }
-
-    pub fn all(&self) -> impl Iterator<Item = &Arc<Peer>> {
+    pub fn all(&self) -> impl Iterator<Item = &Arc<RaftPeer>> {
         self.by_id.values()
-    }
-
-    /// Keeps the connections warm until dropped.
-    pub async fn keep_warm(self, heartbeat: Duration) {
-        let tasks = self.by_id.values().map(|peer| {
-            let peer = peer.clone();
-            async move {
-                let mut told = false;
-                let mut was_there = true;
-                loop {
-                    let (is_there, _) = tokio::join!(peer.warm(&peer.control), peer.warm(&peer.beat));
-                    match (was_there, is_there) {
-                        (true, false) => tracing::warn!(peer = %peer.member.name, "metadata member out of reach"),
-                        (false, true) => tracing::info!(peer = %peer.member.name, "metadata member in reach"),
-                        (true, true) | (false, false) => {}
-                    }
-                    was_there = is_there;
-                    let round_trip = Duration::from_micros(peer.round_trip_us());
-                    if round_trip > heartbeat && !told {
-                        tracing::warn!(
-                            peer = %peer.member.name, ?round_trip, ?heartbeat,
-                            "the round trip exceeds heartbeat_ms: an idle leader will lose its lease; raise timing.heartbeat_ms"
-                        );
-                    }
-                    told = round_trip > heartbeat;
-                    tokio::time::sleep(WARM_EVERY).await;
-                }
-            }
-        });
-        futures::future::join_all(tasks).await;
     }
 }

@@ -1,28 +1,26 @@
-//! What the member's journal holds: one record per entry, and what else must survive a crash.
-//!
-//! The first byte says which; the rest is postcard. The journal frames, checks and orders the
-//! records.
+//! The records in a member's journal, encoded with postcard. The journal adds framing and
+//! checksums.
 
 use super::types::{Entry, LogId, Vote};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::io;
 
-/// One record of the journal.
+/// One change to the Raft log.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub enum Record {
-    /// An entry at the end of the log. `committed` rides along so that it needs no sync of its own:
-    /// after a restart the state machine starts that far on.
+pub enum LogRecord {
+    /// Appends `entry`. `committed` is the last entry known to be committed at that time; it lets a
+    /// restarted member apply entries without waiting for a leader.
     Entry {
         committed: Option<LogId>,
         entry: Entry,
     },
-    /// The vote, durable before it is answered.
+    /// Replaces the member's vote.
     Vote(Vote),
-    /// Entries after this one are gone: another leader's log won.
+    /// Removes the entries after `after`, or all for `None`, because they conflict with a leader's.
     Truncate { after: Option<LogId> },
-    /// What holds for the log as a whole, repeated at each purge so that the journal can drop all
-    /// that came before.
+    /// Removes the entries up to and including `purged`. Repeats the vote and the committed entry,
+    /// so that older journal files can be deleted.
     Base {
         vote: Option<Vote>,
         purged: Option<LogId>,
@@ -30,19 +28,17 @@ pub enum Record {
     },
 }
 
-impl Record {
+impl LogRecord {
     pub fn encode(&self) -> io::Result<Bytes> {
         postcard::to_allocvec(self)
             .map(Bytes::from)
             .map_err(io::Error::other)
     }
 
-    pub fn decode(bytes: &[u8]) -> io::Result<Record> {
+    pub fn decode(bytes: &[u8]) -> io::Result<LogRecord> {
         postcard::from_bytes(bytes).map_err(|why| {
-            io::Error::new(
-                io::ErrorKind::InvalidData,
-                format!("a record of the metadata log does not parse: {why}"),
-            )
+            let text = format!("cannot parse a record of the metadata log: {why}");
+            io::Error::new(io::ErrorKind::InvalidData, text)
         })
     }
 }
@@ -62,13 +58,13 @@ mod tests {
             payload: EntryPayload::Normal(Command(Bytes::from_static(b"set"))),
         };
         let records = [
-            Record::Entry {
+            LogRecord::Entry {
                 committed: Some(log_id::<Types>(2, 1, 6)),
                 entry,
             },
-            Record::Vote(Vote::new(4, 2)),
-            Record::Truncate { after: None },
-            Record::Base {
+            LogRecord::Vote(Vote::new(4, 2)),
+            LogRecord::Truncate { after: None },
+            LogRecord::Base {
                 vote: Some(Vote::new_committed(4, 2)),
                 purged: Some(id),
                 committed: Some(id),
@@ -76,11 +72,8 @@ mod tests {
         ];
         for record in records {
             let bytes = record.encode().unwrap();
-            assert_eq!(Record::decode(&bytes).unwrap(), record);
-            assert!(
-                Record::decode(&bytes[..bytes.len() - 1]).is_err(),
-                "a cut record is an error, never another one"
-            );
+            assert_eq!(LogRecord::decode(&bytes).unwrap(), record);
+            assert!(LogRecord::decode(&bytes[..bytes.len() - 1]).is_err());
         }
     }
 }

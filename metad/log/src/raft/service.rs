@@ -1,193 +1,105 @@
-//! The gRPC service `Raft`: what other members ask of this one. Only a configured member may ask.
+//! The answering side of Raft's gRPC service. Only configured members may call it.
 
-use super::codec::{decode, encode};
-use super::machine::Machine;
 use super::network::SnapshotHead;
-use super::types::{AppendRequest, Snapshot, Types, VoteRequest};
-use bytes::{Bytes, BytesMut};
+use super::types::{AppendRequest, Raft, Snapshot, decode, encode};
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt};
-use openraft::Raft;
-use openraft::raft::TransferLeaderRequest;
 use seam_grpc::RaftMessage;
-use seam_grpc::raft_server::Raft as RaftRpc;
 use serde::Serialize;
+use std::fmt::Display;
 use std::sync::Arc;
 use tonic::{Request, Response, Status, Streaming};
 
-/// Decides whether a request comes from a member. Reads the peer's verified certificate, never the
-/// request.
+/// A member refuses to receive a larger snapshot.
+const MAX_SNAPSHOT_BYTES: u64 = 1 << 30;
+
+/// Returns `Ok` if the verified peer certificate in a request's extensions is a member's.
 pub type Admit = Arc<dyn Fn(&tonic::Extensions) -> Result<(), Status> + Send + Sync>;
 
-/// Serves one member's part of the log.
+type Reply<T = RaftMessage> = Result<Response<T>, Status>;
+
+/// Passes the calls of other members to this member's openraft instance.
 #[derive(Clone)]
 pub struct RaftService {
-    raft: Raft<Types, Machine>,
-    admit: Admit,
-    /// A larger snapshot is refused. Bytes.
-    snapshot_bytes: u64,
+    pub(super) raft: Raft,
+    pub(super) admit: Admit,
 }
 
 impl RaftService {
-    pub fn new(raft: Raft<Types, Machine>, admit: Admit, snapshot_bytes: u64) -> Self {
-        RaftService {
-            raft,
-            admit,
-            snapshot_bytes,
-        }
-    }
-
-    /// An empty body asks for nothing: it keeps the connection warm.
-    async fn vote_like<F, A, E>(
-        &self,
-        request: Request<RaftMessage>,
-        ask: impl FnOnce(Raft<Types, Machine>, VoteRequest) -> F,
-    ) -> Result<Response<RaftMessage>, Status>
-    where
-        F: Future<Output = Result<A, E>>,
-        A: Serialize,
-        E: std::fmt::Display,
-    {
+    /// Returns the request's body if the caller is a member.
+    fn authorize<T>(&self, request: Request<T>) -> Result<T, Status> {
         (self.admit)(request.extensions())?;
-        let body = request.into_inner().body;
-        if body.is_empty() {
-            return Ok(Response::new(RaftMessage { body: Bytes::new() }));
-        }
-        let request = decode(&body).map_err(bad)?;
-        answer(&ask(self.raft.clone(), request).await.map_err(stopped)?)
+        Ok(request.into_inner())
     }
 }
 
-fn bad(why: impl ToString) -> Status {
-    Status::invalid_argument(why.to_string())
+/// Encodes openraft's answer. openraft returns an error only when it has stopped.
+fn reply(answer: Result<impl Serialize, impl Display>) -> Reply {
+    let stopped = |why| Status::unavailable(format!("this member's log has stopped: {why}"));
+    Ok(Response::new(encode(&answer.map_err(stopped)?)))
 }
 
-fn stopped(why: impl std::fmt::Display) -> Status {
-    Status::unavailable(format!(
-        "the metadata log of this member has stopped: {why}"
-    ))
-}
-
-fn answer<A: Serialize>(value: &A) -> Result<Response<RaftMessage>, Status> {
-    let body = encode(value).map_err(|why| Status::internal(why.to_string()))?;
-    Ok(Response::new(RaftMessage { body }))
-}
-
-/// The requests of a stream up to the first that cannot be read; openraft then sees the stream end.
-fn requests_of(
-    stream: Streaming<RaftMessage>,
-) -> impl Stream<Item = AppendRequest> + Send + 'static {
+/// Decodes an append stream. The result ends at the first message that is broken.
+fn append_requests(stream: Streaming<RaftMessage>) -> impl Stream<Item = AppendRequest> {
     futures::stream::unfold(stream, |mut stream| async move {
-        let message = match stream.message().await {
-            Ok(message) => message?,
-            Err(status) => {
-                tracing::debug!(%status, "a stream of entries broke");
-                return None;
-            }
-        };
-        match decode(&message.body) {
-            Ok(request) => Some((request, stream)),
-            Err(why) => {
-                tracing::warn!(%why, "a stream of entries is given up");
-                None
-            }
-        }
+        let broke = |status| tracing::debug!(%status, "a Raft append stream broke");
+        let invalid = |why| tracing::warn!(%why, "closing a Raft append stream");
+        let message = stream.message().await.map_err(broke).ok()??;
+        Some((decode(&message).map_err(invalid).ok()?, stream))
     })
 }
 
 #[tonic::async_trait]
-impl RaftRpc for RaftService {
-    async fn vote(&self, request: Request<RaftMessage>) -> Result<Response<RaftMessage>, Status> {
-        self.vote_like(request, |raft, vote| async move { raft.vote(vote).await })
-            .await
+impl seam_grpc::raft_server::Raft for RaftService {
+    async fn vote(&self, request: Request<RaftMessage>) -> Reply {
+        reply(self.raft.vote(decode(&self.authorize(request)?)?).await)
     }
 
-    async fn pre_vote(
-        &self,
-        request: Request<RaftMessage>,
-    ) -> Result<Response<RaftMessage>, Status> {
-        self.vote_like(
-            request,
-            |raft, vote| async move { raft.pre_vote(vote).await },
-        )
-        .await
+    /// An empty message is a ping, and is echoed.
+    async fn pre_vote(&self, request: Request<RaftMessage>) -> Reply {
+        let message = self.authorize(request)?;
+        if message.body.is_empty() {
+            return Ok(Response::new(message));
+        }
+        reply(self.raft.pre_vote(decode(&message)?).await)
     }
 
     type AppendStream = BoxStream<'static, Result<RaftMessage, Status>>;
 
-    async fn append(
-        &self,
-        request: Request<Streaming<RaftMessage>>,
-    ) -> Result<Response<Self::AppendStream>, Status> {
-        (self.admit)(request.extensions())?;
-        let results = self.raft.stream_append(requests_of(request.into_inner()));
-        let answers = results.map(|result| {
-            let result = result.map_err(stopped)?;
-            let body = encode(&result).map_err(|why| Status::internal(why.to_string()))?;
-            Ok(RaftMessage { body })
-        });
+    async fn append(&self, request: Request<Streaming<RaftMessage>>) -> Reply<Self::AppendStream> {
+        let requests = append_requests(self.authorize(request)?);
+        let results = self.raft.stream_append(requests);
+        let answers = results.map(|result| reply(result).map(Response::into_inner));
         Ok(Response::new(answers.boxed()))
     }
 
-    async fn snapshot(
-        &self,
-        request: Request<Streaming<RaftMessage>>,
-    ) -> Result<Response<RaftMessage>, Status> {
-        (self.admit)(request.extensions())?;
-        let mut stream = request.into_inner();
-        let head = stream
-            .message()
-            .await?
-            .ok_or_else(|| bad("a snapshot without its head"))?;
-        let head: SnapshotHead = decode(&head.body).map_err(bad)?;
-        if head.bytes > self.snapshot_bytes {
-            let text = format!(
-                "a snapshot of {} bytes exceeds the limit of {}",
-                head.bytes, self.snapshot_bytes
-            );
+    async fn snapshot(&self, request: Request<Streaming<RaftMessage>>) -> Reply {
+        let mut stream = self.authorize(request)?;
+        let head = stream.message().await?.unwrap_or_default();
+        let SnapshotHead { vote, meta, bytes } = decode(&head)?;
+        if bytes > MAX_SNAPSHOT_BYTES {
+            let text = format!("the snapshot has {bytes} bytes; the limit is {MAX_SNAPSHOT_BYTES}");
             return Err(Status::resource_exhausted(text));
         }
-        let bytes = usize::try_from(head.bytes).map_err(bad)?;
-        let mut data = BytesMut::with_capacity(bytes);
-        while let Some(chunk) = stream.message().await? {
-            if data.len() + chunk.body.len() > bytes {
-                return Err(bad("a snapshot longer than its head said"));
-            }
+        let mut data = Vec::with_capacity(bytes as usize);
+        while data.len() as u64 <= bytes
+            && let Some(chunk) = stream.message().await?
+        {
             data.extend_from_slice(&chunk.body);
         }
-        if data.len() != bytes {
-            return Err(bad(format!(
-                "a snapshot of {} bytes ended after {}",
-                bytes,
-                data.len()
-            )));
+        if data.len() as u64 != bytes {
+            let text = format!("expected a snapshot of {bytes} bytes, got {}", data.len());
+            return Err(Status::invalid_argument(text));
         }
         let snapshot = Snapshot {
-            meta: head.meta,
-            snapshot: data.freeze(),
+            meta,
+            snapshot: data.into(),
         };
-        answer(
-            &self
-                .raft
-                .install_full_snapshot(head.vote, snapshot)
-                .await
-                .map_err(stopped)?,
-        )
+        reply(self.raft.install_full_snapshot(vote, snapshot).await)
     }
 
-    async fn transfer_leader(
-        &self,
-        request: Request<RaftMessage>,
-    ) -> Result<Response<RaftMessage>, Status> {
-        (self.admit)(request.extensions())?;
-        let request: TransferLeaderRequest<Types> =
-            decode(&request.into_inner().body).map_err(bad)?;
-        answer(
-            &self
-                .raft
-                .handle_transfer_leader(request)
-                .await
-                .map_err(stopped)?,
-        )
+    async fn transfer_leader(&self, request: Request<RaftMessage>) -> Reply {
+        let request = decode(&self.authorize(request)?)?;
+        reply(self.raft.handle_transfer_leader(request).await)
     }
 }

@@ -1,37 +1,36 @@
-//! Settings of the embedded log, with the reasons for their defaults.
+//! The settings of the embedded Raft log.
 
+use crate::LogLimits;
 use std::path::PathBuf;
-use std::time::Duration;
 use thiserror::Error;
 
-/// A member of the log as this member sees it.
+/// One member of the Raft cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Member {
-    /// Unique, never reused for a member with a wiped disk.
+pub struct RaftMember {
+    /// Unique in the cluster. A member whose disk was wiped must not reuse its id.
     pub id: u64,
-    /// The name in its certificate.
+    /// The name in the member's certificate.
     pub name: String,
-    /// `host:port` as this member dials it.
+    /// The `host:port` at which the local member reaches this one.
     pub addr: String,
 }
 
-/// Clocks of the log, in milliseconds.
-///
-/// A heartbeat is given up after one `heartbeat_ms`, so this must exceed the longest round trip
-/// between members, or an idle leader loses its lease and refuses writes. 400 ms bears 200 ms of
-/// round trip with as much again for a busy machine. A larger heartbeat does not slow a fail-over:
-/// that is bounded by the election settings (a follower waits `election_max_ms` for the lease, then
-/// draws from min to max), and the last heartbeat came that much earlier.
+/// Raft's timeouts. When the leader fails, a follower waits `election_max_ms` for the leader's
+/// lease to end, and then a random election timeout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Timing {
+pub struct RaftTiming {
+    /// The interval between heartbeats, and also their timeout. It must exceed the longest round
+    /// trip, or an idle leader loses its lease. The default suits round trips of up to 200 ms.
     pub heartbeat_ms: u64,
+    /// The lower bound of the random election timeout.
     pub election_min_ms: u64,
+    /// The upper bound of the random election timeout.
     pub election_max_ms: u64,
 }
 
-impl Default for Timing {
+impl Default for RaftTiming {
     fn default() -> Self {
-        Timing {
+        RaftTiming {
             heartbeat_ms: 400,
             election_min_ms: 800,
             election_max_ms: 1600,
@@ -39,121 +38,84 @@ impl Default for Timing {
     }
 }
 
-/// Bounds of the log. Each is a limit with a default.
+/// How much log a Raft member keeps on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Limits {
-    /// A snapshot is taken once the entries since the last one exceed this. Bytes.
-    pub snapshot_log_bytes: u64,
-    /// A snapshot is taken after this many entries, however small.
-    pub snapshot_log_entries: u64,
-    /// Entries below a snapshot that are kept for slow members, at most this many …
+pub struct RaftStorageLimits {
+    /// The most entries to keep although a snapshot covers them. They let a slow member catch up
+    /// without the snapshot.
     pub keep_log_entries: u64,
-    /// … and at most this many bytes. A member further behind gets the snapshot.
+    /// After a snapshot, the entries that it covers are purged until the log fits into this size.
     pub keep_log_bytes: u64,
-    /// Proposals in flight; further ones are refused as overloaded.
-    pub proposals: usize,
-    /// A proposal without an outcome for this long is reported as unknown.
-    pub propose_timeout: Duration,
-    /// A snapshot larger than this is refused by its receiver. Bytes.
-    pub snapshot_bytes: u64,
-    /// A snapshot transfer that takes longer is begun again.
-    pub snapshot_timeout: Duration,
-    /// Size of one journal file. Bytes, a multiple of 4096; files below the snapshot are recycled.
+    /// The size of one journal file, a multiple of 4096.
     pub journal_file_bytes: u64,
-    /// The largest command. Bytes; an entry must fit in a journal file and in a message.
-    pub command_bytes: usize,
 }
 
-impl Default for Limits {
+impl Default for RaftStorageLimits {
     fn default() -> Self {
-        Limits {
-            snapshot_log_bytes: 8 << 20,
-            snapshot_log_entries: 10_000,
+        RaftStorageLimits {
             keep_log_entries: 2_000,
             keep_log_bytes: 4 << 20,
-            proposals: 1024,
-            propose_timeout: Duration::from_secs(10),
-            snapshot_bytes: 1 << 30,
-            snapshot_timeout: Duration::from_secs(60),
             journal_file_bytes: 8 << 20,
-            command_bytes: 1 << 20,
         }
     }
 }
 
-/// All that a member of the log needs to know.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Settings {
+/// The settings of one member. The default has no members, and is not valid by itself.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RaftSettings {
     /// This member's id, one of `members`.
     pub id: u64,
+    /// The folder for this member's journal and snapshot.
     pub data_dir: PathBuf,
-    /// All members, this one included. The same on every member but for the addresses.
-    pub members: Vec<Member>,
-    pub timing: Timing,
-    pub limits: Limits,
+    /// All members, including this one. Only the addresses may differ from member to member.
+    pub members: Vec<RaftMember>,
+    pub timing: RaftTiming,
+    pub limits: LogLimits,
+    pub storage: RaftStorageLimits,
 }
 
-/// Settings that cannot work.
+/// Why the settings are invalid.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum SettingsError {
     #[error("id {0} is not among the configured members; add it to [[members]]")]
     NotAMember(u64),
-    #[error("member {0} is configured twice; ids and names are unique")]
+    #[error("member {0} is configured twice; ids and names must be unique")]
     Twice(String),
-    #[error(
-        "heartbeat_ms ({heartbeat}) < election_min_ms ({min}) < election_max_ms ({max}) must hold"
-    )]
-    Order { heartbeat: u64, min: u64, max: u64 },
+    #[error("heartbeat_ms < election_min_ms < election_max_ms must hold, but does not in {0:?}")]
+    Order(RaftTiming),
     #[error("heartbeat_ms must be at least 20, not {0}")]
     Heartbeat(u64),
 }
 
-impl Settings {
-    /// Checks every relation the log relies on.
+impl RaftSettings {
+    /// Checks the member list and the timeouts.
     ///
     /// # Errors
-    /// Names the settings and what must hold.
+    /// Returns the first rule that is broken.
     pub fn validate(&self) -> Result<(), SettingsError> {
         if !self.members.iter().any(|member| member.id == self.id) {
             return Err(SettingsError::NotAMember(self.id));
         }
         for (at, member) in self.members.iter().enumerate() {
-            if self.members[..at]
-                .iter()
-                .any(|other| other.id == member.id || other.name == member.name)
-            {
+            let clashes = |other: &RaftMember| other.id == member.id || other.name == member.name;
+            if self.members[..at].iter().any(clashes) {
                 return Err(SettingsError::Twice(member.name.clone()));
             }
         }
-        let Timing {
-            heartbeat_ms: heartbeat,
-            election_min_ms: min,
-            election_max_ms: max,
-        } = self.timing;
-        if heartbeat < 20 {
-            return Err(SettingsError::Heartbeat(heartbeat));
+        let (timing, min_ms) = (self.timing, self.timing.election_min_ms);
+        if timing.heartbeat_ms < 20 {
+            return Err(SettingsError::Heartbeat(timing.heartbeat_ms));
         }
-        if !(heartbeat < min && min < max) {
-            return Err(SettingsError::Order {
-                heartbeat,
-                min,
-                max,
-            });
+        if timing.heartbeat_ms >= min_ms || min_ms >= timing.election_max_ms {
+            return Err(SettingsError::Order(timing));
         }
         Ok(())
     }
 
-    /// The member who forms the cluster while all are pristine.
-    pub fn is_lowest(&self) -> bool {
-        self.members.iter().all(|member| self.id <= member.id)
-    }
-
-    /// The configured name of a member.
-    pub fn name_of(&self, id: u64) -> Option<&str> {
-        self.members
-            .iter()
-            .find(|member| member.id == id)
-            .map(|member| member.name.as_str())
+    /// Returns the name of member `id`, if it is configured.
+    pub(super) fn name_of(&self, id: u64) -> Option<String> {
+        let member = self.members.iter().find(|member| member.id == id)?;
+        Some(member.name.clone())
     }
 }
 
@@ -161,61 +123,31 @@ impl Settings {
 mod tests {
     use super::*;
 
-    fn settings() -> Settings {
-        let member = |id: u64| Member {
+    fn validate_with(change: fn(&mut RaftSettings)) -> Result<(), SettingsError> {
+        let member = |id: u64| RaftMember {
             id,
             name: format!("metad-{id}"),
             addr: format!("127.0.0.1:{}", 7100 + id),
         };
-        Settings {
+        let mut settings = RaftSettings {
             id: 1,
-            data_dir: PathBuf::new(),
             members: vec![member(1), member(2)],
-            timing: Timing::default(),
-            limits: Limits::default(),
-        }
+            ..RaftSettings::default()
+        };
+        change(&mut settings);
+        settings.validate()
     }
 
     #[test]
-    fn defaults_hold_and_each_bound_is_checked() {
-        assert_eq!(settings().validate(), Ok(()));
-        assert_eq!(
-            Settings {
-                id: 9,
-                ..settings()
-            }
-            .validate(),
-            Err(SettingsError::NotAMember(9))
-        );
-        let mut twice = settings();
-        twice.members[1].name = "metad-1".into();
-        assert_eq!(
-            twice.validate(),
-            Err(SettingsError::Twice("metad-1".into()))
-        );
-        let timing = Timing {
-            heartbeat_ms: 900,
-            ..Timing::default()
-        };
-        assert!(matches!(
-            Settings {
-                timing,
-                ..settings()
-            }
-            .validate(),
-            Err(SettingsError::Order { .. })
-        ));
-        let timing = Timing {
-            heartbeat_ms: 1,
-            ..Timing::default()
-        };
-        assert_eq!(
-            Settings {
-                timing,
-                ..settings()
-            }
-            .validate(),
-            Err(SettingsError::Heartbeat(1))
-        );
+    fn the_defaults_are_valid_and_each_rule_is_checked() {
+        assert_eq!(validate_with(|_| ()), Ok(()));
+        let stranger = validate_with(|settings| settings.id = 9);
+        assert_eq!(stranger, Err(SettingsError::NotAMember(9)));
+        let twice = validate_with(|settings| settings.members[1].name = "metad-1".into());
+        assert_eq!(twice, Err(SettingsError::Twice("metad-1".into())));
+        let too_slow = validate_with(|settings| settings.timing.heartbeat_ms = 900);
+        assert!(matches!(too_slow, Err(SettingsError::Order(_))));
+        let too_fast = validate_with(|settings| settings.timing.heartbeat_ms = 1);
+        assert_eq!(too_fast, Err(SettingsError::Heartbeat(1)));
     }
 }

@@ -1,5 +1,5 @@
-//! The snapshot file of a member: written aside, synced, renamed into place, its folder synced.
-//! Never half of one.
+//! A member's snapshot file, which is replaced atomically. It holds a header, openraft's metadata,
+//! the serialized state, and a CRC-32C over all three.
 
 use super::types::SnapshotMeta;
 use bytes::Bytes;
@@ -9,13 +9,13 @@ use std::sync::Arc;
 
 const NAME: &str = "snapshot";
 const MAGIC: &[u8; 8] = b"SEAMSNP1";
-/// Magic, length of the meta part, length of the data part.
+/// The magic, the length of the metadata, and the length of the state. Little-endian.
 const HEADER_BYTES: usize = 8 + 4 + 8;
 const CHECKSUM_BYTES: usize = 4;
 
-/// Where the newest snapshot lives.
 #[derive(Clone)]
 pub struct SnapshotFile {
+    /// The member's data folder.
     home: Arc<dyn Disk>,
 }
 
@@ -38,8 +38,8 @@ impl SnapshotFile {
         whole::replace(&*self.home, NAME, &[&head, data, &checksum.to_le_bytes()])
     }
 
-    /// The newest snapshot, if there is one. A damaged file is an error: its log may be purged
-    /// already, so going on without it would lose state.
+    /// Returns the snapshot's metadata and state, or `None` if there is no file. A damaged file is
+    /// an error, because the entries that it covers may be purged.
     pub fn read(&self) -> io::Result<Option<(SnapshotMeta, Bytes)>> {
         let Some(bytes) = whole::read(&*self.home, NAME)? else {
             return Ok(None);
@@ -49,7 +49,8 @@ impl SnapshotFile {
 }
 
 fn damaged() -> io::Error {
-    let text = "the metadata snapshot is damaged; empty this member's data folder under a new member id, or restore the file";
+    let text = "the metadata snapshot is damaged; restore the file, or empty this member's data \
+                folder and give it a new member id";
     io::Error::new(io::ErrorKind::InvalidData, text)
 }
 

@@ -1,197 +1,144 @@
-//! The log as openraft sees it: written to the journal, read from memory.
+//! openraft's log storage: writes go to the journal, and reads come from memory.
 //!
-//! Everything that changes the log goes through the journal in the order openraft asked for it, and
-//! the journal keeps that order, so a vote, an append, a truncation and a purge can never overtake
-//! each other.
+//! The journal keeps the order of its records, so votes, appends, truncations and purges become
+//! durable in the order in which openraft asked for them.
 
-use super::image::Image;
-use super::record::Record;
-use super::settings::Limits;
+use super::image::LogImage;
+use super::record::LogRecord;
+use super::settings::RaftSettings;
 use super::types::{Entry, LogId, Types, Vote};
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{LogState, OptionalSend, RaftLogReader};
-use parking_lot::{Mutex, RwLock};
-use seam_journal::{Completion, Durability, Journal, JournalConfig, JournalError, Lsn};
+use parking_lot::{Mutex, RwLock, RwLockReadGuard};
+use seam_journal::{Durability, Journal, JournalConfig, JournalError, Lsn};
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds};
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::{Notify, oneshot};
 
-/// Entries read at once for replication. Bytes; well below the limit of a message.
+/// The most bytes of entries in one replication message. Well below the gRPC message limit.
 const READ_BYTES: u64 = 1 << 20;
-/// Pause before a full journal queue is tried again.
+/// The pause before a write is retried when the journal's queue is full.
 const FULL_PAUSE: Duration = Duration::from_millis(1);
 
-/// A member's log. Clones share it.
+/// A member's Raft log. Clones share it.
 #[derive(Clone)]
 pub struct LogStore {
-    shared: Arc<Shared>,
-}
-
-struct Shared {
     journal: Journal,
-    image: RwLock<Image>,
-    /// Bytes of entries since a snapshot was last asked for.
-    since_snapshot: AtomicU64,
+    image: Arc<RwLock<LogImage>>,
+    /// The bytes appended since `snapshot_due` was last notified.
+    since_snapshot: Arc<AtomicU64>,
+    /// The value of `since_snapshot` at which a snapshot is due.
     snapshot_log_bytes: u64,
-    snapshot_due: Notify,
+    /// Notified each time the log has grown by `snapshot_log_bytes`.
+    pub snapshot_due: Arc<Notify>,
 }
 
-type Durable = oneshot::Receiver<Result<Lsn, JournalError>>;
-
-fn failed(why: JournalError) -> io::Error {
-    io::Error::other(why)
+/// Opens the journal and builds the image from its records. Blocks on the disk.
+fn replay(config: JournalConfig) -> io::Result<(Journal, LogImage)> {
+    let mut replayed = Ok(LogImage::default());
+    let each_record = |lsn: Lsn, bytes: bytes::Bytes| {
+        if let Ok(image) = &mut replayed
+            && let Err(why) = LogRecord::decode(&bytes)
+                .and_then(|record| image.replay(record, lsn.0, bytes.len() as u64))
+        {
+            replayed = Err(io::Error::new(why.kind(), format!("record {lsn}: {why}")));
+        }
+    };
+    let (journal, report) = Journal::open(config, each_record).map_err(io::Error::other)?;
+    let image = replayed?;
+    image.check()?;
+    tracing::info!(records = report.entries, last = ?image.last(), "metadata log opened");
+    Ok((journal, image))
 }
 
 impl LogStore {
-    /// Opens the journal in `dir` and plays it back. Entries up to `covered` are in a snapshot
-    /// already.
-    pub async fn open(dir: PathBuf, limits: &Limits, covered: u64) -> io::Result<LogStore> {
+    /// Opens and replays the member's journal. `covered` is the last index in its snapshot, or 0.
+    pub async fn open(settings: &RaftSettings, covered: u64) -> io::Result<LogStore> {
         let config = JournalConfig {
-            file_bytes: limits.journal_file_bytes,
+            file_bytes: settings.storage.journal_file_bytes,
             spare_files: 1,
             keep_files: 4,
-            max_entry_bytes: limits.command_bytes + (64 << 10),
-            ..JournalConfig::new(dir)
+            max_entry_bytes: settings.limits.command_bytes + (64 << 10),
+            ..JournalConfig::new(settings.data_dir.join("journal"))
         };
-        let snapshot_log_bytes = limits.snapshot_log_bytes;
-        let opening = seam_work::blocking(move || {
-            let mut played = Ok(Image::default());
-            let replay = |lsn: Lsn, bytes: bytes::Bytes| {
-                if let Ok(image) = &mut played
-                    && let Err(why) = Record::decode(&bytes)
-                        .and_then(|record| image.replay(record, lsn.0, bytes.len() as u64))
-                {
-                    played = Err(io::Error::new(why.kind(), format!("record {lsn}: {why}")));
-                }
-            };
-            let (journal, report) = Journal::open(config, replay).map_err(io::Error::other)?;
-            let image = played?;
-            image.check()?;
-            tracing::info!(records = report.entries, last = ?image.last(), "metadata log opened");
-            Ok::<_, io::Error>((journal, image))
-        });
+        let opening = seam_work::blocking(move || replay(config));
         let (journal, image) = opening.await.map_err(io::Error::other)??;
-        let since_snapshot = AtomicU64::new(image.bytes_after(covered));
-        let shared = Shared {
-            journal,
-            image: RwLock::new(image),
-            since_snapshot,
-            snapshot_log_bytes,
-            snapshot_due: Notify::new(),
-        };
         Ok(LogStore {
-            shared: Arc::new(shared),
+            journal,
+            since_snapshot: Arc::new(image.bytes_after(covered).into()),
+            image: Arc::new(RwLock::new(image)),
+            snapshot_log_bytes: settings.limits.snapshot_log_bytes,
+            snapshot_due: Arc::default(),
         })
     }
 
-    /// Index of the last entry, committed or not; 0: none.
+    /// Locks the in-memory log for reading.
+    pub fn image(&self) -> RwLockReadGuard<'_, LogImage> {
+        self.image.read()
+    }
+
+    /// Returns the index of the last entry, committed or not, or 0 if there is none.
     pub fn last_index(&self) -> u64 {
-        self.shared.image.read().last().map_or(0, |last| last.index)
+        self.image().last().map_or(0, |last| last.index)
     }
 
-    /// Whether member `id` led in the last term known here.
+    /// Returns true if the stored vote shows member `id` as the elected leader.
     pub fn was_led_by(&self, id: u64) -> bool {
-        self.shared
-            .image
-            .read()
-            .vote()
-            .is_some_and(|vote| vote.is_committed() && vote.leader_id().node_id == id)
+        let vote = self.image().vote;
+        vote.is_some_and(|vote| vote.is_committed() && vote.leader_id().node_id == id)
     }
 
-    /// Index up to which entries are gone; 0: none.
-    pub fn purged_index(&self) -> u64 {
-        self.shared
-            .image
-            .read()
-            .purged()
-            .map_or(0, |purged| purged.index)
-    }
-
-    /// Bytes of the entries held.
-    pub fn bytes(&self) -> u64 {
-        self.shared.image.read().bytes()
-    }
-
-    /// The highest index such that the entries after it take no more than `keep_bytes`; `None` if
-    /// all do.
-    pub fn index_keeping(&self, keep_bytes: u64) -> Option<u64> {
-        self.shared.image.read().index_keeping(keep_bytes)
-    }
-
-    /// Resolves each time the entries since the last call exceed the limit in bytes.
-    pub async fn snapshot_due(&self) {
-        self.shared.snapshot_due.notified().await;
-    }
-
-    /// Writes out what is queued and lets the folder go.
+    /// Flushes and closes the journal. A failure is only logged.
     pub async fn close(&self) {
-        let journal = self.shared.journal.clone();
-        match seam_work::blocking(move || journal.shutdown()).await {
-            Ok(Ok(())) => {}
-            Ok(Err(why)) => {
-                tracing::error!(%why, "the journal of the metadata log did not close in order")
-            }
-            Err(why) => tracing::error!(%why, "the journal of the metadata log did not close"),
-        }
+        let journal = self.journal.clone();
+        let why = match seam_work::blocking(move || journal.shutdown()).await {
+            Ok(Ok(())) => return,
+            Ok(Err(why)) => why.to_string(),
+            Err(why) => why.to_string(),
+        };
+        tracing::error!(%why, "the journal of the metadata log did not close cleanly");
     }
 
-    /// Queues a record; what `done` makes is called once it is durable. Waits while the journal's
-    /// queue is full.
+    /// Queues a record, waiting while the journal's queue is full. Returns the record's position
+    /// and size. `done` is called when the record is durable or has failed.
     async fn queue(
         &self,
-        record: &Record,
-        done: &(dyn Fn() -> Completion + Sync),
+        record: &LogRecord,
+        done: impl FnOnce(io::Result<()>) + Send + 'static,
     ) -> io::Result<(Lsn, u64)> {
         let bytes = record.encode()?;
-        let length = bytes.len() as u64;
+        // A full journal drops its completion, so each attempt gets only a handle to `done`.
+        let done = Arc::new(Mutex::new(Some(done)));
         loop {
-            match self
-                .shared
-                .journal
-                .append(bytes.clone(), Durability::Synced, done())
-            {
-                Ok(lsn) => return Ok((lsn, length)),
-                Err(JournalError::Overloaded { .. }) => tokio::time::sleep(FULL_PAUSE).await,
-                Err(
-                    why @ (JournalError::TooLarge { .. }
-                    | JournalError::Failed { .. }
-                    | JournalError::Closed),
-                ) => {
-                    return Err(failed(why));
+            let done = done.clone();
+            let notify = Box::new(move |outcome: Result<Lsn, JournalError>| {
+                if let Some(done) = done.lock().take() {
+                    done(outcome.map(drop).map_err(io::Error::other));
                 }
+            });
+            match self
+                .journal
+                .append(bytes.clone(), Durability::Synced, notify)
+            {
+                Ok(lsn) => return Ok((lsn, bytes.len() as u64)),
+                Err(JournalError::Overloaded { .. }) => tokio::time::sleep(FULL_PAUSE).await,
+                Err(why) => return Err(io::Error::other(why)),
             }
         }
     }
 
-    /// Queues a record; the receiver hears when it is durable.
-    async fn submit(&self, record: &Record) -> io::Result<(Lsn, Durable)> {
-        let (sender, receiver) = oneshot::channel();
-        let sender = Arc::new(Mutex::new(Some(sender)));
-        let done = || {
-            let sender = sender.clone();
-            Box::new(move |outcome| {
-                if let Some(sender) = sender.lock().take() {
-                    // A receiver that was dropped no longer cares.
-                    drop(sender.send(outcome));
-                }
-            }) as Completion
-        };
-        let (lsn, _) = self.queue(record, &done).await?;
-        Ok((lsn, receiver))
-    }
-
-    /// Queues a record and waits until it is durable.
-    async fn write(&self, record: &Record) -> io::Result<Lsn> {
-        let (_, durable) = self.submit(record).await?;
+    /// Journals a record, waits until it is durable, and only then applies it to the image.
+    async fn write(&self, record: LogRecord) -> io::Result<()> {
+        let (done, durable) = oneshot::channel();
+        let (lsn, _) = self.queue(&record, |result| _ = done.send(result)).await?;
         durable
             .await
-            .unwrap_or(Err(JournalError::Closed))
-            .map_err(failed)
+            .map_err(|_| io::Error::other(JournalError::Closed))??;
+        self.image.write().apply(record, lsn.0, 0)
     }
 }
 
@@ -210,19 +157,15 @@ impl RaftLogReader<Types> for LogStore {
             Bound::Excluded(end) => *end,
             Bound::Unbounded => u64::MAX,
         };
-        Ok(self.shared.image.read().read(start, end, u64::MAX))
+        Ok(self.image().read(start, end, u64::MAX))
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
-        Ok(self.shared.image.read().vote())
+        Ok(self.image().vote)
     }
 
-    async fn limited_get_log_entries(
-        &mut self,
-        start: u64,
-        end: u64,
-    ) -> Result<Vec<Entry>, io::Error> {
-        Ok(self.shared.image.read().read(start, end, READ_BYTES))
+    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
+        Ok(self.image().read(start, end, READ_BYTES))
     }
 }
 
@@ -230,9 +173,9 @@ impl RaftLogStorage<Types> for LogStore {
     type LogReader = LogStore;
 
     async fn get_log_state(&mut self) -> Result<LogState<Types>, io::Error> {
-        let image = self.shared.image.read();
+        let image = self.image();
         Ok(LogState {
-            last_purged_log_id: image.purged(),
+            last_purged_log_id: image.purged,
             last_log_id: image.last(),
         })
     }
@@ -242,25 +185,19 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
-        // Durable before anyone hears of it: a vote forgotten is a vote cast twice.
-        let record = Record::Vote(*vote);
-        let lsn = self.write(&record).await?;
-        self.shared.image.write().play(record, lsn.0, 0)
+        self.write(LogRecord::Vote(*vote)).await
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
-        // Written with the next entry: it only saves time at a restart, so it gets no sync of its
-        // own.
-        self.shared.image.write().note_committed(committed);
+        // The next entry's record stores this. It only speeds up a restart, so it needs no sync.
+        self.image.write().committed = committed;
         Ok(())
     }
 
     async fn read_committed(&mut self) -> Result<Option<LogId>, io::Error> {
-        let image = self.shared.image.read();
-        // The entry it names may have been cut off by a crash; then nothing is known.
-        Ok(image
-            .committed()
-            .filter(|committed| Some(*committed) <= image.last()))
+        let image = self.image();
+        // A crash may have lost the entry that is named as committed.
+        Ok(image.committed.filter(|id| Some(*id) <= image.last()))
     }
 
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types>) -> Result<(), io::Error>
@@ -268,65 +205,43 @@ impl RaftLogStorage<Types> for LogStore {
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let committed = self.shared.image.read().committed();
+        let committed = self.image().committed;
         let mut entries = entries.into_iter().peekable();
-        // The journal completes in order, so the last entry's completion speaks for all of them; an
-        // error comes to every entry from the failed one on, so it reaches the last one too.
-        let callback = Arc::new(Mutex::new(Some(callback)));
-        let mut added = 0u64;
+        let (mut callback, mut added) = (Some(callback), 0);
         while let Some(entry) = entries.next() {
-            let is_last = entries.peek().is_none();
-            let record = Record::Entry { committed, entry };
-            let done = || {
-                let callback = callback.clone();
-                Box::new(move |outcome: Result<Lsn, JournalError>| {
-                    if is_last && let Some(callback) = callback.lock().take() {
-                        callback.io_completed(outcome.map(drop).map_err(failed));
-                    }
-                }) as Completion
-            };
-            let (lsn, bytes) = self.queue(&record, &done).await?;
+            // The journal completes records in order, and fails all records after a failed one. So
+            // the last entry's outcome stands for all.
+            let callback = callback.take_if(|_| entries.peek().is_none());
+            let done = |outcome| _ = callback.map(|callback| callback.io_completed(outcome));
+            let record = LogRecord::Entry { committed, entry };
+            let (lsn, bytes) = self.queue(&record, done).await?;
             added += bytes;
-            // Readable before it is durable: followers write it while this disk does.
-            self.shared.image.write().play(record, lsn.0, bytes)?;
+            // The entry is readable before it is durable, so followers can write it in parallel.
+            self.image.write().apply(record, lsn.0, bytes)?;
         }
-        if added == 0
-            && let Some(callback) = callback.lock().take()
-        {
-            callback.io_completed(Ok(()));
+        if let Some(callback) = callback {
+            callback.io_completed(Ok(())); // There were no entries.
         }
-        let since = self
-            .shared
-            .since_snapshot
-            .fetch_add(added, Ordering::Relaxed)
-            + added;
-        if since >= self.shared.snapshot_log_bytes {
-            self.shared.since_snapshot.store(0, Ordering::Relaxed);
-            self.shared.snapshot_due.notify_one();
+        let since = self.since_snapshot.fetch_add(added, Ordering::Relaxed) + added;
+        if since >= self.snapshot_log_bytes {
+            self.since_snapshot.store(0, Ordering::Relaxed);
+            self.snapshot_due.notify_one();
         }
         Ok(())
     }
 
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> Result<(), io::Error> {
-        let record = Record::Truncate { after: last_log_id };
-        let lsn = self.write(&record).await?;
-        self.shared.image.write().play(record, lsn.0, 0)
+        self.write(LogRecord::Truncate { after: last_log_id }).await
     }
 
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
-        let base = {
-            let mut image = self.shared.image.write();
-            image.purge(log_id);
-            image.base()
-        };
-        let (lsn, durable) = self.submit(&base).await?;
-        let below = {
-            let mut image = self.shared.image.write();
-            image.play(base, lsn.0, 0)?;
-            image.release_below()
-        };
-        // What lies below may go only when the base that replaces it is durable.
-        let journal = self.shared.journal.clone();
+        self.image.write().purge(log_id);
+        let base = self.image().base();
+        let (done, durable) = oneshot::channel();
+        let (lsn, _) = self.queue(&base, |result| _ = done.send(result)).await?;
+        self.image.write().apply(base, lsn.0, 0)?;
+        // Older records may be deleted only when the base that replaces them is durable.
+        let (journal, below) = (self.journal.clone(), self.image().release_below());
         tokio::spawn(async move {
             if let (Ok(Ok(_)), Some(below)) = (durable.await, below) {
                 journal.release(Lsn(below));

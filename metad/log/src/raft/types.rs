@@ -1,13 +1,14 @@
-//! The types openraft works with here. An API break of openraft should touch this folder only.
+//! openraft's generic types as this crate uses them, and their encoding between members. Messages
+//! are openraft's own structs in postcard, so all members must run the same version.
 
 use bytes::Bytes;
+use seam_grpc::RaftMessage;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::fmt;
+use tonic::Status;
 
-/// A member of the metadata log: the `id` of its configuration.
-pub type MemberId = u64;
-
-/// An opaque command.
+/// A command for the state machine. Logs show only its size.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Command(pub Bytes);
@@ -24,29 +25,40 @@ impl fmt::Display for Command {
     }
 }
 
-/// What the state machine said.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct Response(pub Bytes);
-
 openraft::declare_raft_types!(
-    /// openraft, configured for metad: members are known by id, their addresses are local
-    /// configuration.
+    /// The log stores only the members' ids. Their addresses come from the local settings.
     pub Types:
         D = Command,
-        R = Response,
-        NodeId = MemberId,
+        R = Bytes,
+        NodeId = u64,
         Node = openraft::EmptyNode,
 );
+
+/// A handle to the running openraft instance.
+pub type Raft = openraft::Raft<Types, super::machine::RaftMachine>;
 
 pub type Entry = openraft::type_config::alias::EntryOf<Types>;
 pub type LogId = openraft::type_config::alias::LogIdOf<Types>;
 pub type Vote = openraft::type_config::alias::VoteOf<Types>;
 pub type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<Types>;
 pub type StoredMembership = openraft::type_config::alias::StoredMembershipOf<Types>;
-/// A snapshot in flight: small enough to be held in memory whole.
+/// A snapshot's metadata with the whole serialized state.
 pub type Snapshot = openraft::type_config::alias::SnapshotOf<Types, Bytes>;
 pub type AppendRequest = openraft::raft::AppendEntriesRequest<Types>;
 pub type AppendResult = openraft::raft::StreamAppendResult<Types>;
 pub type VoteRequest = openraft::raft::VoteRequest<Types>;
 pub type VoteResponse = openraft::raft::VoteResponse<Types>;
+
+/// Encodes a message to another member.
+pub fn encode(value: &impl Serialize) -> RaftMessage {
+    let body = postcard::to_allocvec(value).expect("openraft's messages are plain data");
+    RaftMessage { body: body.into() }
+}
+
+/// Decodes a message from another member.
+pub fn decode<T: DeserializeOwned>(message: &RaftMessage) -> Result<T, Status> {
+    postcard::from_bytes(&message.body).map_err(|why| {
+        let text = format!("cannot parse a Raft message: {why}; all members must run one version");
+        Status::invalid_argument(text)
+    })
+}

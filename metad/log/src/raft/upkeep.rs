@@ -1,35 +1,59 @@
-//! Keeps the log bounded in bytes: openraft counts entries only, and entries come in all sizes.
+//! Background tasks that run until openraft stops. Two of them limit the log in bytes, because
+//! openraft's own limits count only entries.
 
-use super::machine::Machine;
-use super::settings::Limits;
+use super::settings::RaftSettings;
 use super::store::LogStore;
-use super::types::Types;
-use openraft::Raft;
+use super::types::Raft;
+use crate::Leadership;
+use openraft::async_runtime::WatchReceiver;
+use tokio::sync::watch;
 
-/// Asks for a snapshot whenever the entries since the last request exceed the limit.
-pub async fn snapshot_by_bytes(raft: Raft<Types, Machine>, store: LogStore) {
+/// Triggers a snapshot each time the log has grown by its limit in bytes.
+pub async fn snapshot_by_bytes(raft: Raft, store: LogStore) {
     loop {
-        store.snapshot_due().await;
+        store.snapshot_due.notified().await;
         if raft.trigger().snapshot().await.is_err() {
             return;
         }
     }
 }
 
-/// Purges what a snapshot covers, down to the bytes kept for slow members.
-pub async fn purge_by_bytes(raft: Raft<Types, Machine>, store: LogStore, limits: Limits) {
+/// After each snapshot, purges entries that it covers until at most `keep_bytes` of log remain.
+pub async fn purge_by_bytes(raft: Raft, store: LogStore, keep_bytes: u64) {
     let mut snapshots = raft.watch_snapshot_progress();
     loop {
-        if let (Some(covered), Some(over)) =
-            (snapshots.get(), store.index_keeping(limits.keep_log_bytes))
+        let excess = store.image().last_index_to_purge(keep_bytes);
+        let covered = snapshots.get().map(|id| id.index);
+        if let Some(upto) = excess.min(covered)
+            && raft.trigger().purge_log(upto).await.is_err()
         {
-            let upto = over.min(covered.index);
-            if raft.trigger().purge_log(upto).await.is_err() {
-                return;
-            }
+            return;
         }
         if snapshots.changed().await.is_err() {
             return;
+        }
+    }
+}
+
+/// Publishes each change of term or leader on `out`. A stopped member is shown as not leading.
+pub async fn publish_leadership(
+    raft: Raft,
+    settings: RaftSettings,
+    out: watch::Sender<Leadership>,
+) {
+    let mut metrics = raft.metrics();
+    loop {
+        let leadership = {
+            let metrics = metrics.borrow_and_update();
+            Leadership {
+                term: metrics.current_term,
+                is_leader: metrics.running_state.is_ok() && metrics.state.is_leader(),
+                leader: metrics.current_leader.and_then(|id| settings.name_of(id)),
+            }
+        };
+        leadership.publish(&out);
+        if metrics.changed().await.is_err() {
+            return out.send_modify(|last| last.is_leader = false);
         }
     }
 }

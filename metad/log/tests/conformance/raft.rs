@@ -1,140 +1,97 @@
-//! The embedded Raft under the suite: three members in this process, real gRPC over mutual TLS,
-//! real disks.
+//! Runs the conformance suite and two regression tests against three Raft members in this process,
+//! with real disks and real gRPC over mutual TLS.
 
-use crate::cluster::Cluster;
-use crate::recorder::{Recorder, Seen};
 use crate::relay::{Delay, relay};
-use futures::future::{BoxFuture, FutureExt};
+use crate::suite::{self, Backend, Cluster, Recorder, until};
 use metad_log::MetaLog;
-use metad_log::raft::{Dialer, Limits, Member, RaftLog, Settings, Timing};
+use metad_log::raft::{Dialer, RaftLog, RaftMember, RaftSettings, RaftStorageLimits, RaftTiming};
 use seam_transport::grpc::{GrpcConfig, GrpcServer, Peer, channel};
 use seam_transport::pki::DevCa;
 use seam_transport::{Role, TlsMaterial};
-use std::collections::BTreeMap;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
-use tokio::sync::oneshot;
-use tokio::task::JoinHandle;
+use tokio::task::JoinSet;
 use tonic::Status;
 use tonic::service::Routes;
 
-/// Members made by this process so far.
-static CLUSTERS: AtomicU8 = AtomicU8::new(0);
+suite::conformance_tests!(Embedded::new());
 
-struct Running {
-    log: Arc<RaftLog>,
-    server: JoinHandle<()>,
-    _alive: oneshot::Sender<()>,
-}
+/// The last byte of the next member's loopback address.
+static NEXT_HOST: AtomicU8 = AtomicU8::new(1);
 
+/// The surroundings of three Raft members. Each array has one element per member.
 pub struct Embedded {
+    /// Holds the certificates and the data folders.
     dir: TempDir,
-    tls: Vec<TlsMaterial>,
-    addrs: Vec<SocketAddr>,
-    running: [Option<Running>; 3],
-    seen: [Seen; 3],
-    timing: Timing,
-    /// The address at which `from` reaches `to`, where that is not its own.
-    detours: BTreeMap<(usize, usize), SocketAddr>,
+    tls: [TlsMaterial; 3],
+    listen_addrs: [SocketAddr; 3],
+    /// The address that the others dial: the member's own, or that of a relay to it.
+    dial_addrs: [SocketAddr; 3],
+    /// The task of the member's gRPC server.
+    servers: [JoinSet<()>; 3],
+    timing: RaftTiming,
 }
 
 impl Embedded {
-    /// A cluster whose links have a round trip of twice `delay`, with the default clocks.
-    pub async fn with_long_links(delay: Delay) -> Self {
-        let mut cluster = Embedded::new().await;
-        cluster.timing = Timing::default();
-        for from in 0..3 {
-            for to in (0..3).filter(|to| *to != from) {
-                cluster
-                    .detours
-                    .insert((from, to), relay(cluster.addrs[to], delay.clone()).await);
-            }
-        }
-        cluster
-    }
-
-    pub fn addr(&self, at: usize) -> SocketAddr {
-        self.addrs[at]
-    }
-
-    /// Round trips as member `at` measured them, in microseconds.
-    pub fn round_trips_us(&self, at: usize) -> Vec<u64> {
-        let log = &self.running[at].as_ref().expect("the member runs").log;
-        log.round_trips_us()
-            .into_iter()
-            .map(|(_, micros)| micros)
-            .collect()
-    }
-
-    pub async fn new() -> Self {
+    /// Prepares members with direct links and short timeouts.
+    pub fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let ca = DevCa::create(dir.path().join("pki")).unwrap();
-        let mut tls = Vec::new();
-        let mut addrs = Vec::new();
-        for id in 1..=3 {
-            let name = format!("metad-{id}");
+        let tls = [0, 1, 2].map(suite::name).map(|name| {
             ca.issue(&name, Role::Metad).unwrap();
-            tls.push(TlsMaterial::load(&ca.paths(&name)).unwrap());
-            // A loopback address of its own: no outgoing connection of another test takes the port
-            // while a member is down.
-            let nth = CLUSTERS.fetch_add(1, Ordering::Relaxed);
+            TlsMaterial::load(&ca.paths(&name)).unwrap()
+        });
+        // Each member has its own address, so no other test takes its port while it is down.
+        let listen_addrs = std::array::from_fn(|_| {
             let pid = std::process::id().to_le_bytes();
-            let listener =
-                std::net::TcpListener::bind((Ipv4Addr::new(127, pid[1] | 128, pid[0], nth + 1), 0))
-                    .unwrap();
-            addrs.push(listener.local_addr().unwrap());
-        }
+            let host = NEXT_HOST.fetch_add(1, Ordering::Relaxed);
+            let ip = Ipv4Addr::new(127, pid[1] | 128, pid[0], host);
+            TcpListener::bind((ip, 0)).unwrap().local_addr().unwrap()
+        });
         Embedded {
             dir,
             tls,
-            addrs,
-            running: Default::default(),
-            seen: Default::default(),
-            timing: Timing {
+            listen_addrs,
+            dial_addrs: listen_addrs,
+            servers: Default::default(),
+            timing: RaftTiming {
                 heartbeat_ms: 100,
                 election_min_ms: 400,
                 election_max_ms: 800,
             },
-            detours: BTreeMap::new(),
         }
     }
 
-    fn settings(&self, at: usize) -> Settings {
-        let members = (0..3).map(|other| Member {
-            id: other as u64 + 1,
-            name: format!("metad-{}", other + 1),
-            addr: self
-                .detours
-                .get(&(at, other))
-                .unwrap_or(&self.addrs[other])
-                .to_string(),
-        });
-        Settings {
+    /// Prepares members with the default timeouts, whose links add `delay` in each direction.
+    pub async fn with_long_links(delay: Delay) -> Self {
+        let mut members = Embedded::new();
+        members.timing = RaftTiming::default();
+        for addr in &mut members.dial_addrs {
+            *addr = relay(*addr, delay.clone()).await;
+        }
+        members
+    }
+
+    fn settings(&self, at: usize) -> RaftSettings {
+        let members = (0..3).map(|at| RaftMember {
             id: at as u64 + 1,
-            data_dir: self.dir.path().join(format!("metad-{}", at + 1)),
+            name: suite::name(at),
+            addr: self.dial_addrs[at].to_string(),
+        });
+        RaftSettings {
+            id: at as u64 + 1,
+            data_dir: self.dir.path().join(suite::name(at)),
             members: members.collect(),
             timing: self.timing,
-            limits: Limits {
-                snapshot_log_entries: 32,
+            limits: suite::limits(),
+            storage: RaftStorageLimits {
                 keep_log_entries: 4,
-                propose_timeout: Duration::from_secs(3),
                 journal_file_bytes: 2 << 20,
-                ..Limits::default()
+                ..Default::default()
             },
-        }
-    }
-
-    async fn listen(&self, at: usize) -> GrpcServer {
-        let started = Instant::now();
-        loop {
-            match GrpcServer::bind(self.addrs[at], &self.tls[at], GrpcConfig::default()).await {
-                Ok(server) => return server,
-                Err(why) => assert!(started.elapsed() < crate::cluster::PATIENCE, "{why}"),
-            }
-            tokio::time::sleep(Duration::from_millis(10)).await;
         }
     }
 }
@@ -146,61 +103,72 @@ fn admit(extensions: &tonic::Extensions) -> Result<(), Status> {
     }
 }
 
-impl Cluster for Embedded {
-    fn size(&self) -> usize {
-        3
+impl Backend for Embedded {
+    type Log = RaftLog;
+    type Error = Box<dyn std::error::Error>;
+
+    async fn start(&mut self, at: usize, state: Recorder) -> Result<Arc<RaftLog>, Self::Error> {
+        let tls = self.tls[at].clone();
+        let server = GrpcServer::bind(self.listen_addrs[at], &tls, GrpcConfig::default()).await?;
+        let dial: Dialer = Arc::new(move |member: &RaftMember| {
+            channel(&member.addr, &member.name, &tls, &GrpcConfig::default()).unwrap()
+        });
+        let log = RaftLog::start(self.settings(at), Box::new(state), dial).await?;
+        let routes = Routes::new(log.service(Arc::new(admit)));
+        let serving = server.serve(routes, std::future::pending());
+        self.servers[at].spawn(async { serving.await.unwrap() });
+        Ok(log)
     }
 
-    fn log(&self, at: usize) -> Option<Arc<dyn MetaLog>> {
-        self.running[at]
-            .as_ref()
-            .map(|running| running.log.clone() as Arc<dyn MetaLog>)
+    fn disconnect(&mut self, at: usize) {
+        self.servers[at].abort_all();
     }
+}
 
-    fn seen(&self, at: usize) -> Seen {
-        self.seen[at].clone()
-    }
+/// Followers may hold entries that the leader lost in its crash. A leader that continued in its old
+/// term reused their indexes, and the members' states diverged.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restarted_leader_does_not_continue_in_its_old_term() {
+    let mut cluster = Cluster::start(Embedded::new()).await;
+    cluster.commit("first").await;
+    let leader = cluster.leader().await;
+    let old_term = cluster.log(leader).status().term;
+    cluster.restart(leader).await;
+    assert!(cluster.leader_log().await.status().term > old_term);
+    cluster.commit("second").await;
+}
 
-    fn start(&mut self, at: usize) -> BoxFuture<'_, ()> {
-        async move {
-            let server = self.listen(at).await;
-            let tls = self.tls[at].clone();
-            let dial: Dialer = Arc::new(move |member: &Member| {
-                channel(&member.addr, &member.name, &tls, &GrpcConfig::default()).unwrap()
-            });
-            // The folder of a member that was just killed is let go a moment later.
-            let started = Instant::now();
-            let log = loop {
-                self.seen[at] = Seen::default();
-                let state = Box::new(Recorder(self.seen[at].clone()));
-                match RaftLog::start(self.settings(at), state, dial.clone()).await {
-                    Ok(log) => break log,
-                    Err(why) => assert!(started.elapsed() < crate::cluster::PATIENCE, "{why}"),
-                }
-                tokio::time::sleep(Duration::from_millis(10)).await;
-            };
-            let routes = Routes::new(log.service(Arc::new(admit)));
-            let (alive, gone) = oneshot::channel::<()>();
-            let serving = tokio::spawn(async move {
-                let ended = async move { drop(gone.await) };
-                server.serve(routes, ended).await.unwrap();
-            });
-            self.running[at] = Some(Running {
-                log,
-                server: serving,
-                _alive: alive,
-            });
+/// The leader once dialed a dead member thousands of times a second, bypassing openraft's backoff.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dead_member_is_not_dialed_without_pause() {
+    let mut cluster = Cluster::start(Embedded::new()).await;
+    cluster.commit("first").await;
+    let dead = (cluster.leader().await + 1) % 3;
+    cluster.kill(dead).await;
+
+    // Take over the dead member's port, and count and close each connection.
+    let listener = loop {
+        match tokio::net::TcpListener::bind(cluster.backend.listen_addrs[dead]).await {
+            Ok(listener) => break listener,
+            Err(_) => tokio::time::sleep(Duration::from_millis(10)).await,
         }
-        .boxed()
-    }
-
-    fn kill(&mut self, at: usize) -> BoxFuture<'_, ()> {
-        async move {
-            if let Some(running) = self.running[at].take() {
-                running.server.abort();
-                running.log.shutdown().await;
-            }
+    };
+    let dials = Arc::new(AtomicU64::new(0));
+    let counter = dials.clone();
+    tokio::spawn(async move {
+        while listener.accept().await.is_ok() {
+            counter.fetch_add(1, Ordering::Relaxed);
         }
-        .boxed()
+    });
+
+    // Propose without barriers, since each barrier sends a heartbeat of its own.
+    let (started, mut log) = (Instant::now(), cluster.leader_log().await);
+    while started.elapsed() < Duration::from_secs(3) {
+        if log.propose("more".into()).await.is_err() {
+            log = cluster.leader_log().await;
+        }
     }
+    until("the first dial", || dials.load(Ordering::Relaxed) > 0).await;
+    let per_second = dials.load(Ordering::Relaxed) / started.elapsed().as_secs();
+    assert!(per_second < 100, "{per_second} connections a second");
 }

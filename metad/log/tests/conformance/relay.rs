@@ -1,5 +1,4 @@
-//! A long cable: forwards TCP and delays every byte, both ways, without limiting how many are under
-//! way.
+//! A TCP relay that adds latency in both directions without limiting bandwidth.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -10,10 +9,10 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-/// The delay of one way, in microseconds, shared by all relays of a cluster.
+/// The one-way delay in microseconds. A test may change it while the relays run.
 pub type Delay = Arc<AtomicU64>;
 
-/// Listens and forwards to `to`. Ends with the runtime.
+/// Starts a relay to `to` and returns the address that it listens on. It ends with the runtime.
 pub async fn relay(to: SocketAddr, delay: Delay) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap();
@@ -21,7 +20,7 @@ pub async fn relay(to: SocketAddr, delay: Delay) -> SocketAddr {
         while let Ok((near, _)) = listener.accept().await {
             let delay = delay.clone();
             tokio::spawn(async move {
-                // The way of the first packet of a connection.
+                // Imitate the round trip of the TCP handshake.
                 tokio::time::sleep(one_way(&delay) * 2).await;
                 let Ok(far) = TcpStream::connect(to).await else {
                     return;

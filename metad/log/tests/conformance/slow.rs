@@ -1,7 +1,7 @@
-//! Links with a long round trip: the clocks bear it, and a proposal costs one of it.
+//! Raft over slow links: the default timeouts hold, and a proposal costs one round trip.
 
-use crate::cluster::{Cluster, PATIENCE, agree, commit, leader, start_all, until};
 use crate::raft::Embedded;
+use crate::suite::{Cluster, PATIENCE, until};
 use bytes::Bytes;
 use metad_log::MetaLog;
 use std::sync::Arc;
@@ -11,17 +11,16 @@ use tokio::io::AsyncWriteExt;
 
 const ROUND_TRIP: Duration = Duration::from_millis(200);
 
-/// A short sleep that takes so long was a pause of the machine. Leases run out in one, whoever
-/// holds them.
+/// A short sleep or sync that takes this long means that the machine stalled. Leases expire then.
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// Watches again where a pause of the machine fell into it; what is wrong without one is wrong.
-async fn unless_paused(mut watch: impl AsyncFnMut() -> Result<(), String>) {
+/// Runs `attempt` until it succeeds. A failure is retried only if the machine stalled meanwhile.
+async fn unless_paused(mut attempt: impl AsyncFnMut() -> Result<(), String>) {
     let started = Instant::now();
     loop {
         let longest_us = Arc::new(AtomicU64::new(0));
         let seen = longest_us.clone();
-        // A disk that hangs is a pause too.
+        // A hung disk counts as a stall too.
         let disk = tempfile::NamedTempFile::new().unwrap();
         let mut file = tokio::fs::File::from_std(disk.reopen().unwrap());
         let clock = tokio::spawn(async move {
@@ -33,7 +32,7 @@ async fn unless_paused(mut watch: impl AsyncFnMut() -> Result<(), String>) {
                 seen.fetch_max(slept.elapsed().as_micros() as u64, Ordering::Relaxed);
             }
         });
-        let outcome = watch().await;
+        let outcome = attempt().await;
         clock.abort();
         let Err(why) = outcome else { return };
         let longest = Duration::from_micros(longest_us.load(Ordering::Relaxed));
@@ -44,59 +43,40 @@ async fn unless_paused(mut watch: impl AsyncFnMut() -> Result<(), String>) {
     }
 }
 
-/// With the default clocks and 200 ms of round trip a cluster forms, an idle leader stays, and its
-/// lease with it.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_idle_leader_keeps_its_lease_at_200_ms() {
     let delay = Arc::new(AtomicU64::new(ROUND_TRIP.as_micros() as u64 / 2));
-    let mut cluster = Embedded::with_long_links(delay).await;
-    start_all(&mut cluster).await;
-    commit(&cluster, "first").await;
+    let cluster = Cluster::start(Embedded::with_long_links(delay).await).await;
+    cluster.commit("first").await;
     unless_paused(async || {
-        let log = cluster.log(leader(&cluster).await).unwrap();
+        let log = cluster.leader_log().await;
         let term = log.status().term;
-        // Longer than a lease, an election and several heartbeats: whatever would break has broken
-        // by then.
-        let idle = Instant::now();
-        until("the cluster idles", || {
-            (idle.elapsed() > ROUND_TRIP * 30).then_some(())
-        })
-        .await;
+        // Stay idle for longer than a lease and an election together.
+        tokio::time::sleep(ROUND_TRIP * 30).await;
         let taken = log.propose(Bytes::from_static(b"after a rest")).await;
-        taken.map_err(|why| format!("an idle leader takes a proposal at once: {why}"))?;
+        taken.map_err(|why| format!("an idle leader refused a proposal: {why}"))?;
         (log.status().term == term)
             .then_some(())
             .ok_or_else(|| "an idle leader was replaced".to_owned())
     })
     .await;
-    agree(&cluster, "after a rest").await;
+    cluster.agree("after a rest").await;
 }
 
-/// Committing takes one round trip, not two, and so do many at once: none waits for the one before.
+/// Overlapping proposals also take one round trip each: none waits for the one before.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_proposal_costs_one_round_trip() {
     let delay = Arc::new(AtomicU64::new(ROUND_TRIP.as_micros() as u64 / 2));
-    let mut cluster = Embedded::with_long_links(delay).await;
-    start_all(&mut cluster).await;
-    commit(&cluster, "warm").await;
-    let measured = until("the round trip was measured", || {
-        let round_trips = (0..3).map(|at| cluster.round_trips_us(at));
-        let whole = round_trips
-            .into_iter()
-            .find(|micros| micros.iter().all(|micros| *micros > 0));
-        whole.and_then(|micros| micros.into_iter().min())
-    });
-    let round_trip = Duration::from_micros(measured.await);
-    assert!(
-        round_trip >= ROUND_TRIP,
-        "the links are slow: {round_trip:?}"
-    );
-    // A busy machine may delay any one of them, but nothing makes one faster than the protocol.
+    let cluster = Cluster::start(Embedded::with_long_links(delay).await).await;
+    cluster.commit("warm").await;
+    let fastest_us = || cluster.log(0).round_trips_us().iter().map(|m| m.1).min();
+    until("round trips are measured", || fastest_us() > Some(0)).await;
+    assert!(Duration::from_micros(fastest_us().unwrap()) >= ROUND_TRIP);
+    // A busy machine can only slow a proposal down, so the fastest attempt counts.
     let single =
         async |log: Arc<dyn MetaLog>| log.propose(Bytes::from_static(b"single")).await.is_ok();
     within(&cluster, "a proposal", ROUND_TRIP * 17 / 10, single).await;
-    // Ten, each sent while the one before is under way. The last starts after half a round trip and
-    // takes one.
+    // The last of ten overlapping proposals starts after half a round trip.
     let many = async |log: Arc<dyn MetaLog>| {
         let mut proposals = tokio::task::JoinSet::new();
         for number in 0..10u32 {
@@ -119,9 +99,9 @@ async fn a_proposal_costs_one_round_trip() {
     .await;
 }
 
-/// Does it over and over until it once succeeds in less than `bound`.
+/// Repeats `go` on the leader until it once returns true in less than `bound`.
 async fn within(
-    cluster: &Embedded,
+    cluster: &Cluster<Embedded>,
     what: &str,
     bound: Duration,
     go: impl AsyncFn(Arc<dyn MetaLog>) -> bool,
@@ -133,7 +113,7 @@ async fn within(
             since.elapsed() < PATIENCE,
             "{what} took {best:?} at a round trip of {ROUND_TRIP:?}"
         );
-        let log = cluster.log(leader(cluster).await).unwrap();
+        let log = cluster.leader_log().await;
         let started = Instant::now();
         if go(log).await {
             best = best.min(started.elapsed());
@@ -141,26 +121,25 @@ async fn within(
     }
 }
 
-/// The round trip may grow in mid-run from nothing to 200 ms without a change of leader.
+/// The leader stays when the round trip grows from 0 to 200 ms.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_link_may_grow_slow() {
     let delay = Arc::new(AtomicU64::new(0));
-    let mut cluster = Embedded::with_long_links(delay.clone()).await;
-    start_all(&mut cluster).await;
+    let cluster = Cluster::start(Embedded::with_long_links(delay.clone()).await).await;
     unless_paused(async || {
         delay.store(0, Ordering::Relaxed);
-        commit(&cluster, "fast").await;
-        let log = cluster.log(leader(&cluster).await).unwrap();
+        cluster.commit("fast").await;
+        let log = cluster.leader_log().await;
         let term = log.status().term;
         delay.store(ROUND_TRIP.as_micros() as u64 / 2, Ordering::Relaxed);
         for number in 0..20 {
             let taken = log.propose(Bytes::from(format!("slow {number}"))).await;
-            taken.map_err(|why| format!("the leader goes on: {why}"))?;
+            taken.map_err(|why| format!("the leader refused a proposal: {why}"))?;
         }
         (log.status().term == term)
             .then_some(())
             .ok_or_else(|| "the leader was replaced".to_owned())
     })
     .await;
-    agree(&cluster, "slow 19").await;
+    cluster.agree("slow 19").await;
 }

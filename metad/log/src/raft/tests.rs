@@ -1,7 +1,7 @@
-//! openraft's own log-store suite, run against our store and state machine.
+//! Runs openraft's storage test suite against this crate's log store and state machine.
 
-use super::machine::{Machine, Progress};
-use super::settings::Limits;
+use super::machine::RaftMachine;
+use super::settings::RaftSettings;
 use super::snapshot::SnapshotFile;
 use super::store::LogStore;
 use super::types::Types;
@@ -9,10 +9,9 @@ use crate::contract::{RestoreError, StateMachine};
 use bytes::Bytes;
 use openraft::StorageError;
 use openraft::testing::log::{StoreBuilder, Suite};
-use std::sync::Arc;
 use tempfile::TempDir;
 
-/// Counts what it applied.
+/// Counts the applied commands.
 #[derive(Default)]
 struct Count(u64);
 
@@ -27,29 +26,22 @@ impl StateMachine for Count {
     }
 
     fn restore(&mut self, _index: u64, snapshot: &[u8]) -> Result<(), RestoreError> {
-        let bytes = snapshot
-            .try_into()
-            .map_err(|_| RestoreError("not 8 bytes".to_owned()))?;
-        self.0 = u64::from_le_bytes(bytes);
+        self.0 = u64::from_le_bytes(snapshot.try_into().unwrap());
         Ok(())
     }
 }
 
 struct Builder;
 
-impl StoreBuilder<Types, LogStore, Machine, TempDir> for Builder {
-    async fn build(&self) -> Result<(TempDir, LogStore, Machine), StorageError<Types>> {
+impl StoreBuilder<Types, LogStore, RaftMachine, TempDir> for Builder {
+    async fn build(&self) -> Result<(TempDir, LogStore, RaftMachine), StorageError<Types>> {
         let dir = tempfile::tempdir().unwrap();
-        let limits = Limits {
-            journal_file_bytes: 2 << 20,
-            ..Limits::default()
-        };
-        let store = LogStore::open(dir.path().join("journal"), &limits, 0)
-            .await
-            .unwrap();
+        let mut settings = RaftSettings::default();
+        settings.storage.journal_file_bytes = 2 << 20;
+        settings.data_dir = dir.path().to_owned();
+        let store = LogStore::open(&settings, 0).await.unwrap();
         let file = SnapshotFile::new(seam_journal::open_dir(dir.path()).unwrap());
-        let machine =
-            Machine::open(Box::<Count>::default(), file, Arc::<Progress>::default()).unwrap();
+        let machine = RaftMachine::open(Box::<Count>::default(), file).unwrap();
         Ok((dir, store, machine))
     }
 }
