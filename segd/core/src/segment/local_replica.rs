@@ -128,7 +128,7 @@ impl LocalReplica {
             return; // The primary sends again after `Opened`.
         }
         if !chunk.is_consistent() {
-            let detail = format!("{sender} sent batches that do not make up the offsets it named");
+            let detail = format!("{sender} sent batches that do not match the message's offsets");
             let error = WireError::refused(ErrorCode::BadBatch, detail);
             return cx.out.push(Effect::Note { segment, error });
         }

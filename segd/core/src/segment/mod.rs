@@ -285,10 +285,10 @@ impl Segment {
             return cx.accept_stream(stream, moved);
         }
         let (code, problem) = match cx.view() {
-            Some(_) => (ErrorCode::NotPrimary, "does not write"),
-            None => (ErrorCode::UnknownSegment, "knows no"),
+            Some(_) => (ErrorCode::NotPrimary, "is not the primary of"),
+            None => (ErrorCode::UnknownSegment, "does not know"),
         };
-        let detail = format!("{me} {problem} {segment}; look the range's head up again");
+        let detail = format!("{me} {problem} {segment}; look up the range's head again");
         let error = WireError::retry(code, detail);
         cx.reply(stream, FromSegd::Error { error }, None);
         cx.out.push(Effect::CloseStream { stream });

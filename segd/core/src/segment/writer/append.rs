@@ -65,7 +65,7 @@ impl Writer {
         let error = match verdict {
             _ if self.window.unacked_bytes + append.batch.len() > limit => {
                 cx.count(Counter::Overloaded);
-                let detail = format!("{} has {limit} bytes waiting for replicas", cx.segment);
+                let detail = format!("{} allows only {limit} uncommitted bytes", cx.segment);
                 WireError::retry(ErrorCode::Overloaded, detail)
             }
             None | Some(Verdict::New) => return self.write_new(append, cx),
@@ -74,14 +74,12 @@ impl Writer {
             }
             Some(Verdict::Fenced { current }) => {
                 cx.count(Counter::ProducerFenced);
-                let detail = format!(
-                    "a newer epoch ({current}) of this producer writes; this session is over"
-                );
+                let detail = format!("this producer was replaced by its newer epoch {current}");
                 WireError::refused(ErrorCode::ProducerFenced, detail)
             }
             Some(Verdict::OutOfSequence { expected }) => {
                 cx.count(Counter::OutOfSequence);
-                let detail = format!("the next sequence is {expected}; resend from there");
+                let detail = format!("expected producer sequence {expected}; resend from there");
                 WireError::retry(ErrorCode::OutOfSequence, detail)
             }
         };

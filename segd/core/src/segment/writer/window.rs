@@ -70,7 +70,7 @@ impl AppendWindow {
         let (segment, limit, seq) = (cx.segment, cx.settings.held_bytes, append.seq);
         if self.held_bytes + append.batch.len() > limit {
             // No `accept_through` here: `Moved` would then cover the held appends before this one.
-            let detail = format!("{segment} holds {limit} bytes of appends back");
+            let detail = format!("{segment} cannot hold back more than {limit} bytes of appends");
             let error = WireError::retry(ErrorCode::Overloaded, detail);
             cx.count(Counter::Overloaded);
             return cx.reply(append.stream, FromSegd::AppendError { seq, error }, None);
