@@ -144,8 +144,7 @@ impl ActiveRange {
     ) {
         let range = self.id;
         let (client, seq, answer) = match effect {
-            Effect::OpenUpstream { up, segment, node }
-            | Effect::WarmUpstream { up, segment, node } => {
+            Effect::OpenUpstream { up, segment, node } => {
                 let primary = ReplicaAddress {
                     range,
                     segment,

@@ -12,7 +12,7 @@ impl Chains {
     /// `UnknownTopic`, `UnknownRange`, or `Unavailable` before the first update from metad.
     pub fn resolve(&self, topic: &str, index: u32) -> Result<RangeId, WireError> {
         if self.version == 0 {
-            let detail = "this router has not heard from metad yet; try again shortly";
+            let detail = "this router has no metadata from metad yet; try again shortly";
             return Err(WireError::retry(ErrorCode::Unavailable, detail));
         }
         let Some(view) = self.by_name.get(topic).and_then(|id| self.topics.get(id)) else {
@@ -183,7 +183,7 @@ impl Chains {
     /// Describes a segment for an error message: `seg-4 (sealed) is on segd-1 (dead), ...`.
     pub fn describe(&self, segment: SegmentId) -> String {
         let Some(view) = self.segment(segment) else {
-            return format!("{segment} is not known here");
+            return format!("{segment} is unknown to this router");
         };
         let describe_node = |id| match self.nodes.get(id).map(|node| (&node.name, node.state)) {
             Some((name, NodeState::Live)) => format!("{name} (live)"),

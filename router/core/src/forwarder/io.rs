@@ -94,11 +94,6 @@ pub enum Effect {
         segment: SegmentId,
         node: NodeId,
     },
-    WarmUpstream {
-        up: UpstreamId,
-        segment: SegmentId,
-        node: NodeId,
-    },
     /// Send a batch to a primary. `seq` counts from 0 on each upstream.
     Send {
         up: UpstreamId,

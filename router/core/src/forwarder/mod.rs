@@ -168,11 +168,10 @@ impl RangeForwarder {
             let error = if let Some((up, seq)) = self.inflight.get(id).sent_on {
                 let stream = self.streams.get_mut(&up);
                 stream.expect("a sent batch is on a stream").remove(seq);
-                let detail =
-                    "no answer from the range's head within the router's time for an append";
+                let detail = "the range's head did not answer within append_deadline_ms";
                 WireError::unknown(ErrorCode::DeadlineExceeded, detail)
             } else {
-                let detail = "the range had no reachable head within the router's time for an append; try again";
+                let detail = "the range had no reachable head within append_deadline_ms; try again";
                 WireError::retry(ErrorCode::DeadlineExceeded, detail)
             };
             self.fail_batch(cx, id, error);

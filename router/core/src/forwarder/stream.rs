@@ -71,9 +71,6 @@ impl RangeForwarder {
             self.next_up += 1;
             self.streams.entry(up).or_default().segment = segment;
             self.counters.warmed += u64::from(self.head != Some(segment));
-            if self.head != Some(segment) {
-                return cx.out.push(Effect::WarmUpstream { up, segment, node });
-            }
             cx.out.push(Effect::OpenUpstream { up, segment, node });
         }
     }

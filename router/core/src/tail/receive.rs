@@ -37,7 +37,7 @@ impl TailRelay {
             }
             FromSegd::End { end, next } if end <= from => return self.hand_over(cx, next),
             FromSegd::End { end, .. } => {
-                format!("the segment is said to end at {end}, but {from} was not seen yet")
+                format!("the replica ended the segment at {end} without sending {from}")
             }
             FromSegd::Error { error } => {
                 // metad has committed the trim, so every other replica would answer the same.

@@ -102,7 +102,7 @@ impl TailRelay {
         };
         let mut detail = format!("no replica serves offset {}: {place}", self.next_offset);
         if let Some(error) = &self.last_error {
-            detail += &format!("; the last word was: {error}");
+            detail += &format!("; the last error was: {error}");
         }
         WireError::retry(ErrorCode::Unavailable, detail)
     }

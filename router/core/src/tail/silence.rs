@@ -70,11 +70,11 @@ impl TailRelay {
         }
         let detail = if source.silence.is_sealed() {
             self.counters.stalls += 1;
-            format!("a replica of sealed {segment} brought nothing though there is more")
+            format!("a replica of sealed {segment} stopped sending before its end")
         } else {
             self.counters.stuck += 1;
             let from = self.next_offset;
-            format!("nothing came of {segment} though more than {from} is committed")
+            format!("{segment} sent nothing although offset {from} is committed")
         };
         self.leave_replica(cx, Some(WireError::retry(ErrorCode::Unavailable, detail)));
     }

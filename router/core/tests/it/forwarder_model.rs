@@ -126,8 +126,7 @@ impl World {
 
     fn carry_out(&mut self, effect: Effect) {
         match effect {
-            Effect::OpenUpstream { up, segment, node }
-            | Effect::WarmUpstream { up, segment, node } => {
+            Effect::OpenUpstream { up, segment, node } => {
                 assert_eq!(u64::from(node.0), segment.0 * 10, "not the primary");
                 assert!(!self.ups.contains_key(&up));
                 let stream = self.ups.entry(up).or_default();

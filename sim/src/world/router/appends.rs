@@ -89,8 +89,7 @@ impl World {
             trace!(self, "{me:?} {effect:?}");
         }
         match effect {
-            forwarder::Effect::OpenUpstream { up, segment, node }
-            | forwarder::Effect::WarmUpstream { up, segment, node } => {
+            forwarder::Effect::OpenUpstream { up, segment, node } => {
                 let pipe = self.dial_segd(n, node, segment, ToSegd::AppendOpen);
                 self.router(n).ups.insert(pipe, (range, up));
                 self.upstreams(n, range).insert(up, pipe);
