@@ -1,16 +1,15 @@
-//! One clock for a whole run: microseconds since its start, so that due, ack and delivery times
-//! compare. Not wall time.
+//! The clock of a run. Due times, acks and deliveries are all measured on it.
 
 use std::time::{Duration, Instant};
 
-/// Microseconds since the start of the run, monotone.
+/// A monotonic clock that counts microseconds from the start of the run.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     start: Instant,
 }
 
 impl Clock {
-    /// A clock that reads 0 now.
+    /// Returns a clock that reads 0 now.
     pub fn start() -> Self {
         Clock {
             start: Instant::now(),
@@ -21,7 +20,7 @@ impl Clock {
         u64::try_from(self.start.elapsed().as_micros()).unwrap_or(u64::MAX)
     }
 
-    /// The instant at which the clock reads `us`.
+    /// Returns the instant at which the clock reads `us`.
     pub fn at(&self, us: u64) -> Instant {
         self.start + Duration::from_micros(us)
     }

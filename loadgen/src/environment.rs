@@ -1,14 +1,14 @@
-//! Where the figures were taken: file system, cost of a sync, cores. Measured here rather than
-//! asked of anyone.
+//! Describes the machine that a run measures on: file system, cost of a sync, processor.
 
 use crate::measure::latency::Summary;
 use crate::report::contract::Environment;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io::{Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 use thiserror::Error;
 
+/// The number and the size of the synced writes that measure the cost of a sync.
 const PROBE_WRITES: usize = 200;
 const PROBE_BYTES: usize = 4096;
 
@@ -20,13 +20,16 @@ pub enum EnvironmentError {
         source: std::io::Error,
     },
     #[error(
-        "{dir} is on a {file_system}: a sync costs nothing there, so the figures mean nothing. Use a directory on a disk, or pass --allow-tmpfs"
+        "{dir} is on a {file_system}, where a sync costs nothing and the figures would mislead. \
+         Use a directory on a disk, or pass --allow-tmpfs"
     )]
     Memory { dir: PathBuf, file_system: String },
 }
 
-/// Describes the machine and the data directory; `durability` and the generator's figures are
-/// filled in by the run. A file system in memory is refused unless `allow_memory`.
+/// Describes the machine, and times syncs of a temporary file in the data directory `dir`. The
+/// fields that depend on the run keep their defaults.
+///
+/// Fails if `dir` is on an in-memory file system, unless `allow_memory` is set.
 pub fn survey(dir: &Path, allow_memory: bool) -> Result<Environment, EnvironmentError> {
     let fail = |source| EnvironmentError::Dir {
         dir: dir.to_owned(),
@@ -44,24 +47,22 @@ pub fn survey(dir: &Path, allow_memory: bool) -> Result<Environment, Environment
         });
     }
     let sync = probe_sync(&dir_found).map_err(fail)?;
+    let read = |path| fs::read_to_string(path).unwrap_or_default();
     Ok(Environment {
         file_system,
         fdatasync_p50_us: sync.p50_us,
         fdatasync_p99_us: sync.p99_us,
         cores: std::thread::available_parallelism().map_or(0, |n| n.get() as u32),
-        cpu: cpu_model(&fs::read_to_string("/proc/cpuinfo").unwrap_or_default()),
-        kernel: fs::read_to_string("/proc/sys/kernel/osrelease")
-            .unwrap_or_default()
-            .trim()
-            .to_owned(),
+        cpu: cpu_model(&read("/proc/cpuinfo")),
+        kernel: read("/proc/sys/kernel/osrelease").trim().to_owned(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         started_unix_s: std::time::UNIX_EPOCH.elapsed().map_or(0, |d| d.as_secs()),
         ..Environment::default()
     })
 }
 
-/// The type of the file system that `dir` is on, from the text of `mountinfo`: the longest mount
-/// point that holds it, the last one where several are mounted over each other.
+/// Returns the type of the file system that holds `dir`. The longest matching mount point wins, and
+/// of equal mount points the last.
 fn file_system<'a>(mountinfo: &'a str, dir: &Path) -> Option<&'a str> {
     let mount = |line: &'a str| {
         let (before, after) = line.split_once(" - ")?;
@@ -80,23 +81,15 @@ fn file_system<'a>(mountinfo: &'a str, dir: &Path) -> Option<&'a str> {
 /// does.
 fn probe_sync(dir: &Path) -> std::io::Result<Summary> {
     let path = dir.join(format!(".loadgen-sync-probe-{}", std::process::id()));
-    let result = OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .open(&path)
-        .and_then(time_syncs);
-    let removed = fs::remove_file(&path);
-    let durations_us = result?;
-    removed?;
-    Ok(Summary::exact(&durations_us))
+    let mut file = File::create(&path)?;
+    let summary = time_syncs(&mut file);
+    fs::remove_file(&path)?;
+    summary
 }
 
-fn time_syncs(mut file: File) -> std::io::Result<Vec<u64>> {
+fn time_syncs(file: &mut File) -> std::io::Result<Summary> {
     let block = [0u8; PROBE_BYTES];
-    for _ in 0..PROBE_WRITES {
-        file.write_all(&block)?;
-    }
+    (0..PROBE_WRITES).try_for_each(|_| file.write_all(&block))?;
     file.sync_all()?;
     file.seek(SeekFrom::Start(0))?;
     let mut durations_us = Vec::with_capacity(PROBE_WRITES);
@@ -104,9 +97,9 @@ fn time_syncs(mut file: File) -> std::io::Result<Vec<u64>> {
         let start = Instant::now();
         file.write_all(&block)?;
         file.sync_data()?;
-        durations_us.push(u64::try_from(start.elapsed().as_micros()).unwrap_or(u64::MAX));
+        durations_us.push(start.elapsed().as_micros() as u64);
     }
-    Ok(durations_us)
+    Ok(Summary::exact(durations_us))
 }
 
 fn cpu_model(cpuinfo: &str) -> String {

@@ -1,20 +1,23 @@
-//! The load generator: open-loop load, verification, and the report that says whether a roll is
-//! felt.
+//! The load generator: it measures a Seamlog cluster and checks that the cluster keeps its records.
 //!
-//! `measure` is arithmetic (no clock, no I/O), `report` and `html` turn its results into JSON, a
-//! table and a page, `drive` puts load on a `target::Target`, `verify` proves and breaks,
-//! `commands` are what the binary offers. Not a client library: that is `seamlog`.
+//! [`program`] runs one of the [`commands`] against a [`target::Target`]. [`drive`] produces timed
+//! load, and [`measure`] computes figures from it. [`verify`] records a history and injects faults.
+//! [`report`] and [`html`] present the results.
 
 pub mod cli;
 pub mod clock;
+pub mod cluster;
 pub mod commands;
 pub mod drive;
 pub mod environment;
+pub mod errors;
 pub mod html;
 pub mod measure;
+pub mod program;
+pub mod progress;
 pub mod record;
 pub mod report;
+pub mod rolls;
 pub mod rtt;
-pub mod seam;
 pub mod target;
 pub mod verify;

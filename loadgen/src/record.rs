@@ -1,5 +1,5 @@
-//! The payload of a generated record: who sent it, when it was due, and a checksum, then filler
-//! that does not compress. Not Seamlog's own record format; to Seamlog this is opaque.
+//! The value of a generated record: a header that identifies the record, then random filler.
+//! To Seamlog the value is opaque.
 //!
 //! | bytes | field |
 //! | --- | --- |
@@ -10,7 +10,7 @@
 //! | 20..28 | due time on the run's clock, us, u64 LE |
 //! | 28.. | filler |
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use thiserror::Error;
@@ -19,33 +19,37 @@ const MAGIC: [u8; 4] = *b"SLG1";
 const HEADER_BYTES: usize = 28;
 /// The smallest record that can be generated.
 pub const RECORD_BYTES_MIN: usize = 32;
+/// The number of places in the random pool at which a record's filler can start.
 const POOL_BYTES: usize = 1 << 18;
 
-/// What a payload says of itself.
+/// The decoded header of a generated record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecordHeader {
+    /// The producer's number in the run.
     pub producer: u32,
+    /// The record's number within its producer, from 0.
     pub seq: u64,
+    /// The time at which the record was scheduled to be sent.
     pub due_us: u64,
     /// The checksum, which also serves as the content's hash.
     pub hash: u32,
 }
 
-/// Why a payload is not one of ours, intact.
+/// Why a value is not an intact generated record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum RecordError {
-    #[error("{0} bytes are no generated record")]
+    #[error("{0} bytes are too few for a generated record")]
     Short(usize),
-    #[error("not written by loadgen; use a topic of its own")]
+    #[error("loadgen did not write this record; use a topic that nobody else writes to")]
     Foreign,
-    #[error("checksum {found:08x} differs from the {stated:08x} it was sent with")]
+    #[error("the content has checksum {found:08x}, but its header states {stated:08x}")]
     Damaged { stated: u32, found: u32 },
 }
 
-/// Makes payloads of one size. Filler comes from a pool of random bytes: no compressor gains on it,
-/// and making a record costs one copy and one checksum.
+/// Makes record values of one size, at the cost of one copy and one checksum each.
 #[derive(Debug)]
 pub struct RecordMaker {
+    /// Random bytes from which the filler is copied, so that records do not compress.
     pool: Vec<u8>,
     record_bytes: usize,
 }
@@ -59,9 +63,9 @@ impl RecordMaker {
         RecordMaker { pool, record_bytes }
     }
 
-    /// The payload and its hash.
+    /// Returns a record value and its hash.
     pub fn make(&self, producer: u32, seq: u64, due_us: u64) -> (Bytes, u32) {
-        // A stride prime to the pool, so that neighbours differ in every byte.
+        // A prime stride gives consecutive records different filler.
         let at = (seq
             .wrapping_mul(104_729)
             .wrapping_add(u64::from(producer) * 7_919)
@@ -79,36 +83,24 @@ impl RecordMaker {
     }
 }
 
-/// Reads a payload back and checks it.
+/// Verifies the checksum of a record value and returns its header.
 pub fn decode(payload: &[u8]) -> Result<RecordHeader, RecordError> {
-    let (Some(magic), Some(stated)) = (
-        array::<4>(payload, 0),
-        array::<4>(payload, 4).map(u32::from_le_bytes),
-    ) else {
-        return Err(RecordError::Short(payload.len()));
-    };
-    if magic != MAGIC {
+    if !payload.starts_with(&MAGIC) {
         return Err(RecordError::Foreign);
     }
-    let (Some(producer), Some(seq), Some(due)) =
-        (array(payload, 8), array(payload, 12), array(payload, 20))
-    else {
+    let Some(mut header) = payload.get(MAGIC.len()..HEADER_BYTES) else {
         return Err(RecordError::Short(payload.len()));
     };
-    let found = crc32c::crc32c(&payload[8..]);
+    let (stated, found) = (header.get_u32_le(), crc32c::crc32c(&payload[8..]));
     if found != stated {
         return Err(RecordError::Damaged { stated, found });
     }
     Ok(RecordHeader {
-        producer: u32::from_le_bytes(producer),
-        seq: u64::from_le_bytes(seq),
-        due_us: u64::from_le_bytes(due),
+        producer: header.get_u32_le(),
+        seq: header.get_u64_le(),
+        due_us: header.get_u64_le(),
         hash: stated,
     })
-}
-
-fn array<const N: usize>(payload: &[u8], at: usize) -> Option<[u8; N]> {
-    payload.get(at..at + N)?.try_into().ok()
 }
 
 #[cfg(test)]
@@ -116,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn comes_back_as_it_went() {
+    fn a_header_round_trips() {
         let maker = RecordMaker::new(1024);
         let (payload, hash) = maker.make(3, 1 << 40, 12_345);
         assert_eq!(payload.len(), 1024);

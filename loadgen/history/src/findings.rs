@@ -1,13 +1,14 @@
-//! Violations as they are found: all counted, so many kept of each check.
+//! Collects violations. It counts all of them and keeps the first few of each check.
 
 use crate::violation::{Check, Violation};
 use serde::Serialize;
 
-/// Violations kept of each check, in the order in which they were found.
-pub const KEPT: usize = 20;
+/// The number of violations that are kept for each check.
+pub const KEPT_PER_CHECK: usize = 20;
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 pub struct Findings {
+    /// The number of violations, indexed by [`Check`].
     counts: [u64; Check::ALL.len()],
     kept: Vec<Violation>,
 }
@@ -16,12 +17,12 @@ impl Findings {
     pub(crate) fn add(&mut self, violation: Violation) {
         let count = &mut self.counts[violation.check() as usize];
         *count += 1;
-        if *count <= KEPT as u64 {
+        if *count <= KEPT_PER_CHECK as u64 {
             self.kept.push(violation);
         }
     }
 
-    /// All of them, whether kept or not.
+    /// Returns the number of violations of `check`, including those that were not kept.
     pub fn count(&self, check: Check) -> u64 {
         self.counts[check as usize]
     }
@@ -30,7 +31,7 @@ impl Findings {
         self.counts.iter().sum()
     }
 
-    /// Grouped by check.
+    /// Returns the first [`KEPT_PER_CHECK`] violations of each check, grouped by check.
     pub fn kept(&self) -> &[Violation] {
         &self.kept
     }

@@ -1,83 +1,88 @@
-//! What was seen from outside: appends and their outcomes, deliveries, questions for the ends, the
-//! chain as metad tells it. Times are microseconds on one clock. Plain data.
+//! The input of the checks: the appends, deliveries, offset queries and chains that clients saw.
+//!
+//! All times are microseconds on one clock. `invoke_us` is the start of a call and `return_us` the
+//! arrival of its result.
 
+use crate::violation::Source;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The client of a record that no producer of the run wrote, or whose content does not say who did.
+/// The producer number of a delivered record whose content is damaged or not from this run.
 pub const FOREIGN: u32 = u32::MAX;
 
-/// One range in one run. Nobody else may have written to it.
+/// Everything that clients saw of one range in one run. Nobody else may write to the range.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct History {
-    pub sessions: Vec<Session>,
-    pub tails: Vec<Tail>,
-    /// Everything, read from the start once the producers were done and every outcome was known.
+    /// One entry for each producer.
+    pub sessions: Vec<ProducerHistory>,
+    pub tails: Vec<TailHistory>,
+    /// A read of the whole range, made after all producers had finished.
     pub final_read: Reading,
-    pub queries: Vec<Query>,
+    pub queries: Vec<OffsetQuery>,
     /// Oldest first.
-    pub chains: Vec<Chain>,
-    pub faults: Vec<Fault>,
+    pub chains: Vec<ChainSnapshot>,
+    pub faults: Vec<FaultPeriod>,
 }
 
 /// The appends of one producer, in the order in which it sent them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Session {
-    /// Told from every other producer of the run, and never [`FOREIGN`].
+pub struct ProducerHistory {
+    /// The producer's number: unique in the run, and never [`FOREIGN`].
     pub client: u32,
-    /// By when each append was promised an outcome, from its sending.
+    /// The time within which each append must return; `None` if there is no deadline.
     pub deadline_us: Option<u64>,
-    /// Sequences and times of sending rise.
+    /// Sorted by sequence, which is also the order of `invoke_us`.
     pub appends: Vec<Append>,
 }
 
 /// One record that was sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Append {
-    /// Its number in the session: with the client's number, the record's name.
+    /// The record's number within its producer.
     pub sequence: u64,
     pub invoke_us: u64,
-    /// When the outcome was known. Without meaning where it is [`Outcome::Open`].
+    /// Meaningless if the outcome is [`AppendOutcome::Open`].
     pub return_us: u64,
-    /// Of the whole content.
+    /// The hash of the record's content.
     pub hash: u32,
-    pub outcome: Outcome,
+    pub outcome: AppendOutcome,
 }
 
-/// What the producer was told.
+/// The result of an append, as the producer saw it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Outcome {
+pub enum AppendOutcome {
     Acked {
         offset: u64,
     },
-    /// It certainly did not happen.
+    /// The record was definitely not written.
     Failed,
-    /// It may have happened, at most once.
+    /// The append failed, but the record may have been written, at most once.
     Indeterminate,
-    /// Nothing, ever.
+    /// The append never returned.
     Open,
 }
 
-/// The name of a record.
+/// Identifies a record by its producer's number and its sequence within that producer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Op {
+pub struct RecordId {
     pub client: u32,
     pub sequence: u64,
 }
 
-/// A reader that follows the range.
+/// The deliveries to one reader that follows the range.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Tail {
+pub struct TailHistory {
+    /// The tail's number in the run.
     pub client: u32,
-    /// One, and one more for each time it was opened again.
+    /// One entry for each time the tail was opened.
     pub readings: Vec<Reading>,
 }
 
-/// What came from one opening of a reader, in the order in which it came.
+/// The records that a reader got between opening and closing, in order of arrival.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reading {
-    /// The offset it asked for.
+    /// The first offset that the reader asked for.
     pub from: u64,
     pub opened_us: u64,
     pub deliveries: Vec<Delivery>,
@@ -88,64 +93,96 @@ pub struct Reading {
 pub struct Delivery {
     pub offset: u64,
     pub at_us: u64,
+    /// The record's number within its producer, taken from the content.
     pub sequence: u64,
-    /// Who sent it, by its content; [`FOREIGN`] where that does not say.
+    /// The producer's number, taken from the content, or [`FOREIGN`].
     pub client: u32,
+    /// The hash of the record's content.
     pub hash: u32,
 }
 
-/// One question for the two ends of the range.
+/// One query for the range's log start and committed end, with its answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Query {
+pub struct OffsetQuery {
+    /// The number of the client that asked.
     pub client: u32,
     pub invoke_us: u64,
     pub return_us: u64,
+    /// The log start.
     pub earliest: u64,
     /// The offset after the last committed record.
     pub latest: u64,
 }
 
-/// The chain as metad told it once, in order; candidates are not among it.
+/// One answer of metad to a request for the chain: the segments in order, without candidates.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Chain {
+pub struct ChainSnapshot {
     pub invoke_us: u64,
     pub return_us: u64,
-    pub segments: Vec<Segment>,
+    pub segments: Vec<ChainSegment>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Segment {
+pub struct ChainSegment {
     pub id: u64,
     pub start: u64,
-    /// The offset after its last record, once decided.
+    /// The offset after the last record; `None` until the segment is decided.
     pub end: Option<u64>,
-    /// Which follows, once decided.
+    /// The successor's id; `None` until the segment is decided.
     pub next: Option<u64>,
 }
 
-/// A stretch of the run in which something was broken on purpose.
+/// A period in which part of the cluster was broken on purpose.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Fault {
+pub struct FaultPeriod {
+    /// The fault's name, such as `kill-primary`.
     pub kind: String,
     pub from_us: u64,
+    /// The time at which the cluster was healthy again; `u64::MAX` if it never was.
     pub until_us: u64,
 }
 
-// The memory of a run of ten million records hangs on these.
+// These two sizes determine the memory that a long run needs.
 const _: () = assert!(size_of::<Append>() <= 48 && size_of::<Delivery>() <= 32);
 
+impl History {
+    /// Returns the appends of all producers, one producer after the other.
+    pub fn appends(&self) -> impl Iterator<Item = (RecordId, &Append)> {
+        self.sessions.iter().flat_map(ProducerHistory::records)
+    }
+
+    /// Returns the deliveries to every tail, and then those of the final read.
+    pub(crate) fn deliveries(&self) -> impl Iterator<Item = (Source, &Delivery)> {
+        let tails = self.tails.iter();
+        let tails = tails.flat_map(|t| t.deliveries().map(|d| (Source::Tail(t.client), d)));
+        let final_read = self.final_read.deliveries.iter();
+        tails.chain(final_read.map(|d| (Source::FinalRead, d)))
+    }
+}
+
+impl ProducerHistory {
+    /// Returns the producer's appends, each with the id of its record.
+    pub(crate) fn records(&self) -> impl Iterator<Item = (RecordId, &Append)> {
+        let client = self.client;
+        let id = move |sequence| RecordId { client, sequence };
+        self.appends.iter().map(move |a| (id(a.sequence), a))
+    }
+}
+
 impl Append {
+    /// Returns the record's offset if it was acked.
     pub fn acked(&self) -> Option<u64> {
         match self.outcome {
-            Outcome::Acked { offset } => Some(offset),
-            Outcome::Failed | Outcome::Indeterminate | Outcome::Open => None,
+            AppendOutcome::Acked { offset } => Some(offset),
+            AppendOutcome::Failed | AppendOutcome::Indeterminate | AppendOutcome::Open => None,
         }
     }
 }
 
 impl Delivery {
-    pub fn op(&self) -> Op {
-        Op {
+    /// Returns the id of the delivered record.
+    pub fn op(&self) -> RecordId {
+        RecordId {
             client: self.client,
             sequence: self.sequence,
         }
@@ -153,26 +190,32 @@ impl Delivery {
 }
 
 impl Reading {
-    /// The offset after the highest one delivered.
+    /// Creates a reading that has no deliveries yet.
+    pub fn new(from: u64, opened_us: u64) -> Self {
+        Reading {
+            from,
+            opened_us,
+            deliveries: Vec::new(),
+        }
+    }
+
+    /// Returns the offset after the highest one delivered, or `from` if nothing was delivered.
     pub fn end(&self) -> u64 {
-        self.deliveries
-            .iter()
-            .map(|delivery| delivery.offset + 1)
-            .max()
-            .unwrap_or(self.from)
+        let highest = self.deliveries.iter().map(|d| d.offset).max();
+        highest.map_or(self.from, |offset| offset + 1)
     }
 }
 
-impl Tail {
+impl TailHistory {
     pub fn deliveries(&self) -> impl Iterator<Item = &Delivery> {
         self.readings.iter().flat_map(|reading| &reading.deliveries)
     }
 }
 
-impl fmt::Display for Op {
+impl fmt::Display for RecordId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.client {
-            FOREIGN => f.write_str("a record of nobody"),
+            FOREIGN => f.write_str("a foreign record"),
             client => write!(f, "record {} of producer {client}", self.sequence),
         }
     }

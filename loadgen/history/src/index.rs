@@ -1,163 +1,126 @@
-//! The history, arranged for the checks: the log as the final read has it, who sent what, where
-//! each record lies.
+//! Lookup tables over a history, shared by all checks. "The log" is what the final read returned.
 
-use crate::history::{Append, Delivery, FOREIGN, History, Op, Session};
+use crate::history::{Append, Delivery, FOREIGN, History, OffsetQuery, RecordId};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-/// Where a record does not lie.
+/// Stands in `Index::offsets` for a record that is not in the log.
 const NOWHERE: u64 = u64::MAX;
 
-/// An ack, by what the sweeps need of it.
+/// An acked append. The derived order is by the time of the ack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Acked {
     pub return_us: u64,
     pub offset: u64,
-    pub op: Op,
+    pub op: RecordId,
 }
 
 pub struct Index<'a> {
     pub history: &'a History,
-    /// By offset; the first of several at one offset.
-    log: Cow<'a, [Delivery]>,
+    /// The final read, sorted by offset. Of several records at one offset only the first is kept.
+    pub log: Cow<'a, [Delivery]>,
     /// First offset of the final read.
     pub start: u64,
     /// The offset after the last record of the final read.
     pub end: u64,
-    sessions: BTreeMap<u32, &'a Session>,
-    /// The offset of each append in the log, beside the sessions' own.
-    placed: BTreeMap<u32, Vec<u64>>,
-    /// By time of return.
+    /// The appends of each producer, by producer number.
+    appends: BTreeMap<u32, &'a [Append]>,
+    /// For each entry of `appends`, the lowest offset at which the log has the record.
+    offsets: BTreeMap<u32, Vec<u64>>,
+    /// Sorted by `return_us`.
     pub acks: Vec<Acked>,
+    /// Sorted by `invoke_us`.
+    pub queries: Vec<&'a OffsetQuery>,
 }
 
 impl<'a> Index<'a> {
     pub fn new(history: &'a History) -> Self {
-        let read = &history.final_read;
-        let log = by_offset(&read.deliveries);
-        let sessions: BTreeMap<u32, &Session> =
-            history.sessions.iter().map(|s| (s.client, s)).collect();
-        let mut acks: Vec<Acked> = Vec::new();
-        for session in &history.sessions {
-            let acked = |append: &Append| {
-                let op = Op {
-                    client: session.client,
-                    sequence: append.sequence,
-                };
-                append.acked().map(|offset| Acked {
-                    return_us: append.return_us,
-                    offset,
-                    op,
-                })
-            };
-            acks.extend(session.appends.iter().filter_map(acked));
-        }
-        acks.sort_unstable();
+        let producers = || history.sessions.iter().map(|s| (s.client, &s.appends[..]));
+        let acks = history.appends().filter_map(|(op, append)| {
+            Some(Acked {
+                return_us: append.return_us,
+                offset: append.acked()?,
+                op,
+            })
+        });
+        let offsets = producers().map(|(client, appends)| (client, vec![NOWHERE; appends.len()]));
         let mut index = Index {
             history,
-            start: read.from,
-            end: read.end(),
-            log,
-            sessions,
-            placed: BTreeMap::new(),
-            acks,
+            log: by_offset(&history.final_read.deliveries),
+            start: history.final_read.from,
+            end: history.final_read.end(),
+            appends: producers().collect(),
+            offsets: offsets.collect(),
+            acks: acks.collect(),
+            queries: history.queries.iter().collect(),
         };
-        index.place();
+        index.acks.sort_unstable();
+        index.queries.sort_by_key(|query| query.invoke_us);
+        for delivery in index.log.iter() {
+            if let Some(at) = index.position(delivery.op())
+                && let Some(offsets) = index.offsets.get_mut(&delivery.client)
+            {
+                offsets[at] = offsets[at].min(delivery.offset);
+            }
+        }
         index
     }
 
-    fn place(&mut self) {
-        let mut placed: BTreeMap<u32, Vec<u64>> = self
-            .sessions
-            .iter()
-            .map(|(client, session)| (*client, vec![NOWHERE; session.appends.len()]))
-            .collect();
-        for delivery in self.log.iter() {
-            let Some(at) = self.position(delivery.op()) else {
-                continue;
-            };
-            let place = &mut placed.get_mut(&delivery.client).expect("it has a position")[at];
-            *place = (*place).min(delivery.offset);
-        }
-        self.placed = placed;
+    /// Returns the record that the log has at `offset`.
+    pub fn record_at(&self, offset: u64) -> Option<&Delivery> {
+        search(&self.log, offset, |delivery| delivery.offset).map(|at| &self.log[at])
     }
 
-    /// What the log holds at `offset`.
-    pub fn at(&self, offset: u64) -> Option<&Delivery> {
-        let guess = usize::try_from(offset.checked_sub(self.log.first()?.offset)?).ok();
-        let found = guess
-            .and_then(|guess| self.log.get(guess))
-            .filter(|delivery| delivery.offset == offset);
-        found.or_else(|| {
-            let at = self
-                .log
-                .binary_search_by_key(&offset, |delivery| delivery.offset)
-                .ok()?;
-            self.log.get(at)
-        })
+    /// Returns whether the log has the record `op` with the content `hash` at `offset`.
+    pub fn contains(&self, offset: u64, op: RecordId, hash: u32) -> bool {
+        self.record_at(offset).map(|d| (d.op(), d.hash)) == Some((op, hash))
     }
 
-    pub fn log(&self) -> &[Delivery] {
-        &self.log
+    /// Returns the record's index among the appends of its producer.
+    fn position(&self, op: RecordId) -> Option<usize> {
+        let appends = self.appends.get(&op.client)?;
+        search(appends, op.sequence, |append| append.sequence).filter(|_| op.client != FOREIGN)
     }
 
-    fn position(&self, op: Op) -> Option<usize> {
-        let appends = &self
-            .sessions
-            .get(&op.client)
-            .filter(|_| op.client != FOREIGN)?
-            .appends;
-        // Sequences are dense as a rule.
-        let guess = usize::try_from(op.sequence.checked_sub(appends.first()?.sequence)?).ok();
-        let is_it = |at: &usize| {
-            appends
-                .get(*at)
-                .is_some_and(|append| append.sequence == op.sequence)
-        };
-        guess.filter(is_it).or_else(|| {
-            appends
-                .binary_search_by_key(&op.sequence, |append| append.sequence)
-                .ok()
-        })
+    /// Returns the append that sent the record, or `None` if nobody sent it.
+    pub fn sent(&self, op: RecordId) -> Option<&'a Append> {
+        self.position(op).map(|at| &self.appends[&op.client][at])
     }
 
-    /// What was sent under this name.
-    pub fn sent(&self, op: Op) -> Option<&'a Append> {
-        let at = self.position(op)?;
-        self.sessions
-            .get(&op.client)
-            .map(|session| &session.appends[at])
-    }
-
-    /// The lowest offset at which the log holds it.
-    pub fn place_of(&self, op: Op) -> Option<u64> {
-        let at = self.position(op)?;
-        self.placed
-            .get(&op.client)
-            .map(|placed| placed[at])
-            .filter(|offset| *offset != NOWHERE)
-    }
-
-    /// Every append with its place: as acked, else as the log has it. In the order of sending.
-    pub fn placed_appends(&self) -> Vec<(u64, Op, u64)> {
-        let mut all = Vec::new();
-        for session in &self.history.sessions {
-            for append in &session.appends {
-                let op = Op {
-                    client: session.client,
-                    sequence: append.sequence,
-                };
-                if let Some(offset) = append.acked().or_else(|| self.place_of(op)) {
-                    all.push((append.invoke_us, op, offset));
-                }
-            }
-        }
-        all.sort_unstable();
-        all
+    /// Returns the record's lowest offset in the log; `None` if it is absent or was never sent.
+    pub fn offset_of(&self, op: RecordId) -> Option<u64> {
+        let offset = self.position(op).map(|at| self.offsets[&op.client][at]);
+        offset.filter(|offset| *offset != NOWHERE)
     }
 }
 
-/// Copies only what did not come in order.
+/// Returns a function that gives, for a time, the event with the highest `value` before that time.
+/// `events` must be sorted by `time_us`, and the times passed to the function must not decrease.
+pub fn running_max<'a, E: 'a>(
+    events: impl IntoIterator<Item = &'a E>,
+    time_us: fn(&E) -> u64,
+    value: fn(&E) -> u64,
+) -> impl FnMut(u64) -> Option<&'a E> {
+    let mut events = events.into_iter().peekable();
+    let mut highest: Option<&E> = None;
+    move |before_us| {
+        while let Some(event) = events.next_if(|event| time_us(event) < before_us) {
+            highest = highest.filter(|h| value(h) >= value(event)).or(Some(event));
+        }
+        highest
+    }
+}
+
+/// A binary search that takes constant time if the keys have no holes, which is the usual case.
+fn search<T>(sorted: &[T], wanted: u64, key: impl Fn(&T) -> u64) -> Option<usize> {
+    let guess = wanted.checked_sub(key(sorted.first()?))? as usize;
+    if sorted.get(guess).is_some_and(|item| key(item) == wanted) {
+        return Some(guess);
+    }
+    sorted.binary_search_by_key(&wanted, key).ok()
+}
+
+/// Sorts the deliveries by offset and drops repeats. Copies them only if they are out of order.
 fn by_offset(read: &[Delivery]) -> Cow<'_, [Delivery]> {
     if read.is_sorted_by(|a, b| a.offset < b.offset) {
         return Cow::Borrowed(read);

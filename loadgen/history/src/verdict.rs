@@ -1,58 +1,66 @@
-//! The whole judgement of a history, and the figures that go with it.
+//! Runs all checks on a history and counts what happened in it.
 
 use crate::checks;
 use crate::findings::Findings;
-use crate::history::{History, Outcome};
+use crate::history::{AppendOutcome, History};
 use crate::index::Index;
-use crate::limits::{Limits, Vacuity};
-use serde::{Deserialize, Serialize};
+use crate::requirements::{Requirements, Shortfall};
+use serde::Serialize;
 
-/// What was found.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+/// The result of [`check`].
+#[derive(Clone, Debug, Serialize)]
 pub struct Verdict {
     pub findings: Findings,
-    /// Of what there was too little: with any, the run proves nothing.
-    pub vacuous: Vec<Vacuity>,
+    /// The required minimum counts that the run missed. If there is one, the run proves nothing.
+    pub vacuous: Vec<Shortfall>,
     pub figures: Figures,
 }
 
 /// Counts over the whole history.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 pub struct Figures {
+    /// Appends sent, whatever their outcome.
     pub sent: u64,
     pub acked: u64,
-    /// Certainly not written.
+    /// Appends that definitely were not written.
     pub failed: u64,
+    /// Appends that failed but may have been written.
     pub indeterminate: u64,
-    /// Of `indeterminate`: found in the log.
+    /// Indeterminate appends whose record the final read found.
     pub indeterminate_written: u64,
+    /// Appends that never returned.
     pub unanswered: u64,
     /// Records of the final read.
     pub read: u64,
+    /// The first offset of the final read.
     pub start: u64,
+    /// The offset after the last record of the final read.
     pub end: u64,
-    /// Decided segments of the last chain.
+    /// Decided segments in the last chain snapshot.
     pub rolls: u64,
     pub faults: u64,
+    /// Answered offset queries.
     pub queries: u64,
+    /// ChainSnapshot snapshots.
     pub chains: u64,
     pub tails: Vec<TailFigures>,
     pub silences: Silences,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct TailFigures {
+    /// The tail's number in the run.
     pub client: u32,
     pub delivered: u64,
-    /// Boundaries between segments that it crossed.
+    /// ChainSegment boundaries that the tail crossed.
     pub crossings: u64,
-    /// Times it had to be opened again.
+    /// How often the tail was opened after the first time.
     pub reopened: u64,
 }
 
-/// Longest times without an ack or a delivery while something waited for one, away from faults and
-/// in them. Microseconds.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// The longest times without an ack, or without a delivery, while a record waited. The `fault_`
+/// fields cover silences that overlap a fault, and the other fields cover the rest.
+#[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct Silences {
     pub ack_us: u64,
     pub fault_ack_us: u64,
@@ -61,14 +69,14 @@ pub struct Silences {
 }
 
 impl Verdict {
-    /// Nothing wrong was found, and enough happened for that to mean something.
+    /// Returns whether there is no violation and the run reached all required minimum counts.
     pub fn holds(&self) -> bool {
         self.findings.total() == 0 && self.vacuous.is_empty()
     }
 }
 
-/// Judges a history.
-pub fn check(history: &History, limits: &Limits) -> Verdict {
+/// Runs the ten checks on `history`.
+pub fn check(history: &History, required: &Requirements) -> Verdict {
     let index = Index::new(history);
     let mut findings = Findings::default();
     checks::content::check(&index, &mut findings);
@@ -80,22 +88,19 @@ pub fn check(history: &History, limits: &Limits) -> Verdict {
     checks::committed::check(&index, &mut findings);
     checks::monotone::check(&index, &mut findings);
     checks::chain::check(&index, &mut findings);
-    let silences = checks::gaps::check(&index, limits, &mut findings);
+    let silences = checks::gaps::check(&index, required, &mut findings);
     let figures = figures(&index, silences);
     Verdict {
         findings,
-        vacuous: limits.vacuities(&figures),
+        vacuous: required.shortfalls(&figures),
         figures,
     }
 }
 
 fn figures(index: &Index<'_>, silences: Silences) -> Figures {
     let history = index.history;
-    let segments = history
-        .chains
-        .last()
-        .map_or(&[][..], |chain| &chain.segments);
-    let boundaries: Vec<u64> = segments.iter().filter_map(|segment| segment.end).collect();
+    let segments = history.chains.last().into_iter().flat_map(|c| &c.segments);
+    let boundaries: Vec<u64> = segments.filter_map(|segment| segment.end).collect();
     let tails = history.tails.iter().map(|tail| {
         let first = tail.deliveries().map(|delivery| delivery.offset).min();
         let last = tail.deliveries().map(|delivery| delivery.offset).max();
@@ -121,21 +126,15 @@ fn figures(index: &Index<'_>, silences: Silences) -> Figures {
         silences,
         ..Figures::default()
     };
-    for session in &history.sessions {
-        for append in &session.appends {
-            figures.sent += 1;
-            match append.outcome {
-                Outcome::Acked { .. } => figures.acked += 1,
-                Outcome::Failed => figures.failed += 1,
-                Outcome::Open => figures.unanswered += 1,
-                Outcome::Indeterminate => {
-                    figures.indeterminate += 1;
-                    let op = crate::history::Op {
-                        client: session.client,
-                        sequence: append.sequence,
-                    };
-                    figures.indeterminate_written += u64::from(index.place_of(op).is_some());
-                }
+    for (op, append) in history.appends() {
+        figures.sent += 1;
+        match append.outcome {
+            AppendOutcome::Acked { .. } => figures.acked += 1,
+            AppendOutcome::Failed => figures.failed += 1,
+            AppendOutcome::Open => figures.unanswered += 1,
+            AppendOutcome::Indeterminate => {
+                figures.indeterminate += 1;
+                figures.indeterminate_written += u64::from(index.offset_of(op).is_some());
             }
         }
     }

@@ -1,22 +1,32 @@
-//! What a correct log would never have done, each with the evidence: offsets, operations, times.
+//! The ten checks, and the violations that they report with their evidence.
 
-use crate::history::Op;
-use serde::{Deserialize, Serialize};
+use crate::history::RecordId;
+use serde::Serialize;
 use std::fmt;
+use thiserror::Error;
 
 /// The ten checks, in their order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Check {
+    /// Acks, tails and the final read agree on the record at each offset.
     Content,
+    /// A record that was acked before another was sent has the lower offset.
     RealTime,
+    /// The records of one producer are in the order in which it sent them.
     Session,
+    /// The final read has every acked record, unchanged and at its offset.
     Present,
+    /// Every record in the log was sent, did not definitely fail, and is there once.
     Known,
+    /// A reader gets every offset once and in order, also when it resumes.
     Contiguous,
+    /// No record is read before it is sent, and no record that was read disappears.
     Committed,
+    /// The queried start and end never decrease, and the end covers all earlier acks.
     Monotone,
+    /// Segments follow each other without a gap, keep their ends, and cover all acked records.
     Chain,
+    /// Gaps in time: appends return in time, silences are bounded, and tails reach the end.
     Gaps,
 }
 
@@ -34,12 +44,12 @@ impl Check {
         Check::Gaps,
     ];
 
-    /// From 1.
+    /// Returns the check's number, 1 to 10.
     pub fn number(self) -> u8 {
         self as u8 + 1
     }
 
-    /// As in JSON.
+    /// Returns the check's name in the JSON report.
     pub fn key(self) -> &'static str {
         match self {
             Check::Content => "content",
@@ -55,164 +65,188 @@ impl Check {
         }
     }
 
-    /// What must hold.
-    pub fn words(self) -> &'static str {
+    /// Returns the rule in a few words, for the printed report.
+    pub fn rule(self) -> &'static str {
         match self {
             Check::Content => "an offset has one content",
-            Check::RealTime => "what was acked first lies first",
+            Check::RealTime => "offsets follow real-time order",
             Check::Session => "a producer's order is kept",
-            Check::Present => "all that was acked is there",
-            Check::Known => "all that is there was sent, once",
+            Check::Present => "every acked record is in the log",
+            Check::Known => "no unknown or duplicated record",
             Check::Contiguous => "readers get every offset once, in order",
-            Check::Committed => "nothing read is taken back",
-            Check::Monotone => "the end told never falls",
+            Check::Committed => "readers see only committed records",
+            Check::Monotone => "the committed end never decreases",
             Check::Chain => "segments follow without a gap",
-            Check::Gaps => "every call ends, nothing stands still",
+            Check::Gaps => "appends return and tails keep up",
         }
     }
 }
 
-/// Who told something.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The place where a client observed a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Source {
     Ack,
+    /// The tail with this number.
     Tail(u32),
     FinalRead,
 }
 
-/// What one source says an offset holds.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The record, with its content hash, that one source saw at an offset.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Witness {
     pub source: Source,
-    pub op: Op,
+    pub op: RecordId,
     pub hash: u32,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// Something that a correct log never does. The message of each variant explains its fields.
+///
+/// Variant and field names are part of the JSON report. `r#source` keeps `thiserror` from taking
+/// that field for the cause of an error.
+#[derive(Clone, Debug, Error, Serialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum Violation {
-    // 1
+    #[error("offset {offset} holds {first}, but {second}")]
     TwoContents {
         offset: u64,
         first: Witness,
         second: Witness,
     },
-    // 2
+    #[error(
+        "{later}, sent at {invoke_us} us, has offset {later_offset}, but {acked} was already \
+         acked with offset {acked_offset} at {return_us} us"
+    )]
     Overtaken {
-        acked: Op,
+        acked: RecordId,
         acked_offset: u64,
         return_us: u64,
-        later: Op,
+        later: RecordId,
         later_offset: u64,
         invoke_us: u64,
     },
-    // 3
+    /// One producer sent `earlier` before `later`.
+    #[error("in {source}, {earlier} is at {earlier_offset}, after {later} at {later_offset}")]
     OutOfOrder {
-        source: Source,
-        earlier: Op,
+        r#source: Source,
+        earlier: RecordId,
         earlier_offset: u64,
-        later: Op,
+        later: RecordId,
         later_offset: u64,
     },
-    // 4
+    #[error("{op} was acked at offset {offset}, where the log has {}", or_none(.instead))]
     Lost {
-        op: Op,
+        op: RecordId,
         offset: u64,
-        instead: Option<Op>,
+        instead: Option<RecordId>,
     },
-    // 5
+    #[error("{source} got {op} (hash {hash:08x}) at offset {offset}, but nobody sent it")]
     Phantom {
-        source: Source,
+        r#source: Source,
         offset: u64,
-        op: Op,
+        op: RecordId,
         hash: u32,
     },
+    #[error("{source} got {op} at offset {offset} with hash {read_hash:08x}, not {sent_hash:08x}")]
     Altered {
-        source: Source,
+        r#source: Source,
         offset: u64,
-        op: Op,
+        op: RecordId,
         sent_hash: u32,
         read_hash: u32,
     },
+    #[error("{op} is in the log twice, at offsets {offset} and {again}")]
     Twice {
-        op: Op,
+        op: RecordId,
         offset: u64,
         again: u64,
     },
-    FailedButThere {
-        op: Op,
-        offset: u64,
-    },
-    // 6
+    #[error("{op} definitely failed, but is at offset {offset}")]
+    FailedButThere { op: RecordId, offset: u64 },
+    #[error("{source} skipped from offset {expected} to {found}")]
     Missing {
-        source: Source,
+        r#source: Source,
         expected: u64,
         found: u64,
     },
+    #[error("{source} went back from offset {expected} to {found}")]
     Repeated {
-        source: Source,
+        r#source: Source,
         expected: u64,
         found: u64,
     },
+    #[error("{source} was reopened at offset {from} instead of {expected}")]
     ResumedElsewhere {
-        source: Source,
+        r#source: Source,
         expected: u64,
         from: u64,
     },
-    // 7
+    #[error("{source} got {op} (offset {offset}) at {read_us} us, sent only at {invoke_us} us")]
     ReadBeforeSent {
-        source: Source,
-        op: Op,
+        r#source: Source,
+        op: RecordId,
         offset: u64,
         read_us: u64,
         invoke_us: u64,
     },
+    #[error("{source} got {op} at offset {offset}, but the log ends at {end}")]
     TakenBack {
-        source: Source,
-        op: Op,
+        r#source: Source,
+        op: RecordId,
         offset: u64,
         end: u64,
     },
+    #[error(
+        "{source} got offset {offset} at {read_us} us, but a query sent at {asked_us} us \
+         returned the end {latest}"
+    )]
     EndBelowRead {
         latest: u64,
         asked_us: u64,
-        source: Source,
+        r#source: Source,
         offset: u64,
         read_us: u64,
     },
-    // 8
+    /// One query returned at `told_us`. A second, sent at `asked_us`, got a lower committed end.
+    #[error("the end fell from {latest} at {told_us} us to {later_latest} at {asked_us} us")]
     EndFell {
         latest: u64,
         told_us: u64,
         later_latest: u64,
         asked_us: u64,
     },
+    /// One query returned at `told_us`. A second, sent at `asked_us`, got a lower log start.
+    #[error("the start fell from {earliest} at {told_us} us to {later_earliest} at {asked_us} us")]
     StartFell {
         earliest: u64,
         told_us: u64,
         later_earliest: u64,
         asked_us: u64,
     },
+    #[error(
+        "{op} was acked with offset {offset} at {return_us} us, but a query sent at {asked_us} us \
+         returned the end {latest}"
+    )]
     EndBelowAck {
         latest: u64,
         asked_us: u64,
-        op: Op,
+        op: RecordId,
         offset: u64,
         return_us: u64,
     },
-    EndAboveLog {
-        latest: u64,
-        told_us: u64,
-        end: u64,
-    },
+    #[error("a query returned the end {latest} at {told_us} us, but the log ends at {end}")]
+    EndAboveLog { latest: u64, told_us: u64, end: u64 },
+    #[error("the end {latest}, returned at {told_us} us, covers {op}, sent only at {invoke_us} us")]
     EndAheadOfSend {
         latest: u64,
         told_us: u64,
-        op: Op,
+        op: RecordId,
         invoke_us: u64,
     },
-    // 9
+    #[error(
+        "segment {segment} has end {} and successor {}, but segment {following} follows at \
+         offset {start}", or_none(.end), or_none(.next)
+    )]
     ChainBroken {
         segment: u64,
         end: Option<u64>,
@@ -220,57 +254,61 @@ pub enum Violation {
         following: u64,
         start: u64,
     },
-    SegmentInverted {
-        segment: u64,
-        start: u64,
-        end: u64,
-    },
+    #[error("segment {segment} ends at {end}, before its start at {start}")]
+    SegmentInverted { segment: u64, start: u64, end: u64 },
+    /// `what` names the field that differs between two snapshots: `start`, `end` or `next`.
+    #[error("the {what} of segment {segment} changed from {before} to {}", or_none(.after))]
     SegmentChanged {
         segment: u64,
         what: String,
         before: u64,
         after: Option<u64>,
     },
+    /// The first snapshot arrived at `told_us`, and the second was requested at `asked_us`.
+    #[error("segment {segment} was in the chain at {told_us} us, but not at {asked_us} us")]
     SegmentVanished {
         segment: u64,
         told_us: u64,
         asked_us: u64,
     },
+    #[error("{op}, acked at offset {offset}, is outside the chain from {start} to {end}")]
     OutsideChain {
-        op: Op,
+        op: RecordId,
         offset: u64,
         start: u64,
         end: u64,
     },
+    #[error("segment {segment} ends at {decided_end}, but the log ends at {end}")]
     ChainBeyondLog {
         segment: u64,
         decided_end: u64,
         end: u64,
     },
-    // 10
-    Unanswered {
-        op: Op,
-        invoke_us: u64,
-    },
+    #[error("the append of {op}, sent at {invoke_us} us, never returned")]
+    Unanswered { op: RecordId, invoke_us: u64 },
+    #[error("the append of {op} took {took_us} us; deadline plus allowance is {bound_us} us")]
     Late {
-        op: Op,
+        op: RecordId,
         took_us: u64,
         bound_us: u64,
     },
+    #[error("{source} stalled from {from_us} us to {until_us} us; the bound is {bound_us} us")]
     Silence {
-        source: Source,
+        r#source: Source,
         from_us: u64,
         until_us: u64,
         bound_us: u64,
     },
+    #[error("{source} stopped before offset {reached}, but the log ends at {end}")]
     Behind {
-        source: Source,
+        r#source: Source,
         reached: u64,
         end: u64,
     },
 }
 
 impl Violation {
+    /// Returns the check that reports this violation.
     pub fn check(&self) -> Check {
         match self {
             Violation::TwoContents { .. } => Check::Content,
@@ -318,293 +356,10 @@ impl fmt::Display for Source {
 
 impl fmt::Display for Witness {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} ({:08x}) for {}", self.op, self.hash, self.source)
+        write!(f, "{} (hash {:08x}) in {}", self.op, self.hash, self.source)
     }
 }
 
-impl fmt::Display for Violation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        use crate::violation::Violation as V;
-        let told = |value: &Option<u64>| {
-            value.map_or_else(|| "none".to_owned(), |value| value.to_string())
-        };
-        match self {
-            V::TwoContents {
-                offset,
-                first,
-                second,
-            } => write!(f, "offset {offset} is {first}, and {second}"),
-            V::Overtaken {
-                acked,
-                acked_offset,
-                return_us,
-                later,
-                later_offset,
-                invoke_us,
-            } => write!(
-                f,
-                "{later}, sent at {invoke_us} us, lies at {later_offset}, before {acked} at {acked_offset}, which was acked at {return_us} us"
-            ),
-            V::OutOfOrder {
-                source,
-                earlier,
-                earlier_offset,
-                later,
-                later_offset,
-            } => {
-                write!(
-                    f,
-                    "{earlier} is at {earlier_offset}, after {later} at {later_offset}, by {source}"
-                )
-            }
-            V::Lost {
-                op,
-                offset,
-                instead: None,
-            } => write!(f, "{op}, acked at offset {offset}, is not there"),
-            V::Lost {
-                op,
-                offset,
-                instead: Some(other),
-            } => {
-                write!(
-                    f,
-                    "{op}, acked at offset {offset}, is not there: {other} is"
-                )
-            }
-            V::Phantom {
-                source,
-                offset,
-                op,
-                hash,
-            } => {
-                write!(
-                    f,
-                    "offset {offset} holds {op} ({hash:08x}), which nobody sent, by {source}"
-                )
-            }
-            V::Altered {
-                source,
-                offset,
-                op,
-                sent_hash,
-                read_hash,
-            } => {
-                write!(
-                    f,
-                    "{op} at offset {offset} was sent as {sent_hash:08x} and is {read_hash:08x} by {source}"
-                )
-            }
-            V::Twice { op, offset, again } => {
-                write!(f, "{op} is there twice, at {offset} and at {again}")
-            }
-            V::FailedButThere { op, offset } => {
-                write!(f, "{op} certainly failed, and is at offset {offset}")
-            }
-            V::Missing {
-                source,
-                expected,
-                found,
-            } => write!(f, "{source} got {found} where {expected} was due"),
-            V::Repeated {
-                source,
-                expected,
-                found,
-            } => {
-                write!(
-                    f,
-                    "{source} got {found} again, or late, where {expected} was due"
-                )
-            }
-            V::ResumedElsewhere {
-                source,
-                expected,
-                from,
-            } => {
-                write!(
-                    f,
-                    "{source} was opened again at {from}, and {expected} was due"
-                )
-            }
-            V::ReadBeforeSent {
-                source,
-                op,
-                offset,
-                read_us,
-                invoke_us,
-            } => {
-                write!(
-                    f,
-                    "{source} got {op} (offset {offset}) at {read_us} us, sent at {invoke_us} us"
-                )
-            }
-            V::TakenBack {
-                source,
-                op,
-                offset,
-                end,
-            } => {
-                write!(
-                    f,
-                    "{source} got {op} at offset {offset}, and the log ends at {end}"
-                )
-            }
-            V::EndBelowRead {
-                latest,
-                asked_us,
-                source,
-                offset,
-                read_us,
-            } => {
-                write!(
-                    f,
-                    "{source} got offset {offset} at {read_us} us; asked for at {asked_us} us, the end was {latest}"
-                )
-            }
-            V::EndFell {
-                latest,
-                told_us,
-                later_latest,
-                asked_us,
-            } => {
-                write!(
-                    f,
-                    "the end was {latest} at {told_us} us; asked for at {asked_us} us, it was {later_latest}"
-                )
-            }
-            V::StartFell {
-                earliest,
-                told_us,
-                later_earliest,
-                asked_us,
-            } => {
-                write!(
-                    f,
-                    "the start was {earliest} at {told_us} us; asked for at {asked_us} us, it was {later_earliest}"
-                )
-            }
-            V::EndBelowAck {
-                latest,
-                asked_us,
-                op,
-                offset,
-                return_us,
-            } => write!(
-                f,
-                "{op} was acked at offset {offset} at {return_us} us; asked for at {asked_us} us, the end was {latest}"
-            ),
-            V::EndAboveLog {
-                latest,
-                told_us,
-                end,
-            } => {
-                write!(
-                    f,
-                    "the end was {latest} at {told_us} us, and the log ends at {end}"
-                )
-            }
-            V::EndAheadOfSend {
-                latest,
-                told_us,
-                op,
-                invoke_us,
-            } => {
-                write!(
-                    f,
-                    "the end was {latest} at {told_us} us, but {op} just below it was sent at {invoke_us} us"
-                )
-            }
-            V::ChainBroken {
-                segment,
-                end,
-                next,
-                following,
-                start,
-            } => write!(
-                f,
-                "segment {segment} ends at {} before segment {}; segment {following} follows, from {start}",
-                told(end),
-                told(next)
-            ),
-            V::SegmentInverted {
-                segment,
-                start,
-                end,
-            } => {
-                write!(f, "segment {segment} starts at {start} and ends at {end}")
-            }
-            V::SegmentChanged {
-                segment,
-                what,
-                before,
-                after,
-            } => {
-                write!(
-                    f,
-                    "the {what} of segment {segment} was {before}, then {}",
-                    told(after)
-                )
-            }
-            V::SegmentVanished {
-                segment,
-                told_us,
-                asked_us,
-            } => {
-                write!(
-                    f,
-                    "segment {segment} was in the chain at {told_us} us, and not when asked at {asked_us} us"
-                )
-            }
-            V::OutsideChain {
-                op,
-                offset,
-                start,
-                end,
-            } => {
-                write!(
-                    f,
-                    "{op}, acked at offset {offset}, lies in no segment of the chain from {start} to {end}"
-                )
-            }
-            V::ChainBeyondLog {
-                segment,
-                decided_end,
-                end,
-            } => {
-                write!(
-                    f,
-                    "segment {segment} ends at {decided_end} by the chain, and the log ends at {end}"
-                )
-            }
-            V::Unanswered { op, invoke_us } => {
-                write!(f, "{op}, sent at {invoke_us} us, never had an outcome")
-            }
-            V::Late {
-                op,
-                took_us,
-                bound_us,
-            } => {
-                write!(
-                    f,
-                    "{op} had its outcome after {took_us} us; its deadline, with some allowance, was {bound_us} us"
-                )
-            }
-            V::Silence {
-                source,
-                from_us,
-                until_us,
-                bound_us,
-            } => write!(
-                f,
-                "nothing from {source} between {from_us} us and {until_us} us, though something waited; {bound_us} us is the bound"
-            ),
-            V::Behind {
-                source,
-                reached,
-                end,
-            } => {
-                write!(f, "{source} got to {reached}, and the log ends at {end}")
-            }
-        }
-    }
+fn or_none(value: &Option<impl ToString>) -> String {
+    value.as_ref().map_or("none".into(), ToString::to_string)
 }

@@ -1,20 +1,20 @@
-//! What a correct log may do passes, and what is counted is right.
+//! Correct histories pass the checks, and their figures are right.
 
 mod common;
 
-use common::{STEP_US, chain, good, judge, limits, told};
-use seam_history::{Check, History, Limits, Outcome, check};
+use common::*;
+use seam_history::{AppendOutcome, Check, History, Requirements, check};
 
 #[test]
 fn a_correct_log_passes_at_every_length() {
     for records in [120, 121, 250, 1_000] {
         let verdict = judge(&good(records));
-        assert!(verdict.holds(), "{records}: {}", told(&verdict));
+        assert!(verdict.holds(), "{records}: {verdict:?}");
     }
 }
 
 #[test]
-fn what_happened_is_counted() {
+fn the_figures_count_appends_reads_and_rolls() {
     let verdict = judge(&good(290));
     let figures = &verdict.figures;
     assert_eq!(
@@ -62,7 +62,7 @@ fn a_trimmed_log_passes() {
     history
         .chains
         .last_mut()
-        .expect("told")
+        .expect("a chain")
         .segments
         .retain(|segment| segment.start >= start);
     history
@@ -71,119 +71,61 @@ fn a_trimmed_log_passes() {
         .filter(|query| query.invoke_us > 200 * STEP_US)
         .for_each(|query| query.earliest = start);
     let verdict = judge(&history);
-    assert!(verdict.holds(), "{}", told(&verdict));
+    assert!(verdict.holds(), "{verdict:?}");
 }
 
 #[test]
-fn tellings_of_the_chain_that_overlap_may_disagree() {
+fn chain_snapshots_that_overlap_in_time_may_disagree() {
     let mut history = good(400);
     let at_us = history.chains[2].invoke_us;
     let mut older = chain(40, at_us + 10);
     older.return_us = at_us + 50;
     history.chains.insert(2, older);
-    // Asked for after the second had been told, so it must not have lost what that had.
-    assert_eq!(
-        judge(&history).findings.count(Check::Chain),
-        judge(&history).findings.total()
-    );
-    assert!(judge(&history).findings.total() > 0);
+    // This snapshot was requested after the previous one arrived, so it must not be older.
+    assert_violated(&judge(&history), &[Check::Chain]);
     history.chains[2].invoke_us = history.chains[1].invoke_us;
     let verdict = judge(&history);
-    assert!(verdict.holds(), "{}", told(&verdict));
+    assert!(verdict.holds(), "{verdict:?}");
 }
 
 #[test]
 fn acks_may_come_in_any_order_of_time() {
     let mut history = good(300);
-    // All appends in flight at once: real time orders nothing any more.
-    history
-        .sessions
-        .iter_mut()
-        .flat_map(|session| &mut session.appends)
-        .for_each(|append| append.return_us += 1 << 30);
+    // All appends are in flight at once, so real time does not order them.
+    all_appends(&mut history).for_each(|append| append.return_us += 1 << 30);
     history
         .tails
         .iter_mut()
         .flat_map(|t| &mut t.readings)
         .flat_map(|r| &mut r.deliveries)
         .for_each(|d| d.at_us += 1);
-    let bounds = Limits {
-        lateness_us: None,
-        silence_us: None,
-        fault_silence_us: None,
-        ..limits()
-    };
-    let verdict = check(&history, &bounds);
-    assert!(verdict.holds(), "{}", told(&verdict));
+    let verdict = check(&history, &untimed_limits());
+    assert!(verdict.holds(), "{verdict:?}");
 }
 
 #[test]
-fn too_little_proves_nothing_and_says_what_was_missing() {
+fn a_run_below_a_required_minimum_fails_and_names_it() {
     let history = good(300);
-    let whole = Limits::default();
-    assert!(check(&history, &whole).holds());
-    let cases = [
-        (
-            Limits {
-                acks_min: 10_000,
-                ..whole
-            },
-            "records acked",
-        ),
-        (
-            Limits {
-                rolls_min: 100,
-                ..whole
-            },
-            "rolls",
-        ),
-        (
-            Limits {
-                faults_min: 2,
-                ..whole
-            },
-            "faults",
-        ),
-        (
-            Limits {
-                crossings_min: 100,
-                ..whole
-            },
-            "boundaries crossed by each tail",
-        ),
-        (
-            Limits {
-                queries_min: 100,
-                ..whole
-            },
-            "questions for the end",
-        ),
-        (
-            Limits {
-                chains_min: 100,
-                ..whole
-            },
-            "tellings of the chain",
-        ),
-    ];
-    for (limits, what) in cases {
+    assert!(check(&history, &Requirements::default()).holds());
+    let falls_short = |what: &str, raise: fn(&mut Requirements)| {
+        let mut limits = Requirements::default();
+        raise(&mut limits);
         let verdict = check(&history, &limits);
-        let found: Vec<&str> = verdict
-            .vacuous
-            .iter()
-            .map(|vacuity| vacuity.what.as_str())
-            .collect();
+        let found: Vec<_> = verdict.vacuous.iter().map(|v| &v.what).collect();
         assert_eq!(found, [what]);
         assert!(!verdict.holds() && verdict.findings.total() == 0);
-    }
-    assert!(
-        !check(&History::default(), &limits()).holds(),
-        "nothing at all proves nothing"
-    );
+    };
+    falls_short("records acked", |l| l.acks_min = 10_000);
+    falls_short("rolls", |l| l.rolls_min = 100);
+    falls_short("faults", |l| l.faults_min = 2);
+    falls_short("rolls crossed by each tail", |l| l.crossings_min = 100);
+    falls_short("offset queries", |l| l.queries_min = 100);
+    falls_short("chain snapshots", |l| l.chains_min = 100);
+    assert!(!judge(&History::default()).holds());
 }
 
 #[test]
-fn a_history_survives_its_file() {
+fn a_history_round_trips_through_json() {
     let history = good(130);
     let text = serde_json::to_string(&history).expect("plain data");
     assert_eq!(
@@ -195,10 +137,10 @@ fn a_history_survives_its_file() {
 }
 
 #[test]
-fn an_append_that_was_never_answered_is_no_proof_of_anything_else() {
+fn an_unanswered_append_violates_only_the_liveness_check() {
     let mut history = good(120);
-    history.sessions[0].appends[5].outcome = Outcome::Open;
+    history.sessions[0].appends[5].outcome = AppendOutcome::Open;
     let verdict = judge(&history);
-    assert_eq!(verdict.findings.count(Check::Gaps), 1, "{}", told(&verdict));
-    assert_eq!(verdict.findings.total(), 1, "{}", told(&verdict));
+    assert_eq!(verdict.findings.count(Check::Gaps), 1, "{verdict:?}");
+    assert_eq!(verdict.findings.total(), 1, "{verdict:?}");
 }

@@ -1,14 +1,13 @@
-//! Any small change to a correct history is found, by the check that is there for it, wherever it
-//! happens.
+//! Property tests: the responsible check finds any small change to a correct history.
 
 mod common;
 
-use common::{STEP_US, good, judge, told};
+use common::{STEP_US, all_appends, good, judge, swap_records};
 use proptest::prelude::*;
 use proptest::sample::Index;
-use seam_history::{Append, Check, Delivery, History, Outcome, Reading};
+use seam_history::{Append, AppendOutcome, Check, Delivery, History, Reading};
 
-/// One change. The indices pick where.
+/// One change to a history. The `Index` chooses the record, segment or query to change.
 #[derive(Clone, Debug)]
 enum Mutation {
     /// A record is gone from the final read.
@@ -17,28 +16,28 @@ enum Mutation {
     DropFromTail(Index),
     /// A tail gets a record twice.
     Repeat(Index),
-    /// Two neighbours come to a tail the wrong way round.
+    /// A tail gets two adjacent records in the wrong order.
     SwapInTail(Index),
-    /// Two neighbours of the log trade places.
+    /// Two adjacent records of the final read are swapped.
     SwapInLog(Index),
-    /// A record was acked at another offset.
+    /// The offset in an ack is too high by the given amount.
     MoveAck(Index, u64),
-    /// An ack for what certainly or perhaps was not written.
-    Promise(Index),
-    /// A record that is there is said to have failed.
-    Deny(Index),
-    /// A record of the log has another content.
+    /// A record that was not written is acked.
+    AckUnwritten(Index),
+    /// The append of a written record reports a definite failure.
+    FailWritten(Index),
+    /// The given bits of a record's hash are flipped in the final read.
     Alter(Index, u32),
     /// A record is written again at the end.
     WriteAgain(Index),
     /// The end of the log is cut.
     Cut(Index),
-    /// A segment ends elsewhere.
+    /// A segment's end moves by one: up if `true`, else down.
     MoveBoundary(Index, bool),
-    /// An end that was told is lower.
+    /// A query returns an end that is too low.
     LowerEnd(Index),
     /// A record comes to a tail before it was sent.
-    Foresee(Index),
+    ReadEarly(Index),
 }
 
 fn mutations() -> impl Strategy<Value = Mutation> {
@@ -50,35 +49,32 @@ fn mutations() -> impl Strategy<Value = Mutation> {
         at().prop_map(Mutation::SwapInTail),
         at().prop_map(Mutation::SwapInLog),
         (at(), 1..50u64).prop_map(|(at, by)| Mutation::MoveAck(at, by)),
-        at().prop_map(Mutation::Promise),
-        at().prop_map(Mutation::Deny),
+        at().prop_map(Mutation::AckUnwritten),
+        at().prop_map(Mutation::FailWritten),
         (at(), 1..u32::MAX).prop_map(|(at, by)| Mutation::Alter(at, by)),
         at().prop_map(Mutation::WriteAgain),
         at().prop_map(Mutation::Cut),
         (at(), any::<bool>()).prop_map(|(at, up)| Mutation::MoveBoundary(at, up)),
         at().prop_map(Mutation::LowerEnd),
-        at().prop_map(Mutation::Foresee),
+        at().prop_map(Mutation::ReadEarly),
     ]
 }
 
-fn appends(history: &mut History, wanted: impl Fn(&Outcome) -> bool) -> Vec<&mut Append> {
-    let all = history
-        .sessions
-        .iter_mut()
-        .flat_map(|session| &mut session.appends);
+fn appends(history: &mut History, wanted: impl Fn(&AppendOutcome) -> bool) -> Vec<&mut Append> {
+    let all = all_appends(history);
     all.filter(|append| wanted(&append.outcome)).collect()
 }
 
-fn is_acked(outcome: &Outcome) -> bool {
-    matches!(outcome, Outcome::Acked { .. })
+fn is_acked(outcome: &AppendOutcome) -> bool {
+    matches!(outcome, AppendOutcome::Acked { .. })
 }
 
-/// Any of the deliveries, but for the `spared` last.
+/// Returns the index of any delivery except the last `spared` ones.
 fn pick(reading: &Reading, at: &Index, spared: usize) -> usize {
     at.index(reading.deliveries.len() - spared)
 }
 
-/// Carries the change out; the check that must object.
+/// Applies the mutation and returns the check that must find it.
 fn mutate(history: &mut History, mutation: &Mutation) -> Check {
     let tail = &mut history.tails[0].readings[0];
     let log = &mut history.final_read;
@@ -103,35 +99,27 @@ fn mutate(history: &mut History, mutation: &Mutation) -> Check {
         }
         Mutation::SwapInLog(at) => {
             let at = pick(log, at, 1);
-            let (a, b) = (log.deliveries[at], log.deliveries[at + 1]);
-            log.deliveries[at] = Delivery {
-                offset: a.offset,
-                ..b
-            };
-            log.deliveries[at + 1] = Delivery {
-                offset: b.offset,
-                ..a
-            };
+            swap_records(&mut log.deliveries, at, at + 1);
             return Check::Content;
         }
         Mutation::MoveAck(at, by) => {
             let mut acked = appends(history, is_acked);
             let at = at.index(acked.len());
             let offset = acked[at].acked().expect("acked") + by;
-            acked[at].outcome = Outcome::Acked { offset };
+            acked[at].outcome = AppendOutcome::Acked { offset };
             return Check::Present;
         }
-        Mutation::Promise(at) => {
+        Mutation::AckUnwritten(at) => {
             let end = history.final_read.end();
-            let mut failed = appends(history, |outcome| *outcome == Outcome::Failed);
+            let mut failed = appends(history, |outcome| *outcome == AppendOutcome::Failed);
             let at = at.index(failed.len());
-            failed[at].outcome = Outcome::Acked { offset: end };
+            failed[at].outcome = AppendOutcome::Acked { offset: end };
             return Check::Present;
         }
-        Mutation::Deny(at) => {
+        Mutation::FailWritten(at) => {
             let mut acked = appends(history, is_acked);
             let at = at.index(acked.len());
-            acked[at].outcome = Outcome::Failed;
+            acked[at].outcome = AppendOutcome::Failed;
             return Check::Known;
         }
         Mutation::Alter(at, by) => {
@@ -153,26 +141,20 @@ fn mutate(history: &mut History, mutation: &Mutation) -> Check {
             return Check::Present;
         }
         Mutation::MoveBoundary(at, up) => {
-            let sealed: Vec<usize> = {
-                let segments = history.chains[2].segments.iter().enumerate();
-                segments
-                    .filter(|(_, segment)| segment.end.is_some())
-                    .map(|(n, _)| n)
-                    .collect()
-            };
-            let at = sealed[at.index(sealed.len())];
+            // All segments but the last are sealed.
+            let at = at.index(history.chains[2].segments.len() - 1);
             let end = &mut history.chains[2].segments[at].end;
             *end = end.map(|end| if *up { end + 1 } else { end - 1 });
             return Check::Chain;
         }
         Mutation::LowerEnd(at) => {
-            // The first was told of an empty log. By three, since the last before it may have had
-            // no ack.
+            // Skip the first query, which saw an empty log. Subtract three, because the last
+            // records below the end may have no ack.
             let at = 1 + at.index(history.queries.len() - 1);
             history.queries[at].latest -= 3;
             return Check::Monotone;
         }
-        Mutation::Foresee(at) => {
+        Mutation::ReadEarly(at) => {
             let at = pick(tail, at, 0);
             tail.deliveries[at].at_us = tail.deliveries[at].at_us.saturating_sub(3 * STEP_US);
             return Check::Committed;
@@ -189,31 +171,30 @@ proptest! {
         let mut history = good(records);
         let check = mutate(&mut history, &mutation);
         let verdict = judge(&history);
-        prop_assert!(verdict.findings.count(check) > 0, "{mutation:?} wants {check:?}: {}", told(&verdict));
+        prop_assert!(verdict.findings.count(check) > 0, "{check:?} missed it: {verdict:?}");
         prop_assert!(!verdict.holds());
     }
 
-    /// Records in doubt may or may not be there: nothing else of a good history changes with them.
     #[test]
-    fn doubt_excuses_what_is_missing_but_not_what_is_wrong(records in 120..400u64, at in any::<Index>()) {
+    fn an_indeterminate_append_may_be_in_the_log(records in 120..400u64, at in any::<Index>()) {
         let mut history = good(records);
         let mut acked = appends(&mut history, is_acked);
         let at = at.index(acked.len());
-        acked[at].outcome = Outcome::Indeterminate;
+        acked[at].outcome = AppendOutcome::Indeterminate;
         let verdict = judge(&history);
-        prop_assert!(verdict.holds(), "{}", told(&verdict));
+        prop_assert!(verdict.holds(), "{verdict:?}");
     }
 
     #[test]
     fn a_good_history_of_any_length_holds(records in 120..800u64) {
         let verdict = judge(&good(records));
-        prop_assert!(verdict.holds(), "{}", told(&verdict));
+        prop_assert!(verdict.holds(), "{verdict:?}");
     }
 }
 
-/// No check is quadratic: one that were would take hours.
+/// A quadratic check would take hours on this history.
 #[test]
-fn a_long_history_is_judged_in_one_go() {
+fn no_check_is_quadratic() {
     let verdict = judge(&good(300_000));
-    assert!(verdict.holds(), "{}", told(&verdict));
+    assert!(verdict.holds(), "{verdict:?}");
 }

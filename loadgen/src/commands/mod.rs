@@ -1,61 +1,43 @@
-//! What the binary offers, each over any `Target`.
+//! The subcommands of `loadgen`. Each has its arguments, and a function that runs it.
 
 pub mod bench;
-pub mod progress;
 pub mod replay;
 pub mod roll;
-pub mod rolls;
 pub mod soak;
 pub mod verify;
-pub mod verify_report;
 
-use crate::report::contract::Report;
-use crate::rtt::RttError;
-use crate::target::TargetError;
+use crate::{rtt::RttError, target::TargetError};
+use std::path::{Path, PathBuf};
 use thiserror::Error;
 
-/// Why a command could not be carried out. A claim that fails is no error; it is in the report.
+/// Why a command could not finish. A failed claim is not an error: it is part of the report.
 #[derive(Debug, Error)]
 pub enum CommandError {
-    #[error("{what}: {source}")]
-    Target { what: String, source: TargetError },
+    #[error(transparent)]
+    Target(#[from] TargetError),
+    /// The round trip to metad could not be set.
     #[error(transparent)]
     Rtt(#[from] RttError),
-    #[error("{what}: {source}")]
-    File {
-        what: String,
-        source: std::io::Error,
-    },
+    #[error("{0}: {1}")]
+    File(PathBuf, std::io::Error),
+    /// The arguments do not allow a meaningful run. The message says what to change.
     #[error("{0}")]
-    Settings(String),
+    Arguments(String),
 }
 
 impl CommandError {
-    fn target(what: impl Into<String>) -> impl FnOnce(TargetError) -> CommandError {
-        let what = what.into();
-        |source| CommandError::Target { what, source }
-    }
-
-    fn file(what: impl Into<String>) -> impl FnOnce(std::io::Error) -> CommandError {
-        let what = what.into();
-        |source| CommandError::File { what, source }
+    /// Returns a function that attaches `path` to an I/O error.
+    pub(crate) fn file(path: &Path) -> impl FnOnce(std::io::Error) -> CommandError {
+        |error| CommandError::File(path.to_owned(), error)
     }
 }
 
-/// Whether everything that was claimed of a run held.
-pub fn all_hold(report: &Report) -> bool {
-    report.claims.iter().all(|c| c.holds)
+/// Returns a random start for topic names, which keeps this run's topics apart from all others.
+fn topic_prefix() -> String {
+    format!("loadgen-{:08x}", rand::random::<u32>())
 }
 
-/// What an ack means, for people.
-pub fn durability(ack: &str, ack_quorum: u32, replicas: u32) -> String {
-    match ack {
-        "durable" => {
-            format!("on disk (fdatasync) at {ack_quorum} of {replicas} replicas before the ack")
-        }
-        "replicated" => format!(
-            "received by {ack_quorum} of {replicas} replicas before the ack, not yet on disk"
-        ),
-        other => format!("{other}, {ack_quorum} of {replicas} replicas"),
-    }
+/// Converts seconds to microseconds. Negative values become 0.
+fn micros(seconds: f64) -> u64 {
+    (seconds * 1e6) as u64
 }

@@ -1,356 +1,272 @@
-//! `loadgen replay`: a real file through the cluster and back, compared byte for byte, as a stream.
-//! The records are the bytes of the file and nothing else, so that `seam consume` gives the file
-//! back too.
+//! `loadgen replay`: writes a file to a topic, reads it back meanwhile, and compares the bytes.
+//!
+//! The records contain only the file's bytes, so `seam consume` also returns the file.
 
-use crate::clock::Clock;
-use crate::commands::progress::Progress;
-use crate::commands::rolls::Rolls;
-use crate::commands::{CommandError, durability};
-use crate::report::contract::{Claim, Config, Environment, Replay, Report, SCHEMA, Throughput};
-use crate::report::words;
-use crate::target::{AppendError, Consumer, Producer, Target, TopicSpec};
+use super::{CommandError, topic_prefix};
+use crate::cli::{ClusterArgs, TopicArgs};
+use crate::report::claim::{self, Claim};
+use crate::report::contract::{Environment, Replay, Report, RunConfig};
+use crate::target::{Consumer, Producer, Target};
+use crate::{clock::Clock, errors::ErrorLog, progress, rolls::RollLog};
 use bytes::Bytes;
-use futures::StreamExt;
-use futures::stream::FuturesUnordered;
-use std::io::Read;
-use std::path::{Path, PathBuf};
+use futures::{StreamExt, stream::FuturesUnordered};
+use seam_wire::units::{bytes_rough, parse_bytes};
 use std::time::{Duration, Instant};
+use std::{io::Read, ops::Range, path::PathBuf};
 use tokio::sync::mpsc;
 
-/// A record that is not delivered this long after the one before ends the comparison.
-const PATIENCE: Duration = Duration::from_secs(30);
-/// The history of rolls is asked for this often, as the cluster remembers a bounded number.
-const HISTORY_PERIOD: Duration = Duration::from_secs(2);
-/// Chunks read ahead of the producer.
+/// The comparison fails if no record is delivered for this long.
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
+/// How often the run fetches metad's roll records and prints its progress.
+const POLL_PERIOD: Duration = Duration::from_secs(2);
+/// The number of records that are read from the file in advance.
 const READ_AHEAD: usize = 64;
+/// The approximate number of rolls that the default segment size causes.
+const DEFAULT_ROLLS: u64 = 16;
 
-/// Settings of `loadgen replay`; the command line explains each.
-#[derive(Clone, Debug)]
-pub struct ReplaySettings {
-    pub input: PathBuf,
-    pub topic: String,
-    pub spec: TopicSpec,
-    pub record_bytes: usize,
+const AFTER_HELP: &str = "\
+The file is cut into records, written, read back at the same time, and compared byte for byte.
+It is streamed, so it may be larger than memory. The records contain only the file's bytes.
+
+Examples:
+  loadgen replay access.log --json replay.json
+  loadgen replay access.log --json replay.json --topic logs --segment-bytes 4MiB --min-rolls 10";
+
+#[derive(clap::Args)]
+#[command(after_help = AFTER_HELP)]
+pub struct ReplayArgs {
+    /// The file to send.
+    input: PathBuf,
+    #[command(flatten)]
+    pub cluster: ClusterArgs,
+    /// The topic to append to; it is created if needed. Nobody else may write to it during the run
+    /// [default: a new topic].
+    #[arg(long)]
+    pub topic: Option<String>,
+    /// The segment size of a new topic [default: about a sixteenth of the file, 64 KiB to 64 MiB].
+    #[arg(long, value_name = "SIZE", value_parser = parse_bytes)]
+    segment_bytes: Option<u64>,
+    /// The file is cut into records of this size.
+    #[arg(long, value_name = "SIZE", value_parser = parse_bytes, default_value = "4KiB")]
+    record_bytes: u64,
     /// Appends in flight.
-    pub window: usize,
-    pub min_rolls: u64,
+    #[arg(long, default_value_t = 256)]
+    window: usize,
+    /// Fail if the topic rolls fewer times during the run.
+    #[arg(long, default_value_t = 0)]
+    min_rolls: u64,
+    #[command(flatten)]
+    new_topic: TopicArgs,
 }
 
-/// What one side of the replay found.
-#[derive(Debug, Default)]
-struct Side {
+/// The file's content, one record at a time.
+type Chunks = mpsc::Receiver<std::io::Result<Bytes>>;
+
+impl ReplayArgs {
+    /// Checks the arguments and returns the size of the file.
+    fn input_bytes(&self) -> Result<u64, CommandError> {
+        let metadata = std::fs::metadata(&self.input).map_err(CommandError::file(&self.input))?;
+        let problem = if !metadata.is_file() {
+            format!("{} is not a regular file", self.input.display())
+        } else if self.record_bytes == 0 {
+            "--record-bytes must be at least 1".to_owned()
+        } else {
+            return Ok(metadata.len());
+        };
+        Err(CommandError::Arguments(problem))
+    }
+
+    /// Starts reading the file on a blocking thread. The stream ends after the first error.
+    fn read_input(&self) -> Result<Chunks, CommandError> {
+        let file = std::fs::File::open(&self.input).map_err(CommandError::file(&self.input))?;
+        let record_bytes = self.record_bytes;
+        let (sender, chunks) = mpsc::channel(READ_AHEAD);
+        tokio::task::spawn_blocking(move || {
+            loop {
+                let mut record = Vec::with_capacity(record_bytes as usize);
+                match (&file).take(record_bytes).read_to_end(&mut record) {
+                    Ok(0) => return Ok(()),
+                    Ok(_) => sender.blocking_send(Ok(record.into()))?,
+                    Err(error) => return sender.blocking_send(Err(error)),
+                }
+            }
+        });
+        Ok(chunks)
+    }
+}
+
+/// Running totals of the records sent, or of those received.
+#[derive(Default)]
+struct Transfer {
     bytes: u64,
     records: u64,
     crc32c: u32,
-    errors: Vec<String>,
-    error_count: u64,
+    errors: ErrorLog,
+    /// The position of the first received byte that differs from the file.
     first_difference: Option<u64>,
 }
 
-impl Side {
-    fn error(&mut self, text: String) {
-        self.error_count += 1;
-        if self.errors.len() < crate::drive::acks::ERRORS_KEPT {
-            self.errors.push(text);
-        }
-    }
-
+impl Transfer {
     fn count(&mut self, value: &[u8]) {
         self.crc32c = crc32c::crc32c_append(self.crc32c, value);
         self.bytes += value.len() as u64;
         self.records += 1;
     }
+
+    /// Receives the record at `offset` and compares it with the next chunk of the file. An error
+    /// means that the comparison cannot continue.
+    async fn receive(
+        &mut self,
+        consumer: &mut impl Consumer,
+        offset: u64,
+        file: &mut Chunks,
+    ) -> Result<(), Box<dyn std::error::Error>> {
+        let delivery = tokio::time::timeout(DELIVERY_TIMEOUT, consumer.next()).await;
+        let delivery = delivery.map_err(|_| format!("no record for {DELIVERY_TIMEOUT:?}"))?;
+        let (found, value) = delivery?.ok_or("the tail ended before the file did")?;
+        if found != offset {
+            self.errors.add(format!("got offset {found}, not {offset}"));
+        }
+        let chunk = file.recv().await.transpose()?.unwrap_or_default();
+        if chunk != value {
+            let equal = chunk.iter().zip(&value).take_while(|(a, b)| a == b).count() as u64;
+            self.first_difference.get_or_insert(self.bytes + equal);
+        }
+        self.count(&value);
+        Ok(())
+    }
 }
 
-pub async fn run<T: Target>(
-    target: &T,
-    settings: &ReplaySettings,
-    environment: Environment,
+/// Replays the file, creating the topic if needed. `machine` becomes the report's environment.
+pub async fn run(
+    target: &impl Target,
+    args: &ReplayArgs,
+    machine: Environment,
 ) -> Result<Report, CommandError> {
-    let clock = Clock::start();
-    let topic = &settings.topic;
-    let start = prepare(target, settings).await?;
-    let input_bytes = std::fs::metadata(&settings.input)
-        .map_err(file_error(&settings.input))?
-        .len();
-    let expected = input_bytes.div_ceil(settings.record_bytes as u64);
-    let open = CommandError::target(format!("opening topic {topic}"));
-    let producer = target.producer(topic).await.map_err(open)?;
-    let open = CommandError::target(format!("opening a tail of {topic}"));
-    let mut consumer = target.consumer(topic, start).await.map_err(open)?;
-    let progress = Progress::new(expected);
-    let (chunks, back) = (chunks(settings)?, chunks(settings)?);
-    let mut rolls = Rolls::default();
-    let began = Instant::now();
-    let (sent, received) = tokio::join!(
-        send(&producer, chunks, settings.window),
-        receive(
-            target,
-            topic,
-            &mut consumer,
-            back,
-            (start, expected),
-            &mut rolls,
-            &progress
-        ),
-    );
-    let took_s = began.elapsed().as_secs_f64();
-    let history = CommandError::target(format!("reading the rolls of {topic}"));
-    rolls.settle(target, topic).await.map_err(history)?;
+    let (clock, input_bytes) = (Clock::start(), args.input_bytes()?);
+    let topic = args.topic.clone().unwrap_or(topic_prefix() + "-replay");
+    let share = (input_bytes / (DEFAULT_ROLLS + 1)).clamp(64 << 10, 64 << 20);
+    let config = args.new_topic.config(args.segment_bytes.unwrap_or(share));
+    let start = if target.topic_exists(&topic).await? {
+        target.offsets(&topic).await?.end
+    } else {
+        target.create_topic(&topic, &config).await?;
+        0
+    };
+    let end = start + input_bytes.div_ceil(args.record_bytes);
+    let producer = target.producer(&topic, None).await?;
+    let consumer = target.consumer(&topic, start, true).await?;
+    let sending = send(&producer, args.read_input()?, args.window);
+    let receiving = read_back(target, &topic, consumer, start..end, args.read_input()?);
+    let started = Instant::now();
+    let (mut sent, (received, mut rolls)) = tokio::join!(sending, receiving);
+    let took_s = started.elapsed().as_secs_f64();
+    rolls.finish(target, &topic).await?;
+    sent.errors.merge(received.errors);
     let replay = Replay {
-        topic: topic.clone(),
+        topic,
         input_bytes: sent.bytes,
         output_bytes: received.bytes,
         records: received.records,
-        rolls: rolls.between(start, start + expected).len() as u64,
+        rolls: rolls.between(start, end).len() as u64,
         identical: received.first_difference.is_none()
-            && sent.bytes == received.bytes
-            && sent.crc32c == received.crc32c,
+            && (sent.bytes, sent.crc32c) == (received.bytes, received.crc32c),
         first_difference: received.first_difference,
         input_crc32c: format!("{:08x}", sent.crc32c),
         output_crc32c: format!("{:08x}", received.crc32c),
-        errors_seen_by_application: sent.error_count + received.error_count,
-        errors: sent.errors.into_iter().chain(received.errors).collect(),
+        errors_seen_by_application: sent.errors.count,
+        errors: sent.errors.messages,
     };
-    let spec = &settings.spec;
-    let mut report = Report {
-        schema: SCHEMA,
-        command: "replay".to_owned(),
-        config: Config {
-            record_bytes: settings.record_bytes as u64,
-            segment_bytes: spec.segment_bytes,
-            replicas: spec.replicas.into(),
-            ack_quorum: spec.ack_quorum.into(),
-            ack: spec.ack.clone(),
-            producers: 1,
-            consumers: 1,
-            placement: spec.placement.clone(),
-            anticipation: spec.anticipation.clone(),
-            duration_s: clock.now_us() as f64 / 1e6,
-            ..Config::default()
-        },
-        environment,
-        throughput: Throughput {
-            records_per_s: received.records as f64 / took_s,
-            mib_per_s: received.bytes as f64 / f64::from(1 << 20) / took_s,
-        },
-        ..Report::default()
+    let load = RunConfig {
+        record_bytes: args.record_bytes,
+        producers: 1,
+        consumers: 1,
+        duration_s: clock.now_us() as f64 / 1e6,
+        ..RunConfig::default()
     };
-    report.environment.durability =
-        durability(&spec.ack, spec.ack_quorum.into(), spec.replicas.into());
-    report.claims = claims(&replay, settings.min_rolls);
+    let mut report = Report::new("replay", &config, load, machine);
+    report.throughput.records_per_s = received.records as f64 / took_s;
+    report.throughput.mib_per_s = received.bytes as f64 / f64::from(1 << 20) / took_s;
+    report.claims = claims(&replay, args.min_rolls);
     report.replay = Some(replay);
     Ok(report)
 }
 
-/// Creates the topic unless it is there. Returns the offset at which the replay will begin.
-async fn prepare<T: Target>(target: &T, settings: &ReplaySettings) -> Result<u64, CommandError> {
-    let topic = &settings.topic;
-    let fail = || CommandError::target(format!("preparing topic {topic}"));
-    if target.topic_exists(topic).await.map_err(fail())? {
-        return target.end_offset(topic).await.map_err(fail());
-    }
-    target
-        .create_topic(topic, &settings.spec)
-        .await
-        .map_err(fail())?;
-    Ok(0)
-}
-
-fn file_error(path: &Path) -> impl FnOnce(std::io::Error) -> CommandError {
-    CommandError::file(path.display().to_string())
-}
-
-/// The file in records, read by a thread of its own, as far ahead as the channel allows.
-fn chunks(
-    settings: &ReplaySettings,
-) -> Result<mpsc::Receiver<std::io::Result<Bytes>>, CommandError> {
-    let mut file = std::fs::File::open(&settings.input).map_err(file_error(&settings.input))?;
-    let record_bytes = settings.record_bytes;
-    let (tx, rx) = mpsc::channel(READ_AHEAD);
-    tokio::task::spawn_blocking(move || {
-        loop {
-            let mut record = Vec::with_capacity(record_bytes);
-            match (&mut file)
-                .take(record_bytes as u64)
-                .read_to_end(&mut record)
-            {
-                Ok(0) => return,
-                Ok(_) => {
-                    if tx.blocking_send(Ok(record.into())).is_err() {
-                        return;
-                    }
-                }
-                Err(error) => {
-                    // The receiver may be gone; then nobody is left to tell.
-                    let _ = tx.blocking_send(Err(error));
-                    return;
-                }
-            }
-        }
-    });
-    Ok(rx)
-}
-
-async fn send<P: Producer>(
-    producer: &P,
-    mut chunks: mpsc::Receiver<std::io::Result<Bytes>>,
-    window: usize,
-) -> Side {
-    let mut side = Side::default();
-    let mut open = FuturesUnordered::new();
+/// Appends the whole file, with at most `window` appends in flight.
+async fn send(producer: &impl Producer, mut file: Chunks, window: usize) -> Transfer {
+    let mut sent = Transfer::default();
+    let mut in_flight = FuturesUnordered::new();
     loop {
-        while open.len() >= window.max(1) {
-            settle(&mut side, open.next().await);
-        }
-        match chunks.recv().await {
-            Some(Ok(chunk)) => {
-                side.count(&chunk);
-                open.push(producer.submit(chunk, Instant::now()));
+        while in_flight.len() < window.max(1) {
+            match file.recv().await {
+                Some(Ok(chunk)) => {
+                    sent.count(&chunk);
+                    in_flight.push(producer.submit(chunk));
+                }
+                Some(Err(error)) => sent.errors.add(format!("reading the input: {error}")),
+                None => break,
             }
-            Some(Err(error)) => {
-                side.error(format!("reading the input: {error}"));
-                break;
-            }
-            None => break,
         }
-    }
-    while let Some(ack) = open.next().await {
-        settle(&mut side, Some(ack));
-    }
-    side
-}
-
-fn settle(side: &mut Side, ack: Option<Result<u64, AppendError>>) {
-    if let Some(Err(error)) = ack {
-        side.error(format!("append: {error}"));
+        match in_flight.next().await {
+            Some(Ok(_offset)) => {}
+            Some(Err(error)) => sent.errors.add(format!("append: {error}")),
+            None => return sent,
+        }
     }
 }
 
-/// Reads the records back and compares each with the same stretch of the file, read anew.
-async fn receive<T: Target>(
-    target: &T,
+/// Compares the records at `offsets` with the file, and collects the topic's rolls meanwhile.
+async fn read_back(
+    target: &impl Target,
     topic: &str,
-    consumer: &mut T::Consumer,
-    mut chunks: mpsc::Receiver<std::io::Result<Bytes>>,
-    (start, expected): (u64, u64),
-    rolls: &mut Rolls,
-    progress: &Progress,
-) -> Side {
-    let mut side = Side::default();
-    let mut asked = Instant::now();
-    while side.records < expected {
-        let delivered = match tokio::time::timeout(PATIENCE, consumer.next()).await {
-            Ok(Ok(Some(delivered))) => delivered,
-            Ok(Ok(None)) => {
-                side.error("the tail ended before the file did".to_owned());
-                break;
-            }
-            Ok(Err(error)) => {
-                side.error(format!("tail: {error}"));
-                break;
-            }
-            Err(_) => {
-                side.error(format!(
-                    "no record for {PATIENCE:?}, {} of {expected} read",
-                    side.records
-                ));
-                break;
-            }
-        };
-        if delivered.offset != start + side.records {
-            side.error(format!(
-                "offset {} where {} was due",
-                delivered.offset,
-                start + side.records
-            ));
+    mut consumer: impl Consumer,
+    offsets: Range<u64>,
+    mut file: Chunks,
+) -> (Transfer, RollLog) {
+    let (mut received, mut rolls) = (Transfer::default(), RollLog::default());
+    let (clock, mut polled) = (Clock::start(), Instant::now());
+    for offset in offsets.clone() {
+        if let Err(error) = received.receive(&mut consumer, offset, &mut file).await {
+            received.errors.add(format!("at offset {offset}: {error}"));
+            break;
         }
-        match chunks.recv().await {
-            Some(Ok(chunk)) => compare(&mut side, &chunk, &delivered.value),
-            Some(Err(error)) => {
-                side.error(format!("reading the input again: {error}"));
-                break;
-            }
-            None => {
-                side.first_difference.get_or_insert(side.bytes);
-            }
-        }
-        side.count(&delivered.value);
-        progress.step(1);
-        if asked.elapsed() >= HISTORY_PERIOD {
-            asked = Instant::now();
-            if let Err(error) = rolls.update(target, topic).await {
-                tracing::warn!(%error, "the history of rolls could not be read; it is asked for again");
+        if polled.elapsed() >= POLL_PERIOD {
+            polled = Instant::now();
+            let left_us = clock.now_us() / received.records * (offsets.end - offset);
+            progress::announce(&(bytes_rough(received.bytes) + " compared"), Some(left_us));
+            if let Err(error) = rolls.fetch(target, topic).await {
+                tracing::warn!(%error, "fetching the rolls failed and will be retried");
             }
         }
     }
-    side
-}
-
-fn compare(side: &mut Side, want: &[u8], got: &[u8]) {
-    if want != got {
-        let equal = want.iter().zip(got).take_while(|(a, b)| a == b).count() as u64;
-        side.first_difference.get_or_insert(side.bytes + equal);
-    }
+    (received, rolls)
 }
 
 fn claims(replay: &Replay, min_rolls: u64) -> Vec<Claim> {
-    let identical = match replay.first_difference {
-        None if replay.identical => format!(
-            "{} came back as they went",
-            words::bytes(replay.output_bytes)
-        ),
-        None => format!(
-            "{} of {} bytes came back",
-            replay.output_bytes, replay.input_bytes
-        ),
+    let (sent, received) = (replay.input_bytes, replay.output_bytes);
+    let comparison = match replay.first_difference {
+        None if replay.identical => format!("{} came back unchanged", bytes_rough(received)),
+        None => format!("{received} of {sent} bytes came back"),
         Some(at) => format!("first difference at byte {at}"),
     };
-    let claim = |name: &str, holds: bool, evidence: String| Claim {
-        name: name.to_owned(),
-        metad_rtt_ms: None,
-        holds,
-        inconclusive: false,
-        evidence,
-    };
-    let errors = replay.errors_seen_by_application;
+    let rolls = format!("{} rolls, {min_rolls} required", replay.rolls);
     vec![
-        claim("identical", replay.identical, identical),
-        claim(
-            "no_errors",
-            errors == 0,
-            format!("{errors} errors seen by the application"),
-        ),
-        claim(
-            "enough_rolls",
-            replay.rolls >= min_rolls,
-            format!("{} rolls, {min_rolls} wanted", replay.rolls),
-        ),
+        Claim::new("identical", replay.identical, comparison),
+        Claim::no_errors(replay.errors_seen_by_application),
+        Claim::new("enough_rolls", replay.rolls >= min_rolls, rolls),
     ]
 }
 
-/// The result as printed.
-pub fn render(report: &Report, replay: &Replay) -> String {
+/// Formats a `replay` report for the terminal. Returns an empty text for any other report.
+pub fn render(report: &Report) -> String {
+    let Some(replay) = &report.replay else {
+        return String::new();
+    };
+    let (size, speed) = (bytes_rough(replay.input_bytes), report.throughput.mib_per_s);
     let mut out = format!(
-        "{} in {} records over {} rolls, {:.2} MiB/s, CRC-32C in {} out {}\n",
-        words::bytes(replay.input_bytes),
-        replay.records,
-        replay.rolls,
-        report.throughput.mib_per_s,
-        replay.input_crc32c,
-        replay.output_crc32c
+        "{size} in {} records over {} rolls, {speed:.2} MiB/s, CRC-32C in {} out {}\n",
+        replay.records, replay.rolls, replay.input_crc32c, replay.output_crc32c
     );
-    for claim in &report.claims {
-        out.push_str(&format!(
-            "  {}  {}: {}\n",
-            if claim.holds { "holds" } else { "FAILS" },
-            claim.name,
-            claim.evidence
-        ));
-    }
-    replay
-        .errors
-        .iter()
-        .for_each(|e| out.push_str(&format!("  {e}\n")));
-    out
+    out.extend(replay.errors.iter().map(|e| format!("  error: {e}\n")));
+    out + &claim::render(&report.claims)
 }

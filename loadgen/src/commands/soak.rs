@@ -1,191 +1,132 @@
-//! `loadgen soak`: `verify` again and again, with faults drawn from a seed, until the time is over
-//! or something was wrong; and an eye on what the processes take of the machine.
+//! `loadgen soak`: repeats `verify` with random faults until the time is up or a round fails. It
+//! also watches the cluster's processes for leaks.
 
-use crate::clock::Clock;
-use crate::commands::verify::{self, VerifySettings};
-use crate::commands::{CommandError, all_hold};
-use crate::report::contract::{Claim, Environment, Report};
-use crate::report::words;
-use crate::target::Observed;
-use crate::verify::faults::FaultKind;
-use crate::verify::growth::Growth;
-use rand::seq::SliceRandom;
-use rand::{RngExt, SeedableRng, rngs::SmallRng};
-use std::sync::Arc;
+use super::verify::VerifyArgs;
+use crate::cluster::ClusterTarget;
+use crate::report::contract::{Environment, Report};
+use crate::report::{claim::Claim, text::duration, verify_table};
+use crate::verify::faults::{FaultKind, open_lab};
+use crate::verify::{self, FaultTarget, VerifySettings, leaks::LeakDetector};
+use rand::{RngExt, SeedableRng, rngs::SmallRng, seq::SliceRandom};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// Faults of one round, one after the other. Then everything is read back and judged.
-const FAULTS_A_ROUND: usize = 4;
-/// What is frozen, cut or slow stays so for this long at least.
+const FAULTS_PER_ROUND: usize = 4;
+/// The shortest time for which a lasting fault, such as a cut link, stays in place.
 const PAUSE_MIN: Duration = Duration::from_secs(2);
 
-/// Settings of `loadgen soak`; the command line explains each.
-#[derive(Clone, Debug)]
-pub struct SoakSettings {
-    pub duration: Duration,
-    pub seed: u64,
-    /// Each round is one of these, with its own topic and faults.
-    pub verify: VerifySettings,
+const AFTER_HELP: &str = "\
+Each round is a `loadgen verify` with a new topic and four random faults. The same seed gives the
+same faults in the same order, and every fault comes once before any is repeated. The first round
+that fails ends the run and keeps its topic. The run also fails if a process leaks memory or file
+descriptors.
+
+Without --fault all kinds are used, which needs `seam dev up --netns --disks`. On other local
+clusters pass `--fault all`. --rounds has no effect here.
+
+Examples:
+  loadgen soak --json soak.json --minutes 10 --fault all
+  loadgen soak --json soak.json --minutes 60 --seed 7 --fault all,links,disks";
+
+#[derive(clap::Args)]
+#[command(after_help = AFTER_HELP)]
+pub struct SoakArgs {
+    /// Start no new round after this many minutes.
+    #[arg(long, value_name = "N", default_value_t = 10)]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=100_000))]
+    minutes: u64,
+    #[command(flatten)]
+    pub verify: VerifyArgs,
 }
 
-/// Faults in an order of their own; each comes once before any comes again.
-struct Deck {
-    all: Vec<FaultKind>,
-    left: Vec<FaultKind>,
-}
-
-impl Deck {
-    fn draw(&mut self, random: &mut SmallRng) -> FaultKind {
-        if self.left.is_empty() {
-            self.left.clone_from(&self.all);
-            self.left.shuffle(random);
-        }
-        self.left.pop().expect("there are faults to draw from")
+/// Takes the next fault from `deck`. An empty deck is first refilled with `all`, shuffled.
+fn draw(deck: &mut Vec<FaultKind>, all: &[FaultKind], random: &mut SmallRng) -> FaultKind {
+    if deck.is_empty() {
+        deck.extend(all);
+        deck.shuffle(random);
     }
+    deck.pop().expect("there is at least one kind of fault")
 }
 
-/// The report is that of the last round, with what holds of all. `after_round` takes away what a
-/// good round made.
-pub async fn run<T: Observed>(
-    target: &Arc<T>,
-    settings: &SoakSettings,
-    dev: &lab::Lab,
-    environment: Environment,
-    after_round: impl AsyncFn(),
-) -> Result<Report, CommandError> {
-    let mut random = SmallRng::seed_from_u64(settings.seed);
-    let mut deck = Deck {
-        all: settings.verify.faults.clone(),
-        left: Vec::new(),
-    };
-    let (begun, mut growth, mut totals) = (Instant::now(), Growth::default(), Totals::default());
-    println!(
-        "seed {}: {} kinds of faults for {} minutes",
-        settings.seed,
-        deck.all.len(),
-        settings.duration.as_secs() / 60
-    );
-    loop {
-        totals.rounds += 1;
-        let verify = draw(settings, totals.rounds, &mut deck, &mut random);
-        let clock = Clock::start();
-        // Who is back before anybody took over is a case of its own: short pauses stay short.
-        let work = verify::run_with(
-            target,
-            &verify,
-            clock,
-            Some(dev.clone()),
-            false,
-            environment.clone(),
-        );
-        let mut report = work.await?;
-        let there = dev
-            .processes()
-            .map_err(|error| CommandError::Settings(error.to_string()))?;
-        growth.look(&there);
-        totals.add(&report);
-        println!(
-            "{}",
-            line(begun.elapsed(), totals.rounds, &verify.faults, &report)
-        );
-        let is_over = begun.elapsed() >= settings.duration;
-        if is_over || !all_hold(&report) {
-            report.claims.push(nothing_grows(&growth));
-            println!("{totals}");
-            for (role, held) in growth.most() {
-                println!("  a {role} held up to {held}");
+/// Runs the rounds on the local cluster in `dir` and prints their results. Deletes the topic of
+/// every round but the last. Returns the last round's report, with an added claim about leaks.
+pub async fn run(
+    target: &ClusterTarget,
+    args: &SoakArgs,
+    dir: Option<&Path>,
+    machine: Environment,
+) -> anyhow::Result<Report> {
+    let (template, mut kinds) = (args.verify.settings(), args.verify.faults.concat());
+    if kinds.is_empty() {
+        kinds = FaultKind::all().to_vec();
+    }
+    let lab = open_lab(dir, &kinds)?;
+    let (seed, count, minutes) = (template.seed, kinds.len(), args.minutes);
+    println!("seed {seed}: {count} kinds of faults for {minutes} minutes");
+    let (mut random, mut deck) = (SmallRng::seed_from_u64(seed), Vec::new());
+    let (started, mut leaks) = (Instant::now(), LeakDetector::default());
+    let (mut round, mut acked, mut rolls, mut faults) = (0, 0, 0, 0);
+    let mut report = loop {
+        round += 1;
+        let drawn = (0..FAULTS_PER_ROUND.min(count)).map(|_| draw(&mut deck, &kinds, &mut random));
+        let settings = VerifySettings {
+            topic: format!("{}-{round}", template.topic),
+            faults: drawn.collect(),
+            pause: random.random_range(PAUSE_MIN..=template.pause.max(PAUSE_MIN)),
+            seed: random.random(),
+            ..template.clone()
+        };
+        let cluster = FaultTarget {
+            client: target.client.clone(),
+            lab: lab.clone(),
+            // Short pauses stay short, to test victims that return before another node takes over.
+            until_survived: false,
+        };
+        let report = verify::run(target, &settings, Some(cluster), machine.clone()).await?;
+        for process in lab.processes()? {
+            if let Some(pid) = process.pid()? {
+                leaks.sample(pid, &process.name);
             }
-            return Ok(report);
         }
-        after_round().await;
-    }
-}
-
-fn draw(
-    settings: &SoakSettings,
-    round: u32,
-    deck: &mut Deck,
-    random: &mut SmallRng,
-) -> VerifySettings {
-    let template = &settings.verify;
-    let faults = (0..FAULTS_A_ROUND.min(deck.all.len()))
-        .map(|_| deck.draw(random))
-        .collect();
-    let pause = random.random_range(PAUSE_MIN..=template.pause.max(PAUSE_MIN));
-    let topic = format!("{}-{round}", template.topic);
-    VerifySettings {
-        topic,
-        faults,
-        pause,
-        rounds: 1,
-        seed: random.random(),
-        ..template.clone()
-    }
-}
-
-fn line(elapsed: Duration, round: u32, faults: &[FaultKind], report: &Report) -> String {
-    let names: Vec<String> = faults.iter().map(|kind| kind.to_string()).collect();
-    let figures = report.verify.as_ref().map_or(String::new(), |found| {
-        let silence = words::duration(found.figures.silences.fault_ack_us);
-        format!(
-            "{} acked, {} rolls, longest silence {silence}",
-            found.records_acked, found.rolls
-        )
-    });
-    let verdict = if all_hold(report) { "holds" } else { "FAILS" };
-    let seconds = elapsed.as_secs();
-    format!(
-        "{:>4}:{:02}  round {round} {verdict}: {figures}; {}",
-        seconds / 60,
-        seconds % 60,
-        names.join(", ")
-    )
-}
-
-fn nothing_grows(growth: &Growth) -> Claim {
-    let grown = growth.grown();
-    let evidence = match &grown[..] {
-        [] => format!(
-            "{} processes were looked at more than once",
-            growth.watched()
-        ),
-        some => some.join("; "),
+        let found = report.verify.as_ref().expect("`verify` fills in its part");
+        acked += found.records_acked;
+        rolls += found.rolls;
+        faults += found.faults.len();
+        let seconds = started.elapsed().as_secs();
+        println!(
+            "{:>4}:{:02}  round {round} {}: {} acked, {} rolls, longest silence {}; {}",
+            seconds / 60,
+            seconds % 60,
+            if report.all_hold() { "holds" } else { "FAILS" },
+            found.records_acked,
+            found.rolls,
+            duration(found.figures.silences.fault_ack_us),
+            Vec::from_iter(settings.faults.iter().map(FaultKind::to_string)).join(", ")
+        );
+        if seconds >= 60 * minutes || !report.all_hold() {
+            break report;
+        }
+        target.delete_created_topics().await;
     };
-    Claim {
-        name: "nothing_grows".to_owned(),
-        metad_rtt_ms: None,
-        holds: grown.is_empty(),
-        inconclusive: false,
-        evidence,
+    report.claims.push(nothing_grows(&leaks));
+    println!("{round} rounds: {acked} records acked, {rolls} rolls, {faults} faults");
+    for (role, usage) in leaks.peaks() {
+        println!("  a {role} used up to {usage}");
     }
+    if !report.all_hold() {
+        print!("{}", verify_table::render(&report));
+        println!("To repeat the run: loadgen soak --seed {seed}, with the same options");
+    }
+    Ok(report)
 }
 
-#[derive(Default)]
-struct Totals {
-    rounds: u32,
-    acked: u64,
-    rolls: u64,
-    faults: usize,
-}
-
-impl Totals {
-    fn add(&mut self, report: &Report) {
-        if let Some(found) = &report.verify {
-            self.acked += found.records_acked;
-            self.rolls += found.rolls;
-            self.faults += found.faults.len();
-        }
-    }
-}
-
-impl std::fmt::Display for Totals {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(
-            f,
-            "{} rounds: {} records acked, {} rolls, {} faults",
-            self.rounds, self.acked, self.rolls, self.faults
-        )
-    }
+fn nothing_grows(detector: &LeakDetector) -> Claim {
+    let leaks = detector.leaks();
+    let evidence = match &leaks[..] {
+        [] => format!("{} processes were sampled repeatedly", detector.compared()),
+        leaks => leaks.join("; "),
+    };
+    Claim::new("nothing_grows", leaks.is_empty(), evidence)
 }
 
 #[cfg(test)]
@@ -193,24 +134,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_fault_comes_before_any_comes_again_and_a_seed_gives_one_order() {
-        let draw = |seed| {
-            let mut random = SmallRng::seed_from_u64(seed);
-            let mut deck = Deck {
-                all: FaultKind::all().to_vec(),
-                left: Vec::new(),
-            };
-            (0..2 * FaultKind::all().len())
-                .map(|_| deck.draw(&mut random))
-                .collect::<Vec<_>>()
+    fn every_fault_comes_before_any_is_repeated_and_the_seed_fixes_the_order() {
+        let all = FaultKind::all();
+        let two_decks = |seed| {
+            let (mut random, mut deck) = (SmallRng::seed_from_u64(seed), Vec::new());
+            Vec::from_iter((0..2 * all.len()).map(|_| draw(&mut deck, all, &mut random)))
         };
-        let drawn = draw(7);
-        for half in drawn.chunks(FaultKind::all().len()) {
-            let mut half = half.to_vec();
-            half.sort_unstable();
-            assert_eq!(half, FaultKind::all());
+        for deck in two_decks(7).chunks(all.len()) {
+            assert!(all.iter().all(|kind| deck.contains(kind)));
         }
-        assert_eq!(drawn, draw(7));
-        assert_ne!(drawn, draw(8));
+        assert_eq!(two_decks(7), two_decks(7));
+        assert_ne!(two_decks(7), two_decks(8));
     }
 }

@@ -1,143 +1,96 @@
-//! Collects acks: stamps each the moment it resolves, and keeps what was promised for verification.
+//! Waits for the acks of submitted records and notes the time of each.
 
-use crate::clock::Clock;
-use crate::drive::generator::Pending;
-use crate::measure::sample::Sample;
-use crate::measure::verify::Seen;
-use crate::target::AppendError;
-use futures::StreamExt;
-use futures::stream::FuturesUnordered;
-use std::future::Future;
+use crate::measure::{integrity::SeenRecord, sample::Sample};
+use crate::target::AppendResult;
+use crate::{clock::Clock, errors::ErrorLog, record::RecordHeader};
+use futures::{StreamExt, stream::FuturesUnordered};
 use std::time::Duration;
 use tokio::sync::mpsc::UnboundedReceiver;
 
-/// Errors kept in words; all are counted.
-pub const ERRORS_KEPT: usize = 20;
-
-/// What became of the records of one block.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Acks {
-    /// Sorted by due time.
+/// The acks that producers got, or the deliveries that one consumer got, in order of arrival.
+#[derive(Default)]
+pub struct Observations {
+    /// The times of each record, for latencies.
     pub samples: Vec<Sample>,
-    pub acked: Vec<Seen>,
-    pub errors: Vec<String>,
-    pub error_count: u64,
+    /// The identity of each record, for the integrity check.
+    pub records: Vec<SeenRecord>,
+    pub errors: ErrorLog,
 }
 
-impl Acks {
-    pub(super) fn take(&mut self, done: Done) {
-        let Done {
-            producer,
-            seq,
-            due_us,
-            hash,
-            done_us,
-            result,
-        } = done;
-        match result {
-            Ok(offset) => {
-                self.samples.push(Sample {
-                    due_us,
-                    done_us,
-                    offset,
-                    ok: true,
-                });
-                self.acked.push(Seen {
-                    offset,
-                    id: (producer, seq),
-                    hash,
-                });
-            }
-            Err(error) => {
-                self.samples.push(Sample {
-                    due_us,
-                    done_us,
-                    offset: 0,
-                    ok: false,
-                });
-                self.error(format!("append {seq} of producer {producer}: {error}"));
-            }
-        }
-    }
-
-    /// `stuck` appends were never answered.
-    pub(super) fn give_up(&mut self, stuck: u64, patience: Duration) {
-        self.error(format!(
-            "{stuck} appends had no answer {patience:?} after the last one"
-        ));
-        self.error_count += stuck.saturating_sub(1);
-    }
-
-    pub(super) fn sort(&mut self) {
-        self.samples.sort_by_key(|s| s.due_us);
-    }
-
-    fn error(&mut self, text: String) {
-        self.error_count += 1;
-        if self.errors.len() < ERRORS_KEPT {
-            self.errors.push(text);
-        }
-    }
-}
-
-pub(super) struct Done {
-    producer: u32,
-    seq: u64,
-    due_us: u64,
-    hash: u32,
+/// An append that has returned.
+pub struct Completion {
+    record: RecordHeader,
+    /// The time at which the result arrived.
     done_us: u64,
-    result: Result<u64, AppendError>,
+    result: AppendResult,
 }
 
-/// Collects until the generator is done and every ack has resolved, or none has for `patience`:
-/// each append that is still open then counts as an error, since a call without an end is one.
-pub async fn collect<A>(
+impl Observations {
+    /// Adds a record that was acked or delivered at the time `done_us`.
+    pub fn add(&mut self, record: RecordHeader, offset: u64, done_us: u64) {
+        self.samples.push(Sample {
+            due_us: record.due_us,
+            done_us,
+            offset,
+        });
+        let (id, hash) = ((record.producer, record.seq), record.hash);
+        self.records.push(SeenRecord { offset, id, hash });
+    }
+
+    /// Adds an append's ack, or its error.
+    pub fn complete(&mut self, append: Completion) {
+        let RecordHeader { producer, seq, .. } = append.record;
+        match append.result {
+            Ok(offset) => self.add(append.record, offset, append.done_us),
+            Err(error) => self
+                .errors
+                .add(format!("append {seq} of producer {producer}: {error}")),
+        }
+    }
+
+    /// Counts `unanswered` appends as errors, after no append has returned for `timeout`.
+    pub fn give_up(&mut self, unanswered: usize, timeout: Duration) {
+        let message = format!("{unanswered} appends got no answer for {timeout:?}");
+        self.errors.add(message);
+        self.errors.count += unanswered.saturating_sub(1) as u64;
+    }
+}
+
+/// Waits for the result of a submitted record and notes the time of its arrival.
+pub async fn completion(
     clock: Clock,
-    mut pending: UnboundedReceiver<Pending<A>>,
-    patience: Duration,
-) -> Acks
-where
-    A: Future<Output = Result<u64, AppendError>> + Send + 'static,
-{
-    let mut acks = Acks::default();
-    let mut open = FuturesUnordered::new();
+    (record, ack): (RecordHeader, impl Future<Output = AppendResult>),
+) -> Completion {
+    Completion {
+        record,
+        result: ack.await,
+        done_us: clock.now_us(),
+    }
+}
+
+/// Collects acks until `submitted` is closed and every append has returned. If nothing happens for
+/// `timeout`, it counts the appends in flight as errors and returns.
+pub async fn collect(
+    clock: Clock,
+    mut submitted: UnboundedReceiver<(RecordHeader, impl Future<Output = AppendResult>)>,
+    timeout: Duration,
+) -> Observations {
+    let mut acks = Observations::default();
+    let mut in_flight = FuturesUnordered::new();
     let mut more = true;
-    while more || !open.is_empty() {
+    while more || !in_flight.is_empty() {
         tokio::select! {
             biased;
-            Some(done) = open.next() => acks.take(done),
-            record = pending.recv(), if more => match record {
-                Some(record) => open.push(resolve(clock, record)),
+            Some(append) = in_flight.next() => acks.complete(append),
+            append = submitted.recv(), if more => match append {
+                Some(append) => in_flight.push(completion(clock, append)),
                 None => more = false,
             },
-            () = tokio::time::sleep(patience) => {
-                acks.give_up(open.len() as u64, patience);
+            () = tokio::time::sleep(timeout) => {
+                acks.give_up(in_flight.len(), timeout);
                 break;
             }
         }
     }
-    acks.sort();
     acks
-}
-
-pub(super) async fn resolve<A>(clock: Clock, record: Pending<A>) -> Done
-where
-    A: Future<Output = Result<u64, AppendError>>,
-{
-    let Pending {
-        producer,
-        seq,
-        due_us,
-        hash,
-        ack,
-    } = record;
-    let result = ack.await;
-    Done {
-        producer,
-        seq,
-        due_us,
-        hash,
-        done_us: clock.now_us(),
-        result,
-    }
 }

@@ -1,94 +1,87 @@
-//! The generator: a thread of its own that sleeps to each due time and hands the record over. It
-//! never waits for the system under test, and it is kept cheap: no spinning, since the cluster may
-//! share its cores.
+//! Generates records and submits them, in an open loop or in a closed loop.
+//!
+//! The open loop follows a schedule and never waits for the cluster, so it measures latency. The
+//! closed loop submits a record whenever an earlier one returns, so it measures throughput.
 
-use crate::clock::Clock;
-use crate::drive::priority::{self, Priority};
-use crate::measure::lateness::Lateness;
-use crate::measure::schedule::Schedule;
-use crate::record::RecordMaker;
-use crate::target::Producer;
-use std::sync::Arc;
-use std::thread;
+use crate::drive::acks::{Observations, completion};
+use crate::record::{RecordHeader, RecordMaker};
+use crate::{clock::Clock, measure::lateness::Lateness, target::Producer};
+use bytes::Bytes;
+use futures::{StreamExt, stream::FuturesUnordered};
+use std::time::Duration;
 use tokio::sync::mpsc::UnboundedSender;
 
-/// A record handed over.
-pub struct Pending<A> {
-    pub producer: u32,
-    pub seq: u64,
-    pub due_us: u64,
-    pub hash: u32,
-    pub ack: A,
-}
-
-/// One producer and how far its sequence got.
-pub struct Sender<P> {
-    pub producer: Arc<P>,
-    pub next_seq: u64,
-}
-
-/// What the generator's thread works from.
-pub struct Work<P: Producer> {
+/// Makes records and gives them to the producers in turn.
+pub struct Generator<P> {
     pub clock: Clock,
-    pub schedule: Schedule,
-    pub maker: Arc<RecordMaker>,
-    /// Takes turns over them.
-    pub senders: Vec<Sender<P>>,
-    pub pending: UnboundedSender<Pending<P::Ack>>,
+    pub maker: RecordMaker,
+    /// Never empty. A producer's index is its number in the records.
+    pub producers: Vec<P>,
+    /// The number of records made so far, over all producers.
+    pub made: u64,
 }
 
-/// What it gives back.
-pub struct Done<P> {
-    pub senders: Vec<Sender<P>>,
-    pub lateness: Lateness,
-    pub priority: Priority,
-}
-
-/// Runs the schedule to its end on the calling thread.
-pub fn run<P: Producer>(mut work: Work<P>) -> Done<P> {
-    let priority = priority::ask();
-    let mut lateness = Lateness::default();
-    if work.senders.is_empty() {
-        return Done {
-            senders: work.senders,
-            lateness,
-            priority,
+impl<P: Producer> Generator<P> {
+    /// Makes the next record, and returns it with the producer whose turn it is.
+    fn next_record(&mut self, due_us: u64) -> (RecordHeader, Bytes, &P) {
+        let count = self.producers.len() as u64;
+        let (producer, seq) = ((self.made % count) as u32, self.made / count);
+        self.made += 1;
+        let (value, hash) = self.maker.make(producer, seq, due_us);
+        let record = RecordHeader {
+            producer,
+            seq,
+            due_us,
+            hash,
         };
+        (record, value, &self.producers[producer as usize])
     }
-    for (turn, due_us) in work.schedule.by_ref().enumerate() {
-        sleep_until(work.clock, due_us);
-        let index = turn % work.senders.len();
-        let sender = &mut work.senders[index];
-        let (producer, seq) = (index as u32, sender.next_seq);
-        let (value, hash) = work.maker.make(producer, seq, due_us);
-        lateness.record(due_us, work.clock.now_us());
-        let ack = sender.producer.submit(value, work.clock.at(due_us));
-        sender.next_seq += 1;
-        if work
-            .pending
-            .send(Pending {
-                producer,
-                seq,
-                due_us,
-                hash,
-                ack,
-            })
-            .is_err()
-        {
-            break; // the collector gave up; the run is over
-        }
-    }
-    Done {
-        senders: work.senders,
-        lateness,
-        priority,
-    }
-}
 
-fn sleep_until(clock: Clock, due_us: u64) {
-    let mut now_us = clock.now_us();
-    while now_us < due_us {
-        thread::sleep(std::time::Duration::from_micros(due_us - now_us));
-        now_us = clock.now_us();
+    /// Submits a record at each time of `schedule_us` and sends its pending ack to `collector`.
+    /// Blocks the calling thread until the schedule ends or the collector is dropped.
+    pub fn open_loop(
+        &mut self,
+        schedule_us: impl Iterator<Item = u64>,
+        collector: UnboundedSender<(RecordHeader, P::Ack)>,
+    ) -> Lateness {
+        let (clock, mut lateness) = (self.clock, Lateness::default());
+        for due_us in schedule_us {
+            // Sleep instead of spinning, because the cluster may share these cores.
+            while let wait_us @ 1.. = due_us.saturating_sub(clock.now_us()) {
+                std::thread::sleep(Duration::from_micros(wait_us));
+            }
+            let (record, value, producer) = self.next_record(due_us);
+            lateness.record(due_us, clock.now_us());
+            if collector.send((record, producer.submit(value))).is_err() {
+                break;
+            }
+        }
+        lateness
+    }
+
+    /// Keeps `window` appends in flight until the clock reads `end_us`, then waits for the rest.
+    /// Gives up if no append returns for `timeout`.
+    pub async fn closed_loop(
+        &mut self,
+        window: usize,
+        end_us: u64,
+        timeout: Duration,
+    ) -> Observations {
+        let (clock, mut acks) = (self.clock, Observations::default());
+        let mut in_flight = FuturesUnordered::new();
+        loop {
+            while in_flight.len() < window && clock.now_us() < end_us {
+                let (record, value, producer) = self.next_record(clock.now_us());
+                in_flight.push(completion(clock, (record, producer.submit(value))));
+            }
+            match tokio::time::timeout(timeout, in_flight.next()).await {
+                Ok(Some(append)) => acks.complete(append),
+                Ok(None) => return acks,
+                Err(_) => {
+                    acks.give_up(in_flight.len(), timeout);
+                    return acks;
+                }
+            }
+        }
     }
 }

@@ -1,9 +1,8 @@
-//! Load on a target: a lane per topic, the generator's thread, the collectors of acks and
-//! deliveries. Decides nothing about the figures; that is `measure`.
+//! Puts load on a topic and records a sample for every ack and delivery, for `loadgen roll` and
+//! `loadgen bench`. The `measure` module turns the samples into figures.
 
-pub mod acks;
-pub mod closed;
-pub mod generator;
-pub mod lane;
+mod acks;
+mod generator;
 pub mod priority;
-pub mod tails;
+mod tails;
+pub mod topic;

@@ -1,27 +1,28 @@
-//! Real-time priority for the generator's thread, so that a busy machine delays the system under
-//! test rather than the clock that judges it. Best effort: without the right to it the thread runs
-//! as any other, and its lateness is in the report.
+//! Raises the scheduling priority of the generator's thread, so that a busy machine delays the
+//! cluster and not the schedule. Without permission the thread keeps its ordinary priority.
 
 use serde::{Deserialize, Serialize};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
-/// Lowest of the real-time priorities: above all ordinary work, below whatever else is real-time.
+/// The lowest real-time priority, which is still above all ordinary threads.
 const REAL_TIME: &str = "1";
-/// The next best, among the threads of this session.
+/// The nice value to use if real-time scheduling is refused.
 const NICE: i32 = -15;
 
-/// What the generator's thread was given.
+/// The scheduling priority that a thread obtained.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Priority {
     #[default]
     Ordinary,
+    /// A negative nice value.
     Raised,
+    /// `SCHED_FIFO`.
     RealTime,
 }
 
 impl Priority {
-    pub fn words(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Priority::Ordinary => "ordinary",
             Priority::Raised => "raised",
@@ -30,9 +31,9 @@ impl Priority {
     }
 }
 
-/// Asks for the calling thread, in turn for what is best.
-pub fn ask() -> Priority {
-    if real_time() {
+/// Gives the calling thread the highest priority that it is permitted, and returns which.
+pub fn raise() -> Priority {
+    if set_real_time().is_some() {
         return Priority::RealTime;
     }
     // On Linux this priority belongs to the calling thread, not to the process.
@@ -42,23 +43,14 @@ pub fn ask() -> Priority {
     }
 }
 
-/// Through `chrt` of util-linux, since the system call is out of reach of safe code.
-fn real_time() -> bool {
-    // `PID/task/TID`.
-    let Ok(this_thread) = std::fs::read_link("/proc/thread-self") else {
-        return false;
-    };
-    let Some(thread) = this_thread.file_name() else {
-        return false;
-    };
+/// Runs util-linux's `chrt`, because safe code cannot make the system call. `None` on failure.
+fn set_real_time() -> Option<()> {
+    // The link's target is `PID/task/TID`.
+    let thread = std::fs::read_link("/proc/thread-self").ok()?;
     let mut chrt = Command::new("chrt");
-    chrt.args(["--fifo", "--pid", REAL_TIME]).arg(thread);
-    let status = chrt
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .status();
-    status.is_ok_and(|status| status.success())
+    chrt.args(["--fifo", "--pid", REAL_TIME]);
+    let output = chrt.arg(thread.file_name()?).output().ok()?;
+    output.status.success().then_some(())
 }
 
 #[cfg(test)]
@@ -66,19 +58,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_given_is_in_force() {
+    fn the_reported_priority_is_in_force() {
         let thread = std::thread::spawn(|| {
-            let given = ask();
+            let given = raise();
             let stat = std::fs::read_to_string("/proc/thread-self/stat").expect("Linux");
-            // Counted from the state, field 3: nice is 19, the policy 41 (1 is FIFO).
-            let fields: Vec<String> = stat
-                .rsplit(')')
-                .next()
-                .expect("a state")
-                .split_whitespace()
-                .map(str::to_owned)
-                .collect();
-            (given, fields[16].clone(), fields[38].clone())
+            // These start at field 3. The nice value is field 19, and the policy 41 (1 is FIFO).
+            let (_, fields) = stat.rsplit_once(')').expect("a command name");
+            let fields: Vec<&str> = fields.split_whitespace().collect();
+            (given, fields[16].to_owned(), fields[38].to_owned())
         });
         let (given, nice, policy) = thread.join().expect("ran");
         match given {

@@ -1,118 +1,95 @@
-//! A consumer as an application would run it: takes each record as it comes, stamps it, checks its
-//! content.
+//! Runs a consumer in a task that notes the time of each delivery and verifies its checksum.
 
-use crate::clock::Clock;
-use crate::measure::sample::Sample;
-use crate::measure::verify::Seen;
-use crate::record;
-use crate::target::Consumer;
+use crate::measure::integrity::{self, Integrity, SeenRecord};
+use crate::{clock::Clock, drive::acks::Observations, errors::ErrorLog, record};
+use crate::{measure::sample::Sample, target::Consumer};
 use parking_lot::Mutex;
-use std::sync::Arc;
-use std::time::Duration;
-use tokio::sync::watch;
-use tokio::task::JoinHandle;
+use std::{mem::take, sync::Arc, time::Duration};
+use tokio::{sync::watch, task::JoinHandle};
 
-/// What a consumer was handed since it was last asked.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Deliveries {
-    /// In the order of delivery.
-    pub samples: Vec<Sample>,
-    pub seen: Vec<Seen>,
-    /// Offsets of records whose content was not ours.
-    pub corrupt_offsets: Vec<u64>,
-    pub errors: Vec<String>,
+/// What a consumer got.
+#[derive(Default)]
+struct Deliveries {
+    /// The intact records and all errors since the last drain.
+    recent: Observations,
+    /// The offsets of all records that did not decode.
+    corrupt_offsets: Vec<u64>,
 }
 
-/// A running consumer.
-pub struct Tail {
+/// A running consumer. Dropping this stops it.
+pub struct TailRecorder {
     deliveries: Arc<Mutex<Deliveries>>,
-    /// The offset after the highest one delivered; the sender goes when the tail is over.
-    through: watch::Receiver<u64>,
+    /// All intact records up to the last drain, in order of delivery.
+    drained: Vec<SeenRecord>,
+    /// The offset after the highest one delivered. The channel closes when the consumer ends.
+    end: watch::Receiver<u64>,
     task: JoinHandle<()>,
 }
 
-impl Tail {
-    pub fn start<C: Consumer>(clock: Clock, mut consumer: C, from: u64) -> Self {
+impl TailRecorder {
+    /// Spawns a task that reads from `consumer` until it ends or fails.
+    pub fn start(clock: Clock, mut consumer: impl Consumer) -> Self {
         let deliveries = Arc::new(Mutex::new(Deliveries::default()));
-        let (through_tx, through) = watch::channel(from);
+        let (end_sender, end) = watch::channel(0);
         let shared = Arc::clone(&deliveries);
         let task = tokio::spawn(async move {
-            loop {
-                match consumer.next().await {
-                    Ok(Some(delivered)) => {
-                        let done_us = clock.now_us();
-                        take(
-                            &mut shared.lock(),
-                            &delivered.value,
-                            delivered.offset,
-                            done_us,
-                        );
-                        through_tx
-                            .send_modify(|through| *through = (delivered.offset + 1).max(*through));
-                    }
-                    Ok(None) => {
-                        shared
-                            .lock()
-                            .errors
-                            .push("the tail ended while it was followed".to_owned());
-                        return;
-                    }
+            let error = loop {
+                let (offset, value) = match consumer.next().await {
+                    Ok(Some(record)) => record,
+                    Ok(None) => break "the tail ended unexpectedly".to_owned(),
+                    Err(error) => break format!("tail: {error}"),
+                };
+                let done_us = clock.now_us();
+                let mut seen = shared.lock();
+                match record::decode(&value) {
+                    Ok(record) => seen.recent.add(record, offset, done_us),
                     Err(error) => {
-                        shared.lock().errors.push(format!("tail: {error}"));
-                        return;
+                        seen.corrupt_offsets.push(offset);
+                        seen.recent.errors.add(format!("offset {offset}: {error}"));
                     }
                 }
-            }
+                end_sender.send_modify(|end| *end = (offset + 1).max(*end));
+            };
+            shared.lock().recent.errors.add(error);
         });
-        Tail {
+        TailRecorder {
             deliveries,
-            through,
+            drained: Vec::new(),
+            end,
             task,
         }
     }
 
-    /// Waits until everything below `end` was delivered. `false` when the tail made no progress for
-    /// `patience`, or is over.
-    pub async fn reach(&mut self, end: u64, patience: Duration) -> bool {
-        while *self.through.borrow_and_update() < end {
-            match tokio::time::timeout(patience, self.through.changed()).await {
-                Ok(Ok(())) => {}
-                Ok(Err(_)) | Err(_) => return false,
-            }
+    /// Waits until the record before offset `end` was delivered, then returns the samples since the
+    /// last call and moves the consumer's errors to `errors`. Stops waiting and adds an error if
+    /// the consumer ends or gets nothing for `timeout`.
+    pub async fn drain(
+        &mut self,
+        end: u64,
+        timeout: Duration,
+        errors: &mut ErrorLog,
+    ) -> Vec<Sample> {
+        while *self.end.borrow_and_update() < end {
+            let Ok(Ok(())) = tokio::time::timeout(timeout, self.end.changed()).await else {
+                errors.add(format!("a consumer did not reach offset {end}"));
+                break;
+            };
         }
-        true
+        let recent = take(&mut self.deliveries.lock().recent);
+        self.drained.extend(recent.records);
+        errors.merge(recent.errors);
+        recent.samples
     }
 
-    /// Hands over what came since the last call.
-    pub fn drain(&self) -> Deliveries {
-        std::mem::take(&mut self.deliveries.lock())
+    /// Compares all drained deliveries with the `acked` records.
+    pub fn compare(&self, acked: &[SeenRecord]) -> Integrity {
+        let corrupt_offsets = &self.deliveries.lock().corrupt_offsets;
+        integrity::compare(acked, &self.drained, corrupt_offsets)
     }
 }
 
-impl Drop for Tail {
+impl Drop for TailRecorder {
     fn drop(&mut self) {
         self.task.abort();
-    }
-}
-
-fn take(deliveries: &mut Deliveries, value: &[u8], offset: u64, done_us: u64) {
-    match record::decode(value) {
-        Ok(header) => {
-            deliveries.samples.push(Sample {
-                due_us: header.due_us,
-                done_us,
-                offset,
-                ok: true,
-            });
-            deliveries.seen.push(Seen {
-                offset,
-                id: (header.producer, header.seq),
-                hash: header.hash,
-            });
-        }
-        Err(error) => {
-            deliveries.corrupt_offsets.push(offset);
-            deliveries.errors.push(format!("offset {offset}: {error}"));
-        }
     }
 }

@@ -1,5 +1,5 @@
-//! The report as one page: no script, no font, no style sheet from elsewhere, pictures drawn here
-//! as inline SVG. Made from the JSON report alone, so a page can be made again from an old report.
+//! Renders a `roll` report as one self-contained HTML page with inline SVG pictures. The page
+//! depends only on the JSON report, so it can be rendered again later.
 
 mod figures;
 mod page;

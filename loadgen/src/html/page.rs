@@ -1,398 +1,231 @@
-//! The page around the pictures: what was found, in words and figures, and how it was taken.
+//! The text and the tables of the page, around its pictures. Each function returns HTML.
 
 use super::figures::{close_up, growth, percentiles, silence, timeline};
 use super::svg::escape;
-use crate::report::claims::SIGNIFICANCE;
-use crate::report::contract::{Claim, Mode, ModeReport, Report, Run, Silence, Split};
-use crate::report::table;
-use crate::report::words;
-use std::fmt::Write;
+use crate::measure::sample::Side;
+use crate::report::claim::{Claim, tally};
+use crate::report::roll::{Mode, Run};
+use crate::report::text::{difference, duration, p_value, signed};
+use crate::report::{contract::Report, roll_claims::SIGNIFICANCE};
+use seam_wire::units::bytes_rough;
 
 const STYLE: &str = include_str!("style.css");
 
-/// The whole page for a `roll` report.
+/// Returns the whole page for a `roll` report.
 pub fn render(report: &Report) -> String {
-    let mut page = String::new();
-    let _ = write!(
-        page,
-        "<!doctype html><html lang=\"en\"><head><meta charset=\"utf-8\">\
-         <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\
-         <title>Seamlog: is a roll felt?</title><style>{STYLE}</style></head><body><main>"
-    );
-    header(&mut page, report);
-    over_time(&mut page, report);
-    close_ups(&mut page, report);
-    silences(&mut page, report);
-    growths(&mut page, report);
-    curves(&mut page, report);
-    figures_table(&mut page, report);
-    claims(&mut page, &report.claims);
-    method(&mut page, report);
-    environment(&mut page, report);
-    page.push_str("</main></body></html>\n");
-    page
+    let sections = [header, pictures, tables, claims, method, environment];
+    let body = sections.map(|section| section(report)).concat();
+    format!(
+        "<!doctype html><html lang='en'><head><meta charset='utf-8'>\
+         <meta name='viewport' content='width=device-width, initial-scale=1'>\
+         <title>Seamlog: is a roll felt?</title><style>{STYLE}</style></head><body><main>{body}\
+         <footer>Made by <code>loadgen roll</code>.</footer></main></body></html>\n"
+    )
 }
 
-fn header(page: &mut String, report: &Report) {
-    let failed = report.claims.iter().filter(|c| !c.holds).count();
+fn header(report: &Report) -> String {
+    let felt = |c: &Claim| !c.holds && !c.inconclusive && c.name.ends_with("not_felt");
     let title = if report.runs.is_empty() || report.claims.is_empty() {
         "Nothing was judged"
-    } else if failed == 0 {
+    } else if report.all_hold() {
         "A roll is not felt"
-    } else if report
-        .claims
-        .iter()
-        .any(|c| !c.holds && !c.inconclusive && c.name.ends_with("not_felt"))
-    {
+    } else if report.claims.iter().any(felt) {
         "A roll is felt"
-    } else if report.claims.iter().any(|c| c.inconclusive) {
-        "Whether a roll is felt, this run cannot tell"
+    } else if report.claims.iter().any(|claim| claim.inconclusive) {
+        "This run cannot tell whether a roll is felt"
     } else {
-        "Not all that was claimed holds"
+        "Some claims do not hold"
     };
-    let _ = write!(
-        page,
-        "<p class=\"over\">Seamlog load report</p><h1>{title}</h1>"
-    );
-    let c = &report.config;
-    let _ = write!(
-        page,
-        "<p class=\"lead\">The same load, {} records of {} a second, on one cluster in three modes: \
-         <b class=\"none\">without rolls</b>, with <b class=\"reactive\">reactive</b> rolls, where a successor is sought only once a \
-         segment is full, and with <b class=\"anticipatory\">anticipatory</b> rolls, where it stands ready before.</p>",
-        c.rate_per_s,
-        words::bytes(c.record_bytes),
-    );
-    let tally = table::tally(&report.claims);
-    let (class, text) = match failed {
-        0 => ("holds", format!("{tally}.")),
-        _ => ("fails", format!("{tally}; see below.")),
-    };
-    let _ = write!(page, "<p class=\"{class}\">{text}</p><div class=\"cards\">");
-    report.runs.iter().for_each(|run| card(page, run));
-    page.push_str("</div>");
+    format!(
+        "<p class='over'>Seamlog load report</p><h1>{title}</h1>\
+         <p class='lead'>One cluster took {} records of {} a second in three modes: \
+         <b class='no_rolls'>without rolls</b>; with <b class='reactive'>reactive</b> rolls, which \
+         prepare the next segment only when the old one is full; and with \
+         <b class='anticipatory'>anticipatory</b> rolls, which prepare it early.</p>\
+         <p class='{}'>{}.</p><div class='cards'>{}</div>",
+        report.config.rate_per_s,
+        bytes_rough(report.config.record_bytes),
+        if report.all_hold() { "holds" } else { "fails" },
+        tally(&report.claims),
+        String::from_iter(report.runs.iter().map(card)),
+    )
 }
 
-fn card(page: &mut String, run: &Run) {
-    let of = |mode: Mode| words::duration(run.modes.get(mode).silence.append.boundary.p50_us);
-    let anticipatory = &run.modes.anticipatory.silence.append;
-    let _ = write!(
-        page,
-        "<div class=\"card\"><div class=\"rtt\">metadata round trip {} ms<br>longest silence between acks, median</div>\
-         <div class=\"big reactive\"><span>reactive roll</span><strong>{}</strong></div>\
-         <div class=\"big anticipatory\"><span>anticipatory roll</span><strong>{}</strong></div>\
-         <div class=\"big none\"><span>away from rolls</span><strong>{}</strong></div>\
-         <div class=\"chance\">{}</div></div>",
+/// Returns the box with the main figures of one round trip.
+fn card(run: &Run) -> String {
+    let silence = &run.modes.anticipatory.silence.append;
+    let excess = difference(silence.median_diff_us);
+    let finding = match silence.p_value {
+        None => "was not measured",
+        Some(p) if p > SIGNIFICANCE => "cannot be told from placebo",
+        Some(_) => &format!("differs from placebo by {excess}"),
+    };
+    format!(
+        "<div class='card'><div class='rtt'>metadata round trip {} ms<br>\
+         longest silence between acks, median</div>\
+         <div class='big reactive'><span>reactive roll</span><strong>{}</strong></div>\
+         <div class='big anticipatory'><span>anticipatory roll</span><strong>{}</strong></div>\
+         <div class='big no_rolls'><span>away from rolls (placebo)</span><strong>{}</strong></div>\
+         <div class='chance'>An anticipatory roll {finding} ({}).</div></div>",
         run.metad_rtt_ms,
-        of(Mode::Reactive),
-        of(Mode::Anticipatory),
-        words::duration(anticipatory.placebo.p50_us),
-        in_words(anticipatory),
-    );
+        duration(run.modes.reactive.ack_silence_us()),
+        duration(silence.boundary.p50_us),
+        duration(silence.placebo.p50_us),
+        escape(&p_value(silence.p_value)),
+    )
 }
 
-fn in_words(silence: &Silence) -> String {
-    let p = escape(&words::p_value(silence.p_value));
-    match silence.p_value {
-        None => "Nothing to compare.".to_owned(),
-        Some(value) if value > SIGNIFICANCE => {
-            format!("An anticipatory roll cannot be told from chance ({p}).")
-        }
-        Some(_) => {
-            format!(
-                "An anticipatory roll differs from chance by {} ({p}).",
-                words::difference(silence.median_diff_us)
-            )
-        }
-    }
+fn figure(svg: String, caption: &str) -> String {
+    format!("<figure>{svg}<figcaption>{caption}</figcaption></figure>")
 }
 
-fn section(page: &mut String, title: &str, text: &str) {
-    let _ = write!(page, "<h2>{title}</h2><p class=\"note\">{text}</p>");
-}
-
-fn legend(page: &mut String) {
-    page.push_str("<div class=\"legend\">");
-    for mode in Mode::ALL {
-        let _ = write!(
-            page,
-            "<span class=\"{}\">{}</span>",
-            super::figures::class(mode),
-            mode.words()
-        );
-    }
-    page.push_str("</div>");
-}
-
-fn figure(page: &mut String, svg: &str, caption: &str) {
-    let _ = write!(
-        page,
-        "<figure>{svg}<figcaption>{caption}</figcaption></figure>"
-    );
-}
-
-fn over_time(page: &mut String, report: &Report) {
-    section(
-        page,
-        "Latency over time",
-        "Each point is the slowest record due in 40 ms; the shade reaches down to the median. All three modes share one \
-         scale. A flag and a thin line mark each roll; dotted lines mark where blocks of load were put end to end, since the \
-         three modes took turns.",
-    );
-    let domain = timeline::domain(report);
-    for run in &report.runs {
-        let _ = write!(page, "<h3>metadata round trip {} ms</h3>", run.metad_rtt_ms);
-        figure(
-            page,
-            &timeline::draw(run, domain),
-            "Append latency, from the moment a record was due to its ack.",
-        );
-    }
-}
-
-fn close_ups(page: &mut String, report: &Report) {
-    section(
-        page,
-        "A roll seen close",
-        "Every roll laid over the others, with the first record of the successor at 0. The bold line is the median, the dashed \
-         one 90 %, and the shade reaches up to the slowest record of all rolls.",
-    );
-    let domain = timeline::domain(report);
-    for run in &report.runs {
-        let _ = write!(page, "<h3>metadata round trip {} ms</h3>", run.metad_rtt_ms);
-        let first = |mode: Mode| words::duration(run.modes.get(mode).first_append.p50_us);
-        let caption = format!(
-            "Append latency by the time the record was due. The first record of the successor took {} in reactive and {} in \
-             anticipatory rolls (medians); a record away from rolls took {}.",
-            first(Mode::Reactive),
-            first(Mode::Anticipatory),
-            words::duration(run.modes.anticipatory.append.steady.p50_us),
-        );
-        figure(page, &close_up::draw(run, domain), &caption);
-    }
-}
-
-fn silences(page: &mut String, report: &Report) {
-    section(
-        page,
-        "Silence at rolls beside placebo",
-        "For each roll, the longest time in its window in which nothing was acked, or delivered. Rings show the same for \
-         windows of equal length at random times away from rolls: what chance alone does. The bar is the median.",
-    );
-    let domain = silence::domain(report);
-    for run in &report.runs {
-        let _ = write!(page, "<h3>metadata round trip {} ms</h3>", run.metad_rtt_ms);
-        let caption = "p is the chance of samples at least this different if a roll made no difference \
-                       (Mann-Whitney U, two-sided). Above 0.05 the two cannot be told apart.";
-        figure(page, &silence::draw(run, domain), caption);
-    }
-}
-
-fn growths(page: &mut String, report: &Report) {
-    section(
-        page,
-        "What a slow metadata tier costs",
-        "A reactive roll waits for every one of these phases, and most of them cross the metadata round trip. An anticipatory \
-         roll went through them before the segment was full.",
-    );
-    figure(
-        page,
-        &growth::draw(report),
-        "Medians over the rolls of each round trip.",
-    );
-}
-
-fn curves(page: &mut String, report: &Report) {
-    section(
-        page,
-        "Percentiles",
-        "How slow the slowest records are: to the right, ever rarer ones. All measured records, at rolls and away from them.",
-    );
-    legend(page);
-    figure(
-        page,
-        &percentiles::draw(report),
-        "Latency over the share of records that were at least as fast.",
-    );
-}
-
-fn figures_table(page: &mut String, report: &Report) {
-    section(
-        page,
-        "The figures",
-        "Medians and 99th percentiles; differences with their 95 % bootstrap interval.",
-    );
-    let kinds: [(&str, Part); 2] = [
-        ("append, from due to ack", |m| {
-            (&m.append, &m.silence.append)
-        }),
-        ("tail, from due to delivery", |m| (&m.tail, &m.silence.tail)),
-    ];
-    for (name, part) in kinds {
-        let _ = write!(
-            page,
-            "<h3>{name}</h3><div class=\"scroll\"><table><tr><th>round trip</th><th>mode</th><th class=\"n\">rolls</th>\
-             <th class=\"n\">p50</th><th class=\"n\">p99</th><th class=\"n\">p99 at rolls</th><th class=\"n\">silence at rolls</th>\
-             <th class=\"n\">placebo</th><th class=\"n\">difference</th><th class=\"n\">chance</th></tr>"
-        );
-        for run in &report.runs {
-            Mode::ALL
-                .into_iter()
-                .for_each(|mode| figures_row(page, run, mode, part));
-        }
-        page.push_str("</table></div>");
-    }
-}
-
-type Part = fn(&ModeReport) -> (&Split, &Silence);
-
-fn figures_row(page: &mut String, run: &Run, mode: Mode, part: Part) {
-    let report = run.modes.get(mode);
-    let (latency, silence) = part(report);
-    let (low, high) = silence.median_diff_ci95_us;
-    let difference = format!(
-        "{} ({} to {})",
-        words::difference(silence.median_diff_us),
-        words::signed(low),
-        words::signed(high)
-    );
-    let at_rolls = |text: String| {
-        if mode.rolls() {
-            escape(&text)
-        } else {
-            "–".to_owned()
-        }
+fn pictures(report: &Report) -> String {
+    let runs = &report.runs;
+    let for_each_run = |draw: &dyn Fn(&Run) -> String| -> String {
+        let heading = |run: &Run| format!("<h3>metadata round trip {} ms</h3>", run.metad_rtt_ms);
+        runs.iter().map(|run| heading(run) + &draw(run)).collect()
     };
+    let (latencies, silences) = (timeline::scale(runs), silence::scale(runs));
+    let caption = "Append latency, from the moment a record was due to its ack.";
+    let timelines = for_each_run(&|run| figure(timeline::draw(run, latencies), caption));
+    let close_ups = for_each_run(&|run| {
+        let caption = format!(
+            "The first record of the new segment took {} in reactive and {} in anticipatory \
+             rolls. A record away from rolls took {}. All three are medians.",
+            duration(run.modes.reactive.first_append.p50_us),
+            duration(run.modes.anticipatory.first_append.p50_us),
+            duration(run.modes.anticipatory.append.steady.p50_us),
+        );
+        figure(close_up::draw(run, latencies), &caption)
+    });
+    let caption = "p is the chance of samples at least this different if a roll had no effect \
+                   (Mann-Whitney U, two-sided). Above 0.05 the two cannot be told apart.";
+    let silences = for_each_run(&|run| figure(silence::draw(run, silences), caption));
+    let growth = figure(growth::draw(runs), "Medians at each metadata round trip.");
+    let key = |mode: Mode| format!("<span class='{}'>{}</span>", mode.key(), mode.label());
+    let legend = Mode::ALL.map(key).concat();
+    let curves = figure(percentiles::draw(runs), "Latency at each percentile.");
+    format!(
+        "<h2>Latency over time</h2><p class='note'>Each point is the slowest record due in 40 ms, \
+         and the shade reaches down to the median. A flag marks each roll. The modes took turns \
+         under load, and a dotted line marks the end of each turn.</p>{timelines}\
+         <h2>A roll in close-up</h2><p class='note'>All rolls are overlaid, with the first record \
+         of the new segment at 0. The bold line is the median append latency, the dashed line the \
+         90th percentile, and the shade reaches up to the slowest record.</p>{close_ups}\
+         <h2>Silence at rolls beside placebo</h2><p class='note'>Each dot is the longest time \
+         without an ack, or without a delivery, around one roll. Rings show the same for equally \
+         long windows at random times away from rolls. The bar is the median.</p>{silences}\
+         <h2>What a slow metadata tier costs</h2><p class='note'>A reactive roll waits for all \
+         these phases, and most of them take a metadata round trip. An anticipatory roll does \
+         that work before the segment is full.</p>{growth}\
+         <h2>Percentiles</h2><p class='note'>The curves cover all measured records, at rolls and \
+         away from them.</p><div class='legend'>{legend}</div>{curves}"
+    )
+}
+
+fn tables(report: &Report) -> String {
+    let [appends, tails] = Side::BOTH.map(|side| {
+        let rows = |run| Mode::ALL.map(|mode| table_row(run, mode, side));
+        let rows: String = report.runs.iter().flat_map(rows).collect();
+        format!(
+            "<div class='scroll'><table><tr><th>round trip</th><th>mode</th>\
+             <th class='n'>rolls</th><th class='n'>p50</th><th class='n'>p99</th>\
+             <th class='n'>p99 at rolls</th><th class='n'>silence at rolls</th>\
+             <th class='n'>placebo</th><th class='n'>difference</th><th class='n'>p-value</th>\
+             </tr>{rows}</table></div>"
+        )
+    });
+    format!(
+        "<h2>The figures</h2><p class='note'>Differences come with their 95 % bootstrap interval.\
+         </p><h3>append, from due to ack</h3>{appends}<h3>tail, from due to delivery</h3>{tails}"
+    )
+}
+
+fn table_row(run: &Run, mode: Mode, side: Side) -> String {
+    let report = run.modes.get(mode);
+    let (latency, silence) = (report.latency(side), report.silence(side));
+    let (low, high) = silence.median_diff_ci95_us;
+    let excess = difference(silence.median_diff_us);
     let cells = [
         report.rolls_measured.to_string(),
-        words::duration(latency.steady.p50_us),
-        words::duration(latency.steady.p99_us),
-        at_rolls(words::duration(latency.boundary.p99_us)),
-        at_rolls(words::duration(silence.boundary.p50_us)),
-        words::duration(silence.placebo.p50_us),
-        at_rolls(difference),
-        at_rolls(words::p_value(silence.p_value)),
+        duration(latency.steady.p50_us),
+        duration(latency.steady.p99_us),
+        mode.if_rolling(duration(latency.boundary.p99_us)),
+        mode.if_rolling(duration(silence.boundary.p50_us)),
+        duration(silence.placebo.p50_us),
+        mode.if_rolling(format!("{excess} ({} to {})", signed(low), signed(high))),
+        mode.if_rolling(escape(&p_value(silence.p_value))),
     ];
-    let class = super::figures::class(mode);
-    let _ = write!(
-        page,
-        "<tr><td>{} ms</td><td><b class=\"{class}\">{}</b></td>",
-        run.metad_rtt_ms,
-        mode.words()
-    );
-    for cell in cells {
-        let _ = write!(page, "<td class=\"n\">{cell}</td>");
-    }
-    page.push_str("</tr>");
+    let cells = String::from_iter(cells.map(|cell| format!("<td class='n'>{cell}</td>")));
+    let (ms, colour, mode) = (run.metad_rtt_ms, mode.key(), mode.label());
+    format!("<tr><td>{ms} ms</td><td><b class='{colour}'>{mode}</b></td>{cells}</tr>")
 }
 
-fn claims(page: &mut String, claims: &[Claim]) {
-    section(
-        page,
-        "What is claimed",
-        "Each judged on the figures of this run alone.",
-    );
-    let failed = claims.iter().filter(|c| !c.holds).count();
-    let (open, summary) = (if failed == 0 { "" } else { " open" }, table::tally(claims));
-    let _ = write!(page, "<details{open}><summary>{summary}</summary>");
-    page.push_str("<div class=\"scroll\"><table><tr><th></th><th>round trip</th><th>claim</th><th>evidence</th></tr>");
-    for claim in claims {
-        let (class, word) = match (claim.holds, claim.inconclusive) {
-            (true, _) => ("holds", "✓ holds"),
-            (false, true) => ("fails", "? inconclusive"),
-            (false, false) => ("fails", "✗ fails"),
-        };
-        let at = claim
-            .metad_rtt_ms
-            .map_or("all".to_owned(), |ms| format!("{ms} ms"));
-        let _ = write!(
-            page,
-            "<tr><td class=\"{class}\">{word}</td><td>{at}</td><td>{}</td><td>{}</td></tr>",
+fn claims(report: &Report) -> String {
+    let row = |claim: &Claim| {
+        format!(
+            "<tr><td class='{}'>{}</td><td>{}</td><td>{}</td><td>{}</td></tr>",
+            if claim.holds { "holds" } else { "fails" },
+            claim.status(),
+            claim
+                .metad_rtt_ms
+                .map_or("all".into(), |ms| format!("{ms} ms")),
             escape(&claim.name.replace('_', " ")),
-            escape(&claim.evidence),
-        );
-    }
-    page.push_str("</table></div></details>");
+            escape(&claim.evidence)
+        )
+    };
+    format!(
+        "<h2>The claims</h2><p class='note'>Each claim is judged on this run alone.</p>\
+         <details{}><summary>{}</summary><div class='scroll'><table><tr><th></th>\
+         <th>round trip</th><th>claim</th><th>evidence</th></tr>{}</table></div></details>",
+        if report.all_hold() { "" } else { " open" },
+        tally(&report.claims),
+        String::from_iter(report.claims.iter().map(row)),
+    )
 }
 
-fn method(page: &mut String, report: &Report) {
-    section(
-        page,
-        "How the figures were taken",
-        "Open loop: records are due on a schedule that never waits for the cluster, and latency runs from the moment a record was \
-         due, so a stall is charged to every record it held up.",
-    );
-    let e = &report.environment;
-    let _ = write!(
-        page,
-        "<p class=\"note\">The three modes have a topic each on the same cluster and are loaded in turn, in blocks, the order rotated, \
-         so that whatever else the machine did fell on all of them alike. The window of a roll runs from 50 ms before the due time of the \
-         first record in the successor until 200 ms after it, or until the backlog it caused has drained. Placebo windows are as long, \
-         placed at random in the same blocks, away from rolls. Latencies go through an HDR histogram with three digits; silences are \
-         exact. Every acked record is compared with what was delivered. The generator itself handed {:.2} % of the records over more \
-         than 1 ms late; above 1 % a run fails. No claim rests on a maximum.</p>\
-         <p class=\"note\">A difference of medians below one round trip between router and segd ({}, measured on this cluster) is below \
-         what the protocol promises and counts as none.</p>",
-        e.generator_late_share * 100.0,
-        words::duration(e.data_round_trip_us),
-    );
+fn method(report: &Report) -> String {
+    format!(
+        "<h2>How the figures were taken</h2><p class='note'>The load is an open loop: records are \
+         due on a schedule that never waits for the cluster. Latency runs from the due time, so a \
+         stall counts against every record that it delays.</p>\
+         <p class='note'>Each mode has its own topic. The topics take turns in rotating order, so \
+         that other work on the machine affects them alike. The window of a roll starts 50 ms \
+         before the new segment's first record is due. It ends 200 ms after that time, or later \
+         when the roll's backlog has drained. Placebo windows are equally long and lie at random \
+         in the same turns, away from rolls. Latencies have three significant digits, and \
+         silences are exact. Every acked record is compared with what was delivered. A run fails \
+         if the generator submits over 1 % of the records more than 1 ms late. No claim rests on \
+         a maximum.</p><p class='note'>The protocol allows a roll to cost one round trip between \
+         router and segd ({} on this cluster). A smaller difference of medians counts as none.</p>",
+        duration(report.environment.data_round_trip_us),
+    )
 }
 
-fn environment(page: &mut String, report: &Report) {
-    let (c, e) = (&report.config, &report.environment);
-    page.push_str("<h2>Where they were taken</h2><dl>");
-    let sync = format!(
-        "{} median, {} p99",
-        words::duration(e.fdatasync_p50_us),
-        words::duration(e.fdatasync_p99_us)
-    );
-    let copies = format!("{} replicas, acked by {}", c.replicas, c.ack_quorum);
-    let clients = format!(
-        "{} producers, {} consumers, {} arrivals",
-        c.producers, c.consumers, c.arrivals
-    );
-    let rows = [
-        ("durability at ack", e.durability.clone()),
-        ("copies", copies),
-        ("file system of the data", e.file_system.clone()),
-        ("fdatasync of 4 KiB there", sync),
-        (
-            "processor",
-            format!("{}, {} cores for all servers and the load", e.cpu, e.cores),
-        ),
-        ("kernel", e.kernel.clone()),
-        (
-            "segments",
-            format!(
-                "{}, placement {}",
-                words::bytes(c.segment_bytes),
-                c.placement
-            ),
-        ),
-        ("clients", clients),
-        (
-            "throughput",
-            format!(
-                "{:.0} records/s, {:.2} MiB/s",
-                report.throughput.records_per_s, report.throughput.mib_per_s
-            ),
-        ),
-        (
-            "whole run",
-            format!("{:.0} s, seed {}", c.duration_s, c.seed),
-        ),
-        (
-            "generator",
-            format!(
-                "{} priority, {:.2} % of the records late",
-                e.generator_priority.words(),
-                e.generator_late_share * 100.0
-            ),
-        ),
-        ("version", e.version.clone()),
+fn environment(report: &Report) -> String {
+    let (config, machine) = (&report.config, &report.environment);
+    let [sync_p50, sync_p99] = [machine.fdatasync_p50_us, machine.fdatasync_p99_us].map(duration);
+    let (cpu, cores) = (&machine.cpu, machine.cores);
+    let (size, placement) = (bytes_rough(config.segment_bytes), &config.placement);
+    let (producers, tails) = (config.producers, config.consumers);
+    let (rate, mib) = (report.throughput.records_per_s, report.throughput.mib_per_s);
+    let (seconds, seed) = (config.duration_s, config.seed);
+    let late = machine.generator_late_share * 100.0;
+    let rows: [(&str, &str); 13] = [
+        ("durability", &machine.durability),
+        ("file system of the data", &machine.file_system),
+        ("4 KiB sync", &format!("{sync_p50} median, {sync_p99} p99")),
+        ("processor", &format!("{cpu}, {cores} cores")),
+        ("kernel", &machine.kernel),
+        ("segments", &format!("{size}, placement {placement}")),
+        ("clients", &format!("{producers} producers, {tails} tails")),
+        ("arrivals", &config.arrivals),
+        ("throughput", &format!("{rate:.0}/s, {mib:.2} MiB/s")),
+        ("whole run", &format!("{seconds:.0} s, seed {seed}")),
+        ("generator priority", machine.generator_priority.name()),
+        ("records submitted late", &format!("{late:.2} %")),
+        ("version", &machine.version),
     ];
-    for (name, value) in rows {
-        let _ = write!(page, "<dt>{name}</dt><dd>{}</dd>", escape(&value));
-    }
-    page.push_str("</dl><footer>Made by <code>loadgen roll</code>. The page needs nothing but itself.</footer>");
+    let rows = rows.map(|(name, value)| format!("<dt>{name}</dt><dd>{}</dd>", escape(value)));
+    format!("<h2>Where they were taken</h2><dl>{}</dl>", rows.concat())
 }

@@ -1,50 +1,55 @@
-//! From values to positions: linear and logarithmic axes, and where their ticks go.
+//! Linear and logarithmic axes: where a value lies on them, and where their ticks go.
 
-/// An axis. Values outside of the domain are drawn at its edge.
-#[derive(Clone, Copy, Debug, PartialEq)]
+/// The values that an axis shows. `first` is at its left or bottom end, and may exceed `last`.
+#[derive(Clone, Copy)]
 pub struct Scale {
     logarithmic: bool,
-    domain: (f64, f64),
-    range: (f64, f64),
+    first: f64,
+    last: f64,
 }
 
 impl Scale {
-    pub fn linear(domain: (f64, f64), range: (f64, f64)) -> Self {
+    pub fn linear(first: f64, last: f64) -> Self {
         Scale {
             logarithmic: false,
-            domain,
-            range,
+            first,
+            last,
         }
     }
 
-    /// Both ends of `domain` above 0.
-    pub fn logarithmic(domain: (f64, f64), range: (f64, f64)) -> Self {
+    /// Both values must be above 0.
+    pub fn logarithmic(first: f64, last: f64) -> Self {
         Scale {
             logarithmic: true,
-            domain,
-            range,
+            first,
+            last,
         }
     }
 
-    pub fn at(&self, value: f64) -> f64 {
-        let (low, high) = self.domain;
-        let (start, end) = self.range;
-        let value = value.clamp(low.min(high), low.max(high));
-        let share = if self.logarithmic {
-            (value / low).ln() / (high / low).ln()
-        } else {
-            (value - low) / (high - low)
+    /// Returns a logarithmic scale that shows all nonzero durations, with a margin.
+    pub fn around(values_us: impl IntoIterator<Item = u64>) -> Self {
+        let values_us = Vec::from_iter(values_us.into_iter().filter(|us| *us > 0));
+        let (Some(low), Some(high)) = (values_us.iter().min(), values_us.iter().max()) else {
+            return Scale::logarithmic(100.0, 100_000.0);
         };
-        start + share * (end - start)
+        let (low, high) = (*low as f64 / 1.3, *high as f64 * 1.3);
+        // Widen a narrow scale, so that nearly equal values do not look far apart.
+        if high / low < 30.0 {
+            return Scale::logarithmic(low / 2.0, low * 30.0);
+        }
+        Scale::logarithmic(low, high)
     }
 
-    /// Round values across the domain: powers of ten (with 3s between them where the domain is
-    /// short) or steps of 1, 2, 5.
+    /// Returns the position of `value`, from 0 at `first` to 1 at `last`. Clamps other values.
+    pub fn fraction(&self, value: f64) -> f64 {
+        let map = |value: f64| if self.logarithmic { value.ln() } else { value };
+        ((map(value) - map(self.first)) / (map(self.last) - map(self.first))).clamp(0.0, 1.0)
+    }
+
+    /// Returns round values along the axis, ascending. A logarithmic axis has powers of ten, and
+    /// their triples if it is short. A linear axis has steps of 1, 2 or 5 times a power of ten.
     pub fn ticks(&self) -> Vec<f64> {
-        let (low, high) = (
-            self.domain.0.min(self.domain.1),
-            self.domain.0.max(self.domain.1),
-        );
+        let (low, high) = (self.first.min(self.last), self.first.max(self.last));
         if self.logarithmic {
             let decades = (high / low).log10();
             let within: &[f64] = if decades > 3.2 { &[1.0] } else { &[1.0, 3.0] };
@@ -56,11 +61,8 @@ impl Scale {
         }
         let rough = (high - low) / 6.0;
         let power = 10f64.powf(rough.log10().floor());
-        let step = [1.0, 2.0, 5.0, 10.0]
-            .into_iter()
-            .map(|m| m * power)
-            .find(|s| *s >= rough)
-            .unwrap_or(power * 10.0);
+        let mut steps = [1.0, 2.0, 5.0].into_iter().map(|factor| factor * power);
+        let step = steps.find(|step| *step >= rough).unwrap_or(power * 10.0);
         let first = (low / step).ceil() as i64;
         (first..)
             .map(|i| i as f64 * step)
@@ -69,27 +71,7 @@ impl Scale {
     }
 }
 
-/// A logarithmic domain around microsecond values: from a third of a decade below the least to the
-/// same above the largest.
-pub fn around(values_us: impl Iterator<Item = u64>) -> (f64, f64) {
-    let (mut low, mut high) = (f64::INFINITY, 0f64);
-    for value in values_us.filter(|v| *v > 0) {
-        low = low.min(value as f64);
-        high = high.max(value as f64);
-    }
-    if high == 0.0 {
-        return (100.0, 100_000.0);
-    }
-    // At least a decade and a half, so that two nearly equal values do not look far apart.
-    let (low, high) = (low / 1.3, high * 1.3);
-    if high / low < 30.0 {
-        (low / 2.0, low / 2.0 * 60.0)
-    } else {
-        (low, high)
-    }
-}
-
-/// A tick of a duration axis.
+/// Formats a tick of a duration axis, such as `3 ms`.
 pub fn tick_label(us: f64) -> String {
     match us {
         us if us >= 999_500.0 => format!("{} s", trim(us / 1e6)),
@@ -109,27 +91,18 @@ mod tests {
 
     #[test]
     fn positions() {
-        let log = Scale::logarithmic((100.0, 100_000.0), (300.0, 0.0));
-        assert!((log.at(1_000.0) - 200.0).abs() < 1e-9);
-        assert!((log.at(1.0) - 300.0).abs() < 1e-9, "clamped");
-        let linear = Scale::linear((0.0, 60.0), (0.0, 120.0));
-        assert!((linear.at(20.0) - 40.0).abs() < 1e-9);
+        let log = Scale::logarithmic(100.0, 100_000.0);
+        assert!((log.fraction(1_000.0) - 1.0 / 3.0).abs() < 1e-9);
+        assert_eq!((log.fraction(1.0), log.fraction(0.0)), (0.0, 0.0));
+        assert_eq!(Scale::linear(0.0, 60.0).fraction(15.0), 0.25);
     }
 
     #[test]
     fn ticks_are_round() {
-        assert_eq!(
-            Scale::linear((0.0, 60.0), (0.0, 1.0)).ticks(),
-            [0.0, 10.0, 20.0, 30.0, 40.0, 50.0, 60.0]
-        );
-        let log = Scale::logarithmic((200.0, 40_000.0), (0.0, 1.0)).ticks();
-        let want = [300.0, 1_000.0, 3_000.0, 10_000.0, 30_000.0];
-        assert_eq!(log.len(), want.len());
-        assert!(
-            log.iter()
-                .zip(want)
-                .all(|(got, want)| (got / want - 1.0).abs() < 1e-9)
-        );
+        let linear = Scale::linear(0.0, 60.0).ticks();
+        assert_eq!(linear, [0.0, 10.0, 20.0, 30.0, 40.0, 50.0, 60.0]);
+        let log = Scale::logarithmic(200.0, 40_000.0).ticks();
+        assert_eq!(log, [300.0, 1_000.0, 3_000.0, 10_000.0, 30_000.0]);
     }
 
     #[test]
@@ -140,11 +113,11 @@ mod tests {
     }
 
     #[test]
-    fn a_domain_holds_its_values() {
-        let (low, high) = around([900, 250_000].into_iter());
-        assert!(low < 900.0 && high > 250_000.0);
-        let (low, high) = around([1_000, 1_010].into_iter());
-        assert!(low < 1_000.0 && high > 1_010.0 && high / low > 30.0);
-        assert!(around([].into_iter()).0 > 0.0);
+    fn a_scale_covers_its_values() {
+        let Scale { first, last, .. } = Scale::around([900, 250_000]);
+        assert!(first < 900.0 && last > 250_000.0);
+        let Scale { first, last, .. } = Scale::around([1_000, 1_010]);
+        assert!(first < 1_000.0 && last > 1_010.0 && last / first > 30.0);
+        assert!(Scale::around([]).first > 0.0);
     }
 }

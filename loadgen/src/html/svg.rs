@@ -1,9 +1,10 @@
-//! Writing SVG. Colours come from classes, so that the page's style sheet decides them for light
-//! and dark.
+//! A small SVG writer. Elements carry CSS classes, and `style.css` sets their colours and their
+//! text alignment.
 
-use std::fmt::{Display, Write};
+/// The width of every picture, in SVG user units.
+pub const WIDTH: f64 = 1080.0;
 
-/// Text that is safe inside elements and attributes.
+/// Escapes `text` for use in HTML elements and attributes.
 pub fn escape(text: &str) -> String {
     text.replace('&', "&amp;")
         .replace('<', "&lt;")
@@ -11,126 +12,80 @@ pub fn escape(text: &str) -> String {
         .replace('"', "&quot;")
 }
 
-/// Where a text hangs on its point.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Anchor {
-    Start,
-    Middle,
-    End,
+/// A position in a picture, measured from its top left corner.
+#[derive(Clone, Copy)]
+pub struct Point {
+    x: f64,
+    y: f64,
 }
 
-impl Anchor {
-    fn name(self) -> &'static str {
-        match self {
-            Anchor::Start => "start",
-            Anchor::Middle => "middle",
-            Anchor::End => "end",
-        }
-    }
+/// Creates a [`Point`].
+pub fn at(x: f64, y: f64) -> Point {
+    Point { x, y }
 }
 
-/// A drawing, `width` by `height` of its own units.
-pub struct Svg {
-    width: f64,
-    height: f64,
-    label: String,
-    body: String,
-}
+/// A picture being drawn. Holds its markup so far.
+pub struct Svg(String);
 
 impl Svg {
-    /// `label` says what the picture shows to whoever cannot see it.
-    pub fn new(width: f64, height: f64, label: &str) -> Self {
-        Svg {
-            width,
-            height,
-            label: escape(label),
-            body: String::new(),
-        }
+    /// Starts a picture. `label` describes it for screen readers.
+    pub fn new(height: f64, label: &str) -> Self {
+        let label = escape(label);
+        Svg(format!(
+            r#"<svg viewBox="0 0 {WIDTH} {height:.0}" role="img" aria-label="{label}">"#
+        ))
     }
 
-    fn push(&mut self, element: impl Display) {
-        let _ = write!(self.body, "{element}");
+    /// Draws a vertical line.
+    pub fn vertical(&mut self, class: &str, x: f64, top: f64, bottom: f64) {
+        self.line(class, &[at(x, top), at(x, bottom)]);
     }
 
-    pub fn line(&mut self, class: &str, (x1, y1): (f64, f64), (x2, y2): (f64, f64)) {
-        self.push(format_args!(
-            "<line class=\"{class}\" x1=\"{x1:.1}\" y1=\"{y1:.1}\" x2=\"{x2:.1}\" y2=\"{y2:.1}\"/>"
-        ));
+    /// Draws a rectangle from its top left corner. `tooltip` may be empty.
+    pub fn rect(&mut self, class: &str, corner: Point, width: f64, height: f64, tooltip: &str) {
+        let (Point { x, y }, width) = (corner, width.max(0.0));
+        let place = format!(r#"x="{x:.1}" y="{y:.1}" width="{width:.1}" height="{height:.1}""#);
+        self.0 += &format!(r#"<rect class="{class}" {place}>{}</rect>"#, title(tooltip));
     }
 
-    pub fn rect(
-        &mut self,
-        class: &str,
-        (x, y): (f64, f64),
-        (width, height): (f64, f64),
-        title: &str,
-    ) {
-        let (width, height) = (width.max(0.0), height.max(0.0));
-        self.push(format_args!(
-            "<rect class=\"{class}\" x=\"{x:.1}\" y=\"{y:.1}\" width=\"{width:.1}\" height=\"{height:.1}\">"
-        ));
-        self.title(title);
-        self.push("</rect>");
+    /// Draws a small circle around a point.
+    pub fn dot(&mut self, class: &str, Point { x, y }: Point, tooltip: &str) {
+        let (place, title) = (format!(r#"cx="{x:.1}" cy="{y:.1}""#), title(tooltip));
+        self.0 += &format!(r#"<circle class="{class}" {place} r="3.2">{title}</circle>"#);
     }
 
-    pub fn circle(&mut self, class: &str, (x, y): (f64, f64), radius: f64, title: &str) {
-        self.push(format_args!(
-            "<circle class=\"{class}\" cx=\"{x:.1}\" cy=\"{y:.1}\" r=\"{radius:.1}\">"
-        ));
-        self.title(title);
-        self.push("</circle>");
+    pub fn text(&mut self, class: &str, Point { x, y }: Point, text: &str) {
+        let text = escape(text);
+        self.0 += &format!(r#"<text class="{class}" x="{x:.1}" y="{y:.1}">{text}</text>"#);
     }
 
-    pub fn text(&mut self, class: &str, (x, y): (f64, f64), anchor: Anchor, text: &str) {
-        let (anchor, text) = (anchor.name(), escape(text));
-        self.push(format_args!(
-            "<text class=\"{class}\" x=\"{x:.1}\" y=\"{y:.1}\" text-anchor=\"{anchor}\">{text}</text>"
-        ));
-    }
-
-    /// A line through the points; nothing for fewer than two.
-    pub fn polyline(&mut self, class: &str, points: &[(f64, f64)]) {
+    /// Draws a line through `points`, or nothing if there are fewer than two.
+    pub fn line(&mut self, class: &str, points: &[Point]) {
         if points.len() > 1 {
-            let path = path(points);
-            self.push(format_args!("<path class=\"{class}\" d=\"{path}\"/>"));
+            self.0 += &format!(r#"<path class="{class}" d="M{}"/>"#, path(points.iter()));
         }
     }
 
-    /// The area between two lines over the same x.
-    pub fn band(&mut self, class: &str, upper: &[(f64, f64)], lower: &[(f64, f64)]) {
+    /// Fills the area between two lines that both run from left to right.
+    pub fn band(&mut self, class: &str, upper: &[Point], lower: &[Point]) {
         if upper.len() > 1 {
-            let back: Vec<(f64, f64)> = lower.iter().rev().copied().collect();
-            let outline = format!("{}L{}Z", path(upper), &path(&back)[1..]);
-            self.push(format_args!("<path class=\"{class}\" d=\"{outline}\"/>"));
+            let outline = path(upper.iter().chain(lower.iter().rev()));
+            self.0 += &format!(r#"<path class="{class}" d="M{outline}Z"/>"#);
         }
     }
 
-    fn title(&mut self, title: &str) {
-        if !title.is_empty() {
-            let title = escape(title);
-            self.push(format_args!("<title>{title}</title>"));
-        }
-    }
-
+    /// Returns the complete `<svg>` element.
     pub fn finish(self) -> String {
-        let Svg {
-            width,
-            height,
-            label,
-            body,
-        } = self;
-        format!(
-            "<svg viewBox=\"0 0 {width:.0} {height:.0}\" role=\"img\" aria-label=\"{label}\">{body}</svg>"
-        )
+        self.0 + "</svg>"
     }
 }
 
-fn path(points: &[(f64, f64)]) -> String {
-    let mut text = String::with_capacity(points.len() * 12);
-    for (index, (x, y)) in points.iter().enumerate() {
-        let _ = write!(text, "{}{x:.1},{y:.1}", if index == 0 { 'M' } else { 'L' });
-    }
-    text
+fn title(tooltip: &str) -> String {
+    format!("<title>{}</title>", escape(tooltip))
+}
+
+fn path<'a>(points: impl Iterator<Item = &'a Point>) -> String {
+    Vec::from_iter(points.map(|Point { x, y }| format!("{x:.1},{y:.1}"))).join("L")
 }
 
 #[cfg(test)]
@@ -139,19 +94,17 @@ mod tests {
 
     #[test]
     fn text_is_escaped() {
-        let mut svg = Svg::new(10.0, 10.0, "a \"b\"");
-        svg.text("t", (0.0, 0.0), Anchor::Start, "p < 0.05 & more");
+        let mut svg = Svg::new(10.0, "a \"b\"");
+        svg.text("t", at(0.0, 0.0), "p < 0.05 & more");
         let text = svg.finish();
         assert!(text.contains("p &lt; 0.05 &amp; more") && text.contains("a &quot;b&quot;"));
     }
 
     #[test]
     fn a_band_closes() {
-        let mut svg = Svg::new(10.0, 10.0, "");
-        svg.band("b", &[(0.0, 1.0), (1.0, 1.0)], &[(0.0, 5.0), (1.0, 5.0)]);
-        assert!(
-            svg.finish()
-                .contains("d=\"M0.0,1.0L1.0,1.0L1.0,5.0L0.0,5.0Z\"")
-        );
+        let mut svg = Svg::new(10.0, "");
+        let [upper, lower] = [1.0, 5.0].map(|y| [at(0.0, y), at(1.0, y)]);
+        svg.band("b", &upper, &lower);
+        assert!(svg.0.contains("d=\"M0.0,1.0L1.0,1.0L1.0,5.0L0.0,5.0Z\""));
     }
 }

@@ -1,318 +1,208 @@
-//! From samples and rolls of one mode to its part of the report. Pure: the same data and seed give
-//! the same report.
+//! Computes one mode's part of the `roll` report from its samples and rolls. The same data and seed
+//! give the same report.
 
+use crate::errors::ErrorLog;
+use crate::measure::integrity::Integrity;
 use crate::measure::latency::{Latencies, Summary};
-use crate::measure::sample::{Sample, completions};
+use crate::measure::sample::{Block, Sample, Side};
 use crate::measure::stats::{self, Difference};
-use crate::measure::verify::Verdict;
 use crate::measure::window::{self, Boundary, Window, WindowShape};
 use crate::measure::{placebo, series, silence};
-use crate::report::contract::{ModeReport, Phases, RollRow, Silence, Silences, Split, Stall};
-use crate::target::Roll;
-use rand::SeedableRng;
-use rand::rngs::StdRng;
+use crate::report::roll::{
+    ModeReport, PhaseSummaries, RollRow, Silence, SilenceBySide, Split, Stall,
+};
+use crate::rolls::Roll;
+use rand::{SeedableRng, rngs::StdRng};
 
-/// One stretch of uninterrupted load.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Block {
-    /// The part that is measured: after the block settled, up to its last due time.
-    pub span: Option<Window>,
-    /// Sorted by due time.
-    pub appends: Vec<Sample>,
-    pub tails: Vec<Sample>,
-}
+/// Placebo windows for each measured roll, as far as there is room.
+const PLACEBOS_PER_ROLL: usize = 2;
+/// Placebo windows of a mode without measured rolls, as far as there is room.
+const PLACEBOS_WITHOUT_ROLLS: usize = 60;
 
-/// Everything seen of one mode at one metadata round trip.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+/// Everything recorded for one mode at one metadata round trip.
+#[derive(Debug, Default)]
 pub struct ModeData {
+    /// The blocks of load after the warm-up.
     pub blocks: Vec<Block>,
-    /// Rolls after the warm-up, oldest first.
+    /// The rolls after the warm-up, oldest first.
     pub rolls: Vec<Roll>,
     pub warm_up_rolls: Vec<Roll>,
-    pub rolls_without_phases: u64,
-    pub errors: Vec<String>,
-    pub error_count: u64,
-    pub verdict: Verdict,
+    /// The errors that producers and consumers got, warm-up included.
+    pub errors: ErrorLog,
+    /// The comparison of acks with deliveries, warm-up included.
+    pub integrity: Integrity,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Settings {
-    pub shape: WindowShape,
-    pub seed: u64,
-    /// Placebo windows for each measured roll, where there is room.
-    pub placebos_per_roll: usize,
-    /// Placebo windows of a mode that does not roll, and for want of rolls.
-    pub placebos_without_rolls: usize,
-}
-
-impl Default for Settings {
-    fn default() -> Self {
-        Settings {
-            shape: WindowShape::default(),
-            seed: 1,
-            placebos_per_roll: 2,
-            placebos_without_rolls: 60,
-        }
-    }
-}
-
-/// A roll found in the samples, with its windows as appends and as deliveries felt it.
-struct Found {
+/// A roll with its boundary windows in the acks and in the deliveries.
+struct LocatedRoll {
     roll: Roll,
     append: Boundary,
     tail: Boundary,
+    /// Whether both windows lie wholly within the measured span of their block.
     measured: bool,
 }
 
-impl Found {
-    fn both(&self) -> Window {
-        self.append.window.union(&self.tail.window)
+impl ModeData {
+    /// Counts the rolls whose boundary windows lie wholly within the measured span of a block.
+    pub fn rolls_measured(&self, shape: WindowShape) -> u64 {
+        self.locate(shape).iter().filter(|r| r.measured).count() as u64
+    }
+
+    /// Returns every roll that took place between two records of one block.
+    fn locate(&self, shape: WindowShape) -> Vec<LocatedRoll> {
+        let mut located = Vec::new();
+        for block in &self.blocks {
+            let offsets = block.appends.iter().map(|sample| sample.offset);
+            let first_offset = offsets.min().unwrap_or(u64::MAX);
+            for &roll in self.rolls.iter().filter(|r| r.boundary > first_offset) {
+                let find = |side| window::boundary(block.samples(side), roll.boundary, shape);
+                if let [Some(append), Some(tail)] = Side::BOTH.map(find) {
+                    let measured = block.span.covers(&append.window.union(&tail.window));
+                    located.push(LocatedRoll {
+                        roll,
+                        append,
+                        tail,
+                        measured,
+                    });
+                }
+            }
+        }
+        located
     }
 }
 
-/// Longest silence of each window of one kind, boundary and placebo.
-struct Compared {
-    boundary: Vec<u64>,
-    placebo: Vec<u64>,
-    placebo_windows: Vec<Window>,
+/// The figures of the acks or of the deliveries.
+struct SideFigures {
+    latency: Split,
+    /// See [`Latencies::curve`].
+    curve: Vec<(f64, u64)>,
+    silence: Silence,
+    /// The longest silence at each measured roll.
+    boundary_us: Vec<u64>,
+    /// The longest silence in each placebo window.
+    placebo_us: Vec<u64>,
 }
 
-pub fn analyse(data: &ModeData, settings: Settings) -> ModeReport {
-    let spans: Vec<Window> = data.blocks.iter().filter_map(|b| b.span).collect();
-    let found = find(data, settings.shape);
-    let measured: Vec<&Found> = found.iter().filter(|f| f.measured).collect();
-    let taken: Vec<Window> = found.iter().map(Found::both).collect();
-    let mut rng = StdRng::seed_from_u64(settings.seed);
-    let mut compare = |samples: fn(&Block) -> &[Sample], window: fn(&Found) -> Window| {
-        let done = completions(
-            &data
-                .blocks
-                .iter()
-                .flat_map(samples)
-                .copied()
-                .collect::<Vec<_>>(),
-        );
-        let windows: Vec<Window> = measured.iter().map(|f| window(f)).collect();
-        let lengths = placebo_lengths(&windows, settings);
-        let placebo_windows: Vec<Window> = placebo::place(&mut rng, &spans, &taken, &lengths)
-            .into_iter()
-            .flatten()
-            .collect();
-        let longest = |windows: &[Window]| {
-            windows
-                .iter()
-                .map(|w| silence::longest(&done, *w))
-                .collect()
-        };
-        Compared {
-            boundary: longest(&windows),
-            placebo: longest(&placebo_windows),
-            placebo_windows,
+/// Computes the report of one mode. `seed` places the placebo windows and drives the bootstrap.
+pub fn analyse(data: &ModeData, shape: WindowShape, seed: u64) -> ModeReport {
+    let located = data.locate(shape);
+    let measured = || located.iter().filter(|r| r.measured);
+    let spans: Vec<Window> = data.blocks.iter().map(|block| block.span).collect();
+    let taken = Vec::from_iter(
+        located
+            .iter()
+            .map(|r| r.append.window.union(&r.tail.window)),
+    );
+    let mut rng = StdRng::seed_from_u64(seed);
+    let [append, tail] = Side::BOTH.map(|side| {
+        let lengths = measured().map(|r| side.choose(r.append, r.tail).window.len_us());
+        // Where room is short, every roll gets its first placebo before any roll gets a second.
+        let mut lengths = Vec::from_iter(lengths).repeat(PLACEBOS_PER_ROLL);
+        if lengths.is_empty() {
+            lengths = vec![shape.len_us(); PLACEBOS_WITHOUT_ROLLS];
         }
-    };
-    let append = compare(|b| &b.appends, |f| f.append.window);
-    let tail = compare(|b| &b.tails, |f| f.tail.window);
-
-    let appends = measured_samples(data, |b| &b.appends);
-    let tails = measured_samples(data, |b| &b.tails);
-    let append_windows: Vec<Window> = found.iter().map(|f| f.append.window).collect();
-    let tail_windows: Vec<Window> = found.iter().map(|f| f.tail.window).collect();
-    let boundaries: Vec<Boundary> = found.iter().map(|f| f.append).collect();
-    let blocks: Vec<&[Sample]> = data.blocks.iter().map(|b| b.appends.as_slice()).collect();
-    let axis = series::Axis::new(&spans);
-    let append_split = split(&appends, &append_windows);
-    let steady_us = append_split.steady.p50_us;
-    let firsts: Vec<u64> = measured.iter().map(|f| f.append.first_latency_us).collect();
+        let placebos = placebo::place(&mut rng, &spans, &taken, &lengths);
+        side_figures(&data.blocks, side, &located, &placebos, seed)
+    });
+    let first_latencies = || measured().map(|r| r.append.first_latency_us);
+    let steady_us = append.latency.steady.p50_us;
+    let roll_times_us = Vec::from_iter(located.iter().map(|r| r.append.first_due_us));
+    let undrained = measured().filter(|r| r.append.undrained || r.tail.undrained);
+    let not_ready = |rolls: &[Roll]| rolls.iter().filter(|r| r.not_ready).count() as u64;
+    let per_roll = measured().enumerate().map(|(index, r)| RollRow {
+        at_ms: series::measured_time_us(&data.blocks, r.append.first_due_us)
+            .map_or(0.0, series::ms),
+        window_ms: series::ms(r.append.window.len_us()),
+        append_silence_us: append.boundary_us[index],
+        tail_silence_us: tail.boundary_us[index],
+        first_append_us: r.append.first_latency_us,
+        roll: r.roll,
+    });
     ModeReport {
         rolls: data.rolls.len() as u64,
         rolls_not_ready: not_ready(&data.rolls),
         appends_waited_for_roll: data.rolls.iter().map(|r| r.appends_waited).sum(),
         overrun_bytes: data.rolls.iter().map(|r| r.overrun_bytes).sum(),
-        append: append_split,
-        tail: split(&tails, &tail_windows),
-        silence: Silences {
-            append: judge(&append, &appends, &append_windows, settings.seed),
-            tail: judge(&tail, &tails, &tail_windows, settings.seed),
+        append: append.latency,
+        tail: tail.latency,
+        silence: SilenceBySide {
+            append: append.silence,
+            tail: tail.silence,
         },
-        errors_seen_by_application: data.error_count,
-        verdict: data.verdict,
+        errors_seen_by_application: data.errors.count,
+        integrity: data.integrity,
         roll_phases_us: phases(&data.rolls),
-        rolls_measured: measured.len() as u64,
-        rolls_undrained: measured
-            .iter()
-            .filter(|f| f.append.undrained || f.tail.undrained)
-            .count() as u64,
+        rolls_measured: measured().count() as u64,
+        rolls_undrained: undrained.count() as u64,
         rolls_in_warm_up: data.warm_up_rolls.len() as u64,
         rolls_not_ready_in_warm_up: not_ready(&data.warm_up_rolls),
-        rolls_without_phases: data.rolls_without_phases,
+        rolls_without_phases: data.rolls.iter().filter(|r| !r.is_complete()).count() as u64,
         stall: Stall {
-            measured: Summary::exact(
-                &firsts
-                    .iter()
-                    .map(|us| us.saturating_sub(steady_us))
-                    .collect::<Vec<_>>(),
-            ),
-            traced: Summary::exact(
-                &measured
-                    .iter()
-                    .map(|f| f.roll.switch_us + f.roll.gate_us)
-                    .collect::<Vec<_>>(),
-            ),
+            measured: Summary::exact(first_latencies().map(|us| us.saturating_sub(steady_us))),
+            traced: Summary::exact(measured().map(|r| r.roll.switch_us + r.roll.gate_us)),
         },
-        first_append: Summary::exact(&firsts),
-        append_curve: curve(&appends),
-        tail_curve: curve(&tails),
-        series: series::series(&spans, &blocks, &boundaries),
-        per_roll: measured
-            .iter()
-            .zip(append.boundary.iter().zip(&tail.boundary))
-            .map(|(f, (append_silence_us, tail_silence_us))| RollRow {
-                at_ms: axis.at(f.append.first_due_us).unwrap_or(0) as f64 / 1_000.0,
-                window_ms: f.append.window.len_us() as f64 / 1_000.0,
-                append_silence_us: *append_silence_us,
-                tail_silence_us: *tail_silence_us,
-                first_append_us: f.append.first_latency_us,
-                roll: f.roll,
-            })
-            .collect(),
-        placebo_append_us: append.placebo,
-        placebo_tail_us: tail.placebo,
-        errors: data.errors.clone(),
+        first_append: Summary::exact(first_latencies()),
+        append_curve: append.curve,
+        tail_curve: tail.curve,
+        series: series::series(&data.blocks, &roll_times_us),
+        per_roll: per_roll.collect(),
+        placebo_append_us: append.placebo_us,
+        placebo_tail_us: tail.placebo_us,
+        errors: data.errors.messages.clone(),
     }
 }
 
-/// Every roll whose first record is in a block.
-fn find(data: &ModeData, shape: WindowShape) -> Vec<Found> {
-    let mut found = Vec::new();
-    for block in &data.blocks {
-        let Some(span) = block.span else { continue };
-        let Some(first_offset) = block
-            .appends
-            .iter()
-            .filter(|s| s.ok)
-            .map(|s| s.offset)
-            .min()
-        else {
-            continue;
-        };
-        let ordinary_append = window::ordinary_us(&block.appends);
-        let ordinary_tail = window::ordinary_us(&block.tails);
-        for roll in data.rolls.iter().filter(|r| r.boundary > first_offset) {
-            let append = window::boundary(&block.appends, roll.boundary, ordinary_append, shape);
-            let tail = window::boundary(&block.tails, roll.boundary, ordinary_tail, shape);
-            let (Some(append), Some(tail)) = (append, tail) else {
-                continue;
-            };
-            let measured = span.holds(&append.window) && span.holds(&tail.window);
-            found.push(Found {
-                roll: *roll,
-                append,
-                tail,
-                measured,
-            });
-        }
-    }
-    found
-}
-
-fn placebo_lengths(windows: &[Window], settings: Settings) -> Vec<u64> {
-    let nominal_us = settings.shape.before_us + settings.shape.after_us;
-    if windows.is_empty() {
-        return vec![nominal_us; settings.placebos_without_rolls];
-    }
-    // Round after round, so that where room is short each roll has had its first before any has a
-    // second.
-    (0..settings.placebos_per_roll)
-        .flat_map(|_| windows.iter().map(Window::len_us))
-        .collect()
-}
-
-fn measured_samples(data: &ModeData, samples: fn(&Block) -> &[Sample]) -> Vec<Sample> {
-    let within = |b: &Block| {
-        let span = b.span;
-        samples(b)
-            .iter()
-            .filter(move |s| s.ok && span.is_some_and(|w| w.contains(s.due_us)))
-            .copied()
-            .collect::<Vec<_>>()
-    };
-    data.blocks.iter().flat_map(within).collect()
-}
-
-fn in_any(windows: &[Window], t_us: u64) -> bool {
-    windows.iter().any(|w| w.contains(t_us))
-}
-
-fn split(samples: &[Sample], windows: &[Window]) -> Split {
-    let (mut steady, mut boundary) = (Latencies::default(), Latencies::default());
-    for sample in samples {
-        let side = if in_any(windows, sample.due_us) {
-            &mut boundary
-        } else {
-            &mut steady
-        };
-        side.record(sample.latency_us());
-    }
-    Split {
-        steady: steady.summary(),
-        boundary: boundary.summary(),
-    }
-}
-
-fn curve(samples: &[Sample]) -> Vec<(f64, u64)> {
-    let mut latencies = Latencies::default();
-    latencies.extend(samples.iter().map(Sample::latency_us));
-    latencies.curve()
-}
-
-fn judge(
-    compared: &Compared,
-    samples: &[Sample],
-    boundary_windows: &[Window],
+/// Compares the boundary windows of one side with its placebo windows.
+fn side_figures(
+    blocks: &[Block],
+    side: Side,
+    rolls: &[LocatedRoll],
+    placebos: &[Window],
     seed: u64,
-) -> Silence {
-    let (a, b) = (&compared.boundary, &compared.placebo);
-    let median = stats::difference(a, b, stats::median, seed);
-    let p99 = stats::difference(
-        a,
-        b,
-        |sorted| stats::nearest_rank(sorted, 0.99) as f64,
-        seed,
-    );
-    let due_in = |windows: &[Window]| {
-        let mut latencies = Latencies::default();
-        latencies.extend(
-            samples
-                .iter()
-                .filter(|s| in_any(windows, s.due_us))
-                .map(Sample::latency_us),
-        );
-        latencies.summary()
+) -> SideFigures {
+    let window = |roll: &LocatedRoll| side.choose(roll.append, roll.tail).window;
+    let samples = blocks.iter().flat_map(|block| block.samples(side));
+    let done_us = stats::sorted(samples.map(|sample| sample.done_us));
+    let longest = |window| silence::longest(&done_us, window);
+    let boundary_us = Vec::from_iter(rolls.iter().filter(|r| r.measured).map(window).map(longest));
+    let placebo_us = Vec::from_iter(placebos.iter().copied().map(longest));
+
+    let latencies = |is_due: &dyn Fn(u64) -> bool| {
+        let samples = blocks.iter().flat_map(|block| block.measured(side));
+        Latencies::from_iter(samples.filter(|s| is_due(s.due_us)).map(Sample::latency_us))
     };
-    let (boundary, placebo) = (due_in(boundary_windows), due_in(&compared.placebo_windows));
+    let at_roll = |due_us| rolls.iter().any(|roll| window(roll).contains(due_us));
+    let boundary = latencies(&at_roll).summary();
+    let steady = latencies(&|due_us| !at_roll(due_us)).summary();
+    let placebo = latencies(&|due_us| placebos.iter().any(|w| w.contains(due_us))).summary();
     let comparable = boundary.count > 0 && placebo.count > 0;
     let minus = |a: u64, b: u64| if comparable { a as i64 - b as i64 } else { 0 };
-    let interval = |d: Difference| (d.low.round() as i64, d.high.round() as i64);
-    Silence {
-        boundary: Summary::exact(a),
-        placebo: Summary::exact(b),
-        p_value: stats::mann_whitney(a, b),
-        median_diff_us: median.value.round() as i64,
-        median_diff_ci95_us: interval(median),
-        p99_diff_us: p99.value.round() as i64,
-        p99_diff_ci95_us: interval(p99),
-        latency_median_diff_us: minus(boundary.p50_us, placebo.p50_us),
-        latency_p99_diff_us: minus(boundary.p99_us, placebo.p99_us),
+
+    let median = Difference::new(&boundary_us, &placebo_us, stats::median, seed);
+    let p99 = |sorted: &[u64]| stats::nearest_rank(sorted, 0.99) as f64;
+    let p99 = Difference::new(&boundary_us, &placebo_us, p99, seed);
+    SideFigures {
+        latency: Split { steady, boundary },
+        curve: latencies(&|_| true).curve(),
+        silence: Silence {
+            boundary: Summary::exact(boundary_us.clone()),
+            placebo: Summary::exact(placebo_us.clone()),
+            p_value: stats::mann_whitney(&boundary_us, &placebo_us),
+            median_diff_us: median.value(),
+            median_diff_ci95_us: median.interval(),
+            p99_diff_us: p99.value(),
+            p99_diff_ci95_us: p99.interval(),
+            latency_median_diff_us: minus(boundary.p50_us, placebo.p50_us),
+            latency_p99_diff_us: minus(boundary.p99_us, placebo.p99_us),
+        },
+        boundary_us,
+        placebo_us,
     }
 }
 
-fn not_ready(rolls: &[Roll]) -> u64 {
-    rolls.iter().filter(|r| r.not_ready).count() as u64
-}
-
-fn phases(rolls: &[Roll]) -> Phases {
-    let of = |phase: fn(&Roll) -> u64| Summary::exact(&rolls.iter().map(phase).collect::<Vec<_>>());
-    Phases {
+fn phases(rolls: &[Roll]) -> PhaseSummaries {
+    let of = |phase: fn(&Roll) -> u64| Summary::exact(rolls.iter().map(phase));
+    PhaseSummaries {
         announce: of(|r| r.announce_us),
         commit: of(|r| r.commit_us),
         open: of(|r| r.open_us),

@@ -4,12 +4,11 @@ use crate::measure::stats;
 use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 
-/// Highest latency told apart: 60 s. Slower records count as 60 s (and their exact maximum is
-/// kept).
+/// The histogram's upper bound. Slower records count as this value, except for the maximum.
 const HIGHEST_US: u64 = 60_000_000;
 const SIGNIFICANT_DIGITS: u8 = 3;
 
-/// What is said of a distribution. Microseconds; all 0 when `count` is 0.
+/// The size, three percentiles and the maximum of a distribution. All are 0 if it is empty.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Summary {
     pub count: u64,
@@ -20,10 +19,9 @@ pub struct Summary {
 }
 
 impl Summary {
-    /// Exact, for a handful of values (silences, phases), where a histogram's rounding would show.
-    pub fn exact(values_us: &[u64]) -> Self {
-        let mut sorted = values_us.to_vec();
-        sorted.sort_unstable();
+    /// Summarizes without a histogram, whose rounding would show when there are few values.
+    pub fn exact(values_us: impl IntoIterator<Item = u64>) -> Self {
+        let sorted = stats::sorted(values_us);
         Summary {
             count: sorted.len() as u64,
             p50_us: stats::nearest_rank(&sorted, 0.5),
@@ -34,46 +32,36 @@ impl Summary {
     }
 }
 
-/// A histogram of latencies: 1 us to 60 s, three digits.
+/// A histogram of latencies from 1 us to 60 s, with three significant digits.
 #[derive(Clone, Debug)]
 pub struct Latencies {
     histogram: Histogram<u64>,
+    /// The exact largest value.
     max_us: u64,
 }
 
-impl Default for Latencies {
-    fn default() -> Self {
-        let histogram = Histogram::new_with_bounds(1, HIGHEST_US, SIGNIFICANT_DIGITS)
+impl FromIterator<u64> for Latencies {
+    fn from_iter<T: IntoIterator<Item = u64>>(values_us: T) -> Self {
+        let mut histogram = Histogram::new_with_bounds(1, HIGHEST_US, SIGNIFICANT_DIGITS)
             .expect("1 us to 60 s with three digits are valid bounds");
-        Latencies {
-            histogram,
-            max_us: 0,
+        let mut max_us = 0;
+        for latency_us in values_us {
+            max_us = latency_us.max(max_us);
+            histogram.saturating_record(latency_us.max(1));
         }
+        Latencies { histogram, max_us }
     }
 }
 
 impl Latencies {
-    pub fn record(&mut self, latency_us: u64) {
-        self.max_us = self.max_us.max(latency_us);
-        self.histogram.saturating_record(latency_us.max(1));
-    }
-
-    pub fn count(&self) -> u64 {
-        self.histogram.len()
-    }
-
-    /// The latency that a share `q` (0 to 1) of the records did not exceed.
-    pub fn quantile_us(&self, q: f64) -> u64 {
-        if self.histogram.is_empty() {
-            0
-        } else {
-            self.histogram.value_at_quantile(q).min(self.max_us)
-        }
+    /// Returns the latency that a share `q` (0 to 1) of the records did not exceed.
+    fn quantile_us(&self, q: f64) -> u64 {
+        self.histogram.value_at_quantile(q).min(self.max_us)
     }
 
     pub fn summary(&self) -> Summary {
         Summary {
-            count: self.count(),
+            count: self.histogram.len(),
             p50_us: self.quantile_us(0.5),
             p99_us: self.quantile_us(0.99),
             p999_us: self.quantile_us(0.999),
@@ -81,24 +69,15 @@ impl Latencies {
         }
     }
 
-    /// The curve of latency over `1 - q`, ten points a decade from half of the records down to a
-    /// single one.
+    /// Returns the percentile curve as pairs of (share of records that were slower, latency in us).
+    /// The shares fall from 1 to that of a single record, with ten points in each decade.
     pub fn curve(&self) -> Vec<(f64, u64)> {
-        let total = self.count();
-        if total == 0 {
-            return Vec::new();
-        }
+        let total = self.histogram.len();
         let beyond = (0..).map(|step| 10f64.powf(-f64::from(step) / 10.0));
         let resolved = beyond.take_while(|rest| rest * total as f64 >= 0.999);
         resolved
             .map(|rest| (rest, self.quantile_us(1.0 - rest)))
             .collect()
-    }
-}
-
-impl Extend<u64> for Latencies {
-    fn extend<T: IntoIterator<Item = u64>>(&mut self, values_us: T) {
-        values_us.into_iter().for_each(|v| self.record(v));
     }
 }
 
@@ -108,9 +87,7 @@ mod tests {
 
     #[test]
     fn percentiles_of_a_ramp() {
-        let mut latencies = Latencies::default();
-        latencies.extend(1..=100_000);
-        let summary = latencies.summary();
+        let summary = Latencies::from_iter(1..=100_000).summary();
         assert_eq!(summary.count, 100_000);
         for (got, want) in [
             (summary.p50_us, 50_000.0),
@@ -127,21 +104,13 @@ mod tests {
 
     #[test]
     fn out_of_range_values_are_kept_not_dropped() {
-        let mut latencies = Latencies::default();
-        latencies.extend([0, 120_000_000]);
-        assert_eq!(latencies.count(), 2);
-        assert_eq!(
-            latencies.summary().max_us,
-            120_000_000,
-            "the true maximum is told"
-        );
+        let summary = Latencies::from_iter([0, 120_000_000]).summary();
+        assert_eq!((summary.count, summary.max_us), (2, 120_000_000));
     }
 
     #[test]
     fn curve_ends_at_one_record() {
-        let mut latencies = Latencies::default();
-        latencies.extend(1..=1_000);
-        let curve = latencies.curve();
+        let curve = Latencies::from_iter(1..=1_000).curve();
         assert_eq!(curve.first().map(|p| p.0), Some(1.0));
         assert!((curve.last().expect("not empty").0 - 0.001).abs() < 1e-9);
         assert!(curve.is_sorted_by_key(|p| p.1));
@@ -149,7 +118,7 @@ mod tests {
 
     #[test]
     fn nothing_measured_is_all_zero() {
-        assert_eq!(Latencies::default().summary(), Summary::default());
-        assert_eq!(Summary::exact(&[]), Summary::default());
+        assert_eq!(Latencies::from_iter([]).summary(), Summary::default());
+        assert_eq!(Summary::exact([]), Summary::default());
     }
 }

@@ -1,15 +1,16 @@
-//! The generator's own lateness: what it adds to the figures, and when that makes a run worthless.
+//! Measures how late the generator itself submits records. A late generator distorts a run.
 
 use serde::{Deserialize, Serialize};
 
-/// A record handed over later than this after it was due counts as late.
+/// A record that is submitted more than this long after its due time counts as late.
 pub const LATE_US: u64 = 1_000;
 /// A run with a larger share of late records fails.
 pub const LATE_SHARE_MAX: f64 = 0.01;
 
-/// Lateness of a generator, over all records it handed over.
+/// How late the generator submitted its records to the producer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lateness {
+    /// All records submitted.
     pub records: u64,
     /// Records more than `LATE_US` late.
     pub late: u64,
@@ -17,8 +18,9 @@ pub struct Lateness {
 }
 
 impl Lateness {
-    pub fn record(&mut self, due_us: u64, handed_over_us: u64) {
-        let late_us = handed_over_us.saturating_sub(due_us);
+    /// Counts one submitted record.
+    pub fn record(&mut self, due_us: u64, submitted_us: u64) {
+        let late_us = submitted_us.saturating_sub(due_us);
         self.records += 1;
         self.late += u64::from(late_us > LATE_US);
         self.worst_us = self.worst_us.max(late_us);
@@ -30,17 +32,9 @@ impl Lateness {
         self.worst_us = self.worst_us.max(other.worst_us);
     }
 
-    /// 0 to 1; 0 when nothing was handed over.
+    /// Returns the share of late records, 0 to 1.
     pub fn share(&self) -> f64 {
-        if self.records == 0 {
-            0.0
-        } else {
-            self.late as f64 / self.records as f64
-        }
-    }
-
-    pub fn acceptable(&self) -> bool {
-        self.share() <= LATE_SHARE_MAX
+        self.late as f64 / self.records.max(1) as f64
     }
 }
 
@@ -53,9 +47,9 @@ mod tests {
         let mut lateness = Lateness::default();
         (0..99).for_each(|_| lateness.record(0, 1_000));
         lateness.record(0, 1_001);
-        assert!(lateness.acceptable(), "1 of 100");
+        assert!(lateness.share() <= LATE_SHARE_MAX, "1 of 100");
         lateness.record(0, 5_000);
-        assert!(!lateness.acceptable(), "2 of 101");
+        assert!(lateness.share() > LATE_SHARE_MAX, "2 of 101");
         assert_eq!(lateness.worst_us, 5_000);
     }
 }

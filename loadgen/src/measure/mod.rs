@@ -1,7 +1,9 @@
-//! How figures are taken: schedules, samples, windows, silences, statistics, verification. Pure: no
-//! clock, no I/O, and randomness only from a seed that comes in.
+//! The arithmetic of measuring: schedules, samples, windows, silences and statistics.
+//!
+//! This module has no clock and does no I/O. All randomness comes from the caller's seed.
 
 pub mod analyse;
+pub mod integrity;
 pub mod latency;
 pub mod lateness;
 pub mod placebo;
@@ -10,5 +12,4 @@ pub mod schedule;
 pub mod series;
 pub mod silence;
 pub mod stats;
-pub mod verify;
 pub mod window;

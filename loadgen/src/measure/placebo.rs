@@ -1,35 +1,34 @@
-//! Placebo windows: as long as the boundary windows, at random in the same run, away from rolls and
-//! from each other. What they show is what chance alone shows; a roll that is not felt looks the
-//! same.
+//! Places placebo windows, the control group for the windows around rolls.
+//!
+//! They are as long as the boundary windows and lie at random times of the same run, overlapping
+//! neither a roll nor each other. A roll that is not felt looks like a placebo window.
 
 use crate::measure::window::Window;
 use rand::RngExt;
 use rand::rngs::StdRng;
 
-/// Places one window per length, each uniformly over all positions that are still free. `None`
-/// where none is left. `spans` are the measured stretches of the run; `taken` the windows to keep
-/// away from.
+/// Places one window for each length, within `spans` and outside `taken`. Each position is drawn
+/// uniformly from those still free. A length that no longer fits is skipped.
 pub fn place(
     rng: &mut StdRng,
     spans: &[Window],
     taken: &[Window],
     lengths_us: &[u64],
-) -> Vec<Option<Window>> {
+) -> Vec<Window> {
     let mut free = subtract(spans, taken);
     let mut placed = Vec::with_capacity(lengths_us.len());
     for &len_us in lengths_us {
-        let window = draw(rng, &free, len_us);
-        if let Some(window) = window {
+        if let Some(window) = draw(rng, &free, len_us) {
             free = subtract(&free, &[window]);
+            placed.push(window);
         }
-        placed.push(window);
     }
     placed
 }
 
-/// A uniform draw over every start at which a window of `len_us` fits.
+/// Draws uniformly from all positions at which a window of `len_us` fits.
 fn draw(rng: &mut StdRng, free: &[Window], len_us: u64) -> Option<Window> {
-    let room = |w: &Window| w.len_us().checked_sub(len_us).map_or(0, |slack| slack + 1);
+    let room = |w: &Window| (w.len_us() + 1).saturating_sub(len_us);
     let positions: u64 = free.iter().map(room).sum();
     if positions == 0 || len_us == 0 {
         return None;
@@ -39,40 +38,28 @@ fn draw(rng: &mut StdRng, free: &[Window], len_us: u64) -> Option<Window> {
         let room = room(gap);
         if at < room {
             let start_us = gap.start_us + at;
-            return Some(Window {
-                start_us,
-                end_us: start_us + len_us,
-            });
+            return Some(Window::new(start_us, start_us + len_us));
         }
         at -= room;
     }
     None
 }
 
-/// `spans` without `taken`, in order.
+/// Returns the parts of `spans` that `taken` does not cover, in order.
 fn subtract(spans: &[Window], taken: &[Window]) -> Vec<Window> {
     let mut taken = taken.to_vec();
     taken.sort_by_key(|w| w.start_us);
     let mut free = Vec::new();
     for span in spans {
         let mut from = span.start_us;
-        for hole in taken
-            .iter()
-            .filter(|w| w.end_us > span.start_us && w.start_us < span.end_us)
-        {
+        for hole in taken.iter().filter(|hole| hole.overlaps(span)) {
             if hole.start_us > from {
-                free.push(Window {
-                    start_us: from,
-                    end_us: hole.start_us,
-                });
+                free.push(Window::new(from, hole.start_us));
             }
             from = from.max(hole.end_us);
         }
         if from < span.end_us {
-            free.push(Window {
-                start_us: from,
-                end_us: span.end_us,
-            });
+            free.push(Window::new(from, span.end_us));
         }
     }
     free
@@ -87,10 +74,6 @@ mod tests {
         Window { start_us, end_us }
     }
 
-    fn overlap(a: &Window, b: &Window) -> bool {
-        a.start_us < b.end_us && b.start_us < a.end_us
-    }
-
     #[test]
     fn subtract_leaves_the_rest() {
         let free = subtract(
@@ -101,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn never_on_a_roll_nor_on_each_other_nor_outside() {
+    fn placebos_stay_within_the_spans_and_overlap_nothing() {
         let spans = [window(0, 10_000), window(20_000, 30_000)];
         let taken = [
             window(1_000, 1_250),
@@ -110,47 +93,30 @@ mod tests {
         ];
         for seed in 0..200 {
             let mut rng = StdRng::seed_from_u64(seed);
-            let placed: Vec<Window> = place(&mut rng, &spans, &taken, &[250; 20])
-                .into_iter()
-                .flatten()
-                .collect();
+            let placed = place(&mut rng, &spans, &taken, &[250; 20]);
             assert_eq!(placed.len(), 20);
             for (i, w) in placed.iter().enumerate() {
                 assert_eq!(w.len_us(), 250);
-                assert!(spans.iter().any(|s| s.holds(w)), "{w:?} within a block");
-                assert!(
-                    !taken.iter().any(|t| overlap(t, w)),
-                    "{w:?} away from rolls"
-                );
-                assert!(
-                    !placed[..i].iter().any(|t| overlap(t, w)),
-                    "{w:?} away from the others"
-                );
+                assert!(spans.iter().any(|span| span.covers(w)), "{w:?}");
+                assert!(!taken.iter().any(|roll| roll.overlaps(w)), "{w:?}");
+                assert!(!placed[..i].iter().any(|other| other.overlaps(w)), "{w:?}");
             }
         }
     }
 
     #[test]
-    fn uniform_over_what_is_free() {
+    fn positions_are_uniform_over_the_free_time() {
         let mut rng = StdRng::seed_from_u64(1);
         let spans = [window(0, 1_100), window(5_000, 8_100)];
-        let first = (0..4_000).filter(|_| {
-            let placed = place(&mut rng, &spans, &[], &[100]);
-            placed[0].is_some_and(|w| w.start_us < 5_000)
-        });
+        let first = (0..4_000).filter(|_| place(&mut rng, &spans, &[], &[100])[0].start_us < 5_000);
         // 1,001 of 4,002 positions.
         assert!((900..1_100).contains(&first.count()));
     }
 
     #[test]
-    fn no_room_is_said() {
+    fn a_window_that_does_not_fit_is_skipped() {
         let mut rng = StdRng::seed_from_u64(1);
-        assert_eq!(
-            place(&mut rng, &[window(0, 100)], &[window(40, 60)], &[41, 40])
-                .iter()
-                .flatten()
-                .count(),
-            1
-        );
+        let placed = place(&mut rng, &[window(0, 100)], &[window(40, 60)], &[41, 40]);
+        assert_eq!(placed.len(), 1);
     }
 }

@@ -1,26 +1,80 @@
-//! One record as measured: when it was due, when it was done, where it went.
+//! The raw measurements: one sample for each ack and each delivery, grouped into blocks of load.
 
-/// An append (done = acked) or a delivery (done = handed to the application). Times in microseconds
-/// of the run's clock.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+use crate::measure::latency::Latencies;
+use crate::measure::window::Window;
+
+/// One successful append or one delivery. Times are on the run's clock.
+#[derive(Clone, Copy, Debug)]
 pub struct Sample {
+    /// The time at which the record was scheduled to be sent.
     pub due_us: u64,
+    /// The time of the ack, or of the delivery to the application.
     pub done_us: u64,
-    /// Meaningless unless `ok`.
     pub offset: u64,
-    pub ok: bool,
 }
 
 impl Sample {
-    /// From due to done; 0 if a clock step made done come first.
     pub fn latency_us(&self) -> u64 {
         self.done_us.saturating_sub(self.due_us)
     }
 }
 
-/// Sorted completion times of the samples that succeeded.
-pub fn completions(samples: &[Sample]) -> Vec<u64> {
-    let mut done: Vec<u64> = samples.iter().filter(|s| s.ok).map(|s| s.done_us).collect();
-    done.sort_unstable();
-    done
+/// The side of the log at which a latency or a silence is measured.
+#[derive(Clone, Copy, Debug)]
+pub enum Side {
+    /// The acks that producers get.
+    Append,
+    /// The deliveries that consumers get.
+    Tail,
+}
+
+impl Side {
+    pub const BOTH: [Side; 2] = [Side::Append, Side::Tail];
+
+    /// Returns `append` or `tail`, whichever belongs to this side.
+    pub fn choose<T>(self, append: T, tail: T) -> T {
+        match self {
+            Side::Append => append,
+            Side::Tail => tail,
+        }
+    }
+
+    /// Returns `"append"` or `"tail"`.
+    pub fn name(self) -> &'static str {
+        self.choose("append", "tail")
+    }
+
+    /// Returns `"ack"` or `"delivery"`.
+    pub fn event(self) -> &'static str {
+        self.choose("ack", "delivery")
+    }
+}
+
+/// The samples of one period of uninterrupted load.
+#[derive(Debug, Default)]
+pub struct Block {
+    /// Records due in this window are measured. It may leave out the start of the block.
+    pub span: Window,
+    /// All acks of the block, sorted by due time.
+    pub appends: Vec<Sample>,
+    /// All deliveries of the block to all consumers, sorted by due time.
+    pub tails: Vec<Sample>,
+}
+
+impl Block {
+    /// Returns all samples of one side, also those outside `span`.
+    pub fn samples(&self, side: Side) -> &[Sample] {
+        side.choose(&self.appends[..], &self.tails[..])
+    }
+
+    /// Returns the samples of one side that were due within `span`.
+    pub fn measured(&self, side: Side) -> impl Iterator<Item = &Sample> {
+        let samples = self.samples(side).iter();
+        samples.filter(|sample| self.span.contains(sample.due_us))
+    }
+
+    /// Returns the latencies of the [`measured`](Self::measured) samples.
+    pub fn latencies(&self, side: Side) -> Latencies {
+        self.measured(side).map(Sample::latency_us).collect()
+    }
 }

@@ -1,68 +1,34 @@
-//! When records are due. An open loop: the schedule never looks at what became of earlier records,
-//! so a stall of the system under test is charged to every record that was due while it lasted.
+//! The times at which records are due in an open loop.
+//!
+//! The schedule does not depend on the answers to earlier records. A stall of the cluster therefore
+//! adds to the latency of every record that was due during the stall.
 
+use crate::measure::window::Window;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-/// How records arrive.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Arrivals {
-    /// One each `1 / rate`.
-    Fixed,
-    /// Exponential spacing with mean `1 / rate`; the same seed gives the same schedule.
-    Poisson { seed: u64 },
-}
-
-/// Iterator over due times in microseconds, from `start_us` (inclusive) to `end_us` (exclusive).
-#[derive(Debug)]
-pub struct Schedule {
+/// Returns the due times within `window`, for `rate_per_s` records a second.
+///
+/// Without a seed the times are evenly spaced. With a seed they form a Poisson process.
+pub fn due_times(
     rate_per_s: u64,
-    start_us: u64,
-    end_us: u64,
-    issued: u64,
-    poisson: Option<(StdRng, f64)>,
-}
-
-impl Schedule {
-    /// `rate_per_s` records a second; 0 gives no record at all.
-    pub fn new(arrivals: Arrivals, rate_per_s: u64, start_us: u64, end_us: u64) -> Self {
-        let poisson = match arrivals {
-            Arrivals::Fixed => None,
-            Arrivals::Poisson { seed } => Some((StdRng::seed_from_u64(seed), 0.0)),
-        };
-        Schedule {
-            rate_per_s,
-            start_us,
-            end_us,
-            issued: 0,
-            poisson,
-        }
-    }
-}
-
-impl Iterator for Schedule {
-    type Item = u64;
-
-    fn next(&mut self) -> Option<u64> {
-        if self.rate_per_s == 0 {
-            return None;
-        }
-        let after_us = match &mut self.poisson {
-            // Multiplied out from the start each time, so that rounding never drifts.
-            None => {
-                u64::try_from(u128::from(self.issued) * 1_000_000 / u128::from(self.rate_per_s))
-                    .ok()?
-            }
-            Some((rng, elapsed_us)) => {
+    poisson_seed: Option<u64>,
+    window: Window,
+) -> impl Iterator<Item = u64> {
+    let mut rng = poisson_seed.map(StdRng::seed_from_u64);
+    let mut elapsed_us = 0.0;
+    (0u64..).map_while(move |index| {
+        let after_us = match &mut rng {
+            // Computed from the start each time, so that rounding errors do not add up.
+            None => (index * 1_000_000).checked_div(rate_per_s)?,
+            Some(rng) => {
                 let uniform: f64 = rng.random_range(f64::MIN_POSITIVE..1.0);
-                *elapsed_us += -uniform.ln() * 1e6 / self.rate_per_s as f64;
-                *elapsed_us as u64
+                elapsed_us += -uniform.ln() * 1e6 / rate_per_s as f64;
+                elapsed_us as u64
             }
         };
-        self.issued += 1;
-        let due_us = self.start_us.checked_add(after_us)?;
-        (due_us < self.end_us).then_some(due_us)
-    }
+        (after_us < window.len_us()).then(|| window.start_us + after_us)
+    })
 }
 
 #[cfg(test)]
@@ -71,7 +37,7 @@ mod tests {
 
     #[test]
     fn fixed_never_drifts() {
-        let due: Vec<u64> = Schedule::new(Arrivals::Fixed, 3, 100, 10_000_100).collect();
+        let due: Vec<u64> = due_times(3, None, Window::new(100, 10_000_100)).collect();
         assert_eq!(due.len(), 30);
         assert_eq!(due[3], 1_000_100);
         assert_eq!(due[27], 9_000_100);
@@ -79,9 +45,7 @@ mod tests {
 
     #[test]
     fn poisson_has_its_rate_and_follows_its_seed() {
-        let draw = |seed| {
-            Schedule::new(Arrivals::Poisson { seed }, 1_000, 0, 60_000_000).collect::<Vec<_>>()
-        };
+        let draw = |seed| Vec::from_iter(due_times(1_000, Some(seed), Window::new(0, 60_000_000)));
         let due = draw(7);
         // 60,000 expected, standard deviation 245.
         assert!((58_500..61_500).contains(&due.len()), "{}", due.len());
@@ -100,6 +64,6 @@ mod tests {
 
     #[test]
     fn no_rate_no_records() {
-        assert_eq!(Schedule::new(Arrivals::Fixed, 0, 0, 1_000_000).count(), 0);
+        assert_eq!(due_times(0, None, Window::new(0, 1_000_000)).count(), 0);
     }
 }

@@ -1,9 +1,8 @@
-//! Two samples compared: Mann-Whitney U, and differences of quantiles with bootstrap intervals.
-//! Seeded, so that a report made twice from the same data is the same.
+//! Compares two samples: the Mann-Whitney U test, and differences with bootstrap intervals.
 //!
-//! Mann-Whitney (1947) rather than a t-test: silences are skewed and only their order is trusted.
-//! Normal approximation with correction for ties and continuity, good from about eight values a
-//! side.
+//! Silences are skewed, so the rank test of Mann and Whitney (1947) suits them better than a
+//! t-test. It uses the normal approximation with corrections for ties and continuity, which is good
+//! from about eight values in each sample.
 
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -11,17 +10,20 @@ use rand::{RngExt, SeedableRng};
 /// Resamples of a bootstrap.
 const RESAMPLES: usize = 4_000;
 
-/// The value of rank `ceil(q n)`; 0 for nothing. `sorted` is sorted.
-pub fn nearest_rank(sorted: &[u64], q: f64) -> u64 {
-    let rank = (q * sorted.len() as f64 - 1e-9).ceil().max(1.0) as usize;
-    sorted
-        .get(rank.min(sorted.len()).saturating_sub(1))
-        .copied()
-        .unwrap_or(0)
+/// Collects `values` in ascending order.
+pub fn sorted(values: impl IntoIterator<Item = u64>) -> Vec<u64> {
+    let mut values = Vec::from_iter(values);
+    values.sort_unstable();
+    values
 }
 
-/// The median, a half between the two middle values where there are two. `sorted` is sorted; 0 for
-/// nothing.
+/// Returns the quantile `q` (0 to 1): the value of rank `ceil(q * len)`, or 0 if there is none.
+pub fn nearest_rank(sorted: &[u64], q: f64) -> u64 {
+    let rank = (q * sorted.len() as f64 - 1e-9).ceil().max(1.0) as usize;
+    sorted.get(rank - 1).copied().unwrap_or(0)
+}
+
+/// Returns the middle value, the mean of the two middle values, or 0 if there is no value.
 pub fn median(sorted: &[u64]) -> f64 {
     let n = sorted.len();
     match (n, n % 2) {
@@ -37,11 +39,8 @@ pub fn mann_whitney(a: &[u64], b: &[u64]) -> Option<f64> {
     if a.is_empty() || b.is_empty() {
         return None;
     }
-    let mut all: Vec<(u64, bool)> = a
-        .iter()
-        .map(|v| (*v, true))
-        .chain(b.iter().map(|v| (*v, false)))
-        .collect();
+    let mut all: Vec<(u64, bool)> = a.iter().map(|v| (*v, true)).collect();
+    all.extend(b.iter().map(|v| (*v, false)));
     all.sort_unstable();
     let (mut rank_sum_a, mut ties, mut ranked) = (0.0, 0.0, 0usize);
     for group in all.chunk_by(|x, y| x.0 == y.0) {
@@ -61,96 +60,59 @@ pub fn mann_whitney(a: &[u64], b: &[u64]) -> Option<f64> {
     Some(erfc(distance / variance.sqrt() / std::f64::consts::SQRT_2))
 }
 
-/// A difference `a - b` of some statistic, with the 95 % interval of its bootstrap.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
+/// The difference of a statistic between two samples, with its bootstrap distribution.
+#[derive(Debug, Default, PartialEq)]
 pub struct Difference {
-    pub value: f64,
-    pub low: f64,
-    pub high: f64,
+    /// The difference between the samples themselves.
+    observed: f64,
+    /// The difference in each resample. Empty if a sample was empty.
+    resampled: Vec<f64>,
 }
 
-/// `statistic(a) - statistic(b)` with a percentile bootstrap. Both statistics get sorted values.
-/// All 0 when a side is empty.
-pub fn difference(
-    a: &[u64],
-    b: &[u64],
-    statistic: impl Fn(&[u64]) -> f64,
-    seed: u64,
-) -> Difference {
-    if a.is_empty() || b.is_empty() {
-        return Difference::default();
+impl Difference {
+    /// Computes `statistic(a) - statistic(b)`. `statistic` is given sorted values. If a sample is
+    /// empty, the value and the interval are 0.
+    pub fn new(a: &[u64], b: &[u64], statistic: fn(&[u64]) -> f64, seed: u64) -> Self {
+        if a.is_empty() || b.is_empty() {
+            return Difference::default();
+        }
+        let (a, b) = (sorted(a.to_vec()), sorted(b.to_vec()));
+        let mut rng = StdRng::seed_from_u64(seed);
+        let mut draw = |values: &[u64]| {
+            let drawn = (0..values.len()).map(|_| values[rng.random_range(0..values.len())]);
+            statistic(&sorted(drawn))
+        };
+        Difference {
+            observed: statistic(&a) - statistic(&b),
+            resampled: (0..RESAMPLES).map(|_| draw(&a) - draw(&b)).collect(),
+        }
     }
-    let (value, draws) = resampled(a, b, statistic, seed);
-    interval(value, draws)
-}
 
-/// How much further `a` is from `b` than `before.0` was from `before.1`: a difference of two
-/// differences, all four resampled. All 0 when a side is empty.
-pub fn growth(
-    (a, b): (&[u64], &[u64]),
-    before: (&[u64], &[u64]),
-    statistic: impl Fn(&[u64]) -> f64,
-    seed: u64,
-) -> Difference {
-    if [a, b, before.0, before.1]
-        .iter()
-        .any(|side| side.is_empty())
-    {
-        return Difference::default();
+    /// Subtracts a difference that was made with another seed. `None` if any sample was empty.
+    pub fn minus(&self, other: &Difference) -> Option<Difference> {
+        let pairs = self.resampled.iter().zip(&other.resampled);
+        (pairs.len() > 0).then(|| Difference {
+            observed: self.observed - other.observed,
+            resampled: pairs.map(|(own, other)| own - other).collect(),
+        })
     }
-    let (now, draws) = resampled(a, b, &statistic, seed);
-    // Another seed: the two differences have nothing to do with each other.
-    let (then, draws_before) = resampled(before.0, before.1, &statistic, !seed);
-    interval(
-        now - then,
-        draws
-            .iter()
-            .zip(draws_before)
-            .map(|(now, then)| now - then)
-            .collect(),
-    )
-}
 
-/// The difference itself, and as it comes out of resamples.
-fn resampled(
-    a: &[u64],
-    b: &[u64],
-    statistic: impl Fn(&[u64]) -> f64,
-    seed: u64,
-) -> (f64, Vec<f64>) {
-    let sorted = |values: &[u64]| {
-        let mut values = values.to_vec();
-        values.sort_unstable();
-        values
-    };
-    let (a, b) = (sorted(a), sorted(b));
-    let mut rng = StdRng::seed_from_u64(seed);
-    let mut buffer = Vec::new();
-    let mut resampled = |values: &[u64]| {
-        buffer.clear();
-        buffer.extend((0..values.len()).map(|_| values[rng.random_range(0..values.len())]));
-        buffer.sort_unstable();
-        statistic(&buffer)
-    };
-    let draws = (0..RESAMPLES)
-        .map(|_| resampled(&a) - resampled(&b))
-        .collect();
-    (statistic(&a) - statistic(&b), draws)
-}
+    /// Returns the observed difference, rounded.
+    pub fn value(&self) -> i64 {
+        self.observed.round() as i64
+    }
 
-fn interval(value: f64, mut draws: Vec<f64>) -> Difference {
-    draws.sort_unstable_by(f64::total_cmp);
-    let at = |q: f64| draws[((draws.len() - 1) as f64 * q).round() as usize];
-    Difference {
-        value,
-        low: at(0.025),
-        high: at(0.975),
+    /// Returns the lower and the upper bound of the 95 % percentile interval, rounded.
+    pub fn interval(&self) -> (i64, i64) {
+        let mut draws: Vec<i64> = self.resampled.iter().map(|d| d.round() as i64).collect();
+        draws.sort_unstable();
+        let at = |q: f64| draws.get(((RESAMPLES - 1) as f64 * q).round() as usize);
+        (*at(0.025).unwrap_or(&0), *at(0.975).unwrap_or(&0))
     }
 }
 
-/// 2/sqrt(pi) times the integral of exp(-t^2) from `x` to infinity, for `x >= 0`. Series near 0,
-/// continued fraction beyond (both in Abramowitz and Stegun, 7.1.6 and 7.1.14), to about ten
-/// digits.
+/// The complementary error function for `x >= 0`, to about ten digits. It uses a series near 0 and
+/// a continued fraction beyond (Abramowitz and Stegun, 7.1.6 and 7.1.14).
 fn erfc(x: f64) -> f64 {
     let scale = (-x * x).exp() / std::f64::consts::PI.sqrt();
     if x < 2.0 {
@@ -219,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn placebo_against_placebo_is_rarely_told_apart() {
+    fn equal_distributions_raise_few_false_alarms() {
         let mut rng = StdRng::seed_from_u64(42);
         let alarms = (0..1_000).filter(|_| {
             let (a, b) = (silences(&mut rng, 30, 0.0), silences(&mut rng, 60, 0.0));
@@ -247,34 +209,38 @@ mod tests {
         let mut rng = StdRng::seed_from_u64(44);
         let covered = (0..100).filter(|round| {
             let (a, b) = (silences(&mut rng, 40, 500.0), silences(&mut rng, 80, 0.0));
-            let d = difference(&a, &b, median, *round);
-            assert!(d.low <= d.value && d.value <= d.high);
-            (d.low..=d.high).contains(&500.0)
+            let difference = Difference::new(&a, &b, median, *round);
+            let (low, high) = difference.interval();
+            assert!((low..=high).contains(&difference.value()));
+            (low..=high).contains(&500)
         });
         let covered = covered.count();
         assert!(covered >= 85, "{covered} of about 95");
     }
 
     #[test]
-    fn growth_is_what_the_other_side_did_not_grow_by() {
+    fn a_difference_of_differences_cancels_a_shift_of_both_samples() {
         let mut rng = StdRng::seed_from_u64(45);
         let mut found = |shift_us, noise_us| {
             let boundary = silences(&mut rng, 40, noise_us + shift_us);
             let placebo = silences(&mut rng, 80, noise_us);
             let before = (silences(&mut rng, 40, 0.0), silences(&mut rng, 80, 0.0));
-            growth((&boundary, &placebo), (&before.0, &before.1), median, 1)
+            let now = Difference::new(&boundary, &placebo, median, 1);
+            let growth = now.minus(&Difference::new(&before.0, &before.1, median, !1));
+            growth.expect("no sample is empty").interval()
         };
-        let busy = found(0.0, 8_000.0);
-        assert!(busy.low < 0.0 && busy.high > 0.0, "both grew: {busy:?}");
-        let grown = found(20_000.0, 8_000.0);
-        assert!(grown.low > 18_000.0 && grown.high < 22_000.0, "{grown:?}");
+        let (low, high) = found(0.0, 8_000.0);
+        assert!(low < 0 && high > 0, "both grew: {low} to {high}");
+        let (low, high) = found(20_000.0, 8_000.0);
+        assert!(low > 18_000 && high < 22_000, "{low} to {high}");
     }
 
     #[test]
     fn same_seed_same_interval() {
         let (a, b) = ([5, 9, 1, 7, 4, 4], [2, 8, 3, 9, 5, 6]);
-        assert_eq!(difference(&a, &b, median, 3), difference(&a, &b, median, 3));
-        assert_eq!(difference(&a, &[], median, 3), Difference::default());
+        let from_a = |b: &[u64]| Difference::new(&a, b, median, 3);
+        assert_eq!(from_a(&b), from_a(&b));
+        assert_eq!((from_a(&[]).value(), from_a(&[]).interval()), (0, (0, 0)));
     }
 
     #[test]

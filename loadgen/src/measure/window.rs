@@ -1,17 +1,27 @@
-//! The boundary window of a roll: from 50 ms before the due time of the first record at an offset
-//! >= the successor's start, until 200 ms after it or until the backlog it caused has drained,
-//! whichever is later.
+//! Time windows, and the boundary window of a roll.
+//!
+//! A boundary window starts 50 ms before the new segment's first record is due. It ends 200 ms
+//! after that time, or later when the backlog that the roll caused has drained.
 
 use crate::measure::sample::Sample;
+use crate::measure::stats;
 
-/// Half open: `start_us <= t < end_us`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// A period on the run's clock. It includes `start_us` and excludes `end_us`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Window {
     pub start_us: u64,
     pub end_us: u64,
 }
 
 impl Window {
+    pub fn new(start_us: u64, end_us: u64) -> Self {
+        Window { start_us, end_us }
+    }
+
+    pub fn overlaps(&self, other: &Window) -> bool {
+        self.start_us < other.end_us && other.start_us < self.end_us
+    }
+
     pub fn len_us(&self) -> u64 {
         self.end_us.saturating_sub(self.start_us)
     }
@@ -20,10 +30,12 @@ impl Window {
         (self.start_us..self.end_us).contains(&t_us)
     }
 
-    pub fn holds(&self, inner: &Window) -> bool {
+    /// Returns whether `inner` lies wholly within this window.
+    pub fn covers(&self, inner: &Window) -> bool {
         self.start_us <= inner.start_us && inner.end_us <= self.end_us
     }
 
+    /// Returns the smallest window that covers both.
     pub fn union(&self, other: &Window) -> Window {
         Window {
             start_us: self.start_us.min(other.start_us),
@@ -32,14 +44,23 @@ impl Window {
     }
 }
 
-/// How far a window reaches; the defaults are the contract's.
+/// The extent of a boundary window around the due time of the new segment's first record. Only
+/// tests change the default.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WindowShape {
     pub before_us: u64,
+    /// The minimum; a backlog can extend the window.
     pub after_us: u64,
-    /// The backlog counts as drained once records due over this long come back at the ordinary
-    /// latency again.
+    /// The backlog counts as drained when all records due in a period of this length have an
+    /// ordinary latency.
     pub calm_us: u64,
+}
+
+impl WindowShape {
+    /// Returns the length of a window that no backlog extends.
+    pub fn len_us(&self) -> u64 {
+        self.before_us + self.after_us
+    }
 }
 
 impl Default for WindowShape {
@@ -52,48 +73,32 @@ impl Default for WindowShape {
     }
 }
 
-/// The window of one roll.
+/// The boundary window of one roll, in the acks or in the deliveries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Boundary {
     pub window: Window,
-    /// Due time of the first record in the successor.
+    /// The due time of the new segment's first record.
     pub first_due_us: u64,
-    /// What that record took.
+    /// The latency of the new segment's first record.
     pub first_latency_us: u64,
-    /// The backlog had not drained by the end of the block.
+    /// Whether the block ended before the backlog had drained.
     pub undrained: bool,
 }
 
-/// What counts as an ordinary latency when a backlog is watched: three times the median and at
-/// least a millisecond over it. The median holds still while less than half of the records meet a
-/// stall.
-pub fn ordinary_us(samples: &[Sample]) -> u64 {
-    let mut latencies: Vec<u64> = samples
-        .iter()
-        .filter(|s| s.ok)
-        .map(Sample::latency_us)
-        .collect();
-    if latencies.is_empty() {
-        return 0;
-    }
-    let middle = latencies.len() / 2;
-    let (_, median, _) = latencies.select_nth_unstable(middle);
-    (*median * 3).max(*median + 1_000)
+/// Returns the highest latency that is no sign of a backlog: three times the median, and at least a
+/// millisecond above it. Stalls do not move the median while they hit under half of the records.
+fn ordinary_us(samples: &[Sample]) -> u64 {
+    let median = stats::sorted(samples.iter().map(Sample::latency_us))[samples.len() / 2];
+    (median * 3).max(median + 1_000)
 }
 
-/// The boundary window of the roll whose successor starts at `successor_start`. `samples` are those
-/// of one block, sorted by due time. `None` when no record of the block lies in the successor.
-pub fn boundary(
-    samples: &[Sample],
-    successor_start: u64,
-    ordinary_us: u64,
-    shape: WindowShape,
-) -> Option<Boundary> {
-    let first = samples
-        .iter()
-        .position(|s| s.ok && s.offset >= successor_start)?;
+/// Finds the boundary window of the roll whose new segment starts at offset `successor_start`.
+/// `samples` are those of one block, sorted by due time. Returns `None` if all are below that
+/// offset.
+pub fn boundary(samples: &[Sample], successor_start: u64, shape: WindowShape) -> Option<Boundary> {
+    let first = samples.iter().position(|s| s.offset >= successor_start)?;
     let first_due_us = samples[first].due_us;
-    let drained_us = drained(&samples[first..], ordinary_us, shape.calm_us);
+    let drained_us = drained(&samples[first..], ordinary_us(samples), shape.calm_us);
     let block_end_us = samples.last().map_or(0, |s| s.due_us);
     let nominal_end_us = first_due_us + shape.after_us;
     Some(Boundary {
@@ -107,11 +112,10 @@ pub fn boundary(
     })
 }
 
-/// When the first record was done from which on all that were due over `calm_us` came back at an
-/// ordinary latency.
+/// Returns the completion time of the record that starts the first `calm_us` of ordinary latencies.
 fn drained(samples: &[Sample], ordinary_us: u64, calm_us: u64) -> Option<u64> {
     let mut calm_since: Option<&Sample> = None;
-    for sample in samples.iter().filter(|s| s.ok) {
+    for sample in samples {
         if sample.latency_us() > ordinary_us {
             calm_since = None;
             continue;
@@ -130,7 +134,7 @@ mod tests {
 
     const MS: u64 = 1_000;
 
-    /// A record each 2 ms for a second, 1 ms each, but held while `stall` (ms) lasts.
+    /// Returns a second of records, 2 ms apart. Each takes 1 ms, plus the rest of `stall` (in ms).
     fn block(stall: std::ops::Range<u64>) -> Vec<Sample> {
         let held_until = |due: u64| {
             if stall.contains(&(due / MS)) {
@@ -139,90 +143,46 @@ mod tests {
                 due
             }
         };
-        let sample = |i: u64| (i, i * 2 * MS);
-        let make = |(offset, due_us): (u64, u64)| Sample {
-            due_us,
-            done_us: held_until(due_us) + MS,
+        let sample = |offset| Sample {
+            due_us: offset * 2 * MS,
+            done_us: held_until(offset * 2 * MS) + MS,
             offset,
-            ok: true,
         };
-        (0..500).map(sample).map(make).collect()
+        (0..500).map(sample).collect()
+    }
+
+    fn roll_at(offset: u64, samples: &[Sample]) -> Boundary {
+        boundary(samples, offset, WindowShape::default()).expect("the roll is in the block")
     }
 
     #[test]
-    fn no_stall_gives_the_nominal_window() {
-        let samples = block(0..0);
-        let found = boundary(&samples, 200, ordinary_us(&samples), WindowShape::default())
-            .expect("in the block");
-        assert_eq!(found.first_due_us, 400 * MS);
-        assert_eq!(
-            found.window,
-            Window {
-                start_us: 350 * MS,
-                end_us: 600 * MS
-            }
-        );
-        assert!(!found.undrained);
+    fn no_stall_a_short_stall_and_an_unrelated_stall_give_the_nominal_window() {
+        for stall in [0..0, 400..450, 590..640] {
+            let found = roll_at(200, &block(stall));
+            assert_eq!(found.first_due_us, 400 * MS);
+            assert_eq!(found.window, Window::new(350 * MS, 600 * MS));
+            assert!(!found.undrained);
+        }
     }
 
     #[test]
-    fn a_short_stall_does_not_stretch_it() {
-        let samples = block(400..450);
-        let found = boundary(&samples, 200, ordinary_us(&samples), WindowShape::default())
-            .expect("in the block");
-        assert_eq!(found.window.end_us, 600 * MS);
+    fn a_backlog_extends_the_window_until_it_has_drained() {
+        let found = roll_at(200, &block(400..700));
+        assert_eq!(found.window, Window::new(350 * MS, 701 * MS));
     }
 
     #[test]
-    fn a_backlog_stretches_it_until_drained() {
-        let samples = block(400..700);
-        let found = boundary(&samples, 200, ordinary_us(&samples), WindowShape::default())
-            .expect("in the block");
-        assert_eq!(found.window.start_us, 350 * MS);
-        // The first ordinary latency belongs to a record due just before the stall ended.
-        assert!(
-            (700 * MS..=703 * MS).contains(&found.window.end_us),
-            "{}",
-            found.window.end_us
-        );
-        assert!(
-            found.window.end_us > 700 * MS,
-            "the end of the stall lies within"
-        );
-    }
-
-    #[test]
-    fn noise_away_from_the_roll_does_not_stretch_it() {
-        let samples = block(590..640);
-        let found = boundary(&samples, 200, ordinary_us(&samples), WindowShape::default())
-            .expect("in the block");
-        assert_eq!(
-            found.window.end_us,
-            600 * MS,
-            "the backlog at 590 ms was not caused by the roll at 400 ms"
-        );
-    }
-
-    #[test]
-    fn a_backlog_that_never_drains_says_so() {
-        let mut samples = block(0..0);
-        samples
-            .iter_mut()
-            .skip(300)
-            .for_each(|s| s.done_us += 300 * MS);
-        let found = boundary(&samples, 300, ordinary_us(&samples), WindowShape::default())
-            .expect("in the block");
+    fn a_backlog_that_never_drains_is_reported() {
+        let found = roll_at(300, &block(600..2_000));
         assert!(found.undrained);
         assert_eq!(found.window.end_us, 998 * MS);
     }
 
     #[test]
-    fn failed_records_have_no_offset_and_a_roll_elsewhere_no_window() {
+    fn a_failed_append_is_skipped_and_a_roll_after_the_block_has_no_window() {
         let mut samples = block(0..0);
-        samples[200].ok = false;
-        let found = boundary(&samples, 200, ordinary_us(&samples), WindowShape::default())
-            .expect("in the block");
-        assert_eq!(found.first_due_us, 402 * MS);
-        assert_eq!(boundary(&samples, 500, 1, WindowShape::default()), None);
+        samples.remove(200);
+        assert_eq!(roll_at(200, &samples).first_due_us, 402 * MS);
+        assert_eq!(boundary(&samples, 500, WindowShape::default()), None);
     }
 }

@@ -1,8 +1,10 @@
-//! What a run says: the JSON contract, the claims, the tables.
+//! The result of a run: the JSON report, the claims judged on it, and the printed tables.
 
-pub mod claims;
+pub mod claim;
 pub mod contract;
-pub mod table;
+pub mod roll;
+pub mod roll_claims;
+pub mod roll_table;
+pub mod text;
 pub mod verify;
 pub mod verify_table;
-pub mod words;

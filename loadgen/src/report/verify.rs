@@ -1,41 +1,50 @@
-//! What `verify` reports, beside the keys that all commands share. Times in microseconds; those of
-//! the run count from its start.
+//! The part of the JSON report that `loadgen verify` adds. Field names are JSON keys.
 
 use crate::measure::latency::Summary;
-use crate::target::Recovering;
+use crate::rolls::RecoveryTimes;
 use crate::verify::faults::FaultKind;
-use seam_history::{Figures, Vacuity, Violation};
-use serde::{Deserialize, Serialize};
+use seam_history::{Figures, Shortfall, Violation};
+use serde::Serialize;
 use std::collections::BTreeMap;
 
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 pub struct Verify {
     pub topic: String,
     /// The ten checks, in order.
     pub checks: Vec<CheckRow>,
-    /// The first violations of each check, as data; `violations_in_words` says the same.
+    /// The first few violations of each check.
     pub violations: Vec<Violation>,
+    /// The message of each entry of `violations`.
     pub violations_in_words: Vec<String>,
-    /// Of what there was too little: with any, the run proves nothing.
-    pub vacuous: Vec<Vacuity>,
+    /// The required minimum counts that the run missed. If there is one, the run proves nothing.
+    pub vacuous: Vec<Shortfall>,
     pub figures: Figures,
     pub records_acked: u64,
+    /// Records in the final read.
     pub records_read: u64,
+    /// Acked records that the final read did not have at their offset.
     pub lost: u64,
+    /// Entries of `violations` that report a record written twice.
     pub duplicated: u64,
+    /// Violations of a producer's order or of real-time order.
     pub out_of_order: u64,
+    /// Entries of `violations` that report a reader skipping offsets.
     pub gaps: u64,
-    /// By those whose deadline faults must not reach; doubt at the impatient ones is counted in
-    /// `figures`.
+    /// Errors of producers and readers. Failed appends of the producers with a short deadline are
+    /// expected under faults, and count only in `figures`.
     pub errors_seen_by_application: u64,
+    /// The first few of those errors.
     pub errors: Vec<String>,
     pub rolls: u64,
+    /// Rolls in which a recovery decided the old segment's end.
     pub rolls_by_recovery: u64,
     pub appends_waited_for_roll: u64,
+    /// Bytes written past the hard cap, over all rolls.
     pub overrun_bytes: u64,
-    /// Questions for ends and chains, and openings of tails, that nobody answered: to be expected
-    /// while nobody is there.
+    /// Offset queries, chain requests and attempts to open a tail that failed. Such failures are
+    /// expected during a fault.
     pub questions_unanswered: u64,
+    /// The latency of acked appends.
     pub append: Summary,
     pub faults: Vec<FaultRow>,
     /// By the name of the fault.
@@ -46,69 +55,81 @@ pub struct Verify {
     pub metad_crash: MetadCrash,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// The result of one of the ten checks.
+#[derive(Clone, Debug, Default, Serialize)]
 pub struct CheckRow {
-    /// From 1.
+    /// The check's number, 1 to 10.
     pub check: u8,
     pub name: String,
+    /// The check's rule in a few words.
     pub words: String,
     pub violations: u64,
 }
 
-/// One fault as it was played.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// One injected fault. The optional times count from `at_us`, and are `None` if the event was not
+/// observed.
+#[derive(Clone, Debug, Serialize)]
 pub struct FaultRow {
     pub fault: FaultKind,
-    /// Of this kind, from 1.
+    /// Counts the faults of this kind, from 1.
     pub round: u32,
+    /// The time of the injection, on the run's clock.
     pub at_us: u64,
+    /// The names of the affected processes.
     pub victims: Vec<String>,
-    /// Written when the fault began.
+    /// The id of the head segment when the fault began.
     pub segment: Option<u64>,
-    /// From the signal to the first ack of a record that was sent once the victim was gone.
+    /// Until the first ack of a record that was sent after the fault took effect.
     pub next_ack_us: Option<u64>,
-    /// From the signal until metad was seen to have appointed an agent; asked every few
-    /// milliseconds.
+    /// Until polling showed that metad had appointed a recovery agent.
     pub appointed_us: Option<u64>,
-    /// From the signal until the end of the segment was seen to be decided.
+    /// Until polling showed that the segment was decided.
     pub decided_us: Option<u64>,
-    /// From the signal until the cluster was whole, the victim back in it.
+    /// Until the cluster was healthy again, including the victims.
     pub whole_us: Option<u64>,
+    /// Summed over the rolls during the fault.
     pub appends_waited_for_roll: u64,
+    /// Bytes written past the hard cap, summed over the rolls during the fault.
     pub overrun_bytes: u64,
-    /// The recovery of `segment`, by the cluster's own record.
-    pub recovery: Option<Recovering>,
+    /// The phases of the recovery of `segment` as metad recorded them, if there was a recovery.
+    pub recovery: Option<RecoveryTimes>,
+    /// Details of how the fault was injected.
     pub notes: Vec<String>,
-    /// What did not come about; empty when the fault was survived.
+    /// The expectations that were not met. Empty if the cluster survived the fault.
     pub failures: Vec<String>,
 }
 
-/// All faults of a kind.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// Totals over all faults of one kind.
+#[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct FaultSummary {
     pub count: u64,
+    /// Faults that the cluster did not survive.
     pub failed: u64,
+    /// The time from the injection to the next ack.
     pub next_ack: Summary,
+    /// The time from the injection until the cluster was healthy again.
     pub whole: Summary,
 }
 
-/// From the kill of a primary to the next ack. `appointed` and `appointed_to_decided` were seen
-/// from outside, by asking metad; `phases` are what the cluster itself recorded of those
-/// recoveries: `detection`, `appointment`, `fence`, `copy`, `decision` and `first_commit`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// How long the recoveries after killed primaries took.
+#[derive(Clone, Debug, Default, Serialize)]
 pub struct RecoveryPhases {
+    /// From the kill to the next ack.
     pub next_ack: Summary,
+    /// From the kill until polling showed a recovery agent.
     pub appointed: Summary,
+    /// From then until polling showed the segment as decided.
     pub appointed_to_decided: Summary,
+    /// The phases that metad recorded, by the names in [`RecoveryTimes::phases`].
     pub phases: BTreeMap<String, Summary>,
 }
 
-/// What metad's absence cost.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// The cost of killing metad's leader, summed over `count` kills.
+#[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct MetadCrash {
     pub count: u64,
-    /// 0: metad is on nobody's way to an ack.
+    /// Must be 0, because no ack depends on metad.
     pub appends_waited_for_roll: u64,
-    /// Written past the hard cap while no successor could be had.
+    /// Bytes written past the hard cap while no successor was ready.
     pub overrun_bytes: u64,
 }

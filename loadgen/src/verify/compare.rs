@@ -1,40 +1,67 @@
-//! Topics and their chains before and after everything was killed: nothing decided may have
-//! changed, nothing may be gone. So with what consumer groups had committed. What lies in the
-//! segments is compared by the history.
+//! Compares a cluster's metadata before and after all its processes were killed. Topics, decided
+//! segments and the offsets of consumer groups must be unchanged. The history checks the records.
 
-use crate::target::Committed;
-use seamlog::{RangeInfo, SegmentInfo, TopicInfo};
+use anyhow::Context;
+use seamlog::{Client, RangeInfo, TopicInfo};
+use std::{collections::BTreeMap, time::Duration};
 
-/// What groups without members had committed and have not now, in words.
-pub fn forgotten(before: &Committed, after: &Committed) -> Vec<String> {
-    let changed = before
-        .iter()
-        .filter(|(place, offset)| after.get(*place) != Some(*offset));
-    changed
-        .map(|((group, topic, range), offset)| {
-            let place = (group.clone(), topic.clone(), *range);
-            let now = after.get(&place).map_or_else(|| "nothing".to_owned(), u64::to_string);
-            format!("group {group} had committed offset {offset} of topic {topic}, range {range}, and has {now} now")
-        })
-        .collect()
+/// How long a group's consumer waits for a record of a topic under load.
+const RECORD_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Committed offsets, keyed by group name, topic name and range index.
+pub type GroupOffsets = BTreeMap<(String, String, u32), u64>;
+
+/// Joins `group`, reads `records` records of `topic`, commits them and leaves the group.
+pub async fn commit_in_group(
+    client: &Client,
+    group: &str,
+    topic: &str,
+    records: usize,
+) -> anyhow::Result<()> {
+    let mut member = client.consumer(topic).group(group).build().await?;
+    for _ in 0..records {
+        let record = tokio::time::timeout(RECORD_TIMEOUT, member.next()).await?;
+        record.context("the group's consumer ended")??;
+    }
+    Ok(member.close().await?)
 }
 
-/// What differs, in words; empty when all is as it was. Chains may have grown.
-pub fn differences(before: &[TopicInfo], after: &[TopicInfo]) -> Vec<String> {
-    let mut found = Vec::new();
-    for topic in before {
-        match after.iter().find(|now| now.name == topic.name) {
-            None => found.push(format!("topic {} is gone", topic.name)),
-            Some(now) if now.id != topic.id || now.config != topic.config => {
-                found.push(format!(
-                    "topic {} had {:?}, now {:?}",
-                    topic.name, topic.config, now.config
-                ));
+/// Fetches the committed offsets of all consumer groups.
+pub async fn group_offsets(client: &Client) -> anyhow::Result<GroupOffsets> {
+    let mut offsets = GroupOffsets::new();
+    for group in client.groups().list().await? {
+        for topic in client.groups().describe(&group).await?.topics {
+            for range in topic.ranges {
+                let key = (group.clone(), topic.topic.clone(), range.range);
+                offsets.extend(range.committed.map(|offset| (key, offset)));
             }
-            Some(now) => topic
-                .ranges
-                .iter()
-                .for_each(|range| compare_range(topic, range, now, &mut found)),
+        }
+    }
+    Ok(offsets)
+}
+
+/// Returns one message for each offset of `before` that is missing or different in `after`.
+pub fn changed_offsets(before: &GroupOffsets, after: &GroupOffsets) -> Vec<String> {
+    let changes = before.iter().filter_map(|(key, offset)| {
+        let (group, topic, range) = key;
+        let now = after.get(key).map_or("nothing".into(), u64::to_string);
+        (after.get(key) != Some(offset)).then(|| {
+            format!("group {group} had offset {offset} for {topic}, range {range}, but has {now}")
+        })
+    });
+    changes.collect()
+}
+
+/// Returns one message for each difference between the topics. A chain that only grew is the same.
+pub fn changed_topics(before: &[TopicInfo], after: &[TopicInfo]) -> Vec<String> {
+    let mut found = Vec::new();
+    for topic @ TopicInfo { name, config, .. } in before {
+        match after.iter().find(|now| now.name == *name) {
+            None => found.push(format!("topic {name} is gone")),
+            Some(now) if now.id != topic.id || now.config != *config => {
+                found.push(format!("topic {name} had {config:?}, now {:?}", now.config));
+            }
+            Some(now) => found.extend(topic.ranges.iter().flat_map(|r| changed_segments(r, now))),
         }
     }
     let appeared = after
@@ -44,114 +71,69 @@ pub fn differences(before: &[TopicInfo], after: &[TopicInfo]) -> Vec<String> {
     found
 }
 
-fn compare_range(topic: &TopicInfo, range: &RangeInfo, now: &TopicInfo, found: &mut Vec<String>) {
-    let name = format!("topic {}, range {}", topic.name, range.index);
-    let Some(now) = now
-        .ranges
-        .iter()
-        .find(|other| other.id == range.id && other.index == range.index)
-    else {
-        found.push(format!("{name} is gone"));
-        return;
+fn changed_segments(before: &RangeInfo, after: &TopicInfo) -> Vec<String> {
+    let name = format!("topic {}, range {}", after.name, before.index);
+    let same = |range: &&RangeInfo| (range.id, range.index) == (before.id, before.index);
+    let Some(after) = after.ranges.iter().find(same) else {
+        return vec![format!("{name} is gone")];
     };
-    for segment in chain(range) {
-        let Some(is) = chain(now).find(|other| other.id == segment.id) else {
-            found.push(format!("{name}: segment {} is gone", segment.id));
-            continue;
+    let changes = before.chain().filter_map(|was| {
+        let Some(is) = after.chain().find(|other| other.id == was.id) else {
+            return Some(format!("{name}: segment {} is gone", was.id));
         };
-        let decided = segment.state == "sealed";
-        let same_end = !decided || (segment.end, segment.next) == (is.end, is.next);
-        if segment.start != is.start || !same_end {
-            found.push(format!("{name}: {segment:?} became {is:?}"));
-        }
-    }
-}
-
-fn chain(range: &RangeInfo) -> impl Iterator<Item = &SegmentInfo> {
-    range
-        .segments
-        .iter()
-        .filter(|segment| matches!(segment.state.as_str(), "open" | "sealed"))
+        let end_changed = was.state == "sealed" && (was.end, was.next) != (is.end, is.next);
+        (was.start != is.start || end_changed).then(|| format!("{name}: {was:?} became {is:?}"))
+    });
+    changes.collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seamlog::TopicConfig;
+    use seamlog::SegmentInfo;
 
-    fn segment(id: u64, start: u64, end: Option<u64>) -> SegmentInfo {
-        SegmentInfo {
-            id,
-            state: if end.is_some() { "sealed" } else { "open" }.to_owned(),
-            start: Some(start),
-            end,
-            next: end.map(|_| id + 1),
-            prior: None,
-            replicas: vec![1, 2, 3],
-            ack_quorum: 2,
-            attempt: 1,
-            bytes: 0,
-            sealed_at_ms: 0,
-            recovery: None,
+    /// Returns one topic whose segments start at the given offsets. The last segment is open.
+    fn topics(starts: &[u64]) -> [TopicInfo; 1] {
+        let mut range = RangeInfo::default();
+        for (id, start) in (1..).zip(starts) {
+            let end = starts.get(id as usize).copied();
+            range.segments.push(SegmentInfo {
+                id,
+                state: if end.is_some() { "sealed" } else { "open" }.to_owned(),
+                start: Some(*start),
+                end,
+                next: end.map(|_| id + 1),
+                ..SegmentInfo::default()
+            });
         }
-    }
-
-    fn topic(segments: Vec<SegmentInfo>) -> TopicInfo {
-        let ranges = vec![RangeInfo {
-            id: 1,
-            index: 0,
-            start: 0,
-            sealed_bytes: 0,
-            stuck: None,
-            unserved: None,
-            segments,
-        }];
-        TopicInfo {
-            id: 1,
+        [TopicInfo {
             name: "events".to_owned(),
-            config: TopicConfig::default(),
-            ranges,
-        }
+            ranges: vec![range],
+            ..TopicInfo::default()
+        }]
     }
 
     #[test]
-    fn a_commit_that_is_gone_or_moved_is_told() {
-        let place = |group: &str, offset| ((group.to_owned(), "t".to_owned(), 0), offset);
-        let before = Committed::from([place("a", 5), place("b", 7), place("c", 9)]);
-        let after = Committed::from([place("a", 5), place("b", 6), place("d", 1)]);
-        let told = forgotten(&before, &after);
-        assert_eq!(told.len(), 2, "{told:?}");
-        assert!(
-            told[0].contains("group b") && told[0].contains("7") && told[1].contains("nothing"),
-            "{told:?}"
-        );
+    fn a_committed_offset_that_moved_or_vanished_is_reported() {
+        let entry = |group: &str, offset| ((group.to_owned(), "t".to_owned(), 0), offset);
+        let before = GroupOffsets::from([entry("a", 5), entry("b", 7), entry("c", 9)]);
+        let after = GroupOffsets::from([entry("a", 5), entry("b", 6), entry("d", 1)]);
+        let moved = "group b had offset 7 for t, range 0, but has 6";
+        let vanished = "group c had offset 9 for t, range 0, but has nothing";
+        assert_eq!(changed_offsets(&before, &after), [moved, vanished]);
     }
 
     #[test]
-    fn growth_is_no_difference_and_all_else_is() {
-        let before = [topic(vec![segment(1, 0, Some(9)), segment(2, 9, None)])];
-        let grown = [topic(vec![
-            segment(1, 0, Some(9)),
-            segment(2, 9, Some(20)),
-            segment(3, 20, None),
-        ])];
-        assert_eq!(differences(&before, &grown), [""; 0]);
-        let moved = [topic(vec![segment(1, 0, Some(8)), segment(2, 8, None)])];
-        assert_eq!(differences(&before, &moved).len(), 2, "an end and a start");
-        assert_eq!(
-            differences(&before, &[topic(vec![segment(1, 0, Some(9))])]).len(),
-            1,
-            "the head is gone"
-        );
-        assert_eq!(differences(&before, &[]), ["topic events is gone"]);
-        assert_eq!(differences(&[], &before), ["topic events appeared"]);
-        let altered = TopicInfo {
-            config: TopicConfig {
-                ranges: 2,
-                ..TopicConfig::default()
-            },
-            ..before[0].clone()
-        };
-        assert_eq!(differences(&before, &[altered]).len(), 1);
+    fn every_change_except_a_growing_chain_is_reported() {
+        let before = topics(&[0, 9]);
+        let changes = |after: &[TopicInfo]| changed_topics(&before, after);
+        assert_eq!(changes(&topics(&[0, 9, 20])), [""; 0]);
+        assert_eq!(changes(&topics(&[0, 8])).len(), 2, "an end and a start");
+        assert_eq!(changes(&[]), ["topic events is gone"]);
+        assert_eq!(changed_topics(&[], &before), ["topic events appeared"]);
+        let (mut headless, mut altered) = (before.clone(), before.clone());
+        headless[0].ranges[0].segments.pop();
+        altered[0].config.ranges = 2;
+        assert_eq!((changes(&headless).len(), changes(&altered).len()), (1, 1));
     }
 }

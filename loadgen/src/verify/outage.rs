@@ -1,99 +1,50 @@
-//! How long appends stood still after a process was gone: from the signal to the first ack of a
-//! record that was sent once the process was gone, so that the dead cannot have acked it.
+//! Finds in a history when appends succeeded again after a fault.
 
-use seam_history::Session;
+use seam_history::ProducerHistory;
+use std::ops::Range;
 
-/// One kill.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Kill {
-    /// Just before the signal was sent.
-    pub signal_us: u64,
-    /// The process was seen to be gone.
-    pub gone_us: u64,
-    /// Whatever was acked later belongs to what happened next.
-    pub until_us: u64,
-}
-
-/// From the signal to the next ack. `None`: none came in time. One pass over all appends.
-pub fn next_acks(sessions: &[Session], kills: &[Kill]) -> Vec<Option<u64>> {
-    let mut next: Vec<Option<u64>> = vec![None; kills.len()];
-    for session in sessions {
-        for (kill, next) in kills.iter().zip(&mut next) {
-            let first = session
-                .appends
-                .partition_point(|append| append.invoke_us < kill.gone_us);
-            let sent = session.appends[first..]
-                .iter()
-                .take_while(|append| append.invoke_us < kill.until_us);
-            let acked = sent
-                .filter(|append| append.acked().is_some())
-                .map(|append| append.return_us);
-            let earliest = acked.filter(|return_us| *return_us <= kill.until_us).min();
-            *next = earliest.into_iter().chain(*next).min();
-        }
-    }
-    let since =
-        |(next, kill): (Option<u64>, &Kill)| next.map(|at_us| at_us.saturating_sub(kill.signal_us));
-    next.into_iter().zip(kills).map(since).collect()
+/// Returns the time of the earliest ack for a record that was both sent and acked in `period_us`.
+///
+/// The period should start when the victim was dead, so that the victim cannot have sent the ack.
+pub fn first_ack_us(producers: &[ProducerHistory], period_us: Range<u64>) -> Option<u64> {
+    let sent = producers.iter().flat_map(|producer| {
+        let index = |us| producer.appends.partition_point(|a| a.invoke_us < us);
+        producer.appends[..index(period_us.end)]
+            .iter()
+            .skip(index(period_us.start))
+    });
+    let acks_us = sent.filter_map(|append| append.acked().map(|_| append.return_us));
+    acks_us.filter(|us| *us <= period_us.end).min()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seam_history::{Append, Outcome};
+    use seam_history::{Append, AppendOutcome};
 
-    fn session(appends: &[(u64, u64, bool)]) -> Session {
-        let append = |(n, (invoke_us, return_us, acked)): (usize, &(u64, u64, bool))| {
-            let outcome = if *acked {
-                Outcome::Acked { offset: n as u64 }
-            } else {
-                Outcome::Indeterminate
-            };
-            Append {
-                sequence: n as u64,
-                invoke_us: *invoke_us,
-                return_us: *return_us,
-                hash: 0,
-                outcome,
-            }
+    /// Returns a producer whose appends ran during the given periods and were all acked.
+    fn producer(periods_us: [Range<u64>; 3]) -> ProducerHistory {
+        let append = |period_us: Range<u64>| Append {
+            sequence: 0,
+            invoke_us: period_us.start,
+            return_us: period_us.end,
+            hash: 0,
+            outcome: AppendOutcome::Acked { offset: 0 },
         };
-        Session {
-            client: 1,
-            deadline_us: None,
-            appends: appends.iter().enumerate().map(append).collect(),
+        ProducerHistory {
+            appends: periods_us.map(append).into(),
+            ..ProducerHistory::default()
         }
     }
 
     #[test]
-    fn only_what_was_sent_after_the_death_counts() {
-        let kill = Kill {
-            signal_us: 1_000,
-            gone_us: 1_010,
-            until_us: 5_000,
-        };
-        let slow = session(&[
-            (900, 1_500, true),
-            (1_005, 1_020, true),
-            (1_011, 1_900, true),
-        ]);
-        let quick = session(&[
-            (1_012, 1_100, false),
-            (1_013, 1_800, true),
-            (6_000, 6_100, true),
-        ]);
-        let later = Kill {
-            signal_us: 5_500,
-            gone_us: 5_600,
-            until_us: 9_000,
-        };
-        let never = Kill {
-            signal_us: 7_000,
-            gone_us: 7_001,
-            until_us: 9_000,
-        };
-        assert_eq!(
-            next_acks(&[slow, quick], &[kill, later, never]),
-            [Some(800), Some(600), None]
-        );
+    fn only_acked_records_that_were_sent_after_the_kill_count() {
+        let slow = producer([900..1_500, 1_005..1_020, 1_011..1_900]);
+        let mut quick = producer([1_012..1_100, 1_013..1_800, 6_000..6_100]);
+        quick.appends[0].outcome = AppendOutcome::Indeterminate;
+        let both = [slow, quick];
+        assert_eq!(first_ack_us(&both, 1_010..5_000), Some(1_800));
+        assert_eq!(first_ack_us(&both, 5_600..9_000), Some(6_100));
+        assert_eq!(first_ack_us(&both, 7_001..9_000), None);
     }
 }

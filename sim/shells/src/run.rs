@@ -4,11 +4,9 @@
 use crate::libc_hooks;
 use crate::plan::{Fault, LOAD, Plan, TimedFault};
 use crate::process::{ALL, CLIENT, Pki, Process};
-use loadgen::clock::Clock;
-use loadgen::commands::verify::{self, VerifySettings};
+use loadgen::cluster::{ClusterTarget, ProducerArgs};
 use loadgen::report::contract::{Environment, Report};
-use loadgen::seam::{ProducerSettings, Seam};
-use loadgen::target::TopicSpec;
+use loadgen::verify::{self, VerifySettings};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use seam_journal::sim::{self as disks, SimDisk};
@@ -17,7 +15,6 @@ use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
 use std::future::pending;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 use turmoil::Sim;
 
@@ -207,13 +204,10 @@ fn seed_network_and_disks(plan: &Plan) {
 fn settings(plan: &Plan) -> VerifySettings {
     VerifySettings {
         topic: "seeds".to_owned(),
-        spec: TopicSpec {
-            replicas: 3,
-            ack_quorum: 2,
-            ack: "durable".to_owned(),
-            anticipation: plan.anticipation.clone(),
-            placement: "balanced".to_owned(),
+        topic_config: seamlog::TopicConfig {
+            anticipation: plan.anticipation.parse().expect("a known mode"),
             segment_bytes: 64 << 10,
+            ..Default::default()
         },
         record_bytes: 512,
         rate_per_s: 200,
@@ -223,11 +217,10 @@ fn settings(plan: &Plan) -> VerifySettings {
         impatient_deadline: Duration::from_millis(400),
         tails: 2,
         duration: LOAD,
-        rounds: 1,
         faults: Vec::new(),
         pause: Duration::ZERO,
         patience: Duration::from_secs(60),
-        limits: seam_history::Limits {
+        required: seam_history::Requirements {
             acks_min: 100,
             rolls_min: 3,
             crossings_min: 3,
@@ -240,22 +233,15 @@ fn settings(plan: &Plan) -> VerifySettings {
 
 async fn load(pki: &Pki, settings: &VerifySettings) -> anyhow::Result<Report> {
     let client = seamlog::Client::connect(pki.client())?;
-    let producer = ProducerSettings {
-        linger: Duration::from_millis(1),
-        max_in_flight: 8,
-        deadline: settings.deadline,
+    let producer = ProducerArgs {
+        linger_ms: 1,
+        in_flight: 8,
+        deadline_s: settings.deadline.as_secs(),
     };
-    let target = Arc::new(Seam::new(client, producer));
+    let target = ClusterTarget::new(client, producer);
     // The cluster has only just been started.
     tokio::time::sleep(Duration::from_secs(1)).await;
-    Ok(verify::run(
-        &target,
-        settings,
-        Clock::start(),
-        None,
-        Environment::default(),
-    )
-    .await?)
+    Ok(verify::run(&target, settings, None, Environment::default()).await?)
 }
 
 fn judge(

@@ -1,29 +1,29 @@
-//! Check 9: The chain as metad tells it: every segment starts where the one before ends, what is
-//! decided stays, segments leave only from the front, and every acked record lies in one (I4, I6,
-//! R3, R5).
+//! Check 9: in the chain that metad describes, every segment starts where the previous one ends,
+//! decided ends never change, segments leave only from the front, and every acked record lies in a
+//! segment (invariants R3 and R5).
 
 use crate::findings::Findings;
-use crate::history::{Chain, Segment};
+use crate::history::{ChainSegment, ChainSnapshot};
 use crate::index::Index;
 use crate::violation::Violation;
 use std::collections::BTreeMap;
 
 pub fn check(index: &Index<'_>, findings: &mut Findings) {
-    let mut told: Vec<&Chain> = index.history.chains.iter().collect();
-    told.sort_by_key(|chain| chain.return_us);
-    told.iter().for_each(|chain| continuous(chain, findings));
-    for pair in told.windows(2) {
-        // Those that were asked for at one time may be of any order.
+    let mut chains: Vec<&ChainSnapshot> = index.history.chains.iter().collect();
+    chains.sort_by_key(|chain| chain.return_us);
+    chains.iter().for_each(|chain| check_links(chain, findings));
+    for pair in chains.windows(2) {
+        // Calls that overlapped in time may have been served in either order.
         if pair[0].return_us < pair[1].invoke_us {
-            only_grew(pair[0], pair[1], findings);
+            check_only_grew(pair[0], pair[1], findings);
         }
     }
-    if let Some(last) = told.last() {
-        holds_everything(last, index, findings);
+    if let Some(last) = chains.last() {
+        check_matches_log(last, index, findings);
     }
 }
 
-fn continuous(chain: &Chain, findings: &mut Findings) {
+fn check_links(chain: &ChainSnapshot, findings: &mut Findings) {
     for pair in chain.segments.windows(2) {
         let [before, after] = [pair[0], pair[1]];
         if before.end != Some(after.start) || before.next != Some(after.id) {
@@ -36,39 +36,28 @@ fn continuous(chain: &Chain, findings: &mut Findings) {
             });
         }
     }
-    for Segment {
-        id,
-        start,
-        end,
-        next: _,
-    } in &chain.segments
-    {
-        if let Some(end) = end.filter(|end| end < start) {
+    for &ChainSegment { id, start, end, .. } in &chain.segments {
+        if let Some(end) = end.filter(|end| *end < start) {
             findings.add(Violation::SegmentInverted {
-                segment: *id,
-                start: *start,
+                segment: id,
+                start,
                 end,
             });
         }
     }
 }
 
-fn only_grew(before: &Chain, after: &Chain, findings: &mut Findings) {
-    let now: BTreeMap<u64, &Segment> = after
-        .segments
-        .iter()
-        .map(|segment| (segment.id, segment))
-        .collect();
+fn check_only_grew(before: &ChainSnapshot, after: &ChainSnapshot, findings: &mut Findings) {
+    let now: BTreeMap<u64, &ChainSegment> = after.segments.iter().map(|s| (s.id, s)).collect();
     let start = after.segments.first().map_or(0, |first| first.start);
     for was in &before.segments {
         let Some(is) = now.get(&was.id) else {
-            // Retention takes whole segments, oldest first.
+            // Retention may delete whole segments, oldest first.
             if was.end.is_none_or(|end| end > start) || after.segments.is_empty() {
-                let (told_us, asked_us) = (before.return_us, after.invoke_us);
                 findings.add(Violation::SegmentVanished {
                     segment: was.id,
-                    told_us,
-                    asked_us,
+                    told_us: before.return_us,
+                    asked_us: after.invoke_us,
                 });
             }
             continue;
@@ -89,7 +78,7 @@ fn only_grew(before: &Chain, after: &Chain, findings: &mut Findings) {
     }
 }
 
-fn holds_everything(chain: &Chain, index: &Index<'_>, findings: &mut Findings) {
+fn check_matches_log(chain: &ChainSnapshot, index: &Index<'_>, findings: &mut Findings) {
     let (Some(first), Some(head)) = (chain.segments.first(), chain.segments.last()) else {
         return;
     };

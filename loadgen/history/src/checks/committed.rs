@@ -1,18 +1,16 @@
-//! Check 7: Nothing is read before it was sent, nor what is later taken back: by the final read, or
-//! by an end that is told afterwards (I10, R6, R7).
+//! Check 7: readers see only committed records. No record is read before it was sent, and neither
+//! the final read nor a later query ends below a record that was read (invariants R6 and R7).
 
-use super::readers;
 use crate::findings::Findings;
-use crate::history::{Delivery, Query, Tail};
-use crate::index::Index;
+use crate::history::{OffsetQuery, TailHistory};
+use crate::index::{Index, running_max};
 use crate::violation::{Source, Violation};
 
 pub fn check(index: &Index<'_>, findings: &mut Findings) {
-    for (source, delivery) in readers(index.history) {
+    for (source, delivery) in index.history.deliveries() {
         let (op, offset) = (delivery.op(), delivery.offset);
-        if let Some(sent) = index
-            .sent(op)
-            .filter(|sent| sent.invoke_us > delivery.at_us)
+        if let Some(sent) = index.sent(op)
+            && sent.invoke_us > delivery.at_us
         {
             let (read_us, invoke_us) = (delivery.at_us, sent.invoke_us);
             findings.add(Violation::ReadBeforeSent {
@@ -32,22 +30,15 @@ pub fn check(index: &Index<'_>, findings: &mut Findings) {
             });
         }
     }
-    let mut queries: Vec<&Query> = index.history.queries.iter().collect();
-    queries.sort_by_key(|query| query.invoke_us);
     for tail in &index.history.tails {
-        below_what_was_read(tail, &queries, findings);
+        check_ends_cover_reads(tail, &index.queries, findings);
     }
 }
 
-fn below_what_was_read(tail: &Tail, queries: &[&Query], findings: &mut Findings) {
-    let mut deliveries = tail.deliveries().peekable();
-    let mut highest: Option<&Delivery> = None;
+fn check_ends_cover_reads(tail: &TailHistory, queries: &[&OffsetQuery], findings: &mut Findings) {
+    let mut highest_read_before = running_max(tail.deliveries(), |d| d.at_us, |d| d.offset);
     for query in queries {
-        while let Some(delivery) = deliveries.next_if(|delivery| delivery.at_us < query.invoke_us) {
-            if highest.is_none_or(|highest| highest.offset < delivery.offset) {
-                highest = Some(delivery);
-            }
-        }
+        let highest = highest_read_before(query.invoke_us);
         if let Some(read) = highest.filter(|read| read.offset >= query.latest) {
             findings.add(Violation::EndBelowRead {
                 latest: query.latest,

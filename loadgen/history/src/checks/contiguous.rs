@@ -1,5 +1,5 @@
-//! Check 6: A reader gets every offset from its start on, once, in order; opened again, it goes on
-//! after the last (I11, R6).
+//! Check 6: a reader gets every offset from its start on, once and in order. A reopened reader
+//! continues after its last record (invariant R6).
 
 use crate::findings::Findings;
 use crate::history::Reading;
@@ -18,14 +18,14 @@ pub fn check(index: &Index<'_>, findings: &mut Findings) {
                     from: reading.from,
                 });
             }
-            expected = Some(follow(source, reading, findings));
+            expected = Some(check_reading(source, reading, findings));
         }
     }
-    follow(Source::FinalRead, &index.history.final_read, findings);
+    check_reading(Source::FinalRead, &index.history.final_read, findings);
 }
 
-/// The offset that is due next.
-fn follow(source: Source, reading: &Reading, findings: &mut Findings) -> u64 {
+/// Checks one reading and returns the offset that the reader must get next.
+fn check_reading(source: Source, reading: &Reading, findings: &mut Findings) -> u64 {
     let mut expected = reading.from;
     for delivery in &reading.deliveries {
         let found = delivery.offset;

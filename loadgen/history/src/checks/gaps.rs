@@ -1,26 +1,21 @@
-//! Check 10: Every call ends, in time; no silence is longer than its bound while something waits;
-//! every tail gets to the end of the log (L1, L2). How long a boundary may be felt is judged by
-//! `loadgen roll`, which has placebo windows to compare with.
+//! Check 10 (liveness): every append returns in time, no silence exceeds its bound while a record
+//! waits, and every tail reaches the end of the log.
+//!
+//! Short stalls at rolls are not judged here. `loadgen roll` compares them with placebo windows.
 
 use crate::findings::Findings;
-use crate::history::{Fault, Op, Outcome, Tail};
+use crate::history::{AppendOutcome, Reading};
 use crate::index::Index;
-use crate::limits::Limits;
+use crate::requirements::Requirements;
 use crate::verdict::Silences;
 use crate::violation::{Source, Violation};
 
-pub fn check(index: &Index<'_>, limits: &Limits, findings: &mut Findings) -> Silences {
-    outcomes(index, limits, findings);
-    let mut silences = Silences::default();
-    acks(index, limits, &mut silences, findings);
+/// Adds the violations to `findings` and returns the longest silences.
+pub fn check(index: &Index<'_>, required: &Requirements, findings: &mut Findings) -> Silences {
+    check_outcomes(index, required, findings);
+    let longest = check_silences(index, required, findings);
     for tail in &index.history.tails {
-        deliveries(index, tail, limits, &mut silences, findings);
-        let reached = tail
-            .readings
-            .iter()
-            .map(|reading| reading.end())
-            .max()
-            .unwrap_or(0);
+        let reached = tail.readings.iter().map(Reading::end).max().unwrap_or(0);
         if reached < index.end {
             findings.add(Violation::Behind {
                 source: Source::Tail(tail.client),
@@ -29,129 +24,43 @@ pub fn check(index: &Index<'_>, limits: &Limits, findings: &mut Findings) -> Sil
             });
         }
     }
-    silences
+    longest
 }
 
-fn outcomes(index: &Index<'_>, limits: &Limits, findings: &mut Findings) {
+fn check_outcomes(index: &Index<'_>, required: &Requirements, findings: &mut Findings) {
     for session in &index.history.sessions {
-        let bound_us = session
-            .deadline_us
-            .zip(limits.lateness_us)
-            .map(|(deadline, late)| deadline + late);
-        for append in &session.appends {
-            let op = Op {
-                client: session.client,
-                sequence: append.sequence,
-            };
-            let took_us = append.return_us.saturating_sub(append.invoke_us);
-            match (append.outcome, bound_us) {
-                (Outcome::Open, _) => findings.add(Violation::Unanswered {
+        let allowed = session.deadline_us.zip(required.lateness_us);
+        let bound_us = allowed.map_or(u64::MAX, |(deadline, lateness)| deadline + lateness);
+        for (op, append) in session.records() {
+            let invoke_us = append.invoke_us;
+            let took_us = append.return_us.saturating_sub(invoke_us);
+            if append.outcome == AppendOutcome::Open {
+                findings.add(Violation::Unanswered { op, invoke_us });
+            } else if took_us > bound_us {
+                findings.add(Violation::Late {
                     op,
-                    invoke_us: append.invoke_us,
-                }),
-                (_, Some(bound_us)) if took_us > bound_us => {
-                    findings.add(Violation::Late {
-                        op,
-                        took_us,
-                        bound_us,
-                    });
-                }
-                (Outcome::Acked { .. } | Outcome::Failed | Outcome::Indeterminate, _) => {}
+                    took_us,
+                    bound_us,
+                });
             }
         }
     }
 }
 
-/// A silence from the later of the ack before and the sending of the record whose ack ends it.
-fn acks(index: &Index<'_>, limits: &Limits, silences: &mut Silences, findings: &mut Findings) {
-    let mut before_us = 0;
-    for ack in &index.acks {
-        let sent_us = index
-            .sent(ack.op)
-            .map_or(ack.return_us, |append| append.invoke_us);
-        let silence = Silent {
-            source: Source::Ack,
-            from_us: sent_us.max(before_us),
-            until_us: ack.return_us,
+fn check_silences(index: &Index<'_>, required: &Requirements, findings: &mut Findings) -> Silences {
+    let mut longest = Silences::default();
+    let mut check = |source, from_us: u64, until_us: u64| {
+        let mut faults = index.history.faults.iter();
+        let in_fault = faults.any(|fault| from_us <= fault.until_us && until_us >= fault.from_us);
+        let (longest_us, bound_us) = match (source == Source::Ack, in_fault) {
+            (true, false) => (&mut longest.ack_us, required.silence_us),
+            (true, true) => (&mut longest.fault_ack_us, required.fault_silence_us),
+            (false, false) => (&mut longest.delivery_us, required.silence_us),
+            (false, true) => (&mut longest.fault_delivery_us, required.fault_silence_us),
         };
-        let faults = &index.history.faults;
-        silence.note(
-            faults,
-            limits,
-            &mut silences.ack_us,
-            &mut silences.fault_ack_us,
-            findings,
-        );
-        before_us = ack.return_us;
-    }
-}
-
-/// A silence from the later of the delivery before and the ack of the record that ends it.
-fn deliveries(
-    index: &Index<'_>,
-    tail: &Tail,
-    limits: &Limits,
-    silences: &mut Silences,
-    findings: &mut Findings,
-) {
-    let mut before_us = 0;
-    for reading in &tail.readings {
-        before_us = reading.opened_us.max(before_us);
-        for delivery in &reading.deliveries {
-            let acked = index
-                .sent(delivery.op())
-                .filter(|append| append.acked().is_some());
-            if let Some(append) = acked {
-                let silence = Silent {
-                    source: Source::Tail(tail.client),
-                    from_us: append.return_us.max(before_us),
-                    until_us: delivery.at_us,
-                };
-                let faults = &index.history.faults;
-                silence.note(
-                    faults,
-                    limits,
-                    &mut silences.delivery_us,
-                    &mut silences.fault_delivery_us,
-                    findings,
-                );
-            }
-            before_us = delivery.at_us;
-        }
-    }
-}
-
-struct Silent {
-    source: Source,
-    from_us: u64,
-    until_us: u64,
-}
-
-impl Silent {
-    fn note(
-        &self,
-        faults: &[Fault],
-        limits: &Limits,
-        calm: &mut u64,
-        faulty: &mut u64,
-        findings: &mut Findings,
-    ) {
-        let Silent {
-            source,
-            from_us,
-            until_us,
-        } = *self;
         let took_us = until_us.saturating_sub(from_us);
-        let in_fault = faults
-            .iter()
-            .any(|fault| from_us <= fault.until_us && until_us >= fault.from_us);
-        let (longest, bound) = if in_fault {
-            (faulty, limits.fault_silence_us)
-        } else {
-            (calm, limits.silence_us)
-        };
-        *longest = took_us.max(*longest);
-        if let Some(bound_us) = bound.filter(|bound| took_us > *bound) {
+        *longest_us = took_us.max(*longest_us);
+        if let Some(bound_us) = bound_us.filter(|bound| took_us > *bound) {
             findings.add(Violation::Silence {
                 source,
                 from_us,
@@ -159,5 +68,27 @@ impl Silent {
                 bound_us,
             });
         }
+    };
+    // The silence before an ack starts at the previous ack, or later when the record was sent.
+    let mut previous_us = 0;
+    for ack in &index.acks {
+        let sent_us = index.sent(ack.op).map_or(ack.return_us, |a| a.invoke_us);
+        check(Source::Ack, sent_us.max(previous_us), ack.return_us);
+        previous_us = ack.return_us;
     }
+    // The silence before a delivery starts at the previous delivery, or later at the record's ack.
+    for tail in &index.history.tails {
+        let mut previous_us = 0;
+        for reading in &tail.readings {
+            previous_us = reading.opened_us.max(previous_us);
+            for delivery in &reading.deliveries {
+                if let Some(append) = index.sent(delivery.op()).filter(|a| a.acked().is_some()) {
+                    let from_us = append.return_us.max(previous_us);
+                    check(Source::Tail(tail.client), from_us, delivery.at_us);
+                }
+                previous_us = delivery.at_us;
+            }
+        }
+    }
+    longest
 }

@@ -1,21 +1,18 @@
-//! Check 5: What is read was sent, as it was sent, and is there once; what certainly failed is not
-//! there (I14, I20, R9).
+//! Check 5: every record that is read was sent with that content and is in the log only once. A
+//! record whose append definitely failed is not in the log (invariant R9).
 
-use super::readers;
 use crate::findings::Findings;
-use crate::history::Outcome;
+use crate::history::AppendOutcome;
 use crate::index::Index;
 use crate::violation::{Source, Violation};
 
 pub fn check(index: &Index<'_>, findings: &mut Findings) {
-    for (source, delivery) in readers(index.history) {
-        let held = index.at(delivery.offset);
-        let told_already =
-            held.is_some_and(|held| (held.op(), held.hash) == (delivery.op(), delivery.hash));
-        if source != Source::FinalRead && told_already {
+    for (source, delivery) in index.history.deliveries() {
+        let (offset, op) = (delivery.offset, delivery.op());
+        // Report a bad record once, for the final read, and not again for every tail.
+        if source != Source::FinalRead && index.contains(offset, op, delivery.hash) {
             continue;
         }
-        let (offset, op) = (delivery.offset, delivery.op());
         let Some(sent) = index.sent(op) else {
             findings.add(Violation::Phantom {
                 source,
@@ -35,21 +32,18 @@ pub fn check(index: &Index<'_>, findings: &mut Findings) {
                 read_hash,
             });
         }
-        if sent.outcome == Outcome::Failed {
+        if sent.outcome == AppendOutcome::Failed {
             findings.add(Violation::FailedButThere { op, offset });
         }
     }
-    for delivery in index.log() {
+    for delivery in index.log.iter() {
         let op = delivery.op();
-        // An acked record belongs where it was acked, any other where it is first.
+        // An acked record belongs at its acked offset, any other record at its first offset.
         let acked = index.sent(op).and_then(|append| append.acked());
-        let Some(belongs) = acked
-            .filter(|at| index.at(*at).is_some_and(|held| held.op() == op))
-            .or(index.place_of(op))
-        else {
-            continue;
-        };
-        if belongs != delivery.offset {
+        let acked = acked.filter(|at| index.record_at(*at).is_some_and(|found| found.op() == op));
+        if let Some(belongs) = acked.or(index.offset_of(op))
+            && belongs != delivery.offset
+        {
             findings.add(Violation::Twice {
                 op,
                 offset: belongs,

@@ -1,36 +1,23 @@
-//! Check 8: The ends that are told never fall in real time, cover all that was acked before they
-//! were asked for, and nothing that was not sent yet (I10, R7).
+//! Check 8: the log start and the committed end that queries return never decrease in real time.
+//! The end covers every record acked before the query, and no record that was not yet sent
+//! (invariant R7).
 
 use crate::findings::Findings;
-use crate::history::Query;
-use crate::index::{Acked, Index};
+use crate::index::{Index, running_max};
 use crate::violation::Violation;
 
 pub fn check(index: &Index<'_>, findings: &mut Findings) {
-    let mut asked: Vec<&Query> = index.history.queries.iter().collect();
-    asked.sort_by_key(|query| query.invoke_us);
-    told_never_falls(&asked, findings);
-    let mut acks = index.acks.iter().peekable();
-    let mut highest: Option<Acked> = None;
-    for query in asked {
-        while let Some(ack) = acks.next_if(|ack| ack.return_us < query.invoke_us) {
-            if highest.is_none_or(|highest| highest.offset < ack.offset) {
-                highest = Some(*ack);
-            }
-        }
+    check_never_decreases(index, findings);
+    let mut highest_ack_before = running_max(&index.acks, |ack| ack.return_us, |ack| ack.offset);
+    for query in &index.queries {
         let (latest, asked_us, told_us) = (query.latest, query.invoke_us, query.return_us);
-        if let Some(Acked {
-            return_us,
-            offset,
-            op,
-        }) = highest.filter(|ack| ack.offset >= latest)
-        {
+        if let Some(ack) = highest_ack_before(asked_us).filter(|ack| ack.offset >= latest) {
             findings.add(Violation::EndBelowAck {
                 latest,
                 asked_us,
-                op,
-                offset,
-                return_us,
+                op: ack.op,
+                offset: ack.offset,
+                return_us: ack.return_us,
             });
         }
         if latest > index.end {
@@ -40,7 +27,7 @@ pub fn check(index: &Index<'_>, findings: &mut Findings) {
                 end: index.end,
             });
         }
-        let last = latest.checked_sub(1).and_then(|last| index.at(last));
+        let last = latest.checked_sub(1).and_then(|last| index.record_at(last));
         if let Some((op, sent)) = last.and_then(|last| Some((last.op(), index.sent(last.op())?)))
             && sent.invoke_us > told_us
         {
@@ -54,20 +41,13 @@ pub fn check(index: &Index<'_>, findings: &mut Findings) {
     }
 }
 
-fn told_never_falls(asked: &[&Query], findings: &mut Findings) {
-    let mut told = asked.to_vec();
-    told.sort_by_key(|query| query.return_us);
-    let mut told = told.into_iter().peekable();
-    let (mut end, mut start): (Option<&Query>, Option<&Query>) = (None, None);
-    for query in asked {
-        while let Some(before) = told.next_if(|before| before.return_us < query.invoke_us) {
-            end = end
-                .filter(|end| end.latest >= before.latest)
-                .or(Some(before));
-            start = start
-                .filter(|start| start.earliest >= before.earliest)
-                .or(Some(before));
-        }
+fn check_never_decreases(index: &Index<'_>, findings: &mut Findings) {
+    let mut answered = index.queries.clone();
+    answered.sort_by_key(|query| query.return_us);
+    let mut end_before = running_max(&answered, |q| q.return_us, |q| q.latest);
+    let mut start_before = running_max(&answered, |q| q.return_us, |q| q.earliest);
+    for query in &index.queries {
+        let (start, end) = (start_before(query.invoke_us), end_before(query.invoke_us));
         if let Some(before) = end.filter(|before| before.latest > query.latest) {
             findings.add(Violation::EndFell {
                 latest: before.latest,

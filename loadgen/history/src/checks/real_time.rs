@@ -1,19 +1,19 @@
-//! Check 2: What was acked before another was sent lies before it (I15).
+//! Check 2: a record that was acked before another record was sent has the lower offset.
 
 use crate::findings::Findings;
-use crate::index::{Acked, Index};
+use crate::index::{Index, running_max};
 use crate::violation::Violation;
 
 pub fn check(index: &Index<'_>, findings: &mut Findings) {
-    let mut returned = index.acks.iter().peekable();
-    let mut highest: Option<Acked> = None;
-    for (invoke_us, later, later_offset) in index.placed_appends() {
-        while let Some(ack) = returned.next_if(|ack| ack.return_us < invoke_us) {
-            if highest.is_none_or(|highest| highest.offset < ack.offset) {
-                highest = Some(*ack);
-            }
-        }
-        if let Some(ack) = highest.filter(|ack| ack.offset >= later_offset) {
+    let written = index.history.appends().filter_map(|(op, append)| {
+        let offset = append.acked().or_else(|| index.offset_of(op))?;
+        Some((append.invoke_us, op, offset))
+    });
+    let mut written: Vec<_> = written.collect();
+    written.sort_unstable();
+    let mut highest_ack_before = running_max(&index.acks, |ack| ack.return_us, |ack| ack.offset);
+    for (invoke_us, later, later_offset) in written {
+        if let Some(ack) = highest_ack_before(invoke_us).filter(|ack| ack.offset >= later_offset) {
             findings.add(Violation::Overtaken {
                 acked: ack.op,
                 acked_offset: ack.offset,

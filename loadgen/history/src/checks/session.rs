@@ -1,22 +1,18 @@
-//! Check 3: The records of one producer lie in the order in which it sent them, by its acks and by
-//! the log, those without an ack too (I15).
+//! Check 3: the records of one producer have offsets in the order in which it sent them. This holds
+//! for the acks, and for the final read, which also has records without an ack.
 
 use crate::findings::Findings;
-use crate::history::Op;
+use crate::history::RecordId;
 use crate::index::Index;
 use crate::violation::{Source, Violation};
 use std::collections::BTreeMap;
 
 pub fn check(index: &Index<'_>, findings: &mut Findings) {
     for session in &index.history.sessions {
-        let mut highest: Option<(Op, u64)> = None;
-        for append in &session.appends {
+        let mut highest: Option<(RecordId, u64)> = None;
+        for (later, append) in session.records() {
             let Some(offset) = append.acked() else {
                 continue;
-            };
-            let later = Op {
-                client: session.client,
-                sequence: append.sequence,
             };
             match highest {
                 Some((earlier, earlier_offset)) if earlier_offset >= offset => {
@@ -33,11 +29,11 @@ pub fn check(index: &Index<'_>, findings: &mut Findings) {
             }
         }
     }
-    let mut newest: BTreeMap<u32, (Op, u64)> = BTreeMap::new();
-    for delivery in index.log() {
+    let mut newest: BTreeMap<u32, (RecordId, u64)> = BTreeMap::new();
+    for delivery in index.log.iter() {
         let op = delivery.op();
-        // A second copy is a matter of check 5.
-        if index.sent(op).is_none() || index.place_of(op) != Some(delivery.offset) {
+        // Check 5 reports second copies and records that nobody sent.
+        if index.offset_of(op) != Some(delivery.offset) {
             continue;
         }
         match newest.get(&op.client) {

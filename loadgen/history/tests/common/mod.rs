@@ -1,25 +1,28 @@
-//! A history as a correct log gives it, with everything in it that the checks look at: three
-//! producers whose appends overlap, failures of both kinds, a tail that was opened again and one
-//! that was not, questions, a chain that grows, a fault.
+//! A correct history for tests to damage, and assertions on verdicts.
+//!
+//! The history has three producers with overlapping appends, definite and indeterminate failures,
+//! two tails of which one was reopened, offset queries, a growing chain and a fault.
 #![allow(dead_code, reason = "each test binary uses its part")]
 
 use seam_history::{
-    Append, Chain, Check, Delivery, Fault, History, Limits, Op, Outcome, Query, Reading, Segment,
-    Session, Tail, Verdict, Violation,
+    Append, AppendOutcome, ChainSegment, ChainSnapshot, Check, Delivery, FaultPeriod, History,
+    OffsetQuery, ProducerHistory, Reading, RecordId, Requirements, TailHistory, Verdict, Violation,
 };
 
+/// The time between two appends.
 pub const STEP_US: u64 = 1_000;
+/// The number of producers.
 pub const CLIENTS: u32 = 3;
 pub const SEGMENT_RECORDS: u64 = 40;
 
-pub fn hash_of(op: Op) -> u32 {
+pub fn hash_of(op: RecordId) -> u32 {
     (op.client * 7_919) ^ (op.sequence as u32).wrapping_mul(2_654_435_761)
 }
 
-/// `records` are sent, one a millisecond; each has its outcome 1.5 ms later.
+/// Returns a correct history of `records` appends, one a millisecond. Each returns after 1.5 ms.
 pub fn good(records: u64) -> History {
-    let mut sessions: Vec<Session> = (1..=CLIENTS)
-        .map(|client| Session {
+    let mut sessions: Vec<ProducerHistory> = (1..=CLIENTS)
+        .map(|client| ProducerHistory {
             client,
             deadline_us: Some(STEP_US * 3 / 2),
             appends: Vec::new(),
@@ -28,7 +31,7 @@ pub fn good(records: u64) -> History {
     let mut log: Vec<(Delivery, u64)> = Vec::new();
     for n in 0..records {
         let session = &mut sessions[(n % u64::from(CLIENTS)) as usize];
-        let op = Op {
+        let op = RecordId {
             client: session.client,
             sequence: session.appends.len() as u64,
         };
@@ -36,10 +39,10 @@ pub fn good(records: u64) -> History {
         let return_us = invoke_us + STEP_US * 3 / 2;
         let offset = log.len() as u64;
         let (outcome, is_there) = match n % 29 {
-            13 => (Outcome::Failed, false),
-            17 => (Outcome::Indeterminate, false),
-            23 => (Outcome::Indeterminate, true),
-            _ => (Outcome::Acked { offset }, true),
+            13 => (AppendOutcome::Failed, false),
+            17 => (AppendOutcome::Indeterminate, false),
+            23 => (AppendOutcome::Indeterminate, true),
+            _ => (AppendOutcome::Acked { offset }, true),
         };
         session.appends.push(Append {
             sequence: op.sequence,
@@ -68,23 +71,17 @@ pub fn good(records: u64) -> History {
         ..*delivery
     };
     let half = (end / 2) as usize;
-    let mut queries: Vec<Query> = Vec::new();
+    let mut queries: Vec<OffsetQuery> = Vec::new();
     for n in (0..records).step_by(20) {
         let invoke_us = STEP_US * (n + 1) + 700;
         let latest = log.partition_point(|(_, return_us)| *return_us <= invoke_us) as u64;
-        queries.push(Query {
-            client: 9,
-            invoke_us,
-            return_us: invoke_us + 200,
-            earliest: 0,
-            latest,
-        });
+        queries.push(query(invoke_us..invoke_us + 200, latest));
     }
     let chains = [end / 3, end * 2 / 3, end].map(|upto| chain(upto, STEP_US * (upto + 1)));
     History {
         sessions,
         tails: vec![
-            Tail {
+            TailHistory {
                 client: 1,
                 readings: vec![Reading {
                     from: 0,
@@ -92,7 +89,7 @@ pub fn good(records: u64) -> History {
                     deliveries: all.clone(),
                 }],
             },
-            Tail {
+            TailHistory {
                 client: 2,
                 readings: vec![
                     Reading {
@@ -115,7 +112,7 @@ pub fn good(records: u64) -> History {
         },
         queries,
         chains: chains.into(),
-        faults: vec![Fault {
+        faults: vec![FaultPeriod {
             kind: "kill-primary".to_owned(),
             from_us: 9 * STEP_US,
             until_us: 20 * STEP_US,
@@ -123,28 +120,40 @@ pub fn good(records: u64) -> History {
     }
 }
 
-/// The chain of a log of `end` records, told at `at_us`.
-pub fn chain(end: u64, at_us: u64) -> Chain {
-    let mut segments: Vec<Segment> = Vec::new();
+/// Returns a query that ran for the times `during_us` and got the committed end `latest`.
+pub fn query(during_us: std::ops::Range<u64>, latest: u64) -> OffsetQuery {
+    OffsetQuery {
+        client: 9,
+        invoke_us: during_us.start,
+        return_us: during_us.end,
+        earliest: 0,
+        latest,
+    }
+}
+
+/// Returns the chain of a log of `end` records, requested at `at_us`.
+pub fn chain(end: u64, at_us: u64) -> ChainSnapshot {
+    let mut segments: Vec<ChainSegment> = Vec::new();
     for n in 0..=end / SEGMENT_RECORDS {
         let start = n * SEGMENT_RECORDS;
         let decided = start + SEGMENT_RECORDS <= end;
-        segments.push(Segment {
+        segments.push(ChainSegment {
             id: 100 + n,
             start,
             end: decided.then_some(start + SEGMENT_RECORDS),
             next: decided.then_some(101 + n),
         });
     }
-    Chain {
+    ChainSnapshot {
         invoke_us: at_us,
         return_us: at_us + 100,
         segments,
     }
 }
 
-pub fn limits() -> Limits {
-    Limits {
+/// Returns requirements that a [`good`] history meets.
+pub fn limits() -> Requirements {
+    Requirements {
         acks_min: 10,
         rolls_min: 1,
         faults_min: 1,
@@ -157,48 +166,74 @@ pub fn limits() -> Limits {
     }
 }
 
+/// Returns [`limits`] without the maximum delays.
+pub fn untimed_limits() -> Requirements {
+    Requirements {
+        lateness_us: None,
+        silence_us: None,
+        fault_silence_us: None,
+        ..limits()
+    }
+}
+
+/// Checks `history` against [`limits`].
 pub fn judge(history: &History) -> Verdict {
     seam_history::check(history, &limits())
 }
 
-/// What was found, in words, for messages.
-pub fn told(verdict: &Verdict) -> String {
-    let lines: Vec<String> = verdict
-        .findings
-        .kept()
-        .iter()
-        .map(|v| format!("{:?}: {v}", v.check()))
-        .collect();
-    format!("{}\nvacuous: {:?}", lines.join("\n"), verdict.vacuous)
+/// Asserts that exactly the given checks found violations.
+#[track_caller]
+pub fn assert_violated(verdict: &Verdict, checks: &[Check]) {
+    let mut violated = Check::ALL.to_vec();
+    violated.retain(|check| verdict.findings.count(*check) > 0);
+    assert_eq!(violated, checks, "{verdict:?}");
 }
 
-/// Judges a good history after `spoil`; exactly the checks named must object.
+/// Damages a good history with `spoil`, and asserts that exactly `checks` find violations.
+#[track_caller]
 pub fn spoiled(checks: &[Check], spoil: impl FnOnce(&mut History)) -> Verdict {
     let mut history = good(310);
     spoil(&mut history);
     let verdict = judge(&history);
-    let objecting: Vec<Check> = Check::ALL
-        .into_iter()
-        .filter(|c| verdict.findings.count(*c) > 0)
-        .collect();
-    assert_eq!(objecting, checks, "{}", told(&verdict));
+    assert_violated(&verdict, checks);
     verdict
 }
 
-pub fn has(verdict: &Verdict, wanted: impl Fn(&Violation) -> bool) {
-    assert!(
-        verdict.findings.kept().iter().any(wanted),
-        "{}",
-        told(verdict)
-    );
+/// Asserts that the whole message of some violation matches `pattern`, where `*` is any text.
+#[track_caller]
+pub fn reports(verdict: &Verdict, pattern: &str) {
+    let messages = Vec::from_iter(verdict.findings.kept().iter().map(Violation::to_string));
+    let found = messages.iter().any(|text| matches(pattern, text));
+    assert!(found, "no {pattern:?} in {messages:#?}");
 }
 
+fn matches(pattern: &str, text: &str) -> bool {
+    let Some((prefix, rest)) = pattern.split_once('*') else {
+        return pattern == text;
+    };
+    text.starts_with(prefix) && (prefix.len()..=text.len()).any(|at| matches(rest, &text[at..]))
+}
+
+/// Returns the deliveries of the final read.
 pub fn log(history: &mut History) -> &mut Vec<Delivery> {
     &mut history.final_read.deliveries
 }
 
-/// The session and position of the append that lies at `offset`.
-pub fn append_at(history: &History, offset: u64) -> (usize, usize) {
-    let op = history.final_read.deliveries[offset as usize].op();
-    (op.client as usize - 1, op.sequence as usize)
+/// Returns the appends of all producers.
+pub fn all_appends(history: &mut History) -> impl Iterator<Item = &mut Append> {
+    history.sessions.iter_mut().flat_map(|s| &mut s.appends)
+}
+
+/// Returns the append whose record the final read has at `offset`.
+pub fn append_at(history: &mut History, offset: usize) -> &mut Append {
+    let op = log(history)[offset].op();
+    &mut history.sessions[op.client as usize - 1].appends[op.sequence as usize]
+}
+
+/// Swaps the records at two indices. Offsets and delivery times stay where they are.
+pub fn swap_records(deliveries: &mut [Delivery], a: usize, b: usize) {
+    for (to, record) in [(a, deliveries[b]), (b, deliveries[a])] {
+        let to = &mut deliveries[to];
+        (to.client, to.sequence, to.hash) = (record.client, record.sequence, record.hash);
+    }
 }

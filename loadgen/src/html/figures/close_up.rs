@@ -1,86 +1,34 @@
-//! A roll seen close: append latency by the time a record was due around the boundary, all rolls
-//! laid over each other.
+//! Draws append latency around a roll, with all rolls of a mode overlaid.
 
-use super::{Frame, WIDTH, class};
+use super::Plot;
 use crate::html::scale::Scale;
-use crate::html::svg::{Anchor, Svg};
-use crate::report::contract::{CloseUp, Mode, Run};
+use crate::html::svg::{Svg, at};
+use crate::report::roll::{Mode, Run};
 
 const HEIGHT: f64 = 268.0;
-const LEFT: f64 = 64.0;
-const GAP: f64 = 72.0;
+const PLOT_WIDTH: f64 = 468.0;
 
-pub fn draw(run: &Run, domain: (f64, f64)) -> String {
-    let label = format!(
-        "Append latency around a roll at {} ms metadata round trip",
-        run.metad_rtt_ms
-    );
-    let mut svg = Svg::new(WIDTH, HEIGHT, &label);
-    let modes = [Mode::Reactive, Mode::Anticipatory];
-    let width = (WIDTH - 2.0 * LEFT - GAP + LEFT - 8.0) / 2.0;
-    for (index, mode) in modes.into_iter().enumerate() {
-        let left = LEFT + index as f64 * (width + GAP);
-        let frame = Frame {
-            left,
-            top: 28.0,
-            right: left + width,
-            bottom: HEIGHT - 38.0,
-        };
-        panel(&mut svg, frame, domain, mode, run);
+/// Draws the two rolling modes side by side. `y` is the latency scale.
+pub fn draw(run: &Run, y: Scale) -> String {
+    let mut svg = Svg::new(HEIGHT, "Append latency around a roll");
+    for (mode, left) in Mode::ROLLING.into_iter().zip([64.0, 604.0]) {
+        let (series, colour) = (&run.modes.get(mode).series, mode.key());
+        let bins = &series.close_up;
+        let (from, width) = (bins.from_ms as f64, bins.bin_ms as f64);
+        let x = Scale::linear(from, from + (bins.p50_us.len() as f64 * width).max(1.0));
+        let plot = Plot::new(left..left + PLOT_WIDTH, 28.0..HEIGHT - 38.0, x);
+        plot.latency_grid(&mut svg, y, true);
+        plot.rules(&mut svg, "roll strong", &[0.0]);
+        let [max, p90, p50] = [&bins.max_us, &bins.p90_us, &bins.p50_us]
+            .map(|values_us| plot.buckets(y, values_us, from, width));
+        svg.band(&format!("band {colour}"), &max, &p50);
+        svg.line(&format!("trace thin {colour}"), &p90);
+        svg.line(&format!("trace bold {colour}"), &p50);
+        plot.x_axis(&mut svg, &x.ticks(), |ms| format!("{ms:.0}"));
+        let title = format!("{} {}, overlaid", series.roll_at_ms.len(), mode.label());
+        plot.title(&mut svg, colour, &title);
+        let name = "ms from the first record of the new segment";
+        svg.text("axis-name", at(plot.right, plot.bottom + 34.0), name);
     }
     svg.finish()
-}
-
-fn panel(svg: &mut Svg, frame: Frame, domain: (f64, f64), mode: Mode, run: &Run) {
-    let report = run.modes.get(mode);
-    let close_up = &report.series.close_up;
-    let (from, to) = (
-        close_up.from_ms as f64,
-        close_up.from_ms as f64 + span_ms(close_up),
-    );
-    let x = Scale::linear((from, to.max(from + 1.0)), (frame.left, frame.right));
-    let y = Scale::logarithmic(domain, (frame.bottom, frame.top));
-    frame.latency_grid(svg, &y);
-    svg.line(
-        "roll strong",
-        (x.at(0.0), frame.top),
-        (x.at(0.0), frame.bottom),
-    );
-    let middle = |index: usize| from + (index as f64 + 0.5) * close_up.bin_ms as f64;
-    let points = |values_us: &[u64]| -> Vec<(f64, f64)> {
-        let with_records = values_us.iter().enumerate().filter(|(_, us)| **us > 0);
-        with_records
-            .map(|(index, us)| (x.at(middle(index)), y.at(*us as f64)))
-            .collect()
-    };
-    let (max, p90, p50) = (
-        points(&close_up.max_us),
-        points(&close_up.p90_us),
-        points(&close_up.p50_us),
-    );
-    svg.band(&format!("band {}", class(mode)), &max, &p50);
-    svg.polyline(&format!("trace thin {}", class(mode)), &p90);
-    svg.polyline(&format!("trace bold {}", class(mode)), &p50);
-    frame.bottom_axis(svg, &x, &x.ticks(), |ms| format!("{ms:.0}"));
-    let name = format!(
-        "{}, {} laid over each other",
-        mode.words(),
-        report.series.roll_at_ms.len()
-    );
-    svg.text(
-        &format!("panel-name {}", class(mode)),
-        (frame.left, frame.top - 10.0),
-        Anchor::Start,
-        &name,
-    );
-    svg.text(
-        "axis-name",
-        (frame.right, frame.bottom + 34.0),
-        Anchor::End,
-        "ms from the first record in the successor",
-    );
-}
-
-fn span_ms(close_up: &CloseUp) -> f64 {
-    close_up.p50_us.len() as f64 * close_up.bin_ms as f64
 }

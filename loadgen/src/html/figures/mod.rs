@@ -1,5 +1,5 @@
-//! The pictures, one file each. All take the report and give one SVG; a mode has the same colour in
-//! all of them.
+//! The pictures, one in each file, and the plotting area that they share. Each `draw` function
+//! returns one `<svg>` element. Lengths and positions are in SVG user units.
 
 pub mod close_up;
 pub mod growth;
@@ -8,63 +8,78 @@ pub mod silence;
 pub mod timeline;
 
 use super::scale::{Scale, tick_label};
-use super::svg::{Anchor, Svg};
-use crate::report::contract::Mode;
+use super::svg::{Point, Svg, at};
+use std::ops::Range;
 
-/// Width of a picture that takes the whole column.
-pub const WIDTH: f64 = 1080.0;
-
-/// The class that colours a mode.
-pub fn class(mode: Mode) -> &'static str {
-    match mode {
-        Mode::NoRolls => "none",
-        Mode::Reactive => "reactive",
-        Mode::Anticipatory => "anticipatory",
-    }
+/// A rectangular plotting area within a picture, with the scale of its x axis.
+struct Plot {
+    left: f64,
+    right: f64,
+    top: f64,
+    bottom: f64,
+    x_scale: Scale,
 }
 
-/// A plotting area within a picture.
-#[derive(Clone, Copy, Debug)]
-pub struct Frame {
-    pub left: f64,
-    pub top: f64,
-    pub right: f64,
-    pub bottom: f64,
-}
-
-impl Frame {
-    /// Horizontal grid lines with durations at the left.
-    pub fn latency_grid(&self, svg: &mut Svg, y: &Scale) {
-        for tick in y.ticks() {
-            let at = y.at(tick);
-            svg.line("grid", (self.left, at), (self.right, at));
-            svg.text(
-                "tick",
-                (self.left - 8.0, at + 4.0),
-                Anchor::End,
-                &tick_label(tick),
-            );
+impl Plot {
+    fn new(horizontal: Range<f64>, vertical: Range<f64>, x_scale: Scale) -> Self {
+        Plot {
+            left: horizontal.start,
+            right: horizontal.end,
+            top: vertical.start,
+            bottom: vertical.end,
+            x_scale,
         }
     }
 
-    /// A base line with a label under each tick.
-    pub fn bottom_axis(
-        &self,
-        svg: &mut Svg,
-        x: &Scale,
-        ticks: &[f64],
-        label: impl Fn(f64) -> String,
-    ) {
-        svg.line("axis", (self.left, self.bottom), (self.right, self.bottom));
-        for tick in ticks {
-            let at = x.at(*tick);
-            svg.line("axis", (at, self.bottom), (at, self.bottom + 4.0));
-            svg.text(
-                "tick",
-                (at, self.bottom + 17.0),
-                Anchor::Middle,
-                &label(*tick),
-            );
+    /// Converts a value of the x axis to a position in the picture.
+    fn x(&self, value: f64) -> f64 {
+        self.left + self.x_scale.fraction(value) * (self.right - self.left)
+    }
+
+    /// Converts a value of the y axis `scale` to a position in the picture.
+    fn y(&self, scale: Scale, value: f64) -> f64 {
+        self.bottom - scale.fraction(value) * (self.bottom - self.top)
+    }
+
+    /// Returns a point at the middle of each nonzero bucket. On the x axis the buckets start at
+    /// `from` and are `width` wide.
+    fn buckets(&self, y: Scale, values_us: &[u64], from: f64, width: f64) -> Vec<Point> {
+        let middles = (0..).map(|index| self.x(from + (f64::from(index) + 0.5) * width));
+        let filled = middles.zip(values_us).filter(|(_, us)| **us > 0);
+        filled.map(|(x, us)| at(x, self.y(y, *us as f64))).collect()
+    }
+
+    /// Draws a vertical line across the plot at each of the x `values`.
+    fn rules(&self, svg: &mut Svg, class: &str, values: &[f64]) {
+        for value in values {
+            svg.vertical(class, self.x(*value), self.top, self.bottom);
         }
+    }
+
+    /// Draws horizontal grid lines, and if `labelled` their durations at the left.
+    fn latency_grid(&self, svg: &mut Svg, scale: Scale, labelled: bool) {
+        for tick in scale.ticks() {
+            let y = self.y(scale, tick);
+            svg.line("grid", &[at(self.left, y), at(self.right, y)]);
+            if labelled {
+                svg.text("tick end", at(self.left - 8.0, y + 4.0), &tick_label(tick));
+            }
+        }
+    }
+
+    /// Draws the x axis, with a label under each tick.
+    fn x_axis(&self, svg: &mut Svg, ticks: &[f64], label: fn(f64) -> String) {
+        let y = self.bottom;
+        svg.line("axis", &[at(self.left, y), at(self.right, y)]);
+        for &tick in ticks {
+            svg.vertical("axis", self.x(tick), y, y + 4.0);
+            svg.text("tick middle", at(self.x(tick), y + 17.0), &label(tick));
+        }
+    }
+
+    /// Writes a title above the plot. `colour` is the CSS class of a mode, or empty.
+    fn title(&self, svg: &mut Svg, colour: &str, title: &str) {
+        let class = format!("panel-name {colour}");
+        svg.text(&class, at(self.left, self.top - 10.0), title);
     }
 }

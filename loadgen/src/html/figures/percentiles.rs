@@ -1,116 +1,52 @@
-//! Percentile curves: latency over the share of records that took longer, both logarithmic. One
-//! column a round trip.
+//! Draws percentile curves on logarithmic axes: one row for appends and one for tails, with one
+//! column for each metadata round trip.
 
-use super::{Frame, WIDTH, class};
-use crate::html::scale::{Scale, around};
-use crate::html::svg::{Anchor, Svg};
-use crate::report::contract::{Mode, ModeReport, Report, Run};
+use super::Plot;
+use crate::html::scale::Scale;
+use crate::html::svg::{Svg, WIDTH, at};
+use crate::measure::sample::Side;
+use crate::report::roll::{Mode, Run};
 
-const LEFT: f64 = 64.0;
-const GAP: f64 = 44.0;
-const ROW: f64 = 246.0;
-const PLOT: f64 = 176.0;
-/// Shares of records beyond: where the axis has ticks, and how they are named.
-const TICKS: [(f64, &str); 5] = [
-    (1.0, "all"),
-    (0.1, "90 %"),
-    (0.01, "99 %"),
-    (0.001, "99.9 %"),
-    (0.0001, "99.99 %"),
-];
+const LEFT_MARGIN: f64 = 64.0;
+const COLUMN_GAP: f64 = 44.0;
+const ROW_HEIGHT: f64 = 246.0;
+const PLOT_HEIGHT: f64 = 176.0;
+/// The ticks of the x axis, as shares of records that were slower.
+const TICKS: [f64; 5] = [1.0, 0.1, 0.01, 0.001, 0.0001];
 
-type Curve = fn(&ModeReport) -> &Vec<(f64, u64)>;
-
-pub fn draw(report: &Report) -> String {
-    let mut svg = Svg::new(
-        WIDTH,
-        2.0 * ROW + 4.0,
-        "Percentile curves of append and tail latency in three modes",
-    );
-    let rows: [(&str, Curve); 2] = [("append", |m| &m.append_curve), ("tail", |m| &m.tail_curve)];
-    let columns = report.runs.len().max(1) as f64;
-    let width = (WIDTH - LEFT - 26.0 - (columns - 1.0) * GAP) / columns;
-    for (row, (kind, curve)) in rows.into_iter().enumerate() {
-        let all = report
-            .runs
-            .iter()
-            .flat_map(|run| Mode::ALL.map(|mode| curve(run.modes.get(mode))));
-        let all: Vec<(f64, u64)> = all.flatten().copied().collect();
-        let domain = around(all.iter().map(|p| p.1));
-        let deepest = all.iter().map(|p| p.0).fold(0.1, f64::min);
-        for (column, run) in report.runs.iter().enumerate() {
-            let left = LEFT + column as f64 * (width + GAP);
-            let top = row as f64 * ROW + 28.0;
-            let frame = Frame {
-                left,
-                top,
-                right: left + width,
-                bottom: top + PLOT,
-            };
-            panel(
-                &mut svg,
-                frame,
-                (domain, deepest),
-                (kind, curve),
-                run,
-                column == 0,
-            );
+pub fn draw(runs: &[Run]) -> String {
+    let mut svg = Svg::new(2.0 * ROW_HEIGHT + 4.0, "Latency percentiles in three modes");
+    let column_width = (WIDTH - LEFT_MARGIN - 26.0 + COLUMN_GAP) / runs.len().max(1) as f64;
+    for (side, top) in Side::BOTH.into_iter().zip([28.0, 28.0 + ROW_HEIGHT]) {
+        let curve = |run: &Run, mode| {
+            let report = run.modes.get(mode);
+            side.choose(&report.append_curve, &report.tail_curve)
+                .clone()
+        };
+        let curves = |run| Mode::ALL.map(|mode| curve(run, mode)).concat();
+        let y = Scale::around(runs.iter().flat_map(curves).map(|(_, us)| us));
+        let shares = runs.iter().flat_map(curves).map(|(share, _)| share);
+        let rarest = shares.fold(0.1, f64::min);
+        let x = Scale::logarithmic(1.0, rarest);
+        let ticks = &TICKS[..TICKS.partition_point(|share| *share >= rarest * 0.99)];
+        for (column, run) in runs.iter().enumerate() {
+            let left = LEFT_MARGIN + column as f64 * column_width;
+            let right = left + column_width - COLUMN_GAP;
+            let plot = Plot::new(left..right, top..top + PLOT_HEIGHT, x);
+            plot.latency_grid(&mut svg, y, column == 0);
+            plot.rules(&mut svg, "grid", ticks);
+            plot.x_axis(&mut svg, ticks, |share| {
+                format!("{} %", 100.0 - share * 100.0)
+            });
+            // The first line is broad, so that it stays visible where the last line covers it.
+            for (mode, weight) in Mode::ALL.into_iter().zip(["broad", "bold", "bold"]) {
+                let point = |(share, us)| at(plot.x(share), plot.y(y, us as f64));
+                let points = Vec::from_iter(curve(run, mode).into_iter().map(point));
+                svg.line(&format!("trace {weight} {}", mode.key()), &points);
+            }
+            let title = format!("{}, metadata {} ms", side.name(), run.metad_rtt_ms);
+            plot.title(&mut svg, "", &title);
         }
     }
     svg.finish()
-}
-
-fn panel(
-    svg: &mut Svg,
-    frame: Frame,
-    (domain, deepest): ((f64, f64), f64),
-    (kind, curve): (&str, Curve),
-    run: &Run,
-    first: bool,
-) {
-    let x = Scale::logarithmic((1.0, deepest), (frame.left, frame.right));
-    let y = Scale::logarithmic(domain, (frame.bottom, frame.top));
-    if first {
-        frame.latency_grid(svg, &y);
-    } else {
-        y.ticks()
-            .into_iter()
-            .for_each(|t| svg.line("grid", (frame.left, y.at(t)), (frame.right, y.at(t))));
-    }
-    let named: Vec<&(f64, &str)> = TICKS
-        .iter()
-        .filter(|(rest, _)| *rest >= deepest * 0.99)
-        .collect();
-    let ticks: Vec<f64> = named.iter().map(|(rest, _)| *rest).collect();
-    ticks
-        .iter()
-        .for_each(|t| svg.line("grid", (x.at(*t), frame.top), (x.at(*t), frame.bottom)));
-    let name = |tick: f64| {
-        named
-            .iter()
-            .find(|t| t.0 == tick)
-            .map_or(String::new(), |t| t.1.to_owned())
-    };
-    frame.bottom_axis(svg, &x, &ticks, name);
-    for mode in Mode::ALL {
-        let points: Vec<(f64, f64)> = curve(run.modes.get(mode))
-            .iter()
-            .map(|(rest, us)| (x.at(*rest), y.at(*us as f64)))
-            .collect();
-        // The lines of a good cluster lie over each other: the first is drawn broad, to show
-        // beneath the last.
-        let weight = if mode == Mode::NoRolls {
-            "broad"
-        } else {
-            "bold"
-        };
-        svg.polyline(&format!("trace {weight} {}", class(mode)), &points);
-    }
-    let title = format!("{kind}, metadata {} ms", run.metad_rtt_ms);
-    svg.text(
-        "panel-name",
-        (frame.left, frame.top - 10.0),
-        Anchor::Start,
-        &title,
-    );
 }

@@ -1,198 +1,80 @@
-//! Silence at rolls beside placebo: one dot a window, its median as a bar. Where the two clouds of
-//! a mode lie over each other, a roll is not felt.
+//! Draws the longest silence of each window as a dot, rolls above placebo, with a bar at each
+//! median. If a mode's two rows of dots look alike, its rolls are not felt.
 
-use super::{Frame, WIDTH, class};
-use crate::html::scale::{Scale, around, tick_label};
-use crate::html::svg::{Anchor, Svg};
-use crate::measure::stats;
-use crate::report::contract::{Mode, ModeReport, Report, Run, Silence};
-use crate::report::{table, words};
+use super::Plot;
+use crate::html::scale::{Scale, tick_label};
+use crate::html::svg::{Svg, WIDTH, at};
+use crate::measure::{sample::Side, stats};
+use crate::report::roll::{Mode, Run};
+use crate::report::{roll_table::verdict, text};
 
-const LANE: f64 = 30.0;
-const LEFT: f64 = 190.0;
-const VERDICT: f64 = 218.0;
-const HEAD: f64 = 30.0;
+const ROW_HEIGHT: f64 = 30.0;
+const PLOT_HEIGHT: f64 = ROWS.len() as f64 * ROW_HEIGHT;
+/// The rows of a plot: label, mode, and whether the row shows placebo windows instead of rolls.
+const ROWS: [(&str, Mode, bool); 5] = [
+    ("reactive, at rolls", Mode::Reactive, false),
+    ("placebo", Mode::Reactive, true),
+    ("anticipatory, at rolls", Mode::Anticipatory, false),
+    ("placebo", Mode::Anticipatory, true),
+    ("no rolls, placebo", Mode::NoRolls, true),
+];
 
-/// One lane of dots.
-struct Lane<'a> {
-    name: &'static str,
-    mode: Mode,
-    placebo: bool,
-    values_us: Vec<u64>,
-    /// Printed at the first lane of a pair.
-    judged: Option<&'a Silence>,
+/// Returns the silences of each of the [`ROWS`].
+fn silences_us(run: &Run, side: Side) -> [Vec<u64>; 5] {
+    ROWS.map(|(_, mode, placebo)| match (placebo, side) {
+        (true, Side::Append) => run.modes.get(mode).placebo_append_us.clone(),
+        (true, Side::Tail) => run.modes.get(mode).placebo_tail_us.clone(),
+        (false, _) => run.modes.get(mode).roll_silences_us(side),
+    })
 }
 
-/// The silences that the pictures of a report share a scale over.
-pub fn domain(report: &Report) -> (f64, f64) {
-    let lanes = report
-        .runs
-        .iter()
-        .flat_map(|run| append_lanes(run).into_iter().chain(tail_lanes(run)));
-    around(lanes.flat_map(|lane| lane.values_us))
+/// Returns one scale that shows the silences of all runs.
+pub fn scale(runs: &[Run]) -> Scale {
+    let silences = |run| Side::BOTH.map(|side| silences_us(run, side).concat());
+    Scale::around(runs.iter().flat_map(silences).flatten())
 }
 
-pub fn draw(run: &Run, domain: (f64, f64)) -> String {
-    let kinds = [
-        ("between acks", append_lanes(run)),
-        ("between deliveries", tail_lanes(run)),
-    ];
-    let lanes = kinds.iter().map(|(_, lanes)| lanes.len()).sum::<usize>() as f64;
-    let label = format!(
-        "Longest silence at rolls beside placebo at {} ms metadata round trip",
-        run.metad_rtt_ms
-    );
-    let mut svg = Svg::new(WIDTH, lanes * LANE + 2.0 * (HEAD + 12.0) + 26.0, &label);
-    let mut top = HEAD;
-    for (index, (kind, lanes)) in kinds.iter().enumerate() {
-        let bottom = top + lanes.len() as f64 * LANE;
-        let frame = Frame {
-            left: LEFT,
-            top,
-            right: WIDTH - VERDICT,
-            bottom,
-        };
-        let x = Scale::logarithmic(domain, (frame.left, frame.right));
-        group(
-            &mut svg,
-            frame,
-            x,
-            &format!("longest silence {kind}"),
-            lanes,
-        );
-        let ticks = if index == 1 { x.ticks() } else { Vec::new() };
-        frame.bottom_axis(&mut svg, &x, &ticks, tick_label);
-        top = bottom + HEAD + 12.0;
+/// Draws one plot for acks and one for deliveries. `x` is the scale of the silences.
+pub fn draw(run: &Run, x: Scale) -> String {
+    let mut svg = Svg::new(2.0 * PLOT_HEIGHT + 110.0, "Silence at rolls beside placebo");
+    for (side, top) in Side::BOTH.into_iter().zip([30.0, PLOT_HEIGHT + 72.0]) {
+        let plot = Plot::new(190.0..WIDTH - 218.0, top..top + PLOT_HEIGHT, x);
+        plot.title(&mut svg, "", &format!("longest {} silence", side.event()));
+        plot.rules(&mut svg, "grid", &x.ticks());
+        for (index, values_us) in silences_us(run, side).into_iter().enumerate() {
+            let (label, mode, placebo) = ROWS[index];
+            let y = top + (index as f64 + 0.5) * ROW_HEIGHT;
+            svg.text("lane", at(plot.left - 12.0, y + 4.0), label);
+            let class = format!("dot {} {}", mode.key(), if placebo { "hollow" } else { "" });
+            dots(&mut svg, &plot, y, &class, values_us);
+            if !placebo {
+                let silence = run.modes.get(mode).silence(side);
+                let excess = text::difference(silence.median_diff_us);
+                let figures = format!("{}, medians {excess}", text::p_value(silence.p_value));
+                svg.text("verdict", at(plot.right + 16.0, y + 12.0), verdict(silence));
+                svg.text("aside", at(plot.right + 16.0, y + 28.0), &figures);
+            }
+        }
+        plot.x_axis(&mut svg, &side.choose(Vec::new(), x.ticks()), tick_label);
     }
     svg.finish()
 }
 
-fn append_lanes(run: &Run) -> Vec<Lane<'_>> {
-    lanes(
-        run,
-        |m| m.per_roll.iter().map(|r| r.append_silence_us).collect(),
-        |m| &m.placebo_append_us,
-        |m| &m.silence.append,
-    )
-}
-
-fn tail_lanes(run: &Run) -> Vec<Lane<'_>> {
-    lanes(
-        run,
-        |m| m.per_roll.iter().map(|r| r.tail_silence_us).collect(),
-        |m| &m.placebo_tail_us,
-        |m| &m.silence.tail,
-    )
-}
-
-fn lanes<'a>(
-    run: &'a Run,
-    rolls: fn(&ModeReport) -> Vec<u64>,
-    placebo: fn(&ModeReport) -> &Vec<u64>,
-    judged: fn(&'a ModeReport) -> &'a Silence,
-) -> Vec<Lane<'a>> {
-    let mut lanes = Vec::new();
-    for mode in [Mode::Reactive, Mode::Anticipatory] {
-        let report = run.modes.get(mode);
-        let name = if mode == Mode::Reactive {
-            "reactive, at rolls"
-        } else {
-            "anticipatory, at rolls"
-        };
-        lanes.push(Lane {
-            name,
-            mode,
-            placebo: false,
-            values_us: rolls(report),
-            judged: Some(judged(report)),
-        });
-        lanes.push(Lane {
-            name: "placebo",
-            mode,
-            placebo: true,
-            values_us: placebo(report).clone(),
-            judged: None,
-        });
+/// Draws one row of dots around the height `y`, and their median.
+fn dots(svg: &mut Svg, plot: &Plot, y: f64, class: &str, values_us: Vec<u64>) {
+    for (index, us) in values_us.iter().enumerate() {
+        let centre = at(plot.x(*us as f64), y + jitter(index));
+        svg.dot(class, centre, &text::duration(*us));
     }
-    let none = placebo(&run.modes.no_rolls).clone();
-    lanes.push(Lane {
-        name: "no rolls, placebo",
-        mode: Mode::NoRolls,
-        placebo: true,
-        values_us: none,
-        judged: None,
-    });
-    lanes
-}
-
-fn group(svg: &mut Svg, frame: Frame, x: Scale, title: &str, lanes: &[Lane<'_>]) {
-    svg.text(
-        "panel-name",
-        (frame.left, frame.top - 10.0),
-        Anchor::Start,
-        title,
-    );
-    x.ticks()
-        .into_iter()
-        .for_each(|t| svg.line("grid", (x.at(t), frame.top), (x.at(t), frame.bottom)));
-    for (index, lane) in lanes.iter().enumerate() {
-        let middle = frame.top + (index as f64 + 0.5) * LANE;
-        svg.text(
-            "lane",
-            (frame.left - 12.0, middle + 4.0),
-            Anchor::End,
-            lane.name,
-        );
-        strip(svg, x, middle, lane);
-        if let Some(silence) = lane.judged {
-            let y = middle + LANE / 2.0;
-            svg.text(
-                "verdict",
-                (frame.right + 16.0, y - 3.0),
-                Anchor::Start,
-                table::verdict(silence),
-            );
-            let figures = format!(
-                "{}, medians {}",
-                words::p_value(silence.p_value),
-                words::difference(silence.median_diff_us)
-            );
-            svg.text(
-                "aside",
-                (frame.right + 16.0, y + 13.0),
-                Anchor::Start,
-                &figures,
-            );
-        }
+    if !values_us.is_empty() {
+        let x = plot.x(stats::median(&stats::sorted(values_us)));
+        svg.vertical("median", x, y - ROW_HEIGHT * 0.42, y + ROW_HEIGHT * 0.42);
     }
 }
 
-fn strip(svg: &mut Svg, x: Scale, middle: f64, lane: &Lane<'_>) {
-    let style = if lane.placebo { "dot hollow" } else { "dot" };
-    let dot = format!("{style} {}", class(lane.mode));
-    for (index, us) in lane.values_us.iter().enumerate() {
-        svg.circle(
-            &dot,
-            (x.at(*us as f64), middle + jitter(index)),
-            3.2,
-            &words::duration(*us),
-        );
-    }
-    let mut sorted = lane.values_us.clone();
-    sorted.sort_unstable();
-    if !sorted.is_empty() {
-        let at = x.at(stats::median(&sorted));
-        svg.line(
-            &format!("median {}", class(lane.mode)),
-            (at, middle - LANE * 0.42),
-            (at, middle + LANE * 0.42),
-        );
-    }
-}
-
-/// Spreads dots over their lane, the same each time: a golden-ratio sequence.
+/// Returns a dot's vertical offset in its row. A golden-ratio sequence spreads the dots evenly.
 fn jitter(index: usize) -> f64 {
-    ((index as f64 * 0.618_034).fract() - 0.5) * LANE * 0.6
+    ((index as f64 * 0.618_034).fract() - 0.5) * ROW_HEIGHT * 0.6
 }
 
 #[cfg(test)]
@@ -200,8 +82,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn jitter_stays_in_its_lane() {
-        assert!((0..1_000).all(|i| jitter(i).abs() <= LANE * 0.3));
+    fn jitter_stays_in_its_row() {
+        assert!((0..1_000).all(|i| jitter(i).abs() <= ROW_HEIGHT * 0.3));
         assert_ne!(jitter(1), jitter(2));
     }
 }

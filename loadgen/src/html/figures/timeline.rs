@@ -1,114 +1,51 @@
-//! Append latency over time, the three modes under each other on one scale, with a mark at each
-//! roll.
+//! Draws append latency over time, with one plot for each mode and a mark at each roll.
 
-use super::{Frame, WIDTH, class};
-use crate::html::scale::{Scale, around};
-use crate::html::svg::{Anchor, Svg};
-use crate::report::contract::{Mode, Report, Run, Series};
+use super::Plot;
+use crate::html::scale::Scale;
+use crate::html::svg::{Svg, WIDTH, at};
+use crate::report::roll::{Mode, Run, Series};
 
-const PANEL: f64 = 132.0;
-const HEAD: f64 = 26.0;
-const LEFT: f64 = 64.0;
+const PLOT_HEIGHT: f64 = 132.0;
+const TITLE_HEIGHT: f64 = 26.0;
+const HEIGHT: f64 = 3.0 * (PLOT_HEIGHT + TITLE_HEIGHT) + 34.0;
 
-/// The latencies that the pictures of a report share a scale over.
-pub fn domain(report: &Report) -> (f64, f64) {
-    let seen = |run: &Run, mode: Mode| {
-        let series = &run.modes.get(mode).series;
-        series
-            .append_max_us
-            .iter()
-            .chain(&series.append_p50_us)
-            .copied()
-            .collect::<Vec<_>>()
-    };
-    around(
-        report
-            .runs
-            .iter()
-            .flat_map(|run| Mode::ALL.into_iter().flat_map(move |mode| seen(run, mode))),
-    )
+fn all_series(run: &Run) -> [&Series; 3] {
+    Mode::ALL.map(|mode| &run.modes.get(mode).series)
 }
 
-pub fn draw(run: &Run, domain: (f64, f64)) -> String {
-    let height = 3.0 * (PANEL + HEAD) + 34.0;
-    let label = format!(
-        "Append latency over time in three modes at {} ms metadata round trip",
-        run.metad_rtt_ms
-    );
-    let mut svg = Svg::new(WIDTH, height, &label);
-    let longest = |mode: Mode| {
-        let series = &run.modes.get(mode).series;
-        series.append_max_us.len() as f64 * series.bucket_ms as f64 / 1_000.0
-    };
-    let seconds = Mode::ALL.into_iter().map(longest).fold(1.0, f64::max);
+/// Returns one scale that shows the append latencies of all runs.
+pub fn scale(runs: &[Run]) -> Scale {
+    let series = runs.iter().flat_map(all_series);
+    Scale::around(series.flat_map(|s| s.append_max_us.iter().chain(&s.append_p50_us).copied()))
+}
+
+/// Draws the three modes below each other. `y` is the latency scale.
+pub fn draw(run: &Run, y: Scale) -> String {
+    let mut svg = Svg::new(HEIGHT, "Append latency over time in three modes");
+    let lengths_ms = all_series(run).map(|s| s.append_max_us.len() as u64 * s.bucket_ms);
+    let x = Scale::linear(0.0, lengths_ms.into_iter().fold(1_000, u64::max) as f64);
     for (index, mode) in Mode::ALL.into_iter().enumerate() {
-        let top = index as f64 * (PANEL + HEAD) + HEAD;
-        let frame = Frame {
-            left: LEFT,
-            top,
-            right: WIDTH - 8.0,
-            bottom: top + PANEL,
-        };
-        let x = Scale::linear((0.0, seconds), (frame.left, frame.right));
-        let y = Scale::logarithmic(domain, (frame.bottom, frame.top));
-        panel(&mut svg, frame, (x, y), mode, run);
+        let (series, colour) = (&run.modes.get(mode).series, mode.key());
+        let top = index as f64 * (PLOT_HEIGHT + TITLE_HEIGHT) + TITLE_HEIGHT;
+        let plot = Plot::new(64.0..WIDTH - 8.0, top..top + PLOT_HEIGHT, x);
+        plot.latency_grid(&mut svg, y, true);
+        plot.rules(&mut svg, "seam", &series.block_at_ms);
+        plot.rules(&mut svg, "roll", &series.roll_at_ms);
+        for ms in &series.roll_at_ms {
+            svg.rect("roll-flag", at(plot.x(*ms) - 2.0, top - 5.0), 4.0, 5.0, "");
+        }
+        let [max, p50] = [&series.append_max_us, &series.append_p50_us]
+            .map(|values_us| plot.buckets(y, values_us, 0.0, series.bucket_ms as f64));
+        svg.band(&format!("band {colour}"), &max, &p50);
+        svg.line(&format!("trace {colour}"), &max);
+        let is_lowest = mode == Mode::Anticipatory;
+        let ticks = if is_lowest { x.ticks() } else { Vec::new() };
+        plot.x_axis(&mut svg, &ticks, |ms| (ms / 1e3).to_string());
+        plot.title(&mut svg, colour, mode.label());
+        let rolls = format!("{} rolls", series.roll_at_ms.len());
+        svg.text("aside end", at(plot.right, top - 10.0), &rolls);
     }
-    svg.text(
-        "axis-name",
-        (WIDTH - 8.0, height - 2.0),
-        Anchor::End,
-        "seconds of measured load",
-    );
+    let corner = at(WIDTH - 8.0, HEIGHT - 2.0);
+    svg.text("axis-name", corner, "seconds of measured load");
     svg.finish()
-}
-
-fn panel(svg: &mut Svg, frame: Frame, (x, y): (Scale, Scale), mode: Mode, run: &Run) {
-    let report = run.modes.get(mode);
-    let series = &report.series;
-    frame.latency_grid(svg, &y);
-    for at_ms in series.block_at_ms.iter().rev().skip(1) {
-        let at = x.at(at_ms / 1_000.0);
-        svg.line("seam", (at, frame.top), (at, frame.bottom));
-    }
-    for at_ms in &series.roll_at_ms {
-        let at = x.at(at_ms / 1_000.0);
-        svg.line("roll", (at, frame.top), (at, frame.bottom));
-        svg.rect("roll-flag", (at - 2.0, frame.top - 5.0), (4.0, 5.0), "");
-    }
-    let (upper, lower) = (
-        points(series, &series.append_max_us, x, y),
-        points(series, &series.append_p50_us, x, y),
-    );
-    svg.band(&format!("band {}", class(mode)), &upper, &lower);
-    svg.polyline(&format!("trace {}", class(mode)), &upper);
-    let last = mode == Mode::Anticipatory;
-    let ticks = if last { x.ticks() } else { Vec::new() };
-    frame.bottom_axis(svg, &x, &ticks, |s| format!("{s:.0}"));
-    svg.text(
-        &format!("panel-name {}", class(mode)),
-        (frame.left, frame.top - 10.0),
-        Anchor::Start,
-        mode.words(),
-    );
-    let rolls = series.roll_at_ms.len();
-    let aside = if rolls == 0 {
-        "no roll in sight".to_owned()
-    } else {
-        format!("{rolls} rolls")
-    };
-    svg.text(
-        "aside",
-        (frame.right, frame.top - 10.0),
-        Anchor::End,
-        &aside,
-    );
-}
-
-/// Each bucket that had records, at its middle.
-fn points(series: &Series, values_us: &[u64], x: Scale, y: Scale) -> Vec<(f64, f64)> {
-    let middle = |index: usize| (index as f64 + 0.5) * series.bucket_ms as f64 / 1_000.0;
-    let with_records = values_us.iter().enumerate().filter(|(_, us)| **us > 0);
-    with_records
-        .map(|(index, us)| (x.at(middle(index)), y.at(*us as f64)))
-        .collect()
 }

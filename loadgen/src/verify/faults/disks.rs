@@ -2,7 +2,6 @@
 
 use super::Attempt;
 use super::observe::{head, node_name};
-use crate::target::Observed;
 use anyhow::Result;
 use lab::{DiskFault, DiskReply, Lab};
 use std::time::Duration;
@@ -15,7 +14,7 @@ pub const NEARLY_FULL: DiskFault = DiskFault::Full {
     free_bytes: 1_000_000,
 };
 
-impl<T: Observed> Attempt<'_, T> {
+impl Attempt<'_> {
     /// Kills `victim` and discards its unsynced data, or a random part of it if there is a `seed`.
     /// Marks the attempt as missed if nothing was lost.
     pub(super) fn power_loss(&mut self, victim: &str, seed: Option<u64>) -> Result<()> {

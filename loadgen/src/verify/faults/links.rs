@@ -2,14 +2,13 @@
 //! a cluster that has continued without it.
 
 use super::Attempt;
-use crate::target::Observed;
 use anyhow::Result;
 use lab::{Direction, Lab};
 
 /// The share of packets lost on every link. With more, TCP gives up and the link is in effect cut.
 const LOSS_PERCENT: f64 = 10.0;
 
-impl<T: Observed> Attempt<'_, T> {
+impl Attempt<'_> {
     /// Cuts the primary off from all peers, and expects another node to take over.
     pub(super) async fn isolate_primary(&mut self, direction: Direction) -> Result<()> {
         let primary = &self.aim_at_head().await?[0];
@@ -32,7 +31,7 @@ impl<T: Observed> Attempt<'_, T> {
 
     /// Isolates metad's leader until a roll shows that there is a new one.
     pub(super) async fn cut_metad_leader(&mut self) -> Result<()> {
-        let leader = self.injector.target.status().await?.leader;
+        let leader = self.injector.client.admin().status().await?.leader;
         self.aim_at_head().await?;
         self.hit(&leader, |lab| lab.cut(&leader, &[], Direction::Both))?;
         self.survive().await?;

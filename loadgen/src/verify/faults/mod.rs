@@ -13,8 +13,7 @@ pub use kind::{FaultKind, parse_kinds};
 pub use outcome::{FaultOutcome, FaultTime};
 
 use crate::clock::Clock;
-use crate::target::Observed;
-use crate::verify::live::Live;
+use crate::verify::live::ClientProgress;
 use anyhow::{Context, Result, bail, ensure};
 use lab::{Direction, DiskFault, Lab, ProcessState, Role, Signal};
 use parking_lot::Mutex;
@@ -42,16 +41,16 @@ pub fn open_lab(dir: Option<&Path>, kinds: &[FaultKind]) -> Result<Lab> {
 }
 
 /// Breaks a local cluster while a topic is under load.
-pub struct FaultInjector<T> {
+pub struct FaultInjector {
     /// The client through which the injector observes the cluster.
-    pub target: Arc<T>,
+    pub client: seamlog::Client,
     /// Controls the cluster's processes, links and disks.
     pub lab: Lab,
     /// The topic under load. Victims are chosen from its first range.
     pub topic: String,
     pub clock: Clock,
     /// The current progress of the load's producers and tails.
-    pub live: Arc<Live>,
+    pub live: Arc<ClientProgress>,
     /// The time limit for each wait.
     pub timeout: Duration,
     /// How long a lasting fault (a pause, cut, packet loss or bad disk) stays in place.
@@ -63,7 +62,7 @@ pub struct FaultInjector<T> {
     pub random: Mutex<SmallRng>,
 }
 
-impl<T: Observed> FaultInjector<T> {
+impl FaultInjector {
     /// Returns the next number from `random`.
     pub fn draw(&self) -> u64 {
         self.random.lock().random()
@@ -91,14 +90,14 @@ impl<T: Observed> FaultInjector<T> {
 }
 
 /// One attempt to inject a fault.
-struct Attempt<'a, T> {
-    injector: &'a FaultInjector<T>,
+struct Attempt<'a> {
+    injector: &'a FaultInjector,
     lab: &'a Lab,
     /// What has happened so far.
     outcome: FaultOutcome,
 }
 
-impl<T: Observed> Attempt<'_, T> {
+impl Attempt<'_> {
     /// Breaks the cluster and, even after a failure, repairs it. With a `seed`, a power loss keeps
     /// a random part of the unsynced data.
     async fn run(mut self, seed: Option<u64>) -> FaultOutcome {

@@ -2,8 +2,7 @@
 //! healthy again.
 
 use super::Attempt;
-use crate::target::Observed;
-use crate::verify::live::until;
+use crate::verify::live::wait_until;
 use anyhow::{Context, Result, bail, ensure};
 use lab::ProcessState;
 use seamlog::SegmentInfo;
@@ -23,10 +22,11 @@ pub fn node_name(id: u32) -> String {
     format!("segd-{id}")
 }
 
-impl<T: Observed> Attempt<'_, T> {
+impl Attempt<'_> {
     /// Asks metad for the segments of the loaded topic's first range.
     pub(super) async fn segments(&self) -> Result<Vec<SegmentInfo>> {
-        let topic = self.injector.target.describe(&self.injector.topic).await?;
+        let admin = self.injector.client.admin();
+        let topic = admin.describe_topic(&self.injector.topic).await?;
         let range = topic.ranges.into_iter().next();
         Ok(range.context("the topic has no range")?.segments)
     }
@@ -111,7 +111,7 @@ impl<T: Observed> Attempt<'_, T> {
     /// Waits for the ack of a record that was sent after `since_us` on the run's clock.
     pub(super) async fn await_ack(&self, since_us: u64) -> Result<()> {
         let (live, timeout) = (&self.injector.live, self.injector.timeout);
-        let acked = until(timeout, || live.acked_after(since_us)).await;
+        let acked = wait_until(timeout, || live.acked_after(since_us)).await;
         ensure!(acked, "no new record was acknowledged within {timeout:?}");
         Ok(())
     }
@@ -128,7 +128,7 @@ impl<T: Observed> Attempt<'_, T> {
         }
         self.await_ack(self.now_us()).await?;
         let end = live.end();
-        if !until(timeout, || live.delivered(end)).await {
+        if !wait_until(timeout, || live.delivered(end)).await {
             let tails = live.tails.lock();
             bail!(
                 "after {timeout:?} the tails are at {tails:?}, and the acknowledged end is {end}"
@@ -142,9 +142,9 @@ impl<T: Observed> Attempt<'_, T> {
             let (name, state) = (&process.name, process.state()?);
             ensure!(state == ProcessState::Running, "{name} is {state}");
         }
-        let leader = self.injector.target.status().await?.leader;
+        let leader = self.injector.client.admin().status().await?.leader;
         ensure!(!leader.is_empty(), "metad has no leader");
-        for node in self.injector.target.nodes().await? {
+        for node in self.injector.client.admin().list_nodes().await? {
             ensure!(node.state == "live", "{} is {}", node.name, node.state);
         }
         let segments = self.segments().await?;

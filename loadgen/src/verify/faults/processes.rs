@@ -3,7 +3,6 @@
 
 use super::observe::{head, node_name};
 use super::{Attempt, FaultKind};
-use crate::target::Observed;
 use crate::verify::compare;
 use anyhow::{Context, Result, ensure};
 use lab::{Progress, Signal};
@@ -25,7 +24,7 @@ fn ready_successors(segments: &[SegmentInfo]) -> impl Iterator<Item = &SegmentIn
     ready.filter(move |segment| segment.prior == head)
 }
 
-impl<T: Observed> Attempt<'_, T> {
+impl Attempt<'_> {
     /// Signals `victim`. The recorded time starts at the signal, not at the look-up of the pid.
     fn signal(&mut self, victim: &str, signal: Signal) -> Result<()> {
         let took = self.lab.signal(victim, signal)?[0].began.elapsed();
@@ -109,7 +108,7 @@ impl<T: Observed> Attempt<'_, T> {
 
     /// Kills the leader, and waits for an ack and for a roll, which needs a new leader.
     pub(super) async fn kill_metad_leader(&mut self) -> Result<()> {
-        let leader = self.injector.target.status().await?.leader;
+        let leader = self.injector.client.admin().status().await?.leader;
         self.aim_at_head().await?;
         self.signal(&leader, Signal::Kill)?;
         self.survive().await?;
@@ -134,10 +133,11 @@ impl<T: Observed> Attempt<'_, T> {
     /// Kills every process, starts the cluster, and checks that topics and committed group offsets
     /// have survived. For `PowerLossAll` the disks lose power first, with `power_loss_seed`.
     pub(super) async fn kill_all(&mut self, power_loss_seed: Option<u64>) -> Result<()> {
-        let (target, topic) = (&self.injector.target, &self.injector.topic);
+        let (client, topic) = (&self.injector.client, &self.injector.topic);
         let group = format!("{topic}-kill-all");
-        target.commit_in_group(&group, topic, GROUP_RECORDS).await?;
-        let (offsets, topics) = (target.committed().await?, target.topics().await?);
+        compare::commit_in_group(client, &group, topic, GROUP_RECORDS).await?;
+        let offsets = compare::group_offsets(client).await?;
+        let topics = client.admin().list_topics().await?;
         self.aim_at_head().await?;
         if self.outcome.kind == FaultKind::PowerLossAll {
             self.power_loss("all", power_loss_seed)?;
@@ -147,13 +147,15 @@ impl<T: Observed> Attempt<'_, T> {
         self.await_healthy().await?;
 
         let failures = &mut self.outcome.failures;
-        failures.extend(compare::differences(&topics, &target.topics().await?));
-        failures.extend(compare::forgotten(&offsets, &target.committed().await?));
+        let topics_now = client.admin().list_topics().await?;
+        failures.extend(compare::changed_topics(&topics, &topics_now));
+        let offsets_now = compare::group_offsets(client).await?;
+        failures.extend(compare::changed_offsets(&offsets, &offsets_now));
         let (topics, offsets) = (topics.len(), offsets.len());
         self.note(format!(
             "compared {topics} topics and {offsets} committed offsets"
         ));
-        target.delete_group(&group).await?;
+        client.groups().delete(&group, true).await?;
         ensure!(offsets > 0, "group {group} had no offsets to compare");
         Ok(())
     }

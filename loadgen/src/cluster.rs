@@ -1,0 +1,180 @@
+//! A Seamlog cluster as a [`Target`]. It uses only the public SDK, so a run measures what an
+//! application would get.
+
+use crate::rolls::Roll;
+use crate::target::{AppendError, AppendResult, Consumer, Producer, Target, TargetError};
+use bytes::Bytes;
+use futures::{FutureExt, future::Map};
+use parking_lot::Mutex;
+use seam_history::ChainSegment;
+use seamlog::{Ack, AlterTopic, Certainty, ErrorCode, Offset, ReadFrom, SendError, TopicConfig};
+use std::time::{Duration, Instant};
+use std::{fmt::Display, ops::Range, sync::Arc};
+
+/// The SDK settings of every producer in a run.
+#[derive(Clone, Copy, Debug, clap::Args)]
+pub struct ProducerArgs {
+    /// How long a record may wait for others to join its batch.
+    #[arg(long, value_name = "MS", default_value_t = 0)]
+    pub linger_ms: u64,
+    /// Batches in flight for each producer.
+    #[arg(long, value_name = "N", default_value_t = 8)]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=seamlog::MAX_IN_FLIGHT as i64))]
+    pub in_flight: u16,
+    /// An append fails if it has no ack after this time [with faults: at least 120].
+    #[arg(long, value_name = "S", default_value_t = 30)]
+    pub deadline_s: u64,
+}
+
+/// A client of a cluster that remembers the topics it creates, so that they can be deleted.
+#[derive(Clone)]
+pub struct ClusterTarget {
+    pub client: seamlog::Client,
+    producer: ProducerArgs,
+    /// The topics that this value and its clones have created and not yet deleted.
+    created: Arc<Mutex<Vec<String>>>,
+}
+
+impl ClusterTarget {
+    pub fn new(client: seamlog::Client, producer: ProducerArgs) -> Self {
+        ClusterTarget {
+            client,
+            producer,
+            created: Arc::default(),
+        }
+    }
+
+    /// Returns the names of the topics that were created and not yet deleted, oldest first.
+    pub fn created_topics(&self) -> Vec<String> {
+        self.created.lock().clone()
+    }
+
+    /// Deletes the created topics. Prints a message for each that fails, and keeps it on the list.
+    pub async fn delete_created_topics(&self) {
+        for topic in self.created_topics() {
+            match self.client.admin().delete_topic(&topic).await {
+                Err(error) if error.code() != Some(ErrorCode::UnknownTopic) => {
+                    eprintln!(
+                        "loadgen: a topic is left ({error}); run `seam topic delete {topic}`"
+                    );
+                }
+                _ => self.created.lock().retain(|other| *other != topic),
+            }
+        }
+    }
+}
+
+/// Returns a function that turns an error into the message "`action` topic `topic`: error".
+fn failed<E: Display>(action: &str, topic: &str) -> impl FnOnce(E) -> TargetError {
+    move |error| TargetError(format!("{action} topic {topic}: {error}"))
+}
+
+impl Target for ClusterTarget {
+    type Producer = seamlog::Producer;
+    type Consumer = seamlog::Consumer;
+
+    async fn create_topic(&self, topic: &str, config: &TopicConfig) -> Result<(), TargetError> {
+        let admin = self.client.admin();
+        let created = admin.create_topic(topic, config.clone()).await;
+        // After an indeterminate error the topic may exist, so it must be deleted too.
+        if !matches!(&created, Err(error) if error.certainty() == Certainty::Definite) {
+            self.created.lock().push(topic.to_owned());
+        }
+        created.map(drop).map_err(failed("creating", topic))
+    }
+
+    async fn topic_exists(&self, topic: &str) -> Result<bool, TargetError> {
+        match self.client.admin().describe_topic(topic).await {
+            Err(error) if error.code() == Some(ErrorCode::UnknownTopic) => Ok(false),
+            found => found.map(|_| true).map_err(failed("describing", topic)),
+        }
+    }
+
+    async fn producer(
+        &self,
+        topic: &str,
+        deadline: Option<Duration>,
+    ) -> Result<Self::Producer, TargetError> {
+        let builder = self
+            .client
+            .producer(topic)
+            .linger(Duration::from_millis(self.producer.linger_ms))
+            .max_in_flight(self.producer.in_flight.into())
+            .deadline(deadline.unwrap_or(Duration::from_secs(self.producer.deadline_s.max(1))));
+        builder.build().await.map_err(failed("producing to", topic))
+    }
+
+    async fn consumer(
+        &self,
+        topic: &str,
+        from: u64,
+        follow: bool,
+    ) -> Result<Self::Consumer, TargetError> {
+        let builder = self.client.consumer(topic).range(0).follow(follow);
+        let consumer = builder.from(ReadFrom::Offset(Offset(from))).build().await;
+        consumer.map_err(failed("opening a consumer of", topic))
+    }
+
+    async fn offsets(&self, topic: &str) -> Result<Range<u64>, TargetError> {
+        let offsets = self.client.offsets(topic, 0).await;
+        let offsets = offsets.map_err(failed("querying the offsets of", topic))?;
+        Ok(offsets.earliest.0..offsets.latest.0)
+    }
+
+    async fn chain(&self, topic: &str) -> Result<Vec<ChainSegment>, TargetError> {
+        let described = self.client.admin().describe_topic(topic).await;
+        let ranges = described.map_err(failed("describing", topic))?.ranges;
+        let chain = ranges.iter().take(1).flat_map(|range| range.chain());
+        let chain = chain.map(|segment| ChainSegment {
+            id: segment.id,
+            start: segment.start.unwrap_or(0),
+            end: segment.end,
+            next: segment.next,
+        });
+        Ok(chain.collect())
+    }
+
+    async fn roll_history(&self, topic: &str) -> Result<Vec<Roll>, TargetError> {
+        let rolls = self.client.admin().roll_history(topic, 0).await;
+        let rolls = rolls.map_err(failed("reading the rolls of", topic))?;
+        Ok(rolls.into_iter().map(Roll::from).collect())
+    }
+
+    async fn metadata_round_trip(&self, topic: &str) -> Result<Duration, TargetError> {
+        // metad commits this change although it has no effect: our topics never roll by age.
+        let change = AlterTopic {
+            max_age_ms: Some(0),
+            ..AlterTopic::default()
+        };
+        let start = Instant::now();
+        let altered = self.client.admin().alter_topic(topic, change).await;
+        altered.map_err(failed("timing a metadata call on", topic))?;
+        Ok(start.elapsed())
+    }
+
+    async fn offset_query_time(&self, topic: &str) -> Result<Duration, TargetError> {
+        let start = Instant::now();
+        self.offsets(topic).await.map(|_| start.elapsed())
+    }
+}
+
+impl Producer for seamlog::Producer {
+    type Ack = Map<seamlog::SendHandle, fn(Result<Ack, SendError>) -> AppendResult>;
+
+    fn submit(&self, value: Bytes) -> Self::Ack {
+        seamlog::Producer::submit(self, seamlog::Record::new(value)).map(|result| {
+            result.map(|ack| ack.offset.0).map_err(|error| AppendError {
+                certainty: error.certainty,
+                detail: error.to_string(),
+            })
+        })
+    }
+}
+
+impl Consumer for seamlog::Consumer {
+    async fn next(&mut self) -> Result<Option<(u64, Bytes)>, TargetError> {
+        let record = seamlog::Consumer::next(self).await.transpose();
+        let record = record.map_err(|error| TargetError(error.to_string()))?;
+        Ok(record.map(|record| (record.offset.0, record.value.unwrap_or_default())))
+    }
+}

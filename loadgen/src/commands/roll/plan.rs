@@ -1,0 +1,228 @@
+//! The arguments of `loadgen roll`, and the plan that follows from them: how long to load each
+//! mode.
+//!
+//! At each metadata round trip there is a warm-up and then several rounds. In a round each mode
+//! gets one block of load, which is just long enough for its share of the rolls still missing.
+
+use crate::cli::{ClusterArgs, LoadArgs, TopicArgs};
+use crate::commands::{CommandError, micros};
+use crate::{measure::window::WindowShape, report::roll::Mode};
+use seam_wire::units::parse_bytes;
+use seamlog::{Anticipation, TopicConfig};
+use std::{path::PathBuf, str::FromStr};
+
+/// The segment size of the mode without rolls.
+const HUGE_SEGMENT_BYTES: u64 = 1 << 30;
+/// A batch of one record is about this much larger than the record's value.
+const RECORD_OVERHEAD_BYTES: u64 = 70;
+
+const AFTER_HELP: &str = "\
+Three topics take turns under the same open-loop load: one never rolls, one has reactive rolls, and
+one has anticipatory rolls. The longest silence between acks, and between deliveries, around each
+roll is compared with that in placebo windows: equally long periods without a roll. A roll is not
+felt if the two cannot be told apart.
+
+Examples:
+  loadgen roll --json roll.json --html roll.html
+  loadgen roll --rtt-ms 0,60 --rolls 30 --reactive-rolls 15 --no-rolls-s 2 --block-s 14
+  loadgen roll --rtt-ms as-is --anticipation at-open --placement sticky";
+
+#[derive(clap::Args)]
+#[command(after_help = AFTER_HELP)]
+pub struct RollArgs {
+    #[command(flatten)]
+    pub cluster: ClusterArgs,
+    /// Write a self-contained page with pictures to this file.
+    #[arg(long, value_name = "FILE")]
+    pub html: Option<PathBuf>,
+    /// The round trips to metad to measure at. Setting them needs a cluster from `seam dev up`;
+    /// `as-is` measures any cluster as it is.
+    #[arg(long, value_name = "MS,MS,…", default_value = "0,20,60")]
+    pub rtt_ms: RoundTrips,
+    /// Records a second, over all producers.
+    #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u64).range(1..))]
+    pub rate: u64,
+    /// The segment size of the rolling modes [default: 0.9 s of record values].
+    #[arg(long, value_name = "SIZE", value_parser = parse_bytes)]
+    segment_bytes: Option<u64>,
+    /// Rolls to measure for each rolling mode at each round trip.
+    #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..))]
+    rolls: u64,
+    /// A different number of rolls for the reactive mode. Showing a stall takes fewer rolls than
+    /// ruling one out.
+    #[arg(long, value_name = "ROLLS", value_parser = clap::value_parser!(u64).range(1..))]
+    reactive_rolls: Option<u64>,
+    /// How long to measure the mode without rolls at each round trip. No claim about rolls uses its
+    /// figures [default: as long as the anticipatory mode].
+    #[arg(long, value_name = "S")]
+    no_rolls_s: Option<f64>,
+    /// The maximum length of a block of load, after which the next mode takes its turn.
+    #[arg(long, value_name = "S", default_value_t = 7.5)]
+    block_s: f64,
+    /// The length of each block's first part, which is not measured.
+    #[arg(long, value_name = "MS", default_value_t = 500)]
+    pub settle_ms: u64,
+    /// Unmeasured load on the anticipatory topic at each round trip, in which the soft mark adapts.
+    /// It should cover at least three rolls [default: three and a half].
+    #[arg(long, value_name = "S")]
+    warm_up_s: Option<f64>,
+    #[command(flatten)]
+    pub load: LoadArgs,
+    #[command(flatten)]
+    pub topic: TopicArgs,
+    /// The extent of the window around a roll. It has no flag; tests shorten it.
+    #[arg(skip)]
+    pub shape: WindowShape,
+}
+
+/// The metadata round trips to measure at, in milliseconds. `None` leaves the cluster as it is.
+#[derive(Clone)]
+pub struct RoundTrips(pub Vec<Option<u64>>);
+
+impl FromStr for RoundTrips {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let parse = |part: &str| match part.trim().parse() {
+            Ok(ms @ 0..=2_000) => Ok(Some(ms)),
+            _ if text == "as-is" => Ok(None),
+            _ => Err("write as-is, or milliseconds up to 2000 such as 0,20,60"),
+        };
+        Result::from_iter(text.split(',').map(parse)).map(RoundTrips)
+    }
+}
+
+impl RollArgs {
+    fn segment_bytes(&self) -> u64 {
+        let whole_kib = self.rate * self.load.record_bytes * 9 / 10 / 1024 * 1024;
+        let default = whole_kib.clamp(16 << 10, 1 << 30);
+        self.segment_bytes.unwrap_or(default)
+    }
+
+    pub(super) fn topic_config(&self, mode: Mode) -> TopicConfig {
+        let mut config = self.topic.config(self.segment_bytes());
+        match mode {
+            Mode::NoRolls => config.segment_bytes = HUGE_SEGMENT_BYTES,
+            Mode::Reactive => config.anticipation = Anticipation::Off,
+            Mode::Anticipatory => {}
+        }
+        config
+    }
+
+    /// Returns the number of measured rolls that `mode` needs at each round trip.
+    pub(super) fn required_rolls(&self, mode: Mode) -> u64 {
+        match mode {
+            Mode::NoRolls => 0,
+            Mode::Reactive => self.reactive_rolls.unwrap_or(self.rolls),
+            Mode::Anticipatory => self.rolls,
+        }
+    }
+
+    /// Estimates the time between two rolls.
+    fn period_us(&self) -> u64 {
+        let bytes_per_s = self.rate * (self.load.record_bytes + RECORD_OVERHEAD_BYTES);
+        self.segment_bytes().saturating_mul(1_000_000) / bytes_per_s
+    }
+
+    pub(super) fn warm_up_us(&self) -> u64 {
+        self.warm_up_s.map_or(self.period_us() * 7 / 2, micros)
+    }
+
+    /// Returns the part of a block that yields no measured rolls: the settling time, and the edges
+    /// at which a roll's window does not fit. A reactive stall can lengthen that window.
+    fn block_overhead_us(&self) -> u64 {
+        self.settle_ms * 1_000 + self.shape.len_us() * 3 / 2
+    }
+
+    /// Returns the number of rounds in which both rolling modes should get their rolls.
+    pub(super) fn planned_rounds(&self) -> u64 {
+        let useful_us = micros(self.block_s).saturating_sub(self.block_overhead_us());
+        let rolls = self.rolls.max(self.required_rolls(Mode::Reactive));
+        (rolls * self.period_us()).div_ceil(useful_us.max(1)).max(1)
+    }
+
+    /// Returns the length of the block of `mode` in `round` (from 0), when the mode already has
+    /// `measured` rolls. Returns `None` if the mode needs no more load.
+    pub(super) fn block_us(&self, mode: Mode, round: u64, measured: u64) -> Option<u64> {
+        let planned = self.planned_rounds();
+        let missing = self.required_rolls(mode).saturating_sub(measured);
+        let length_us = if mode == Mode::NoRolls && round < planned {
+            let total_us = self
+                .no_rolls_s
+                .map_or(self.rolls * self.period_us(), micros);
+            self.settle_ms * 1_000 + total_us / planned
+        } else if missing == 0 {
+            return None;
+        } else if round < planned {
+            self.block_overhead_us() + missing.div_ceil(planned - round) * self.period_us()
+        } else {
+            // Rolls come more slowly than estimated, so each extra round allows them more time.
+            self.block_overhead_us() + missing * self.period_us() * (round - planned + 1)
+        };
+        Some(length_us.min(micros(self.block_s)))
+    }
+
+    /// Estimates the length of all load at one round trip, including the warm-up.
+    pub(super) fn planned_us(&self) -> u64 {
+        let rounds = self.planned_rounds();
+        let block_us = |mode, round| {
+            self.block_us(
+                mode,
+                round,
+                (self.required_rolls(mode) * round).div_ceil(rounds),
+            )
+        };
+        let blocks = (0..rounds).flat_map(|round| Mode::ALL.map(|mode| block_us(mode, round)));
+        self.warm_up_us() + blocks.flatten().sum::<u64>()
+    }
+
+    /// Fails if rolls come too quickly to leave room for placebo windows, or too slowly for a
+    /// block.
+    pub(super) fn validate(&self) -> Result<(), CommandError> {
+        let (period_ms, window_ms) = (self.period_us() / 1_000, self.shape.len_us() / 1_000);
+        let block_ms = micros(self.block_s) / 1_000;
+        let problem = if period_ms < 2 * window_ms {
+            format!(
+                "a segment fills in {period_ms} ms, which leaves no room for placebo windows \
+                 beside the {window_ms} ms of a roll; raise --segment-bytes or lower --rate"
+            )
+        } else if block_ms < self.settle_ms + 2 * period_ms {
+            format!(
+                "a block of {block_ms} ms holds fewer than two rolls, which come every \
+                 {period_ms} ms; raise --block-s or lower --segment-bytes"
+            )
+        } else {
+            return Ok(());
+        };
+        Err(CommandError::Arguments(problem))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::Cli;
+    use clap::Parser;
+
+    #[test]
+    fn round_trips_are_a_list_of_milliseconds_or_as_is() {
+        let parse = |text| RoundTrips::from_str(text).map(|all| all.0);
+        assert_eq!(parse("0,20,60"), Ok(vec![Some(0), Some(20), Some(60)]));
+        assert_eq!(parse("as-is"), Ok(vec![None]));
+        for bad in ["", "20ms", "0,,20", "-1", "99999", "0,as-is"] {
+            assert!(parse(bad).is_err(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn a_short_run_keeps_its_anticipatory_rolls_and_extends_only_a_mode_that_lacks_some() {
+        let line = "loadgen roll --reactive-rolls 15 --no-rolls-s 2 --block-s 14";
+        let Cli::Roll(args) = Cli::parse_from(line.split(' ')) else {
+            unreachable!()
+        };
+        assert_eq!(Mode::ALL.map(|mode| args.required_rolls(mode)), [0, 15, 30]);
+        assert_eq!(args.planned_us() / 1_000_000, 47);
+        let extra = Mode::ALL.map(|mode| args.block_us(mode, args.planned_rounds(), 29));
+        assert!(matches!(extra, [None, None, Some(..2_000_000)]));
+    }
+}

@@ -1,0 +1,197 @@
+//! The `loadgen` program: parses the command line, connects to the cluster, runs one command,
+//! cleans up, and writes the report.
+
+use crate::cli::{Cli, ClusterArgs};
+use crate::commands::{bench, replay, roll, soak};
+use crate::report::contract::{Environment, Report};
+use crate::report::{roll_table, verify_table};
+use crate::verify::{self, FaultTarget, faults::open_lab};
+use crate::{cluster::ClusterTarget, environment, html, progress};
+use anyhow::{Context, Result, anyhow};
+use clap::Parser;
+use seamlog::telemetry;
+use std::path::{Path, PathBuf};
+use std::{fs, process::ExitCode};
+use tokio::signal::unix::{SignalKind, signal};
+use tracing_subscriber::{filter::Targets, fmt, prelude::*};
+
+/// Runs the program. Returns 0 if all claims hold, 1 if not, and 2 if the run was not possible.
+pub fn main() -> ExitCode {
+    match run(Cli::parse()) {
+        Ok(true) => ExitCode::SUCCESS,
+        Ok(false) => ExitCode::from(1),
+        Err(error) => {
+            // Some errors already quote their cause.
+            let mut causes: Vec<String> = error.chain().map(ToString::to_string).collect();
+            causes.dedup_by(|cause, outer| outer.contains(&*cause));
+            eprintln!("loadgen: {}", causes.join(": "));
+            ExitCode::from(2)
+        }
+    }
+}
+
+/// Returns whether the command passed.
+fn run(cli: Cli) -> Result<bool> {
+    progress::enable();
+    let runtime = tokio::runtime::Runtime::new().context("starting the runtime")?;
+    let result = runtime.block_on(async {
+        let traces = start_logs()?;
+        let result = dispatch(cli).await;
+        if let Some(traces) = traces {
+            traces.shutdown().await;
+        }
+        result
+    });
+    // Do not wait for tails and producers that are still running.
+    runtime.shutdown_background();
+    result
+}
+
+/// Exports traces if a collector is configured. Otherwise logs errors, or what `RUST_LOG` selects.
+fn start_logs() -> Result<Option<telemetry::TelemetryGuard>> {
+    if telemetry::has_collector() {
+        return Ok(Some(telemetry::init("loadgen", "loadgen")?));
+    }
+    let filter = std::env::var("RUST_LOG").ok().and_then(|v| v.parse().ok());
+    let filter = filter.unwrap_or(Targets::new().with_default(tracing::Level::ERROR));
+    let logs = fmt::layer().with_writer(std::io::stderr);
+    tracing_subscriber::registry()
+        .with(logs)
+        .with(filter)
+        .init();
+    Ok(None)
+}
+
+async fn dispatch(cli: Cli) -> Result<bool> {
+    let (args, report) = match &cli {
+        Cli::Roll(args) => {
+            ensure_writable(&args.html)?;
+            let (cluster, machine) = Connection::open(&args.cluster)?;
+            let work = roll::run(&cluster.target, args, cluster.rtt_file.as_deref(), machine);
+            let report = cluster.run(work, roll_table::render).await?;
+            if let Some(path) = &args.html {
+                write(path, &html::render(&report))?;
+                println!("Pictures: {}", path.display());
+            }
+            println!("{}", roll_table::headline(&report).unwrap_or_default());
+            (&args.cluster, report)
+        }
+        Cli::Bench(args) => {
+            let (cluster, machine) = Connection::open(&args.cluster)?;
+            let work = bench::run(&cluster.target, args, machine);
+            (&args.cluster, cluster.run(work, bench::render).await?)
+        }
+        Cli::Replay(args) => {
+            let (mut cluster, machine) = Connection::open(&args.cluster)?;
+            cluster.keep_topics |= args.topic.is_some();
+            let work = replay::run(&cluster.target, args, machine);
+            (&args.cluster, cluster.run(work, replay::render).await?)
+        }
+        Cli::Verify(args) => {
+            ensure_writable(&args.history)?;
+            let (cluster, machine) = Connection::open(&args.cluster)?;
+            let settings = args.settings();
+            let faults = match &settings.faults[..] {
+                [] => None,
+                kinds => Some(FaultTarget {
+                    client: cluster.target.client.clone(),
+                    lab: open_lab(cluster.dir.as_deref(), kinds)?,
+                    until_survived: true,
+                }),
+            };
+            let work = verify::run(&cluster.target, &settings, faults, machine);
+            let report = cluster.run(work, verify_table::render).await?;
+            (&args.cluster, report)
+        }
+        Cli::Soak(args) => {
+            let (cluster, machine) = Connection::open(&args.verify.cluster)?;
+            let work = soak::run(&cluster.target, args, cluster.dir.as_deref(), machine);
+            let report = cluster.run(work, |_| String::new()).await?;
+            (&args.verify.cluster, report)
+        }
+        Cli::Page { report, html } => {
+            let json = fs::read_to_string(report).context(format!("cannot read {report:?}"))?;
+            let invalid = format!("{report:?} is not a report of this version of loadgen");
+            let report = serde_json::from_str(&json).context(invalid)?;
+            return write(html, &html::render(&report)).map(|()| true);
+        }
+    };
+    Ok(args.no_fail || report.all_hold())
+}
+
+/// A client of the cluster, and what to do when the command ends.
+struct Connection {
+    target: ClusterTarget,
+    /// The directory of a cluster from `seam dev up`; `None` for other clusters.
+    dir: Option<PathBuf>,
+    /// The file that sets such a cluster's round trip to metad.
+    rtt_file: Option<PathBuf>,
+    keep_topics: bool,
+    /// The file to write the report to.
+    json: Option<PathBuf>,
+}
+
+impl Connection {
+    /// Creates the client and describes the machine. If the cluster runs in its own network
+    /// namespace, this restarts the program in there.
+    fn open(args: &ClusterArgs) -> Result<(Connection, Environment)> {
+        ensure_writable(&args.json)?;
+        let path = args.config.display();
+        let remedy = format!("reading {path}; start a local cluster with `seam dev up`");
+        let config = seamlog::ClientConfig::load(&args.config).context(remedy)?;
+        lab::enter_network(&config)?;
+        let dev = config.dev.clone();
+        let (dir, rtt_file) = dev.map_or((None, None), |dev| (dev.dir, dev.metad_rtt_file));
+        let config_dir = args.config.with_file_name(".");
+        let data_dir = args.data_dir.as_ref().or(dir.as_ref());
+        let machine = environment::survey(data_dir.unwrap_or(&config_dir), args.allow_tmpfs)?;
+        let connection = Connection {
+            target: ClusterTarget::new(seamlog::Client::connect(config)?, args.producer),
+            dir,
+            rtt_file,
+            keep_topics: args.keep_topics,
+            json: args.json.clone(),
+        };
+        Ok((connection, machine))
+    }
+
+    /// Runs `work` until it ends or a signal arrives, and then deletes the topics that need not be
+    /// kept. Prints the report with `render` and writes its JSON.
+    async fn run(
+        &self,
+        work: impl Future<Output = Result<Report, impl Into<anyhow::Error>>>,
+        render: fn(&Report) -> String,
+    ) -> Result<Report> {
+        let mut terminate = signal(SignalKind::terminate())?;
+        let mut interrupt = signal(SignalKind::interrupt())?;
+        let result = tokio::select! {
+            report = work => report.map_err(Into::into),
+            _ = terminate.recv() => Err(anyhow!("interrupted")),
+            _ = interrupt.recv() => Err(anyhow!("interrupted")),
+        };
+        if matches!(&result, Ok(report) if report.verify.is_some() && !report.all_hold()) {
+            let topics = self.target.created_topics().join(", ");
+            println!("Kept as evidence: topic {topics}");
+        } else if !self.keep_topics {
+            self.target.delete_created_topics().await;
+        }
+        let report = result?;
+        print!("{}", render(&report));
+        if let Some(path) = &self.json {
+            write(path, &serde_json::to_string(&report)?)?;
+            println!("Report: {}", path.display());
+        }
+        Ok(report)
+    }
+}
+
+/// Creates an output file if needed, so that a bad path fails before the run and not after it.
+fn ensure_writable(path: &Option<PathBuf>) -> Result<()> {
+    let Some(path) = path else { return Ok(()) };
+    let file = fs::File::options().create(true).append(true).open(path);
+    file.map(drop).context(format!("cannot write {path:?}"))
+}
+
+fn write(path: &Path, text: &str) -> Result<()> {
+    fs::write(path, text).context(format!("cannot write {path:?}"))
+}
