@@ -84,7 +84,7 @@ pub struct RollStats {
 }
 
 /// The figures with which the old primary decided to ask for a successor.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Announcement {
     /// The limit or request that caused the roll. It sets the unit of the amounts below: records
     /// for `records`, milliseconds for `age`, and otherwise bytes.
@@ -108,9 +108,10 @@ pub struct Announcement {
 }
 
 /// What makes a roll due.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum RollCause {
     /// The topic's `segment_bytes` limit.
+    #[default]
     Bytes,
     /// The topic's `segment_records` limit.
     Records,
@@ -135,10 +136,11 @@ impl RollCause {
 }
 
 /// The rule that set a segment's soft mark.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum MarkBasis {
     /// The mark lies [`Announcement::lead`] below the hard cap.
+    #[default]
     Lead,
     /// The mark lies a tenth below the hard cap, because the computed lead was smaller.
     Floor,
