@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use seam_journal::{Journal, JournalConfig};
 use seam_wire::batch::{BatchBuilder, Compression, stamped};
-use seam_wire::meta::{Binder, SegmentSpec};
+use seam_wire::meta::{BeginRight, SegmentSpec};
 use seam_wire::msg::{Decision, SealEntry};
 use seam_wire::table::TableSnapshot;
 use seam_wire::topic::{AckMode, TopicConfig};
@@ -71,7 +71,7 @@ fn spec() -> SegmentSpec {
         attempt: 1,
         replicas: vec![NodeId(1), NodeId(2), NodeId(3)],
         ack_quorum: 2,
-        binder: Binder::Root,
+        begin_right: BeginRight::Root,
         config: TopicConfig::default(),
     }
 }

@@ -34,9 +34,3 @@ impl Signals {
         }
     }
 }
-
-/// Calls [`Signals::watch`] and returns a future that completes at the first signal.
-pub fn interrupted() -> Result<impl Future<Output = Interrupted>> {
-    let mut signals = Signals::watch()?;
-    Ok(async move { signals.next().await })
-}

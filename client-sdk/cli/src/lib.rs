@@ -3,11 +3,11 @@
 //! `args` defines the command line, `cmd` holds the commands that use a cluster through the SDK,
 //! and `dev` holds `seam dev`. Applications depend on the crate `seamlog`, not on this one.
 
-pub mod args;
-pub mod cmd;
-pub mod dev;
-pub mod interrupt;
-pub mod output;
+mod args;
+mod cmd;
+mod dev;
+mod interrupt;
+mod output;
 mod session;
 mod timestamp;
 

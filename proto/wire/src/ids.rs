@@ -37,7 +37,7 @@ ids! {
     NodeId(u32), "segd-";
     /// Identifies one run of a node's process; each start raises the number. The roles of primary
     /// and recovery agent end with the incarnation that held them.
-    Incarnation(u64), "life-";
+    Incarnation(u64), "incarnation-";
     /// The fencing number of a segment's writer: 0 for the primary, higher for each recovery.
     Epoch(u64), "e";
     /// The position of a record in its range, from 0. An offset named `end` is exclusive.

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 /// The one party that may begin a candidate, that is, set its start offset (invariant R13).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Binder {
+pub enum BeginRight {
     /// Nobody: this is the first segment of its range and starts at offset 0.
     Root,
     /// The primary of the prior segment, when it switches.
@@ -23,7 +23,7 @@ pub enum Binder {
     Loss(Epoch),
 }
 
-impl Binder {
+impl BeginRight {
     /// Returns the epoch of the recovery that holds the right, if a recovery does.
     pub fn epoch(self) -> Option<Epoch> {
         match self {
@@ -48,7 +48,7 @@ pub struct SegmentSpec {
     /// Number of replicas that must hold a record before it is acknowledged.
     pub ack_quorum: u8,
     /// Who may set this segment's start offset.
-    pub binder: Binder,
+    pub begin_right: BeginRight,
     /// The topic's settings when the segment was prepared.
     pub config: TopicConfig,
 }
@@ -175,11 +175,11 @@ pub struct Recovery {
 
 impl Recovery {
     /// Returns the right with which this recovery begins its candidate.
-    pub fn binder(&self) -> Binder {
+    pub fn begin_right(&self) -> BeginRight {
         if self.loss_accepted {
-            Binder::Loss(self.epoch)
+            BeginRight::Loss(self.epoch)
         } else {
-            Binder::Recovery(self.epoch)
+            BeginRight::Recovery(self.epoch)
         }
     }
 }

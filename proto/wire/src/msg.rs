@@ -11,7 +11,7 @@
 //! `Replicate`, `RecoveryData`).
 
 use crate::error::WireError;
-use crate::meta::Binder;
+use crate::meta::BeginRight;
 use crate::table::TableSnapshot;
 use crate::{Epoch, Offset, RangeId, SegmentId};
 use serde::{Deserialize, Serialize};
@@ -229,7 +229,7 @@ pub enum Peer {
     Begin {
         prior: SegmentId,
         /// The sender's right to begin the segment. It must match the segment's spec.
-        binder: Binder,
+        begin_right: BeginRight,
         end: Offset,
         /// The producer entries that changed since the last `Table`.
         delta: TableSnapshot,

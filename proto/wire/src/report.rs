@@ -48,12 +48,12 @@ pub enum Report {
     /// The segment needs a recovery: its primary cannot reach an ack quorum, or its successor has
     /// waited too long for it to be decided.
     Stalled { segment: SegmentId },
-    /// The recovery agent cannot reach a recovery quorum, because the replicas in `mute` sent
+    /// The recovery agent cannot reach a recovery quorum, because the `damaged` replicas sent
     /// `CannotAnswer`. The agent keeps asking.
     Undecidable {
         segment: SegmentId,
         epoch: Epoch,
-        mute: Vec<NodeId>,
+        damaged: Vec<NodeId>,
     },
     /// The recovery agent has found the segment's `end` and successor, and has made the end safe.
     Recovered {

@@ -176,13 +176,6 @@ pub struct GateStats {
     pub first_delivery_us: Option<u64>,
 }
 
-/// The measurements that metad keeps with a candidate until it records the roll.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Phases {
-    pub opening: OpeningStats,
-    pub gate: GateStats,
-}
-
 /// Why metad started a recovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

@@ -103,7 +103,7 @@ impl World {
             attempt: 1,
             replicas: vec![node],
             ack_quorum: 1,
-            binder: Binder::Primary,
+            begin_right: BeginRight::Primary,
             config: Default::default(),
         };
         let view = SegmentView::new(spec, state);

@@ -27,7 +27,7 @@ pub use seam_wire::traps;
 /// Short constructors for unit tests.
 #[cfg(test)]
 mod fixtures {
-    use seam_wire::meta::{Binder, SegmentSpec};
+    use seam_wire::meta::{BeginRight, SegmentSpec};
     use seam_wire::msg::{Decision, SealEntry};
     use seam_wire::{NodeId, Offset, RangeId, SegmentId, TopicId};
 
@@ -41,7 +41,7 @@ mod fixtures {
             attempt: 1,
             replicas: (1..=replicas).map(NodeId).collect(),
             ack_quorum,
-            binder: Binder::Primary,
+            begin_right: BeginRight::Primary,
             config: Default::default(),
         }
     }

@@ -8,7 +8,7 @@
 use crate::gate::{Gate, GateState};
 use crate::quorum::AckTracker;
 use crate::traps::{self, Trap};
-use seam_wire::meta::{Binder, SegmentSpec};
+use seam_wire::meta::{BeginRight, SegmentSpec};
 use seam_wire::msg::{Decision, SealEntry};
 use seam_wire::{NodeId, Offset, SegmentId};
 use std::collections::BTreeSet;
@@ -49,7 +49,7 @@ pub struct Primary {
     /// The old segment that this one follows. `None` for the first segment of a range.
     prior: Option<SegmentId>,
     /// Who may begin this segment.
-    binder: Binder,
+    begin_right: BeginRight,
     /// The replica count and the ack quorum, from which the other quorum sizes follow.
     sizes: seam_wire::Quorum,
     /// The nodes that have created their replica.
@@ -71,7 +71,7 @@ impl Primary {
             id: spec.id,
             me: spec.primary(),
             prior: spec.prior,
-            binder: spec.binder,
+            begin_right: spec.begin_right,
             sizes: spec.quorum(),
             opened: BTreeSet::new(),
             phase: Phase::Opening,
@@ -110,10 +110,10 @@ impl Primary {
     pub fn begin(
         &mut self,
         prior: Option<SegmentId>,
-        by: Binder,
+        by: BeginRight,
         start: Offset,
     ) -> Result<bool, BeginRefused> {
-        let rightful = prior == self.prior && by == self.binder;
+        let rightful = prior == self.prior && by == self.begin_right;
         if !rightful && !traps::active(Trap::AnyoneBegins) {
             return Err(BeginRefused::NotEntitled);
         }
@@ -308,7 +308,7 @@ mod tests {
     }
 
     fn begin_at_3(primary: &mut Primary) -> Result<bool, BeginRefused> {
-        primary.begin(PRIOR, Binder::Primary, Offset(3))
+        primary.begin(PRIOR, BeginRight::Primary, Offset(3))
     }
 
     fn begun_at_3(ack_quorum: u8) -> Primary {
@@ -320,9 +320,9 @@ mod tests {
     #[test]
     fn only_the_entitled_party_begins_a_segment() {
         let mut primary = ready(2);
-        let by_agent = primary.begin(PRIOR, Binder::Recovery(Epoch(1)), Offset(3));
+        let by_agent = primary.begin(PRIOR, BeginRight::Recovery(Epoch(1)), Offset(3));
         assert_eq!(by_agent, Err(BeginRefused::NotEntitled));
-        let by_stranger = primary.begin(Some(SegmentId(9)), Binder::Primary, Offset(3));
+        let by_stranger = primary.begin(Some(SegmentId(9)), BeginRight::Primary, Offset(3));
         assert_eq!(by_stranger, Err(BeginRefused::NotEntitled));
         assert_eq!(begin_at_3(&mut primary), Ok(true));
         assert_eq!(begin_at_3(&mut primary), Ok(false));

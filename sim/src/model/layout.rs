@@ -3,7 +3,7 @@
 //! The old segment is the second in its range. Its start is not 0, so code that confuses an offset
 //! with a count fails.
 
-use seam_wire::meta::{Binder, SegmentSpec};
+use seam_wire::meta::{BeginRight, SegmentSpec};
 use seam_wire::msg::Decision;
 use seam_wire::topic::TopicConfig;
 use seam_wire::{Epoch, NodeId, Offset, RangeId, SegmentId, TopicId};
@@ -124,17 +124,17 @@ impl Layout {
 
     /// Returns the spec that metad creates for segment `id`.
     pub fn spec(&self, id: SegmentId) -> SegmentSpec {
-        let (prior, attempt, replicas, binder) = match id {
-            ROOT => (None, 1, [1, 2, 3], Binder::Root),
-            OLD => (Some(ROOT), 1, [1, 2, 3], Binder::Primary),
-            NEW => (Some(OLD), 1, [4, 5, 6], Binder::Primary),
-            SPARE if self.chain => (Some(NEW), 1, [6, 4, 5], Binder::Primary),
-            SPARE if self.release => (Some(OLD), 2, [5, 6, 4], Binder::Primary),
+        let (prior, attempt, replicas, begin_right) = match id {
+            ROOT => (None, 1, [1, 2, 3], BeginRight::Root),
+            OLD => (Some(ROOT), 1, [1, 2, 3], BeginRight::Primary),
+            NEW => (Some(OLD), 1, [4, 5, 6], BeginRight::Primary),
+            SPARE if self.chain => (Some(NEW), 1, [6, 4, 5], BeginRight::Primary),
+            SPARE if self.release => (Some(OLD), 2, [5, 6, 4], BeginRight::Primary),
             candidate => {
                 let epoch = Epoch(candidate.0 - self.candidate(Epoch(0)).0);
                 let replicas = [[6, 4, 5], [5, 6, 4]][epoch.0 as usize % 2];
                 let attempt = 1 + u32::from(self.release) + epoch.0 as u32;
-                (Some(OLD), attempt, replicas, Binder::Recovery(epoch))
+                (Some(OLD), attempt, replicas, BeginRight::Recovery(epoch))
             }
         };
         let copies = self.copies_of(id);
@@ -146,7 +146,7 @@ impl Layout {
             attempt,
             replicas: replicas.map(NodeId)[..usize::from(copies.replicas)].to_vec(),
             ack_quorum: copies.ack_quorum,
-            binder,
+            begin_right,
             config: copies.config(),
         }
     }

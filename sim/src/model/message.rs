@@ -5,7 +5,7 @@
 
 use super::layout::{Layout, OLD, PRIMARY_NODE};
 use super::shared::hash_of;
-use seam_wire::meta::Binder;
+use seam_wire::meta::BeginRight;
 use seam_wire::msg::{Decision, ReplicaTail, SealEntry};
 use seam_wire::{Epoch, NodeId, Offset, SegmentId};
 use std::fmt;
@@ -80,7 +80,7 @@ pub enum Msg {
     SealHeld(SegmentId, NodeId, SealEntry),
     /// Tells a candidate, under the sender's right to begin it, to start at the offset. The records
     /// are the log below that offset and stand for the producer table.
-    Begin(SegmentId, Binder, Offset, Records),
+    Begin(SegmentId, BeginRight, Offset, Records),
     /// The old primary tells its replicas that the segment is decided.
     Decided { decision: Decision },
     /// An agent asks the replicas to refuse lower epochs.
@@ -120,7 +120,7 @@ impl Msg {
             Msg::Recovered { epoch, .. } => Some(writer(epoch)),
             Msg::Stored { node, .. } | Msg::Promised { node, .. } => Some(node),
             Msg::SealHeld(prior, node, _) => (prior == OLD).then_some(node),
-            Msg::Begin(_, Binder::Recovery(epoch), ..) => Some(writer(epoch)),
+            Msg::Begin(_, BeginRight::Recovery(epoch), ..) => Some(writer(epoch)),
             Msg::Begin(segment, ..) => primary(layout.prior(segment)),
             Msg::Sealed(segment, _) => primary(segment),
             Msg::Decided { .. } | Msg::Released { .. } => Some(PRIMARY_NODE),

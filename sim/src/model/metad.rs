@@ -5,7 +5,7 @@
 use super::layout::{Layout, NEW, OLD, ROOT, SPARE, START, boundary};
 use super::message::Msg;
 use metad_core::{Command, Meta, MetaLimits, OpeningStats, Outcome, RollBy};
-use seam_wire::meta::{Binder, MetaItem, SegmentSpec, SegmentState};
+use seam_wire::meta::{BeginRight, MetaItem, SegmentSpec, SegmentState};
 use seam_wire::msg::Decision;
 use seam_wire::{Epoch, Incarnation, NodeId, SegmentId, TopicId};
 
@@ -236,7 +236,7 @@ fn view_of(item: &MetaItem) -> Option<Msg> {
         Some(Msg::Recorded(segment, decision))
     } else if view.state.is_abandoned() {
         // A recovery's candidate needs no message, because only metad can open its gate.
-        (view.spec.binder == Binder::Primary).then_some(Msg::Reclaimed { segment })
+        (view.spec.begin_right == BeginRight::Primary).then_some(Msg::Reclaimed { segment })
     } else {
         let is_ready = matches!(view.state, SegmentState::Ready { .. });
         (is_ready && view.release_asked).then_some(Msg::ReleaseAsked { segment })
@@ -246,12 +246,13 @@ fn view_of(item: &MetaItem) -> Option<Msg> {
 /// Any report may name a planned candidate as successor, but only an agent may name its own
 /// candidate (invariant R13).
 fn may_choose(layout: &Layout, next: SegmentId, by: RollBy, current: Epoch) -> bool {
-    match (by, layout.spec(next).binder) {
-        (RollBy::Planned, Binder::Primary) => true,
-        (RollBy::Recovery(epoch), Binder::Primary) => epoch <= current,
-        (RollBy::Recovery(epoch), Binder::Recovery(of) | Binder::Loss(of)) => {
+    match (by, layout.spec(next).begin_right) {
+        (RollBy::Planned, BeginRight::Primary) => true,
+        (RollBy::Recovery(epoch), BeginRight::Primary) => epoch <= current,
+        (RollBy::Recovery(epoch), BeginRight::Recovery(of) | BeginRight::Loss(of)) => {
             epoch == of && epoch <= current
         }
-        (RollBy::Planned, Binder::Recovery(_) | Binder::Loss(_)) | (_, Binder::Root) => false,
+        (RollBy::Planned, BeginRight::Recovery(_) | BeginRight::Loss(_))
+        | (_, BeginRight::Root) => false,
     }
 }

@@ -9,7 +9,7 @@ use super::message::{MessageSet, Msg, Records};
 use super::metad::{Metad, MetadFacts};
 use super::shared::Shared;
 use super::site::{Completion, Site};
-use seam_wire::meta::Binder;
+use seam_wire::meta::BeginRight;
 use seam_wire::{Epoch, NodeId, Offset, SegmentId};
 use segd_core::handoff::Handoff;
 use segd_core::primary::Primary;
@@ -105,7 +105,7 @@ impl ModelState {
         }
         let mut sites = [(); REPLICAS].map(|()| Site::new(watchers.clone()));
         let mut machine = ready(layout, OLD);
-        let begun = machine.begin(Some(layout.prior(OLD)), Binder::Primary, START);
+        let begun = machine.begin(Some(layout.prior(OLD)), BeginRight::Primary, START);
         begun.expect("R13: the root's primary may begin the old segment");
         // The primary's own replica has already stored the start.
         let request = WriteRequest {

@@ -5,7 +5,7 @@ use super::World;
 use super::event::Proc;
 use super::sometimes::Sometimes;
 use metad_core::{Command, Outcome, RollBy};
-use seam_wire::meta::{Binder, MetaItem, NodeState, SegmentState, SegmentView};
+use seam_wire::meta::{BeginRight, MetaItem, NodeState, SegmentState, SegmentView};
 use seam_wire::msg::Peer;
 use seam_wire::topic::AckMode;
 use seam_wire::{NodeId, Offset, SegmentId};
@@ -31,7 +31,7 @@ impl World {
         match msg {
             Peer::Fenced { .. } => self.reached(Sometimes::ZombieRefused, is_begun()),
             Peer::Opened => self.reached(Sometimes::Straggler, is_begun()),
-            Peer::Begin { binder, .. } if *binder == Binder::Primary => {
+            Peer::Begin { begin_right, .. } if *begin_right == BeginRight::Primary => {
                 let view = self.metad.meta.segment(segment);
                 let asked = view.is_some_and(|view| view.release_asked);
                 self.reached(Sometimes::ReleaseLost, asked);
@@ -93,8 +93,8 @@ impl World {
                             .as_ref()
                             .is_some_and(|recovery| recovery.stats.copied_records > 0);
                         let candidate = self.metad.meta.segment(*next);
-                        let sealed =
-                            candidate.is_some_and(|view| view.spec.binder == Binder::Primary);
+                        let sealed = candidate
+                            .is_some_and(|view| view.spec.begin_right == BeginRight::Primary);
                         let lost =
                             |node: &NodeId| self.segd_of(*node).lost_through >= Some(*segment);
                         let disk_lost = view.spec.replicas.iter().any(lost);

@@ -5,7 +5,7 @@ use super::admin::roll_request;
 use super::proposals::Subject;
 use super::{Context, Planner};
 use crate::{Command, OpeningStats};
-use seam_wire::meta::{Binder, RollReason};
+use seam_wire::meta::{BeginRight, RollReason};
 use seam_wire::topic::TopicConfig;
 use seam_wire::{RangeId, SegmentId, Tick, TraceContext};
 
@@ -105,7 +105,7 @@ impl Planner {
         let attempt = prior.attempts + 1;
         let request = self.successor_requests.get(&id).copied();
         let min_attempt = request.map_or(1, |r| r.min_attempt).min(attempt);
-        let waiting = meta.waiting_candidates(&prior.candidates, Binder::Primary);
+        let waiting = meta.waiting_candidates(&prior.candidates, BeginRight::Primary);
         let mut viable = waiting.clone();
         viable.retain(|c| meta.record(*c).attempt >= min_attempt && self.is_viable(cx, *c));
         let any_ready = viable.iter().any(|c| meta.record(*c).is_ready());
@@ -140,7 +140,7 @@ impl Planner {
     /// ready timeout.
     fn ensure_first_segment(&mut self, cx: Context<'_>, range: RangeId, config: &TopicConfig) {
         let record = &cx.meta.ranges[&range];
-        let waiting = cx.meta.waiting_candidates(&record.roots, Binder::Root);
+        let waiting = cx.meta.waiting_candidates(&record.roots, BeginRight::Root);
         let newest_viable = waiting.iter().rfind(|c| self.is_viable(cx, **c));
         if !self.proposals.contains(&Subject::PrepareRoot(range))
             && !newest_viable.is_some_and(|c| self.wait_for(cx, *c, waiting.len()))

@@ -178,9 +178,9 @@ impl Planner {
                 }
                 self.on_stalled(cx, id)
             }
-            Report::Undecidable { epoch, mute, .. } => {
+            Report::Undecidable { epoch, damaged, .. } => {
                 if agent_in(epoch) == Some(node) {
-                    self.damaged_replicas.insert(id, mute);
+                    self.damaged_replicas.insert(id, damaged);
                 }
                 Verdict::Done
             }

@@ -5,7 +5,7 @@
 
 use super::records::SegmentRecord;
 use super::{CandidateCounts, Meta};
-use seam_wire::meta::{Binder, SegmentState};
+use seam_wire::meta::{BeginRight, SegmentState};
 use seam_wire::{Epoch, NodeId, RangeId, SegmentId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
@@ -115,9 +115,9 @@ impl Meta {
         let allowed = s.epoch() == Epoch::PRIMARY || s.chosen;
         check(allowed, "R4: only a segment of the chain is recovered")?;
 
-        let consistent = (s.binder == Binder::Root) == s.prior.is_none();
+        let consistent = (s.begin_right == BeginRight::Root) == s.prior.is_none();
         check(consistent, "R13: metad begins exactly the first segments")?;
-        if let (Some(epoch), Some(prior)) = (s.binder.epoch(), s.prior) {
+        if let (Some(epoch), Some(prior)) = (s.begin_right.epoch(), s.prior) {
             let current = self.segments.get(&prior).map(SegmentRecord::epoch);
             let appointed = epoch > Epoch::PRIMARY && current.map_or(s.chosen, |c| epoch <= c);
             check(appointed, "R13: only an appointed agent has a candidate")?;

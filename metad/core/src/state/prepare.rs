@@ -7,7 +7,7 @@ use super::nodes::check_incarnation;
 use super::records::SegmentRecord;
 use super::{CommandResult, Meta};
 use crate::{Appointment, OpeningStats, Outcome, Refusal};
-use seam_wire::meta::{Binder, Recovery, SegmentState};
+use seam_wire::meta::{BeginRight, Recovery, SegmentState};
 use seam_wire::{Epoch, Incarnation, NodeId, Offset, RangeId, SegmentId, TraceContext};
 
 impl Meta {
@@ -30,10 +30,10 @@ impl Meta {
         check_attempt(record.root_attempts + 1, attempt)?;
         self.check_replicas(replicas, config, config.quorum().open())?;
         // metad itself begins a first segment, so no primary has to release these.
-        let mut surplus = self.waiting_candidates(&record.roots, Binder::Root);
+        let mut surplus = self.waiting_candidates(&record.roots, BeginRight::Root);
         surplus.truncate((surplus.len() + 1).saturating_sub(self.limits.candidates as usize));
         self.reclaim_trees(surplus);
-        let segment = self.create_candidate(range, None, replicas, Binder::Root);
+        let segment = self.create_candidate(range, None, replicas, BeginRight::Root);
         Ok(Outcome::Prepared { segment })
     }
 
@@ -49,7 +49,7 @@ impl Meta {
         let old = self.try_record(prior)?;
         let config = self.live_config(old.range)?;
         let mut siblings = old.candidates.clone();
-        siblings.retain(|id| self.record(*id).binder == Binder::Primary);
+        siblings.retain(|id| self.record(*id).begin_right == BeginRight::Primary);
         if let Some(segment) = self.find_same(&siblings, attempt, replicas) {
             return Ok(Outcome::Prepared { segment });
         }
@@ -60,7 +60,7 @@ impl Meta {
             self.check_is_head(prior)?;
         }
         check_attempt(old.attempts + 1, attempt)?;
-        let waiting = self.waiting_candidates(&siblings, Binder::Primary);
+        let waiting = self.waiting_candidates(&siblings, BeginRight::Primary);
         for (count, limit) in [
             (waiting.len(), self.limits.candidates),
             (siblings.len(), self.limits.unreclaimed),
@@ -72,7 +72,7 @@ impl Meta {
         self.check_replicas(replicas, config, config.quorum().open())?;
         // A roll keeps its first trace over all attempts.
         let starts_trace = old.trace.is_none() && trace.is_some();
-        let segment = self.create_candidate(old.range, Some(prior), replicas, Binder::Primary);
+        let segment = self.create_candidate(old.range, Some(prior), replicas, BeginRight::Primary);
         if starts_trace {
             self.change(prior).trace = trace;
         }
@@ -100,13 +100,13 @@ impl Meta {
             return Err(Refusal::WrongEpoch { current, given });
         }
         let right = if new.loss_accepted {
-            Binder::Loss(epoch)
+            BeginRight::Loss(epoch)
         } else if segment.loss_accepted() {
             return Err(Refusal::LossAccepted(id));
         } else if !segment.replicas.contains(&agent) {
             return Err(Refusal::NotAReplica { segment: id, agent });
         } else {
-            Binder::Recovery(epoch)
+            BeginRight::Recovery(epoch)
         };
         self.check_alive(agent, new.agent_incarnation)?;
         self.check_replicas(&new.replicas, config, config.quorum().open())?;
@@ -166,7 +166,7 @@ impl Meta {
             segment.opening = opening;
         }
         segment.state = SegmentState::Ready { open_on: union };
-        if segment.binder == Binder::Root {
+        if segment.begin_right == BeginRight::Root {
             self.make_head(id, Offset(0));
         }
         Ok(Outcome::Done)

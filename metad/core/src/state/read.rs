@@ -3,7 +3,7 @@
 use super::records::SegmentRecord;
 use super::{CandidateCounts, Meta};
 use crate::RollRecord;
-use seam_wire::meta::{Binder, MetaItem, NodeView, SegmentSpec, SegmentView, TopicView};
+use seam_wire::meta::{BeginRight, MetaItem, NodeView, SegmentSpec, SegmentView, TopicView};
 use seam_wire::{NodeId, Offset, RangeId, SegmentId, TopicId};
 
 /// A range as operators see it.
@@ -125,7 +125,7 @@ impl Meta {
                 attempt: s.attempt,
                 replicas: s.replicas.clone(),
                 ack_quorum: s.ack_quorum,
-                binder: s.binder,
+                begin_right: s.begin_right,
                 config: self.topics[&s.topic].configs[s.config_index as usize].clone(),
             },
             state: s.state.clone(),
@@ -167,8 +167,12 @@ impl Meta {
 
     /// Returns those of `ids` that are planned or ready and have the given begin right, in the same
     /// order.
-    pub(crate) fn waiting_candidates(&self, ids: &[SegmentId], right: Binder) -> Vec<SegmentId> {
-        let waits = |s: &SegmentRecord| s.state.is_candidate() && s.binder == right;
+    pub(crate) fn waiting_candidates(
+        &self,
+        ids: &[SegmentId],
+        right: BeginRight,
+    ) -> Vec<SegmentId> {
+        let waits = |s: &SegmentRecord| s.state.is_candidate() && s.begin_right == right;
         Vec::from_iter(ids.iter().copied().filter(|id| waits(self.record(*id))))
     }
 

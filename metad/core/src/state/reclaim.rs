@@ -6,7 +6,7 @@
 use super::nodes::check_incarnation;
 use super::{CommandResult, Meta};
 use crate::{Outcome, Refusal};
-use seam_wire::meta::Binder;
+use seam_wire::meta::BeginRight;
 use seam_wire::traps::{self, Trap};
 use seam_wire::{Incarnation, NodeId, SegmentId};
 
@@ -25,7 +25,7 @@ impl Meta {
         if !segment.state.is_candidate() {
             return Err(self.wrong_state(id));
         }
-        if segment.binder != Binder::Primary {
+        if segment.begin_right != BeginRight::Primary {
             return Err(Refusal::NoBeginRight(id));
         }
         if traps::active(Trap::EarlyReclaim) {

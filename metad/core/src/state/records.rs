@@ -1,7 +1,7 @@
 //! The stored form of nodes, topics, ranges and segments. The order of the fields is part of the
 //! snapshot format.
 
-use seam_wire::meta::{Binder, NodeState, NodeView, Recovery, RollReason, SegmentState};
+use seam_wire::meta::{BeginRight, NodeState, NodeView, Recovery, RollReason, SegmentState};
 use seam_wire::report::GateStats;
 use seam_wire::roll::{OpeningStats, RollRecord};
 use seam_wire::topic::TopicConfig;
@@ -90,7 +90,7 @@ pub(crate) struct SegmentRecord {
     pub replicas: Vec<NodeId>,
     pub ack_quorum: u8,
     /// Who may give the segment its start offset.
-    pub binder: Binder,
+    pub begin_right: BeginRight,
     /// The index in [`TopicRecord::configs`] of the settings that the segment was prepared with.
     pub config_index: u32,
     pub state: SegmentState,

@@ -4,7 +4,7 @@
 
 use super::{CommandResult, Meta};
 use crate::{Outcome, Refusal, RollBy, RollDecision, RollRecord};
-use seam_wire::meta::{Binder, RollReason};
+use seam_wire::meta::{BeginRight, RollReason};
 use seam_wire::report::GateStats;
 use seam_wire::{Epoch, Offset, SegmentId, TraceContext};
 
@@ -39,7 +39,7 @@ impl Meta {
         if !new.state.is_candidate() {
             return Err(self.wrong_state(next));
         }
-        if !may_choose(roll.by, new.binder, old.epoch()) {
+        if !may_choose(roll.by, new.begin_right, old.epoch()) {
             return Err(Refusal::NoBeginRight(next));
         }
         // If its headers never reached a disk, no replica could answer a recovery of the new head.
@@ -121,12 +121,12 @@ impl Meta {
 
 /// A primary may choose only its own candidates. An agent may choose its own, or the primary's
 /// candidate that it found in a seal entry (invariant R13).
-fn may_choose(by: RollBy, right: Binder, current: Epoch) -> bool {
+fn may_choose(by: RollBy, right: BeginRight, current: Epoch) -> bool {
     match by {
-        RollBy::Planned => right == Binder::Primary,
+        RollBy::Planned => right == BeginRight::Primary,
         RollBy::Recovery(epoch) => {
             let was_appointed = Epoch::PRIMARY < epoch && epoch <= current;
-            was_appointed && (right == Binder::Primary || right.epoch() == Some(epoch))
+            was_appointed && (right == BeginRight::Primary || right.epoch() == Some(epoch))
         }
     }
 }

@@ -3,7 +3,7 @@
 use super::records::{SegmentRecord, TopicRecord};
 use super::{CommandResult, Meta};
 use crate::{Outcome, Refusal};
-use seam_wire::meta::Binder;
+use seam_wire::meta::BeginRight;
 use seam_wire::topic::{TopicConfig, validate_name};
 use seam_wire::{NodeId, RangeId, TopicId};
 use std::collections::BTreeSet;
@@ -73,7 +73,7 @@ impl Meta {
             let record = self.ranges.entry(range).or_default();
             record.topic = id;
             record.index = index;
-            self.create_candidate(range, None, replicas, Binder::Root);
+            self.create_candidate(range, None, replicas, BeginRight::Root);
         }
         Ok(Outcome::Created { topic: id })
     }

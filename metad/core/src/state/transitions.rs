@@ -6,7 +6,7 @@
 use super::Meta;
 use super::records::SegmentRecord;
 use crate::RollDecision;
-use seam_wire::meta::{Binder, SegmentState};
+use seam_wire::meta::{BeginRight, SegmentState};
 use seam_wire::traps::{self, Trap};
 use seam_wire::{NodeId, Offset, RangeId, SegmentId};
 
@@ -18,7 +18,7 @@ impl Meta {
         range: RangeId,
         prior: Option<SegmentId>,
         replicas: &[NodeId],
-        binder: Binder,
+        begin_right: BeginRight,
     ) -> SegmentId {
         let id = self.allocate_id();
         let mut replicas = replicas.to_vec();
@@ -39,7 +39,7 @@ impl Meta {
             attempt,
             replicas,
             ack_quorum: self.topics[&topic].config().ack_quorum,
-            binder,
+            begin_right,
             config_index: self.topics[&topic].configs.len() as u32 - 1,
             state: SegmentState::Planned,
             chosen: false,

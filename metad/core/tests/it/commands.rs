@@ -3,7 +3,7 @@
 use crate::common::*;
 use metad_core::Refusal::*;
 use metad_core::{Command, Meta, MetaLimits, Outcome, Registration};
-use seam_wire::meta::{Binder, MetaItem, NodeState, RollReason, SegmentState};
+use seam_wire::meta::{BeginRight, MetaItem, NodeState, RollReason, SegmentState};
 use seam_wire::msg::Decision;
 use seam_wire::report::GateStats;
 use seam_wire::topic::{Anticipation, TopicConfig};
@@ -66,7 +66,7 @@ fn create_topic() {
     assert_eq!(applied.outcome, Outcome::Created { topic: TopicId(1) });
     assert_eq!(applied.items.len(), 3, "one topic, two first segments");
     assert_eq!(state(&meta, 1), SegmentState::Planned);
-    assert_eq!(view(&meta, 2).spec.binder, Binder::Root);
+    assert_eq!(view(&meta, 2).spec.begin_right, BeginRight::Root);
 
     let half_placed = |id, name| create(id, name, &config, &[&[1, 2, 3]]);
     assert_refused!(meta, half_placed(2, "t"), TopicExists { .. });

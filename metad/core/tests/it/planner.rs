@@ -4,7 +4,7 @@ use crate::common::*;
 use crate::rig::*;
 use metad_core::{Answer, PlannerTiming};
 use seam_wire::admin::AdminChange;
-use seam_wire::meta::{Binder, NodeState, RollReason};
+use seam_wire::meta::{BeginRight, NodeState, RollReason};
 use seam_wire::report::{GateStats, Report};
 use seam_wire::topic::{Placement, TopicConfig};
 use seam_wire::{Machine, SegmentId};
@@ -52,7 +52,7 @@ fn repeated_soft_marks_prepare_one_candidate() {
     assert_eq!((rig.done(first), rig.done(second)), (true, true));
     assert!(rig.is_handled(rig.primary(1), soft_mark_report(1, 1)));
     assert_eq!(rig.segments().len(), 2);
-    assert_eq!(rig.view(2).spec.binder, Binder::Primary);
+    assert_eq!(rig.view(2).spec.begin_right, BeginRight::Primary);
     // A soft mark from a node that is not the primary is ignored.
     assert!(rig.is_handled(5, soft_mark_report(1, 2)));
     assert_eq!(rig.segments().len(), 2);

@@ -4,7 +4,7 @@ use crate::common::*;
 use crate::rig::*;
 use metad_core::{Answer, Command, PlannerTiming, RecoveryCause, RollBy, RollRecord};
 use seam_wire::admin::AdminChange;
-use seam_wire::meta::{Binder, SegmentState, SegmentView};
+use seam_wire::meta::{BeginRight, SegmentState, SegmentView};
 use seam_wire::report::Report;
 use seam_wire::{Epoch, Incarnation, NodeId, SegmentId};
 
@@ -141,7 +141,10 @@ fn a_stuck_range_waits_for_an_operator_to_accept_the_loss() {
     let (epoch, candidate) = (recovery.epoch, recovery.candidate);
     assert_eq!(answer, Answer::LossAccepted { epoch, candidate });
     assert!(recovery.loss_accepted && recovery.agent == replicas[2]);
-    assert_eq!(rig.view(candidate.0).spec.binder, Binder::Loss(epoch));
+    assert_eq!(
+        rig.view(candidate.0).spec.begin_right,
+        BeginRight::Loss(epoch)
+    );
     assert_eq!(
         accept_loss(&mut rig, 1),
         answer,
@@ -168,7 +171,7 @@ fn replicas_that_lost_their_copy_make_a_range_stuck() {
     let report = Report::Undecidable {
         segment: SegmentId(1),
         epoch: first.epoch,
-        mute: damaged.clone(),
+        damaged: damaged.clone(),
     };
     assert!(rig.is_handled(damaged[0].0, report.clone()));
     assert_eq!(stuck(&rig), None, "only the agent's report counts");

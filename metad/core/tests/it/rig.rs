@@ -4,7 +4,7 @@
 use crate::common::{self, RANGE, registration};
 use metad_core::*;
 use seam_wire::admin::AdminChange;
-use seam_wire::meta::{Binder, NodeState, Recovery, SegmentState, SegmentView};
+use seam_wire::meta::{BeginRight, NodeState, Recovery, SegmentState, SegmentView};
 use seam_wire::report::{AgentStats, Report, RollStats};
 use seam_wire::topic::TopicConfig;
 use seam_wire::{Epoch, Incarnation, Machine, NodeId, Offset, SegmentId, Tick};
@@ -425,7 +425,7 @@ impl Rig {
             .map(|view| view.spec)
             .rfind(|c| {
                 c.prior == Some(head.spec.id)
-                    && c.binder == Binder::Primary
+                    && c.begin_right == BeginRight::Primary
                     && self.is_ready(c.id.0)
             });
         let report = match (&head.recovery, successor) {

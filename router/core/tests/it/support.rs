@@ -4,7 +4,7 @@ use bytes::Bytes;
 use router_core::Chains;
 use seam_wire::batch::{BatchBuilder, Compression, stamped};
 use seam_wire::meta::{
-    Binder, MetaItem, MetaUpdate, NodeState, NodeView, Recovery, SegmentSpec, SegmentState,
+    BeginRight, MetaItem, MetaUpdate, NodeState, NodeView, Recovery, SegmentSpec, SegmentState,
     SegmentView, TopicView,
 };
 use seam_wire::topic::TopicConfig;
@@ -24,7 +24,7 @@ pub fn view(id: u64, prior: Option<u64>, state: SegmentState) -> SegmentView {
         attempt: 1,
         replicas: (0..3).map(|n| NodeId(id as u32 * 10 + n)).collect(),
         ack_quorum: 2,
-        binder: Binder::Primary,
+        begin_right: BeginRight::Primary,
         config: TopicConfig::default(),
     };
     let mut view = SegmentView::new(spec, state);

@@ -111,13 +111,13 @@ impl RecoveryRun {
             self.measure_fencing(cx);
         }
         if !self.reported_undecidable
-            && let Some(mute) = self.agent.undecidable()
+            && let Some(damaged) = self.agent.undecidable()
         {
             self.reported_undecidable = true;
             cx.report(Report::Undecidable {
                 segment: cx.segment,
                 epoch: self.order.epoch,
-                mute,
+                damaged,
             });
         }
     }
@@ -192,7 +192,7 @@ impl RecoveryRun {
         {
             let begin = Peer::Begin {
                 prior: cx.segment,
-                binder: self.order.binder(),
+                begin_right: self.order.begin_right(),
                 end: decision.end,
                 delta: local.table.snapshot(),
                 removed: Vec::new(),

@@ -7,8 +7,8 @@ use seam_wire::msg::SealEntry;
 use segd_core::table::ProducerTable;
 
 const CANNOT_ANSWER: Peer = Peer::CannotAnswer { epoch: EPOCH };
-const BY_LOSS: Binder = Binder::Loss(EPOCH);
-const BY_RECOVERY: Binder = Binder::Recovery(EPOCH);
+const BY_LOSS: BeginRight = BeginRight::Loss(EPOCH);
+const BY_RECOVERY: BeginRight = BeginRight::Recovery(EPOCH);
 
 /// Returns the view of [`OLD`] after an accepted loss has sealed it at `end`.
 fn sealed_by_loss(end: Offset) -> SegmentView {
@@ -19,9 +19,9 @@ fn sealed_by_loss(end: Offset) -> SegmentView {
 }
 
 /// Returns the primary of `id`, a ready candidate that follows `prior`.
-fn ready_after(prior: SegmentView, id: SegmentId, binder: Binder) -> Rig {
+fn ready_after(prior: SegmentView, id: SegmentId, begin_right: BeginRight) -> Rig {
     let mut rig = Rig::new(Vec::new());
-    rig.see([candidate(id, prior.spec.id, binder), prior]);
+    rig.see([candidate(id, prior.spec.id, begin_right), prior]);
     rig.receive(3, id, Peer::Opened);
     rig
 }
@@ -47,7 +47,7 @@ fn an_agent_reports_when_too_few_replicas_can_answer() {
     let undecidable = Report::Undecidable {
         segment: OLD,
         epoch: EPOCH,
-        mute: vec![NodeId(1), NodeId(3)],
+        damaged: vec![NodeId(1), NodeId(3)],
     };
     assert_eq!(rig.receive(3, OLD, CANNOT_ANSWER).reports(), [undecidable]);
 }
@@ -84,12 +84,15 @@ fn the_successor_of_an_accepted_loss_begins_with_a_gap_entry() {
 
 /// The successor of a loss starts at [`END`], fails too, and is recovered to `end`. Returns the gap
 /// entries of the segment after it.
-fn gaps_after_second_failure(binder: Binder, end: Offset) -> Vec<(Offset, u64)> {
+fn gaps_after_second_failure(begin_right: BeginRight, end: Offset) -> Vec<(Offset, u64)> {
     let mut failed = candidate(RECOVERY_CANDIDATE, OLD, BY_LOSS);
     failed.spec.replicas[0] = NodeId(4);
     failed.state = open(END);
-    let (id, begin) = (SegmentId(4), begin(RECOVERY_CANDIDATE, binder, end));
-    gaps(ready_after(failed, id, binder).receive(3, id, begin), id)
+    let (id, begin) = (SegmentId(4), begin(RECOVERY_CANDIDATE, begin_right, end));
+    gaps(
+        ready_after(failed, id, begin_right).receive(3, id, begin),
+        id,
+    )
 }
 
 #[test]
@@ -143,8 +146,8 @@ fn nodes_that_were_cut_off_are_overruled_when_they_come_back() {
 
 #[test]
 fn an_accepted_loss_closes_a_primary_whose_gate_was_open() {
-    let mut rig = ready_after(old(AS_FOLLOWER, open(START)), NEW, Binder::Primary);
-    rig.receive(1, NEW, begin(OLD, Binder::Primary, END));
+    let mut rig = ready_after(old(AS_FOLLOWER, open(START)), NEW, BeginRight::Primary);
+    rig.receive(1, NEW, begin(OLD, BeginRight::Primary, END));
     let seal = SealEntry {
         end: END,
         next: NEW,

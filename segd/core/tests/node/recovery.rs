@@ -46,7 +46,7 @@ fn an_agent_does_not_fetch_records_again_that_it_is_still_writing() {
 #[test]
 fn an_early_begin_is_handled_when_the_segment_becomes_ready() {
     let mut rig = Rig::new(Vec::new());
-    let by_agent = Binder::Recovery(EPOCH);
+    let by_agent = BeginRight::Recovery(EPOCH);
     let views = [old([1, 3, 4], open(START)), candidate(NEW, OLD, by_agent)];
     rig.update(true, views.map(MetaItem::Segment).into());
     assert_eq!(

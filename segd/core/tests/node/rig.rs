@@ -1,7 +1,7 @@
 //! One node under a fake clock, and short constructors for what it is sent.
 
 pub use bytes::Bytes;
-pub use seam_wire::meta::{Binder, MetaItem, SegmentState, SegmentView};
+pub use seam_wire::meta::{BeginRight, MetaItem, SegmentState, SegmentView};
 pub use seam_wire::msg::{Decision, FromSegd, Peer};
 pub use seam_wire::report::Report;
 pub use seam_wire::{Epoch, Incarnation, Machine, NodeId, Offset, RangeId, SegmentId, TopicId};
@@ -55,7 +55,7 @@ pub fn old(replicas: [u32; 3], state: SegmentState) -> SegmentView {
         attempt: 1,
         replicas: replicas.map(NodeId).to_vec(),
         ack_quorum: 2,
-        binder: Binder::Root,
+        begin_right: BeginRight::Root,
         config: TopicConfig {
             segment_bytes: SEGMENT_BYTES as u64,
             ..TopicConfig::default()
@@ -70,15 +70,15 @@ pub fn old(replicas: [u32; 3], state: SegmentState) -> SegmentView {
 pub fn new(replicas: [u32; 3], state: SegmentState) -> SegmentView {
     let mut view = old(replicas, state);
     (view.spec.id, view.spec.prior) = (NEW, Some(OLD));
-    view.spec.binder = Binder::Primary;
+    view.spec.begin_right = BeginRight::Primary;
     view
 }
 
 /// Returns a view of a planned segment whose primary is the node under test.
-pub fn candidate(id: SegmentId, prior: SegmentId, binder: Binder) -> SegmentView {
+pub fn candidate(id: SegmentId, prior: SegmentId, begin_right: BeginRight) -> SegmentView {
     let mut view = old(AS_PRIMARY, SegmentState::Planned);
     (view.spec.id, view.spec.prior) = (id, Some(prior));
-    view.spec.binder = binder;
+    view.spec.begin_right = begin_right;
     view
 }
 
@@ -131,10 +131,10 @@ pub fn stored(end: u64) -> Peer {
 }
 
 /// Returns a `Begin` with an empty producer table.
-pub fn begin(prior: SegmentId, binder: Binder, end: Offset) -> Peer {
+pub fn begin(prior: SegmentId, begin_right: BeginRight, end: Offset) -> Peer {
     Peer::Begin {
         prior,
-        binder,
+        begin_right,
         end,
         delta: Default::default(),
         removed: Vec::new(),

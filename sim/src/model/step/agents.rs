@@ -4,7 +4,7 @@ use super::Step;
 use crate::model::layout::{NEW, OLD, SPARE, START};
 use crate::model::message::{Msg, Records};
 use crate::model::shared::Shared;
-use seam_wire::meta::Binder;
+use seam_wire::meta::BeginRight;
 use seam_wire::msg::{Decision, SealEntry};
 use seam_wire::{Epoch, NodeId, Offset};
 use segd_core::recovery::Agent;
@@ -90,7 +90,7 @@ impl Step<'_> {
             self.copy_seal(epoch, decision);
         }
         if decision.next == candidate {
-            let by = Binder::Recovery(epoch);
+            let by = BeginRight::Recovery(epoch);
             let below = self.log_below(OLD, decision.end);
             self.send(Msg::Begin(candidate, by, decision.end, below));
         }

@@ -7,7 +7,7 @@ use crate::model::layout::{OLD, PRIMARY_NODE, SPARE, START};
 use crate::model::message::{Msg, Records};
 use crate::model::shared::Shared;
 use crate::model::state::OldPrimary;
-use seam_wire::meta::Binder;
+use seam_wire::meta::BeginRight;
 use seam_wire::msg::Decision;
 use seam_wire::{Epoch, Offset};
 use segd_core::primary::Phase;
@@ -65,7 +65,7 @@ impl Step<'_> {
         };
         writer.edit(|writer| writer.begin_sent = true);
         let below = writer.log.slice(0, START.until(seal.end));
-        self.send(Msg::Begin(seal.next, Binder::Primary, seal.end, below));
+        self.send(Msg::Begin(seal.next, BeginRight::Primary, seal.end, below));
     }
 
     /// Delivers `msg` to the old primary, unless it has crashed or stopped.

@@ -6,7 +6,7 @@ use super::producers::ANONYMOUS;
 use crate::model::ghost::Breach;
 use crate::model::layout::{NEW, OLD, SPARE, START, boundary, slot};
 use crate::model::message::{Msg, Records};
-use seam_wire::meta::Binder;
+use seam_wire::meta::BeginRight;
 use seam_wire::msg::Decision;
 use seam_wire::{Epoch, Offset, SegmentId};
 use segd_core::primary::{Phase, Primary};
@@ -47,13 +47,13 @@ impl Step<'_> {
         self.observe_successor(segment);
     }
 
-    fn begin(&mut self, segment: SegmentId, by: Binder, end: Offset, below: Records) {
+    fn begin(&mut self, segment: SegmentId, by: BeginRight, end: Offset, below: Records) {
         if self.state.start_of(segment).is_some() {
             return;
         }
         let spec = self.layout.spec(segment);
         let begun = self.edit_successor(segment, |machine| machine.begin(spec.prior, by, end));
-        if begun.is_ok() && by != spec.binder {
+        if begun.is_ok() && by != spec.begin_right {
             self.breaks(Breach::WrongBegin);
         }
         if begun == Ok(true) {
@@ -70,7 +70,7 @@ impl Step<'_> {
     fn begin_as_known(&mut self, segment: SegmentId, start: Offset) {
         if self.trap != Trap::BeginSentOnce {
             let below = self.log_below(self.layout.prior(segment), start);
-            self.begin(segment, self.layout.spec(segment).binder, start, below);
+            self.begin(segment, self.layout.spec(segment).begin_right, start, below);
         }
     }
 
@@ -100,7 +100,7 @@ impl Step<'_> {
         let seal = self.edit_successor(NEW, |machine| machine.switch(SPARE, 0));
         self.store_on_quorum();
         let below = self.log_below(NEW, seal.end);
-        self.send(Msg::Begin(SPARE, Binder::Primary, seal.end, below));
+        self.send(Msg::Begin(SPARE, BeginRight::Primary, seal.end, below));
         self.observe_successor(NEW);
     }
 

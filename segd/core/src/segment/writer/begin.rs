@@ -15,7 +15,7 @@ use crate::table::ProducerTable;
 use crate::traps::{self, Trap};
 use bytes::Bytes;
 use seam_wire::batch::{self, LOSS_GAP};
-use seam_wire::meta::{Binder, SegmentSpec, SegmentState};
+use seam_wire::meta::{BeginRight, SegmentSpec, SegmentState};
 use seam_wire::msg::{Pace, Peer, SealEntry};
 use seam_wire::report::Report;
 use seam_wire::table::TableSnapshot;
@@ -79,7 +79,7 @@ impl Writer {
         }
         let Peer::Begin {
             prior,
-            binder,
+            begin_right,
             end,
             delta,
             removed,
@@ -98,7 +98,7 @@ impl Writer {
                 table.apply_delta(&delta, &removed);
                 (table.stable_hash() == table_hash).then_some(table)
             })?;
-            self.primary.begin(Some(prior), binder, end).ok()?;
+            self.primary.begin(Some(prior), begin_right, end).ok()?;
             self.start_writing(table, pace, cx);
         }
         // A different start means that metad has overruled the sender.
@@ -116,7 +116,7 @@ impl Writer {
     ) {
         if self.spec.prior == Some(prior) {
             self.primary.vote(from, seal);
-            if self.spec.binder == Binder::Primary {
+            if self.spec.begin_right == BeginRight::Primary {
                 self.learn_start(seal.end, Some(seal.table_hash), cx);
             }
             cx.settle_later();
@@ -203,7 +203,7 @@ impl Writer {
 
     fn begin_at(&mut self, start: Offset, table: ProducerTable, cx: &mut Context<'_>) {
         let spec = &self.spec;
-        if self.primary.begin(spec.prior, spec.binder, start) == Ok(true) {
+        if self.primary.begin(spec.prior, spec.begin_right, start) == Ok(true) {
             self.start_writing(table, Pace::default(), cx);
         }
     }
@@ -279,7 +279,7 @@ impl Writer {
 
 /// Returns true if the segment was prepared to continue its range after an accepted loss.
 fn follows_loss(spec: &SegmentSpec) -> bool {
-    matches!(spec.binder, Binder::Loss(_))
+    matches!(spec.begin_right, BeginRight::Loss(_))
 }
 
 /// Returns the segments that end with the producer table at `offset`: the predecessors, back to and

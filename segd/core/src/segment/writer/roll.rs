@@ -15,7 +15,7 @@ use crate::node::timers::Timer;
 use crate::primary::Phase;
 use crate::table::ProducerTable;
 use crate::traps::{self, Trap};
-use seam_wire::meta::{Binder, RollReason, SegmentSpec, SegmentState, SegmentView};
+use seam_wire::meta::{BeginRight, RollReason, SegmentSpec, SegmentState, SegmentView};
 use seam_wire::msg::{Decision, Peer};
 use seam_wire::report::{Report, RollStats};
 use seam_wire::{SegmentId, Tick};
@@ -145,7 +145,7 @@ impl Writer {
         let view = &cx.metadata.views[&id];
         let (spec, handoff) = (&view.spec, &mut self.roll.handoff);
         let open_on = match &view.state {
-            _ if spec.binder != Binder::Primary => return,
+            _ if spec.begin_right != BeginRight::Primary => return,
             SegmentState::Planned => 0,
             SegmentState::Ready { open_on } => open_on.len(),
             SegmentState::Reclaiming | SegmentState::Reclaimed => return handoff.remove(id),
@@ -264,7 +264,7 @@ impl Writer {
         let (delta, removed) = self.replica.table.delta_since(base.unwrap_or(&empty));
         let begin = Peer::Begin {
             prior: cx.segment,
-            binder: Binder::Primary,
+            begin_right: BeginRight::Primary,
             end: seal.end.plus(traps::active(Trap::OffByOneStart).into()),
             delta,
             removed,
