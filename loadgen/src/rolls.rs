@@ -136,14 +136,16 @@ impl RollLog {
         Ok(())
     }
 
-    /// Fetches until no new roll appears and all are complete. Call it after the load has stopped.
-    /// Also returns `Ok` if some rolls are still incomplete after five seconds.
+    /// Fetches until no new roll appears and the newest is complete. Call it after the load has
+    /// stopped. Also returns `Ok` if that has not happened after five seconds.
     pub async fn finish(&mut self, target: &impl Target, topic: &str) -> Result<(), TargetError> {
         let deadline = Instant::now() + RECORD_TIMEOUT;
         loop {
             let before = self.0.len();
             self.fetch(target, topic).await?;
-            let done = self.0.len() == before && self.0.values().all(Roll::is_complete);
+            // An older roll that still lacks a phase will not get it any more.
+            let newest = self.0.values().next_back();
+            let done = self.0.len() == before && newest.is_none_or(Roll::is_complete);
             if done || Instant::now() >= deadline {
                 return Ok(());
             }
