@@ -5,7 +5,7 @@ use parking_lot::Mutex;
 use segd_core::node::Load;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// StreamContext by the node loop, the session with metad and the HTTP server.
+/// Shared by the node loop, the session with metad and the HTTP server.
 #[derive(Default)]
 pub struct NodeHealth {
     /// The write rate and open segments, as the node loop last published them.

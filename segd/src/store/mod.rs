@@ -63,7 +63,7 @@ impl Store {
         limits: &SegdLimits,
     ) -> anyhow::Result<(Arc<Store>, StoredReplicas)> {
         let mut config = JournalConfig::new(data_dir.join("journal"));
-        // Take the lock first. Restoring drops torn tails, which would damage a running node's
+        // Take the lock first. Restoring rewrites data, which would damage a running node's
         // files.
         let disk = open_dir(&config.dir)?;
         let home = open_shared_dir(data_dir)?;
