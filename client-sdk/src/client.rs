@@ -23,10 +23,13 @@ use std::time::Duration;
 pub(crate) struct ClientShared {
     pub config: ClientConfig,
     pub tls: TlsMaterial,
+    /// The gRPC client for metad.
     pub meta: MetaClient,
     /// The connection for producers and queries. `None` if the settings name no router.
     connector: Option<RouterConnector>,
+    /// Wakes the tasks of all the client's producers when a batch has waited long enough.
     pub linger_timer: LingerTimer,
+    /// The monotonic clock of all the client's state machines.
     pub clock: Clock,
     /// How many streams the client's consumers have left because a router withheld records.
     pub tails_stuck: Arc<AtomicU64>,
@@ -112,7 +115,8 @@ impl Client {
     }
 
     /// Opens the router connection that producers and queries use, unless it is open. Call it to
-    /// find wrong settings early. The error names each router that was tried.
+    /// find wrong settings early. Tries each router once, within `request_timeout_ms` in total. The
+    /// error names the routers.
     pub async fn connect_router(&self) -> Result<(), Error> {
         let connected = async { self.connector()?.connect(self.request_timeout()).await };
         connected
@@ -121,7 +125,8 @@ impl Client {
     }
 
     /// Asks a router for both ends of the range with index `range`. Fails with `UnknownTopic` or
-    /// `UnknownRange`, or with `Unavailable` or `DeadlineExceeded` after `request_timeout_ms`.
+    /// `UnknownRange` after retrying for 2 s, or with `Unavailable` or `DeadlineExceeded` after
+    /// `request_timeout_ms`.
     pub async fn offsets(&self, topic: &str, range: u32) -> Result<Offsets, Error> {
         Ok(self.find_range(topic, range).await?.1)
     }

@@ -33,8 +33,8 @@ pub struct DevConfig {
 }
 
 impl DevConfig {
-    /// Whether the cluster has a network namespace and this process is outside it. The cluster's
-    /// addresses would then lead to other hosts.
+    /// Whether `netns` is set, and this process is outside that namespace or cannot inspect it. The
+    /// cluster's addresses would then lead to other hosts.
     pub fn is_elsewhere(&self) -> bool {
         let id = |path: &Path| path.metadata().ok().map(|file| (file.dev(), file.ino()));
         let differs = |theirs| Some(theirs) != id(Path::new("/proc/self/ns/net"));
@@ -107,8 +107,8 @@ impl ClientConfig {
         }
     }
 
-    /// Reads a TOML file. Relative paths in it start at the file's directory. Errors name the file
-    /// and the line.
+    /// Reads a TOML file without validating the values. Relative paths, except `dev.netns`, start
+    /// at the file's directory. Errors name the file and the line.
     pub fn load(path: impl AsRef<Path>) -> Result<Self, Error> {
         let path = path.as_ref();
         let mut config: ClientConfig = load_toml(path)?;
@@ -123,7 +123,8 @@ impl ClientConfig {
         Ok(config)
     }
 
-    /// Checks all settings except `tls` and `quic`, which are checked when they are used.
+    /// Fails if `metad` is empty, a timeout is 0, or this process is outside the cluster's network
+    /// namespace. `tls` and `quic` are checked when they are used.
     pub(crate) fn validate(&self) -> Result<(), Error> {
         if self.metad.is_empty() {
             return Err(Error::NoPeers("metad member"));

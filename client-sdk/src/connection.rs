@@ -30,6 +30,7 @@ const PING_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct DialNumber(usize);
 
+/// A connection to one router. A background task closes it when pings go unanswered.
 pub(crate) struct RouterConnection {
     quic: Connection,
     /// The router's name.
@@ -40,6 +41,7 @@ pub(crate) struct RouterConnection {
 /// A stream whose opening request the router has answered.
 pub(crate) struct RouterStream {
     pub router: Arc<RouterConnection>,
+    /// Yields the messages after the router's first one.
     pub reader: FrameReader,
     /// Already finished, except on a produce stream.
     pub writer: FrameWriter,
@@ -55,11 +57,13 @@ impl RouterStream {
 
 /// Opens streams on a shared connection to one of the configured routers.
 pub(crate) struct RouterConnector {
+    /// The client's settings, with the keep-alive interval capped at `KEEP_ALIVE_MAX_MS`.
     config: ClientConfig,
     endpoint: Endpoint,
     /// The newest connection, which may have closed since. `None` before the first one.
     current: Mutex<Option<Arc<RouterConnection>>>,
-    /// The number of the next dial. The task that dials holds this lock, and others wait for it.
+    /// The number of the next dial, from a random start. The task that dials holds this lock, and
+    /// others wait for it.
     next_dial: tokio::sync::Mutex<usize>,
     /// The indices of the routers with which authentication has failed since any router last
     /// answered. One router may have an old CA or a wrong clock, so the failure is final only when
@@ -68,7 +72,8 @@ pub(crate) struct RouterConnector {
 }
 
 impl RouterConnector {
-    /// Creates the endpoint but does not dial. `config` must name a router. Needs a tokio runtime.
+    /// Creates the endpoint but does not dial. Panics if `config` names no router. Needs a tokio
+    /// runtime.
     pub fn new(config: &ClientConfig, tls: &TlsMaterial) -> Result<Self, Error> {
         let mut config = config.clone();
         config.quic.keep_alive_ms = config.quic.keep_alive_ms.min(KEEP_ALIVE_MAX_MS);
@@ -82,18 +87,20 @@ impl RouterConnector {
         })
     }
 
-    /// Makes sure that a connection is open, or fails within `limit`.
+    /// Makes sure that a connection is open. Fails after `limit`, or when each router has failed
+    /// once.
     pub async fn connect(&self, limit: Duration) -> Result<(), WireError> {
         let connected = timeout(limit, self.connection(None)).await;
         connected.map_err(|_| self.timeout_error(limit, None))??;
         Ok(())
     }
 
-    /// Opens a stream, sends `request` and returns the router's first message unless it is an
-    /// error.
+    /// Opens a stream, sends `request` and waits, without a time limit, for the router's first
+    /// message. An error message becomes `Err`.
     ///
-    /// Dials the next router if the current connection is `avoid`. Stores the connection in `used`
-    /// as soon as the stream exists, so that a caller who times out can avoid it next time.
+    /// Dials the next router if there is no open connection or the current one is `avoid`. Stores
+    /// the connection in `used` as soon as the stream exists, so that a caller who times out can
+    /// avoid it next time.
     pub async fn open_stream(
         &self,
         request: ToRouter,
@@ -128,8 +135,9 @@ impl RouterConnector {
         }
     }
 
-    /// Converts a stream's failure, and records it if the router rejected our certificate: with TLS
-    /// 1.3 that shows only after the dial. The error is retryable until all routers have done so.
+    /// Converts a stream's failure into a retryable `Unavailable`, unless the router rejected our
+    /// certificate, which with TLS 1.3 shows only after the dial. Such a rejection is recorded and
+    /// gives `NotAuthorized`, which is retryable until all routers have rejected us.
     pub fn stream_error(&self, router: &RouterConnection, error: &StreamError) -> WireError {
         let mut detail = format!("{}: {error}", router.name);
         if !matches!(error, StreamError::Connection(cause) if is_auth_failure(cause)) {
@@ -144,8 +152,8 @@ impl RouterConnector {
         }
     }
 
-    /// Returns the error for a timeout on the connection `used`, or while dialing if that is
-    /// `None`.
+    /// Returns a retryable `DeadlineExceeded` for a wait of `after` on the connection `used`, or
+    /// while dialing if that is `None`.
     pub fn timeout_error(&self, after: Duration, used: Option<DialNumber>) -> WireError {
         let ms = after.as_millis();
         let detail = match used.map(|dial| &self.config.routers[self.router_index(dial)]) {

@@ -19,6 +19,7 @@ pub enum Error {
     /// The settings list no server of the named kind.
     #[error("the settings name no {0}; add at least one to client.toml")]
     NoPeers(&'static str),
+    /// The certificates or the key cannot be loaded, or do not fit together.
     #[error(transparent)]
     Tls(#[from] TlsError),
     /// The local QUIC endpoint cannot be created.
@@ -77,7 +78,8 @@ impl Error {
         |source| Error::Request { what, source }
     }
 
-    /// Returns the stable error code of a failed request or an invalid argument.
+    /// Returns the cause's code for `Request`, `InvalidArgument` for `Topic` and `Setting`, and
+    /// otherwise `None`.
     pub fn code(&self) -> Option<ErrorCode> {
         match self {
             Error::Request { source, .. } => Some(source.code),
@@ -86,12 +88,13 @@ impl Error {
         }
     }
 
-    /// Whether the same request may succeed later.
+    /// Whether the same request may succeed later. Only a `Request` error can be retryable.
     pub fn is_retryable(&self) -> bool {
         matches!(self, Error::Request { source, .. } if source.retryable)
     }
 
-    /// Whether the failed request may have taken effect.
+    /// Returns `Indeterminate` if the request may have taken effect, as after every `Protocol`
+    /// error. All local errors are `Definite`.
     pub fn certainty(&self) -> Certainty {
         match self {
             Error::Request { source, .. } => source.certainty,
@@ -177,10 +180,11 @@ impl ConsumeError {
 pub enum GroupAdminError {
     #[error("there is no group {group:?}; `seam group list` shows all groups")]
     Unknown { group: String },
-    /// The group has live members. `members` holds their labels.
+    /// The group has running members; for a reset, only those of its topic count. `members` holds
+    /// their labels.
     #[error("group {group:?} is in use by {}; stop its consumers or force it", members.join(", "))]
     InUse { group: String, members: Vec<String> },
-    /// The group's log cannot be read or written.
+    /// The group's log cannot be read or written, or a reset would exceed a limit of the group.
     #[error("group {group:?}: {detail}")]
     Log { group: String, detail: String },
     /// The `offset` of a reset is outside `earliest..=latest`, the ends of the range.

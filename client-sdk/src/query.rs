@@ -18,7 +18,8 @@ pub(crate) struct RangeQuery {
     request: ToRouter,
     /// The time limit for all attempts together.
     timeout: Duration,
-    /// How long to retry while routers do not know the topic or range. Their metadata may lag.
+    /// How long to retry while routers do not know the topic or range, within `timeout`. Their
+    /// metadata may lag. Default: 2 s.
     pub unknown_patience: Duration,
 }
 
@@ -32,7 +33,8 @@ impl RangeQuery {
         }
     }
 
-    /// Asks until a router answers, an error is final or the time is up. Leaves a silent router.
+    /// Asks until a router answers, an error is final or the time is up, and then returns the last
+    /// result. Moves to the next router when one is silent for [`ATTEMPT_TIMEOUT`].
     pub async fn run(&self, routers: &RouterConnector) -> Result<(RangeId, Offsets), WireError> {
         let (started, mut avoid) = (Instant::now(), None);
         loop {

@@ -17,10 +17,12 @@ pub struct ConsumedRecord {
     /// Index of the range in its topic, from 0.
     pub range: u32,
     pub offset: Offset,
-    /// Milliseconds since the Unix epoch.
+    /// The time that the producer set, in milliseconds since the Unix epoch.
     pub timestamp_ms: i64,
     /// The key, the value and the header contents point into their batch and keep it in memory.
     pub key: Option<Bytes>,
+    /// `None` if the record was written without a value, which differs from an empty value.
     pub value: Option<Bytes>,
+    /// Pairs of name and content, in the order in which they were written.
     pub headers: Vec<(String, Bytes)>,
 }

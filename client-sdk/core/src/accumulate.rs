@@ -1,7 +1,7 @@
 //! Collects the records of one range into batches. [`crate::producer`] sends them.
 //!
-//! A batch closes when the next record does not fit, when its linger time ends, or at a flush. All
-//! its records share the first record's deadline, so it also closes before a record that comes much
+//! A batch closes when the next record does not fit, when it is taken out, or at a flush. All its
+//! records share the first record's deadline, so it also closes before a record that comes much
 //! later than the first.
 
 use crate::Record;
@@ -20,7 +20,8 @@ const INITIAL_BATCH_BYTES: usize = 128 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchSettings {
-    /// How long a batch waits for more records after its first one.
+    /// How long a batch waits for more records after its first one. It then keeps accepting records
+    /// until it is taken out.
     pub linger_us: u64,
     /// The time from accepting a record to its outcome, at most.
     pub deadline_us: u64,
@@ -41,6 +42,7 @@ pub fn cost_of(record: &Record) -> usize {
 pub struct ClosedBatch<T> {
     /// The batch's number. Each accumulator counts from 0.
     pub order: u64,
+    /// Holds the records.
     pub builder: BatchBuilder,
     /// The receiver of each record's outcome, in record order.
     pub waiters: Vec<T>,
@@ -64,7 +66,8 @@ pub enum Pushed {
 #[derive(Debug)]
 pub struct Accumulator<T> {
     settings: BatchSettings,
-    /// Whether a router has announced its batch size limit.
+    /// Whether a router has announced its batch size limit. Until then `INITIAL_BATCH_BYTES`
+    /// applies.
     router_limit_known: bool,
     /// The batches, oldest first. Only the last one can be open.
     batches: VecDeque<ClosedBatch<T>>,
@@ -85,8 +88,8 @@ impl<T> Accumulator<T> {
         }
     }
 
-    /// Adds a record, whose timestamp the caller has set. Fails, and drops `waiter`, if the record
-    /// alone exceeds a limit.
+    /// Adds a record; a missing timestamp becomes 0. Fails if the record alone exceeds a limit. It
+    /// then drops `waiter` and still closes the open batch.
     pub fn push(&mut self, now: Tick, record: &Record, waiter: T) -> Result<Pushed, BatchError> {
         let (settings, cost) = (self.settings, cost_of(record));
         let (key, value) = (record.key.as_deref(), record.value.as_deref());
@@ -120,7 +123,7 @@ impl<T> Accumulator<T> {
         Ok(Pushed::Opened { due, closed })
     }
 
-    /// Whether a batch is open and has room for a record of `cost` bytes.
+    /// Whether a batch is open and has room for a record of `cost` bytes. Ignores the batch's age.
     pub fn has_room_for(&self, cost: usize) -> bool {
         let max = self.settings.max_batch_bytes;
         let mut max = match self.settings.compression {
@@ -141,7 +144,7 @@ impl<T> Accumulator<T> {
         self.pop_if(self.batches.len() > 1 || self.open_since.is_none_or(has_lingered))
     }
 
-    /// Removes the oldest batch if its deadline has passed.
+    /// Removes the oldest batch, even an open one, if its deadline has passed.
     pub fn take_expired(&mut self, now: Tick) -> Option<ClosedBatch<T>> {
         self.pop_if(self.next_deadline()? <= now)
     }
@@ -158,7 +161,7 @@ impl<T> Accumulator<T> {
         self.next_order
     }
 
-    /// Returns the deadline of the oldest batch.
+    /// Returns when the oldest batch expires, or `None` without batches. Ignores the linger time.
     pub fn next_deadline(&self) -> Option<Tick> {
         self.batches.front().map(|batch| batch.deadline)
     }
@@ -172,7 +175,8 @@ impl<T> Accumulator<T> {
         self.next_order - self.batches.len() as u64
     }
 
-    /// Applies the size limit that a router announced. Never raises the configured limit.
+    /// Applies the size limit that a router announced, and ends the cap of `INITIAL_BATCH_BYTES`.
+    /// Never raises the configured limit, or one that was announced earlier.
     pub fn limit_batch_bytes(&mut self, max_batch_bytes: usize) {
         self.router_limit_known = true;
         self.settings.max_batch_bytes = self.settings.max_batch_bytes.min(max_batch_bytes);

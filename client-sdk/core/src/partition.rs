@@ -29,7 +29,7 @@ fn murmur2(bytes: &[u8]) -> u32 {
     hash ^ (hash >> 15)
 }
 
-/// Returns the index of the range for `key`, in a topic with `ranges` ranges.
+/// Returns the index of the range for `key`, in a topic with `ranges` ranges. 0 ranges count as 1.
 pub fn range_of(key: &[u8], ranges: u32) -> u32 {
     (murmur2(key) & 0x7fff_ffff) % ranges.max(1)
 }

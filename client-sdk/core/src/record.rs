@@ -6,13 +6,14 @@ use bytes::Bytes;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Record {
     /// Records with the same key go to the same range and keep their order. Records without a key
-    /// fill one batch for each range in turn.
+    /// fill one batch for each range in turn. A producer with a fixed range overrides both rules.
     pub key: Option<Bytes>,
     /// The payload. Readers can tell `None` from an empty value.
     pub value: Option<Bytes>,
     /// Pairs of name and content, kept in order.
     pub headers: Vec<(String, Bytes)>,
-    /// Milliseconds since the Unix epoch. With `None` the producer sets the time of sending.
+    /// Milliseconds since the Unix epoch. With `None` the producer sets the time at which it queues
+    /// the record.
     pub timestamp_ms: Option<i64>,
 }
 
@@ -31,6 +32,7 @@ impl Record {
         self
     }
 
+    /// Appends a header, even if one of this name exists.
     #[must_use]
     pub fn header(mut self, name: impl Into<String>, content: impl Into<Bytes>) -> Self {
         self.headers.push((name.into(), content.into()));

@@ -27,6 +27,7 @@ pub struct Seek {
 }
 
 impl Seek {
+    /// Returns `Read` of the middle offset, or `Found` of `offsets.start` once `offsets` is empty.
     pub fn step(&self) -> SeekStep {
         let Range { start, end } = self.offsets;
         if start >= end {
@@ -35,7 +36,8 @@ impl Seek {
         SeekStep::Read(Offset(start.0.midpoint(end.0)))
     }
 
-    /// Narrows the search by the offsets and the largest timestamp of the batch that was read.
+    /// Narrows the search to the offsets before `batch` if its largest timestamp reaches the
+    /// target, and otherwise to those after it.
     pub fn narrow(&mut self, batch: Range<Offset>, max_timestamp_ms: i64) {
         let Range { start, end } = self.offsets;
         if max_timestamp_ms >= self.target_ms {

@@ -27,9 +27,11 @@ pub struct TailSettings {
     /// doubles up to `silence_max_us` while the range has no new records.
     pub silence_us: u64,
     pub silence_max_us: u64,
-    /// How long the stream may stay silent once the tail knows that there are new records.
+    /// How long the stream may stay silent once the tail knows that there are new records. Then the
+    /// tail moves to another router.
     pub stuck_us: u64,
-    /// The tail fails if no batch comes for this long after a failure. `None` retries forever.
+    /// The tail stops at the first failure that comes this long after an earlier one, with no batch
+    /// in between. `None` retries forever.
     pub give_up_us: Option<u64>,
 }
 
@@ -104,6 +106,7 @@ pub enum TailFailure {
 enum TailPhase {
     /// `Start` has not come yet.
     New,
+    /// The tail waits for the shell to open a stream.
     Opening,
     Open(Silence),
     /// The stream failed. The tail reopens it at `until`, at another router if `elsewhere`.
@@ -137,7 +140,8 @@ pub struct Tail {
     next: Option<Offset>,
     /// The reader asked for `Earliest` and has no record yet, so a trim makes it miss nothing.
     at_earliest: bool,
-    /// Stream failures since the last batch. Each doubles the backoff.
+    /// Stream failures since the last batch or trim. The first is retried at once, and each further
+    /// one doubles the backoff.
     failures: u32,
     /// Holes and damaged batches since the last delivery.
     strikes: u32,
@@ -205,6 +209,7 @@ impl Machine for Tail {
 }
 
 impl Tail {
+    /// Creates a tail that opens its first stream, at `from`, when it gets [`TailInput::Start`].
     pub fn new(from: TailFrom, settings: TailSettings) -> Self {
         let next = match from {
             TailFrom::Offset(offset) => Some(offset),

@@ -14,12 +14,13 @@ const NOW: Tick = Tick(1_000);
 const DEADLINE: Tick = Tick(30_000_000);
 
 struct Rig {
+    /// The producer under test. Each record's waiter is the number of its batch.
     machine: RangeProducer<u64>,
     /// The stream that the machine opened last.
     stream: StreamId,
     /// The batches that were sent since the last call of `take_sent`.
     sent: Vec<Bytes>,
-    /// The number and the outcome of each completed batch.
+    /// The number of each completed batch with its base offset or error, in order of completion.
     done: Vec<(u64, Result<Offset, SendError>)>,
     /// The number of the next batch to submit.
     next_order: u64,

@@ -30,6 +30,7 @@ fn record_numbers(batch: &Bytes) -> Vec<u32> {
 /// The storage of one range.
 #[derive(Default)]
 struct Segd {
+    /// Recognizes retries, and refuses old epochs and gaps in the sequences.
     table: producer_table::ModelTable,
     /// The number of the record at each offset.
     log: Vec<u32>,
@@ -56,20 +57,23 @@ struct Stream {
     copies: VecDeque<(u64, Bytes)>,
     /// The answers that have not reached the client, each with its `seq`.
     answers: VecDeque<(u64, Result<Offset, WireError>)>,
-    /// The base sequence of the last batch refused as overloaded. Later sequences are refused too.
+    /// The base sequence of the last batch of a [`Fate::OverloadedRun`]. The router refuses higher
+    /// sequences until a resend lands normally and clears this.
     refused: Option<i32>,
 }
 
 /// One random event. An index counts modulo the number of candidates.
 #[derive(Clone, Copy, Debug)]
 enum Step {
-    /// Submits a batch with this many records.
+    /// Submits a batch with this many records, unless the producer's window is full.
     Submit(u32),
-    /// Lets this many microseconds pass.
+    /// Lets this many microseconds pass, and ticks the producer at each deadline on the way.
     Wait(u64),
-    /// The router confirms or refuses the stream that is opening.
+    /// The router confirms the stream that is opening, if any, or refuses it with a retryable
+    /// error.
     Open { refuse: bool },
-    /// The oldest append on the stream with this index, alive or dead, meets its fate.
+    /// Among the streams that hold appends, alive or dead, takes the one with this index. Its
+    /// oldest append meets this fate.
     Land(usize, Fate),
     /// The client receives the waiting answer with this index.
     Answer(usize),
@@ -103,17 +107,21 @@ type FirstSend = (i32, u32, u32);
 
 struct World {
     now: Tick,
+    /// The producer under test. Each record's waiter is the record's number.
     machine: RangeProducer<u32>,
     settings: ProducerSettings,
     segd: Segd,
     /// Every stream that the machine has opened, oldest first.
     streams: Vec<Stream>,
-    /// Copies of batches that a router lost track of.
+    /// Copies of batches that a router lost track of. They may still reach segd.
     strays: Vec<Bytes>,
+    /// The number of the next batch to submit.
     next_order: u64,
+    /// The number of the next record to submit.
     next_record: u32,
     /// The deadline of each record without an outcome, by record number.
     deadlines: BTreeMap<u32, Tick>,
+    /// The offset or the error that the producer reported, by record number.
     outcomes: BTreeMap<u32, Result<Offset, SendError>>,
     /// The distinct batches sent under each producer id and epoch, in order.
     sent: BTreeMap<(ProducerId, i16), Vec<FirstSend>>,

@@ -9,6 +9,7 @@ use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::msg::TailFrom;
 use seam_wire::{Machine, Offset, Tick};
 
+/// One random event. While no stream is open, every step acts as `Wait`.
 #[derive(Clone, Debug)]
 enum Step {
     /// Serve the next batch.
@@ -25,7 +26,7 @@ enum Step {
     Damage,
     /// Retention deletes this many batches.
     Trim(usize),
-    /// Advance the time to the tail's next deadline.
+    /// Advance the time to the tail's next deadline, and tick the tail.
     Wait,
 }
 
@@ -44,6 +45,7 @@ fn step() -> impl Strategy<Value = Step> {
 
 struct World {
     now: Tick,
+    /// The range reader under test.
     tail: Tail,
     /// Offsets at which batches begin; the last is the end.
     bounds: Vec<u64>,
@@ -57,7 +59,9 @@ struct World {
     missed: Vec<u64>,
     /// Where each stream was asked to start.
     opens: Vec<TailFrom>,
+    /// The tail has reported `Finish`.
     finished: bool,
+    /// The error with which the tail has stopped, if any.
     failed: Option<TailFailure>,
 }
 

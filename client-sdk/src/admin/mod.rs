@@ -67,8 +67,9 @@ impl Admin {
         answer.map_err(|error| change_error(what, error))
     }
 
-    /// Creates a topic. Fails if a setting is out of bounds, if the name begins with `seam.` or is
-    /// taken (`AlreadyExists`), or if there are fewer nodes than replicas (`Unavailable`).
+    /// Creates a topic and returns it. Fails if a setting is out of bounds, if the name is invalid,
+    /// begins with `seam.` or is taken (`AlreadyExists`), or if there are fewer nodes than replicas
+    /// (`Unavailable`).
     pub async fn create_topic(&self, name: &str, config: TopicConfig) -> Result<TopicInfo, Error> {
         validate_user_name(name)?;
         self.create_internal_topic(name, config).await
@@ -85,7 +86,8 @@ impl Admin {
         answer.map_err(|error| change_error(&format!("create topic {name:?}"), error))
     }
 
-    /// Changes the settings that are `Some` in `patch`. Fails if one is out of bounds.
+    /// Changes the settings that are `Some` in `patch`, and returns the changed topic. Fails if a
+    /// setting is out of bounds.
     pub async fn alter_topic(&self, name: &str, patch: AlterTopic) -> Result<TopicInfo, Error> {
         let (what, name) = (format!("alter topic {name:?}"), name.to_owned());
         self.change(&what, AdminChange::AlterTopic { name, patch })
@@ -122,8 +124,8 @@ impl Admin {
         self.read("list nodes", AdminRequest::ListNodes).await
     }
 
-    /// Asks the head of one range, or of all ranges for `None`, to roll now. Returns the ids of
-    /// these segments without waiting for the rolls.
+    /// Asks the head segment of one range, or of all ranges for `None`, to roll to its successor
+    /// now. Returns the ids of these heads without waiting for the rolls.
     pub async fn roll_topic(
         &self,
         name: &str,
@@ -167,7 +169,7 @@ impl Admin {
         Ok(rolls.into_iter().map(|(roll, _)| roll).collect())
     }
 
-    /// Like [`Self::roll_history`], but returns each roll together with its trace.
+    /// Like [`Self::roll_history`], but pairs each roll with its trace context, if metad has one.
     pub async fn traced_rolls(&self, name: &str, last: u32) -> Result<Vec<TracedRoll>, Error> {
         let (what, name) = (format!("roll history of {name:?}"), name.to_owned());
         self.read(&what, AdminRequest::RollHistory { name, last })

@@ -14,7 +14,8 @@ pub enum ReadFrom {
     Earliest,
     /// The committed end when reading starts, so that only new records are read.
     Latest,
-    /// This offset, in every range that the consumer reads.
+    /// This offset, in every range that the consumer reads. Below the log start the consumer
+    /// reports `Trimmed` and continues; beyond the end it fails.
     Offset(Offset),
     /// This many offsets before the end of each range, but not before the log start.
     Last(u64),
@@ -53,7 +54,7 @@ impl ConsumerBuilder {
     /// Makes the consumer a member of a consumer group. The first member creates the group. A
     /// member reads its share of the ranges from the group's committed offsets;
     /// [`from`](Self::from) applies only where there is none. `name` has 1 to 117 of the characters
-    /// `a-z A-Z 0-9 . _ -`.
+    /// `a-z A-Z 0-9 . _ -`. Building fails after [`range`](Self::range) or `follow(false)`.
     pub fn group(self, name: impl Into<String>) -> GroupConsumerBuilder {
         GroupConsumerBuilder::new(self, name.into())
     }
@@ -86,8 +87,9 @@ impl ConsumerBuilder {
         self
     }
 
-    /// Connects to a router. The consumer opens its streams when it is first polled. Fails if no
-    /// router is reachable or, without [`range`](Self::range), if the topic cannot be looked up.
+    /// Opens the consumer's own connection to a router. The streams open at the first poll. Fails
+    /// if a setting is invalid, no router is reachable or, without [`range`](Self::range), the
+    /// topic cannot be looked up.
     pub async fn build(self) -> Result<Consumer, Error> {
         Ok(Consumer {
             reader: TopicReader::start(&self, true).await?,

@@ -61,7 +61,7 @@ impl Chunk {
         Chunk { batch, records }
     }
 
-    /// Returns the offset of the record that the iterator yields next.
+    /// Returns the offset of the record that the iterator yields next, or `None` if none is left.
     pub fn peek_offset(&self) -> Option<Offset> {
         Some(self.records.as_slice().first()?.offset)
     }
@@ -123,8 +123,9 @@ impl Stream for BatchConsumer {
 ///
 /// The consumer also implements [`Stream`].
 pub struct Consumer {
+    /// Yields the decoded batches of all ranges that the consumer reads.
     reader: TopicReader,
-    /// The batch whose records are being delivered.
+    /// The batch whose records are being delivered. `None` while the consumer waits for a batch.
     chunk: Option<Chunk>,
 }
 

@@ -14,6 +14,7 @@ const SLICES: u32 = 8;
 const LATE: Duration = Duration::from_millis(100);
 
 pub(super) struct PausingClock {
+    /// The real time, pauses included.
     clock: Clock,
     /// The longest slice of a wait. With `None` the clock never pauses.
     slice: Option<Duration>,
@@ -22,7 +23,7 @@ pub(super) struct PausingClock {
 }
 
 impl PausingClock {
-    /// Creates a clock for waits of about `timeout`. With `None` the clock never pauses.
+    /// Creates a clock that waits in slices of `timeout / SLICES`. With `None` it never pauses.
     pub fn new(clock: Clock, timeout: Option<Duration>) -> Self {
         PausingClock {
             clock,

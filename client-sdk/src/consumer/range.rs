@@ -29,34 +29,34 @@ const MAX_SILENCE: Duration = Duration::from_secs(4);
 
 /// What a [`RangeReader`] found next. Reading continues after each event.
 pub(super) enum ReadEvent {
+    /// The next batch, with its checksum verified.
     Chunk(Chunk),
     /// Retention deleted the unread records `from..start`.
-    Trimmed {
-        from: Offset,
-        start: Offset,
-    },
+    Trimmed { from: Offset, start: Offset },
     /// A gap entry: an operator accepted the loss of the offsets `from..next`.
-    Lost {
-        from: Offset,
-        next: Offset,
-    },
+    Lost { from: Offset, next: Offset },
 }
 
 pub(super) struct RangeReader {
     source: Arc<TopicSource>,
     /// The index of the range in its topic.
     range: u32,
-    /// Makes the reader follow and decode, regardless of `source`. A timestamp search needs both.
+    /// Makes the reader wait for new records and decode batches, whatever `source` says. It starts
+    /// false; a timestamp search sets it before the first read.
     pub is_probe: bool,
+    /// The machine's time. Unless the consumer follows, it stops while nobody polls.
     clock: PausingClock,
+    /// The machine, which decides what to deliver and when to reopen the stream.
     runner: Runner<Tail>,
     /// `Some` exactly while the machine considers its stream open.
     stream: Option<RouterStream>,
     /// The batches of the last frame that the machine has not seen yet.
     batches: VecDeque<Bytes>,
     /// If the last frame is the first from a new segment: the roll's trace and the frame's arrival.
+    /// The next delivery takes them to record a span.
     roll: Option<(TraceContext, Instant)>,
-    /// The batch that the machine saw last, with its records if they are decoded.
+    /// The batch that the machine saw last, until it is delivered: its header, its bytes, and its
+    /// records if they are decoded.
     offered: Option<(BatchHeader, Bytes, Vec<Record>)>,
     /// The connection of the last stream, which the reader avoids after a failure.
     last_connection: Option<DialNumber>,
@@ -66,6 +66,7 @@ pub(super) struct RangeReader {
 }
 
 impl RangeReader {
+    /// Creates a reader that starts at `from`. The first [`Self::next`] opens the stream.
     pub fn new(source: Arc<TopicSource>, range: u32, from: TailFrom) -> Self {
         let give_up = Some(source.request_timeout).filter(|_| !source.follow);
         let silence_limit = give_up.map(|limit| (limit / ATTEMPTS).min(MAX_SILENCE));
@@ -90,8 +91,9 @@ impl RangeReader {
         }
     }
 
-    /// Returns the next event, or `None` at the end of a range that is not followed. Do not call it
-    /// again after the end, an error or a cancellation.
+    /// Waits for the next event, and reopens failed streams meanwhile. Returns `None` at the end of
+    /// a range that is not followed. Do not call it again after the end, an error or a
+    /// cancellation.
     pub async fn next(&mut self) -> Result<Option<ReadEvent>, TailFailure> {
         loop {
             let input = match self.runner.next_effect() {

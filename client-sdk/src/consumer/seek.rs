@@ -15,7 +15,8 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Returns the offset that `from` stands for at this moment.
+/// Returns the offset that `from` stands for at this moment. An explicit offset is returned
+/// unchecked. If `source` follows, retries until a router answers.
 pub(crate) async fn resolve(
     source: &Arc<TopicSource>,
     range: u32,

@@ -31,6 +31,7 @@ pub(crate) struct TopicSource {
     pub follow: bool,
     /// Whether to decode the records of each batch, or only verify its checksum.
     pub decode: bool,
+    /// The client's `request_timeout_ms`. It also limits each query for a range's ends.
     pub request_timeout: Duration,
     /// The client's count of streams that were left because a router withheld records.
     pub tails_stuck: Arc<AtomicU64>,
@@ -41,8 +42,9 @@ type RangeEvents = BoxStream<'static, (u32, Result<ReadEvent, TailFailure>)>;
 
 pub(crate) struct TopicReader {
     pub source: Arc<TopicSource>,
+    /// The merged events of the ranges that are being read.
     ranges: SelectAll<Abortable<RangeEvents>>,
-    /// The handle that stops each added range, by range index.
+    /// The handle that stops each added range, by range index. It stays after the range has ended.
     aborts: BTreeMap<u32, AbortHandle>,
 }
 
@@ -102,8 +104,8 @@ impl TopicReader {
         })
     }
 
-    /// Starts to read the range with this index, from where `start` says. Panics if it is already
-    /// added.
+    /// Adds the range with this index. The next poll awaits `start` and reads from there; an error
+    /// from `start` fails the range. Panics if the range is already added.
     pub fn add(
         &mut self,
         range: u32,
@@ -123,13 +125,14 @@ impl TopicReader {
         self.ranges.push(events);
     }
 
-    /// Stops reading the range with this index, and drops its undelivered batches.
+    /// Stops reading the range with this index, if it was added, and drops its undelivered batches.
     pub fn remove(&mut self, range: u32) {
         self.aborts.remove(&range).inspect(AbortHandle::abort);
     }
 
-    /// Polls for the next batch of any range. Yields `None` while no range is being read. If one
-    /// range fails, all ranges stop, so that nobody mistakes a part of the topic for the whole.
+    /// Polls for the next batch of any range. Yields `None` while no range is being read. Reading
+    /// continues after `Trimmed` and `Lost`. Any other error stops all ranges, so that nobody
+    /// mistakes a part of the topic for the whole.
     pub fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Chunk, ConsumeError>>> {
         let next = ready!(self.ranges.poll_next_unpin(cx));
         Poll::Ready(next.map(|(range, event)| match event {

@@ -25,6 +25,7 @@ pub struct GroupMember {
     pub id: String,
     /// The name that the application gave the member.
     pub label: String,
+    /// Other members evict this one after it has been silent for this long.
     pub session_timeout_ms: u64,
     /// The names of the topics that the member consumes.
     pub topics: Vec<String>,
@@ -35,7 +36,7 @@ pub struct GroupMember {
 pub struct GroupRange {
     /// The index of the range in its topic.
     pub range: u32,
-    /// The id of the member that reads the range, if any.
+    /// The id of the member that reads the range. `None` while no member consumes the topic.
     pub owner: Option<String>,
     /// The id of the member to which the range is being handed over, if any.
     pub moving_to: Option<String>,
@@ -46,7 +47,8 @@ pub struct GroupRange {
     pub earliest: Option<u64>,
     /// The offset after the range's last record. `None` as for `earliest`.
     pub end: Option<u64>,
-    /// The number of retained records from `committed` to `end`. `None` as for `earliest`.
+    /// The number of offsets from `committed` to `end`. It counts from `earliest` if that is higher
+    /// or nothing is committed. `None` as for `earliest`.
     pub lag: Option<u64>,
 }
 
@@ -57,8 +59,8 @@ pub struct GroupTopic {
     pub ranges: Vec<GroupRange>,
 }
 
-/// The state of a consumer group. A member that was killed stays listed until another member or a
-/// reset evicts it.
+/// The state of a consumer group. A member that was killed stays listed until another member, or a
+/// reset without force, evicts it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupInfo {
     pub name: String,
@@ -138,9 +140,10 @@ impl Groups {
     }
 
     /// Sets the group's committed offsets in the ranges `only` of `topic`, or in all ranges if
-    /// `only` is empty. Returns the new offsets by range index.
+    /// `only` is empty. Returns the new offsets by range index once the group's log confirms them.
+    /// The group must exist, and an explicit offset must lie within each range.
     ///
-    /// Without `force`, fails while a live member consumes the topic, and may take a session
+    /// Without `force`, fails while a running member consumes the topic, and may take a session
     /// timeout to evict dead members. With `force`, running members continue from the new offsets.
     pub async fn reset(
         &self,
@@ -209,8 +212,9 @@ impl Groups {
         Ok(offsets)
     }
 
-    /// Deletes a group and its committed offsets. Without `force`, fails while the group has a live
-    /// member. With `force`, running members stop with an error.
+    /// Deletes a group and its committed offsets. Without `force`, fails while the group has a
+    /// running member, and may take a session timeout to evict dead members. With `force`, running
+    /// members stop with an error.
     pub async fn delete(&self, group: &str, force: bool) -> Result<(), GroupAdminError> {
         let mut log = GroupLog::read(&self.client, group).await?;
         if !force {
@@ -226,7 +230,9 @@ struct GroupLog<'c> {
     client: &'c Client,
     /// The group's name.
     group: String,
+    /// The group's state after the records that `reader` has yielded.
     replay: Replay,
+    /// Reads the log from its start, and waits for new records.
     reader: Consumer,
 }
 

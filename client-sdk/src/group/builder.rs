@@ -75,9 +75,9 @@ impl GroupConsumerBuilder {
         self
     }
 
-    /// Sets how often the member commits processed records. A record counts as processed when the
-    /// application asks for the next one. Default: 1 s. With `None` the application must call
-    /// [`GroupConsumer::commit`].
+    /// Sets how often the member commits processed records: above 0, default 1 s. It also commits
+    /// them when it hands a range over or leaves. A record counts as processed when the application
+    /// asks for the next one. With `None` the application must call [`GroupConsumer::commit`].
     pub fn auto_commit(mut self, interval: Option<Duration>) -> Self {
         self.auto_commit = interval;
         self
@@ -91,8 +91,8 @@ impl GroupConsumerBuilder {
         self
     }
 
-    /// Sets how long [`GroupConsumer::commit`] and [`GroupConsumer::close`] wait for confirmation.
-    /// Default: the client's `request_timeout_ms`.
+    /// Sets how long [`GroupConsumer::commit`] and [`GroupConsumer::close`] wait for confirmation
+    /// before they fail as `Unknown`: at most 24 hours, default the client's `request_timeout_ms`.
     pub fn commit_timeout(mut self, timeout: Duration) -> Self {
         self.commit_timeout = timeout;
         self

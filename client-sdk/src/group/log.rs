@@ -13,8 +13,9 @@ use std::time::Duration;
 const SEGMENT_BYTES: u64 = 1 << 20;
 /// The retention of a group's log. It spans many snapshots.
 const RETENTION_BYTES: u64 = 8 << 20;
-/// Members write a snapshot after this many records or after `SNAPSHOT_BYTES` bytes.
+/// A snapshot of the group's state is due once the log has grown by this many records.
 pub const SNAPSHOT_RECORDS: u64 = 1_000;
+/// A snapshot is also due once the log has grown by this many bytes of record values.
 pub const SNAPSHOT_BYTES: u64 = 256 << 10;
 
 /// Checks the group's name and returns the name of its log.
@@ -35,6 +36,7 @@ pub async fn subscription(client: &Client, topic: &str) -> Result<Subscription, 
     })
 }
 
+/// Asks metad, or else a router, whether the log exists. Fails if neither answers.
 pub async fn exists(client: &Client, log: &str) -> Result<bool, Error> {
     match query::range_count(client, log).await {
         Ok(_) => Ok(true),
@@ -44,7 +46,7 @@ pub async fn exists(client: &Client, log: &str) -> Result<bool, Error> {
 }
 
 /// Creates the log if it is missing, with the replication and placement of the topic `consumed`.
-/// Waits until a router knows the log.
+/// Then waits for up to `request_timeout_ms` until a router knows the log.
 pub async fn ensure(client: &Client, log: &str, consumed: &str) -> Result<(), Error> {
     if !exists(client, log).await? {
         let model = client.admin().describe_topic(consumed).await?.config;

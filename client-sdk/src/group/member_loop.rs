@@ -21,6 +21,7 @@ const REOPEN_PAUSE: Duration = Duration::from_millis(100);
 
 /// A request from the application.
 pub enum MemberRequest {
+    /// Commit these offsets. The reply comes when the group's log confirms them, or at the timeout.
     Commit(Claims),
     /// Leave the group. With auto commit, first commit all delivered records.
     Close,
@@ -32,25 +33,28 @@ pub type CommitReply = oneshot::Sender<Result<(), CommitError>>;
 pub struct MemberLoop {
     client: Client,
     settings: MemberSettings,
+    /// The state that this task shares with the application's consumer: ranges, progress, lease.
     pub shared: Arc<MemberShared>,
     runner: Runner<Member>,
     log_reader: Consumer,
     log_writer: Producer,
     /// The entries that `log_writer` has not yet acknowledged.
     appends: FuturesUnordered<SendHandle>,
-    /// The application's unanswered commits, each with its start time, by ticket.
+    /// The application's unanswered commits, each with its start time, by ticket. A ticket is the
+    /// number that matches the machine's answer to its commit.
     commits: BTreeMap<u64, (CommitReply, Instant)>,
     next_ticket: u64,
     /// Set while the member is leaving: when to stop waiting for the confirmation.
     leave_deadline: Option<Instant>,
-    /// The application's pending `Close`.
+    /// The reply to the application's pending `Close`. `None` also if the consumer was just
+    /// dropped.
     close_reply: Option<CommitReply>,
     /// The member has left or failed, and the loop ends.
     stopped: bool,
 }
 
 impl MemberLoop {
-    /// Opens the group's log, which must exist, for reading and writing.
+    /// Opens the group's log, which must exist, for reading and writing. Does not join yet.
     pub async fn connect(client: &Client, settings: MemberSettings) -> Result<Self, Error> {
         let topic = topic_of(&settings.group);
         let deadline_us = settings.commit_deadline_us.max(settings.session_timeout_us);
@@ -71,8 +75,8 @@ impl MemberLoop {
         })
     }
 
-    /// Joins the group, and runs until the member has left or failed. The member leaves when
-    /// `requests` closes.
+    /// Joins the group, and runs until the member has left or failed. The member leaves at a
+    /// `Close` request, or when `requests` closes.
     pub async fn run(mut self, mut requests: mpsc::Receiver<(MemberRequest, CommitReply)>) {
         let group = self.settings.group.clone();
         self.step(Input::Start);

@@ -29,9 +29,11 @@ use tokio::sync::{mpsc, oneshot};
 pub struct Assignment {
     /// False until the member's join is confirmed, and again while it rejoins.
     pub joined: bool,
-    /// The number of joins, leaves, evictions and resets in the group so far.
+    /// The number of joins, leaves, evictions and resets in the group, as far as the member has
+    /// read the group's log.
     pub generation: u64,
-    /// The member's ranges by index, each with the next offset to deliver once that is known.
+    /// The member's ranges by index, including those that it is handing over. Each has the next
+    /// offset to deliver, once that is known.
     pub ranges: BTreeMap<u32, Option<Offset>>,
     /// The number of ranges that other members are handing over to this one.
     pub waiting: u32,
@@ -71,17 +73,22 @@ pub struct GroupConsumer {
     group: String,
     /// Where to start in a range without a committed offset.
     from: ReadFrom,
+    /// Reads the ranges that the member owns and is not handing over.
     reader: TopicReader,
+    /// The state that the background task and this consumer share: ranges, progress, lease.
     shared: Arc<MemberShared>,
     /// The queue to the member's background task. Dropping it makes the member leave.
     requests: mpsc::Sender<(MemberRequest, CommitReply)>,
-    /// The ranges in `reader` by index, each with the ownership term for which it was added.
+    /// The ranges in `reader` by index, each with the term for which it was added. A term
+    /// identifies one period in which the member owns the range.
     terms: BTreeMap<u32, u64>,
     /// The batch whose records are being delivered.
     chunk: Option<Chunk>,
     /// The range index and term of the record that the next poll marks as processed.
     last_delivered: Option<(u32, u64)>,
-    /// The progress since the last [`GroupConsumer::commit`]. Auto commit does not clear it.
+    /// For each range that has delivered records since the last confirmed
+    /// [`GroupConsumer::commit`]: the term, and the offset after the last record. Auto commit does
+    /// not clear it.
     uncommitted: Claims,
     /// The stream has yielded a final error, and yields `None` from now on.
     ended: bool,
@@ -101,8 +108,10 @@ impl GroupConsumer {
         StreamExt::next(self).await
     }
 
-    /// Commits all records delivered so far, and waits until the group's log confirms it. Cancel
-    /// safe.
+    /// Commits all records delivered so far, including the last one, and waits for up to
+    /// `commit_timeout` until the group's log confirms it. Writes nothing if they are already
+    /// committed. After `Unknown` the next call commits them again; after `Fenced` it does not.
+    /// Cancel safe.
     pub async fn commit(&mut self) -> Result<(), CommitError> {
         let claims = self.uncommitted.clone();
         let result = self.request(MemberRequest::Commit(claims)).await;
@@ -112,8 +121,9 @@ impl GroupConsumer {
         result
     }
 
-    /// Leaves the group. With auto commit, first commits all delivered records. After an error the
-    /// member has left anyway, or the others evict it after its session timeout.
+    /// Leaves the group, and waits for up to `commit_timeout` for confirmation. With auto commit,
+    /// first commits all delivered records. After an error the member has left anyway, or the
+    /// others evict it after its session timeout.
     pub async fn close(mut self) -> Result<(), CommitError> {
         self.request(MemberRequest::Close).await
     }

@@ -45,7 +45,10 @@ pub enum Permission {
 /// The member's ranges and the application's progress in them.
 #[derive(Default)]
 pub struct Ownership {
+    /// The owned ranges by index, including paused ones.
     pub ranges: BTreeMap<u32, AssignedRange>,
+    /// How far records are delivered and processed, by range index. A range appears here only after
+    /// [`Self::set_start`].
     pub positions: Positions,
     /// The consumer has to compare its readers with `ranges`, and then clears this flag.
     pub ranges_changed: bool,
@@ -58,7 +61,7 @@ pub struct Ownership {
 }
 
 impl Ownership {
-    /// Adds a range. `next` is its committed offset.
+    /// Adds a range, not paused, and sets `ranges_changed`. `next` is its committed offset, if any.
     pub fn begin(&mut self, range: u32, term: u64, next: Option<Offset>) {
         let assigned = AssignedRange {
             term,
@@ -69,13 +72,14 @@ impl Ownership {
         self.ranges_changed = true;
     }
 
-    /// Removes a range and its position.
+    /// Removes a range and its position, and sets `ranges_changed`.
     pub fn end(&mut self, range: u32) {
         self.ranges.remove(&range);
         self.positions.remove(&range);
         self.ranges_changed = true;
     }
 
+    /// Pauses or resumes the range if it is owned. Always sets `ranges_changed`.
     pub fn set_paused(&mut self, range: u32, paused: bool) {
         self.ranges.entry(range).and_modify(|it| it.paused = paused);
         self.ranges_changed = true;
@@ -94,8 +98,8 @@ impl Ownership {
         }
     }
 
-    /// Marks the records delivered in `term` as processed. Returns true if a hand-over waits for
-    /// that.
+    /// Marks the records delivered in `term` as processed. Returns true if the range is paused, so
+    /// that a hand-over waits for this. Does nothing and returns false if `term` has ended.
     pub fn mark_processed(&mut self, range: u32, term: u64) -> bool {
         let Some(position) = self.positions.get_mut(&range).filter(|it| it.term == term) else {
             return false;
@@ -105,6 +109,8 @@ impl Ownership {
     }
 
     /// Decides whether the record at `offset` may be delivered, and if so counts it as delivered.
+    /// `Revoked` sets `ranges_changed`. Panics if it would grant an offset twice, or before
+    /// [`Self::set_start`].
     pub fn try_deliver(&mut self, now: Tick, range: u32, term: u64, offset: Offset) -> Permission {
         let assigned = self.ranges.get_mut(&range);
         let Some(assigned) = assigned.filter(|it| it.term == term && !it.paused) else {

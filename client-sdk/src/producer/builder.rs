@@ -56,21 +56,23 @@ impl ProducerBuilder {
         }
     }
 
-    /// Writes every record to the range with this index. By default the key selects the range.
+    /// Writes every record to the range with this index, which must exist. By default the key
+    /// selects the range, and records without a key go to each range in turn.
     pub fn range(mut self, index: u32) -> Self {
         self.range = Some(index);
         self
     }
 
-    /// Sets how long a batch waits for more records. With 0, only records that are already queued
-    /// share a batch. Default: 1 ms.
+    /// Sets how long a batch waits for more records, unless it fills up or is flushed. With 0, only
+    /// records that are already queued share a batch. Must be below the deadline. Default: 1 ms.
     pub fn linger(mut self, linger: Duration) -> Self {
         self.linger = linger;
         self
     }
 
-    /// Sets the size limit of a batch before compression: 1 KiB to 8 MiB, default 1 MiB. The
-    /// producer refuses a record that is larger than this limit or than 1 MiB.
+    /// Sets the size limit of a batch before compression: 1 KiB to 8 MiB, default 1 MiB. A router's
+    /// lower limit overrides it. The producer refuses a record that is larger than the limit or
+    /// than 1 MiB.
     pub fn max_batch_bytes(mut self, bytes: usize) -> Self {
         self.max_batch_bytes = bytes;
         self
@@ -83,8 +85,9 @@ impl ProducerBuilder {
         self
     }
 
-    /// Sets how many bytes of records may wait for their outcome, over all ranges. At the limit
-    /// `send` waits, and `submit` and `send_due` fail. Default: 64 MiB.
+    /// Sets how many bytes of records may wait for their outcome, over all ranges: above 0, default
+    /// 64 MiB. At the limit `send` waits, and `submit` and `send_due` fail. An empty buffer also
+    /// takes one record that exceeds the limit.
     pub fn max_buffer_bytes(mut self, bytes: usize) -> Self {
         self.max_buffer_bytes = bytes.min(tokio::sync::Semaphore::MAX_PERMITS);
         self
@@ -96,8 +99,9 @@ impl ProducerBuilder {
         self
     }
 
-    /// Sets the longest time from accepting a record to its outcome, retries included. At most 24
-    /// hours, default 30 s.
+    /// Sets the longest time from accepting a record to its outcome, retries included: above the
+    /// linger time and at most 24 hours, default 30 s. Before that, `send` may wait equally long
+    /// for room in the buffer.
     pub fn deadline(mut self, deadline: Duration) -> Self {
         self.deadline = deadline;
         self
@@ -119,8 +123,9 @@ impl ProducerBuilder {
         self
     }
 
-    /// Looks up the number of ranges and starts the producer. The producer opens its streams to a
-    /// router in the background.
+    /// Looks up the number of ranges and starts the producer, which opens its streams to a router
+    /// in the background. Fails if a setting is invalid, the client lists no router, or the topic
+    /// is internal (`seam.*`) or cannot be looked up.
     pub async fn build(self) -> Result<Producer, Error> {
         validate_user_name(&self.topic)?;
         self.build_internal().await

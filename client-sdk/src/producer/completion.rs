@@ -30,8 +30,8 @@ pub(super) enum Waiter {
     Callback { token: u64, due: Instant },
 }
 
-/// A future for the outcome of one record. It completes within the producer's deadline. Dropping it
-/// does not cancel the write.
+/// A future for the outcome of one record. It completes within the producer's deadline, with an
+/// indeterminate error if the producer's task dies. Dropping it does not cancel the write.
 #[derive(Debug)]
 #[must_use = "a failed record goes unnoticed unless its handle is awaited"]
 pub struct SendHandle(pub(super) oneshot::Receiver<Result<Ack, SendError>>);

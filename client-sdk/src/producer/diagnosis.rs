@@ -13,7 +13,8 @@ pub(super) struct Diagnosis {
 }
 
 impl Diagnosis {
-    /// Asks metad in the background about the range with index `range`.
+    /// Asks metad in the background about the range with index `range`. The answer replaces
+    /// `reason`; a failed query clears it.
     pub fn refresh(&self, client: &Client, topic: &str, range: u32) {
         let (admin, topic, reason) = (client.admin(), topic.to_owned(), Arc::clone(&self.reason));
         tokio::spawn(async move {

@@ -8,6 +8,7 @@ use tokio::sync::{Notify, watch};
 
 /// The records that wait for the range's task.
 pub(super) struct SendQueue {
+    /// The records in numbered batches, each record with the receiver of its outcome.
     pub records: Accumulator<Waiter>,
     /// The queue accepts no more records. The task ends once all records have their outcome.
     pub closed: bool,
@@ -34,8 +35,9 @@ impl Inbox {
         }
     }
 
-    /// Ends the open batch's linger time now. The returned future completes when all records
-    /// accepted before this call have their outcome.
+    /// Makes the open batch ready to send and wakes the task, even if the returned future is never
+    /// polled. The future completes when all records accepted before this call have their outcome,
+    /// or the task has ended.
     pub fn flush(&self) -> impl Future<Output = ()> + use<> {
         let end = self.queue.lock().records.flush();
         self.wake.notify_one();
@@ -43,7 +45,8 @@ impl Inbox {
         async move { drop(completed.wait_for(|below| *below >= end).await) }
     }
 
-    /// Refuses further records, and ends the open batch's linger time.
+    /// Refuses further records, makes the open batch ready to send and wakes the task. Does not
+    /// wait.
     pub fn close(&self) {
         self.queue.lock().closed = true;
         drop(self.flush());

@@ -58,7 +58,8 @@ struct ProducerShared {
     /// Has one permit for each free byte of `max_buffer_bytes`. A record that is larger than the
     /// whole buffer takes all permits, so it waits for an empty buffer and is then alone in it.
     buffer: Semaphore,
-    /// The index of the range whose open batch takes the records without a key.
+    /// The index of the range whose open batch takes the records without a key. It moves on when
+    /// that range has no open batch with room. Unused if the settings fix the range.
     keyless_range: AtomicUsize,
 }
 
@@ -139,16 +140,18 @@ impl Producer {
     }
 
     /// Queues a record without waiting. The handle reports every failure, including a full buffer.
-    /// Any thread may call this, also outside a runtime.
+    /// The buffer also counts as full while a [`Producer::send`] waits for room. Any thread may
+    /// call this, also outside a runtime.
     pub fn submit(&self, record: Record) -> SendHandle {
         let (sender, outcome) = oneshot::channel();
         let pushed = self.push(self.try_reserve(&record), record, Waiter::Handle(sender));
         pushed.map_or_else(SendHandle::failed, |()| SendHandle(outcome))
     }
 
-    /// Like [`Producer::submit`], but cheaper: the outcome goes to the `on_complete` callback. The
-    /// producer only passes `due` and `token` on to it, and does not wait for `due`. After an error
-    /// the record is not queued and the callback is not called.
+    /// Like [`Producer::submit`], but cheaper: the outcome goes to the `on_complete` callback,
+    /// without which the call fails. The producer only passes `due` and `token` on to the callback,
+    /// and does not wait for `due`. After an error the record is not queued and the callback is not
+    /// called.
     pub fn send_due(&self, record: Record, due: Instant, token: u64) -> Result<(), SendError> {
         if self.shared.settings.on_complete.is_none() {
             let detail = "the producer has no callback; set one with on_complete when building it";
@@ -158,7 +161,8 @@ impl Producer {
         self.push(self.try_reserve(&record), record, waiter)
     }
 
-    /// Sends the open batches now, and waits until every record queued so far has its outcome.
+    /// Sends the open batches now, and waits until every record queued so far has its outcome. Does
+    /// not report failed records.
     pub async fn flush(&self) {
         futures::future::join_all(self.shared.inboxes.iter().map(Inbox::flush)).await;
     }
@@ -169,7 +173,7 @@ impl Producer {
         self.flush().await;
     }
 
-    /// Returns the number of ranges of the topic.
+    /// Returns the number of ranges of the topic, even if the producer writes to only one.
     pub fn ranges(&self) -> u32 {
         self.shared.inboxes.len() as u32
     }

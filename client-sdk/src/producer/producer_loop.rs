@@ -33,11 +33,14 @@ type ReadResult = Result<Option<Frame<FromRouter>>, StreamError>;
 
 /// A produce stream that the router has accepted.
 struct ProduceStream {
+    /// The machine's id for the stream.
     id: StreamId,
     router: Arc<RouterConnection>,
+    /// The range's cluster-wide id, as the router announced it. Each append frame carries it.
     range: RangeId,
     reader: FrameReader,
     sender: FrameSender<ToRouter>,
+    /// The send times and trace spans of the unanswered appends.
     spans: AppendSpans,
 }
 
@@ -45,14 +48,17 @@ pub(super) struct ProducerLoop {
     shared: Arc<ProducerShared>,
     /// The index of the range in its topic.
     range: u32,
+    /// The machine, which decides on sends, retries and outcomes.
     runner: Runner<RangeProducer<Waiter>>,
     /// The bytes of the producer's buffer that the batches in the machine take.
     pending_bytes: usize,
     /// The running attempt to open a stream. It also yields the connection that it used, if any.
     opening: Option<BoxFuture<'static, (StreamId, OpenResult, Option<DialNumber>)>>,
+    /// `None` until a router accepts a stream, and again after the stream fails.
     stream: Option<ProduceStream>,
     /// The connection of the last stream, which the loop avoids after a failure.
     last_connection: Option<DialNumber>,
+    /// What metad said about the range after the last stall. It goes into deadline errors.
     diagnosis: Diagnosis,
 }
 
@@ -70,7 +76,8 @@ impl ProducerLoop {
         }
     }
 
-    /// Runs until the range's inbox is closed and every record has its outcome.
+    /// Opens a stream at once, and runs until the range's inbox is closed and every record has its
+    /// outcome.
     pub async fn run(mut self) {
         let wake = Arc::clone(&self.shared.inboxes[self.range as usize].wake);
         self.step(Input::Connect);

@@ -15,7 +15,7 @@ pub(super) struct AppendSpans {
 
 impl AppendSpans {
     /// Notes that the append `seq` is being sent, and samples it with the probability `share`.
-    /// Returns the trace context for its frame if it is sampled.
+    /// Returns the trace context for its frame, or `None` if it is not sampled or tracing is off.
     pub fn on_send(&mut self, seq: u64, share: f64) -> Option<TraceContext> {
         let now = Instant::now();
         let sampled_at = Some(now).filter(|_| share > 0.0 && rand::random::<f64>() < share);
@@ -25,8 +25,9 @@ impl AppendSpans {
         context
     }
 
-    /// Ends the span of the append `seq`. `roll` is the roll's trace if this answer is the first
-    /// ack from a new segment.
+    /// Forgets the append `seq` and ends its span, if any. `roll` is the roll's trace if this
+    /// answer is the first ack from a new segment; that trace then gets a span from the send until
+    /// now. Ignores an unknown `seq`.
     pub fn on_answer(&mut self, seq: u64, roll: Option<TraceContext>) {
         let Some((from, span)) = self.in_flight.remove(&seq) else {
             return;

@@ -19,7 +19,7 @@ pub fn in_time<T>(call: impl Future<Output = T>) -> impl Future<Output = T> {
     }
 }
 
-/// Returns the value of the numbered record `n`.
+/// Returns the value of the numbered record `n`: a text such as "record 000042".
 pub fn number(n: u32) -> Bytes {
     Bytes::from(format!("record {n:06}"))
 }
@@ -37,7 +37,8 @@ pub async fn start_consumer(builder: ConsumerBuilder) -> Consumer {
     builder.build().await.unwrap()
 }
 
-/// Sends one record, which the producer must accept, and waits for its outcome.
+/// Sends one record without a key, and waits for its outcome. Panics if the producer does not queue
+/// it.
 pub async fn write(producer: &Producer, value: impl Into<Bytes>) -> Result<Ack, SendError> {
     producer.send(Record::new(value)).await.unwrap().await
 }

@@ -5,10 +5,11 @@ use super::state::Share;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// Returns the member that should own each range of `shares`. Range counts differ by at most one.
+/// Returns the member that should own each range. `shares` holds each range's current owner and
+/// pending hand-over, by range index. The members' range counts differ by at most one.
 ///
-/// `subscribers` must not be empty. It maps each member that consumes the topic to the number of
-/// ranges that it has in other topics, which breaks ties.
+/// `subscribers` maps each member that consumes the topic to the number of ranges that it has in
+/// other topics; in a tie the member with fewer gets the extra range. Panics if it is empty.
 pub fn assign(subscribers: &BTreeMap<MemberId, usize>, shares: &[Share]) -> Vec<MemberId> {
     let mut quotas = quotas(subscribers, shares);
     let mut targets = vec![None; shares.len()];

@@ -52,20 +52,24 @@ pub struct RangeOffset {
 /// generation as the member knew it when it wrote the entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Action {
-    /// Joins the group. `label` is a name for operators.
+    /// Joins the group and rebalances `topics`; from a member it is only a heartbeat. `label` is a
+    /// name for operators. Others may evict the member after `session_timeout_ms` of silence.
     Join {
         label: String,
         session_timeout_ms: u64,
         topics: Vec<Subscription>,
     },
     Heartbeat,
+    /// Leaves the group. The member's ranges pass to the others at once.
     Leave,
-    /// Commits offsets in ranges that the member owns.
+    /// Commits offsets in ranges that the member owns and already owned in `generation`. Never
+    /// lowers a committed offset.
     Commit {
         generation: u64,
         offsets: Vec<RangeOffset>,
     },
     /// Hands the range with index `range` over to its next owner, and commits `offset` if given.
+    /// Ignored unless a hand-over is pending that had begun by `generation`.
     Release {
         generation: u64,
         topic: String,

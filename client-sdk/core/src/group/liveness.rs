@@ -1,5 +1,5 @@
 //! Detects silent members on the observer's own clock. A suspicion only makes the observer write an
-//! `Evict` entry; the fold decides whether the entry applies.
+//! `Evict` entry, which is ignored if the member appends something first.
 //!
 //! The silence may be the observer's fault. It therefore restarts all timers after it was paused or
 //! could not read the end of the log.
@@ -22,7 +22,8 @@ pub struct FailureDetector {
 }
 
 impl FailureDetector {
-    /// Restarts the timer of each member that has a new entry, and forgets members that have left.
+    /// Starts the timer of each member that is new or has a new entry, and forgets members that
+    /// have left.
     pub fn observe(&mut self, now: Tick, group: &Group) {
         let last_seen = |id: &MemberId| Some(group.members().get(id)?.last_seen);
         self.timers.retain(|id, (at, _)| last_seen(id) == Some(*at));
@@ -36,8 +37,9 @@ impl FailureDetector {
         self.timers.values_mut().for_each(|(_, since)| *since = now);
     }
 
-    /// Returns an `Evict` entry for each member whose timer has run out, and restarts those timers.
-    /// `me` is the observer, who is never suspected, or `None` if the observer is not a member.
+    /// Returns an `Evict` entry for each member that was silent for its session timeout plus the
+    /// observer's `STAGGER` wait, and restarts those timers. `me` is the observer, who is never
+    /// suspected, or `None` if the observer is not a member and so has no extra wait.
     pub fn evictions(&mut self, now: Tick, group: &Group, me: Option<MemberId>) -> Vec<Entry> {
         let mut evictions = Vec::new();
         for (&member, &mut (last_seen, ref mut since)) in &mut self.timers {

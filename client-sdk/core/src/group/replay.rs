@@ -13,13 +13,16 @@ const MAX_BUFFERED: usize = 1_000_000;
 /// Why a log cannot be replayed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ReplayError {
+    /// The record at `offset` has a newer format than this client reads.
     #[error("offset {offset} of the group's log: {error}")]
     Unreadable { offset: Offset, error: EntryError },
+    /// The log starts at `start`, above 0, and has no usable snapshot before its end or within
+    /// `MAX_BUFFERED` records.
     #[error("the group's log was trimmed to offset {start}, and no usable snapshot follows")]
     NoSnapshot { start: Offset },
 }
 
-/// An entry and the outcome of folding it.
+/// An entry and the outcome of folding it, which means applying it to the group's state.
 pub type Folded = (Entry, Outcome);
 
 /// A record of the log that is not folded yet.
@@ -60,8 +63,9 @@ impl Replay {
         }
     }
 
-    /// Skips the offsets `from..next` of a gap entry. Returns false if the replay has already
-    /// folded some of the lost records; the caller must then start a new replay.
+    /// Skips the lost offsets `from..next` of a gap entry, and drops the buffered records. A gap at
+    /// 0 starts an empty group. Returns false if the replay has already folded some of the lost
+    /// records; the caller must then start a new replay.
     #[must_use]
     pub fn skip(&mut self, from: Offset, next: Offset) -> bool {
         self.buffered.clear();
@@ -71,8 +75,9 @@ impl Replay {
         self.group.as_mut().is_none_or(|it| it.skip(from, next))
     }
 
-    /// Takes the next record of the log and returns the entries that this call folded: none before
-    /// the starting snapshot, possibly several at that snapshot, and at most one afterwards.
+    /// Takes the next record of the log, at offset `at`, and returns the entries that this call
+    /// folded: none before the starting snapshot, possibly several at that snapshot, and at most
+    /// one afterwards. Once the state is known, panics if `at` is not the next offset.
     pub fn take(&mut self, at: Offset, value: Option<&[u8]>) -> Result<Vec<Folded>, ReplayError> {
         let value = value.unwrap_or_default();
         let entry = match Entry::decode(value) {

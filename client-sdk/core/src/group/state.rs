@@ -14,9 +14,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 // These limits keep a snapshot small enough for one record.
 pub const MAX_MEMBERS: usize = 512;
+/// The most topics that a group can ever consume. It never forgets a topic.
 pub const MAX_TOPICS: usize = 64;
 /// The most ranges of one topic.
 pub const MAX_RANGES: u32 = 256;
+/// The longest [`MemberInfo::label`].
 pub const MAX_LABEL_BYTES: usize = 128;
 
 /// What the log says about one member.
@@ -43,9 +45,11 @@ pub struct Share {
     /// The generation in which the owner got the range or an operator reset it. Commits and
     /// releases from older generations do not apply.
     pub term: u64,
-    /// The generation in which the pending hand-over began. Older releases do not apply.
+    /// The generation in which the latest hand-over began or an operator reset the range, or 0.
+    /// Older releases do not apply.
     pub handover_generation: u64,
-    /// The offset after the last processed record. `None` before the first commit.
+    /// The offset at which a new owner starts: after the last processed record, or where a reset
+    /// put it. `None` before the first commit or reset.
     pub committed: Option<Offset>,
 }
 
@@ -58,7 +62,7 @@ pub struct TopicShares {
     pub shares: Vec<Share>,
 }
 
-/// The result of folding one record.
+/// The result of folding one record, which means applying it to the group's state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     Applied,
@@ -83,9 +87,11 @@ pub struct Group {
     /// Rises with each join, leave, eviction and reset.
     generation: u64,
     members: BTreeMap<MemberId, MemberInfo>,
-    /// Every topic that the group has ever consumed, by name.
+    /// Every topic that the group has ever consumed or was reset in, by name.
     topics: BTreeMap<String, TopicShares>,
+    /// The records after the last snapshot record, or since offset 0 if there is none.
     records_since_snapshot: u64,
+    /// The bytes of these records' values.
     bytes_since_snapshot: u64,
 }
 
@@ -135,8 +141,9 @@ impl Group {
         fits
     }
 
-    /// Applies the record at `offset`, which must be [`Group::next`]. `bytes` is the length of the
-    /// record's value, and `entry` is `None` if the value is not an entry.
+    /// Applies the record at `offset`, and advances [`Group::next`] whatever the outcome. `bytes`
+    /// is the length of the record's value, and `entry` is `None` if the value is not an entry.
+    /// Panics unless `offset` is the next one.
     pub fn fold(&mut self, offset: Offset, bytes: usize, entry: Option<&Entry>) -> Outcome {
         assert_eq!(offset, self.next, "records must be folded in order");
         self.next = offset.plus(1);

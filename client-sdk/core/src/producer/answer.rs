@@ -6,8 +6,9 @@ use seam_wire::error::{Certainty, ErrorCode, WireError};
 use seam_wire::{Offset, Tick};
 
 impl<T> RangeProducer<T> {
-    /// Completes the batch that was sent as `seq` on `stream`, or queues it for a resend. `answer`
-    /// holds the offset of its first record. Ignores answers for old streams and expired batches.
+    /// Completes the batch that was sent as `seq` on `stream`, or queues it for a resend. `Ok`
+    /// holds the offset of its first record, and resets the backoff. Ignores answers on old
+    /// streams. Every other answer restarts the stall timer, even if its batch has expired.
     pub(super) fn on_answer(
         &mut self,
         now: Tick,
@@ -72,7 +73,8 @@ impl<T> RangeProducer<T> {
         }
     }
 
-    /// Fails the batch at `index` of the queue, as indeterminate if a copy may have been written.
+    /// Removes the batch at `index` of the queue and reports `error`, as indeterminate if a copy
+    /// may have been written. If the batch had a sequence, new batches wait for the next epoch.
     pub(super) fn fail(&mut self, index: usize, mut error: WireError, out: &mut Vec<Effect<T>>) {
         if self.queue[index].may_exist {
             error.certainty = Certainty::Indeterminate;

@@ -11,7 +11,7 @@ type Stamp = (ProducerId, i16, i32);
 /// A [`ClosedBatch`] with its send state.
 #[derive(Debug)]
 pub(super) struct PendingBatch<T> {
-    /// The batch's number in the accumulator's count.
+    /// The batch's number. The batches of a range count from 0 in the order of their creation.
     pub order: u64,
     /// Holds the records until the first send encodes them.
     builder: Option<BatchBuilder>,
@@ -23,7 +23,8 @@ pub(super) struct PendingBatch<T> {
     pub cost: usize,
     /// The batch fails at this time unless it is acknowledged.
     pub deadline: Tick,
-    /// The sequence of the first record. `None` until the batch is sent in the current epoch.
+    /// The sequence of the first record. `None` until the batch is sent, and again while a refused
+    /// batch waits for the next epoch.
     pub base_sequence: Option<i32>,
     /// The `seq` of the unanswered append that carries the batch on the open stream. `None` while
     /// the batch waits to be sent or resent.

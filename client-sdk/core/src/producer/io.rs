@@ -21,7 +21,7 @@ pub struct ProducerSettings {
     /// How long a router may leave all appends unanswered before the producer tries another router.
     /// Doubles with each stall until an append is acknowledged.
     pub stall_us: u64,
-    /// How long opening a stream may take.
+    /// How long opening a stream may take before the producer tries another router.
     pub open_us: u64,
     /// How long to retry while routers do not know the topic or range. Their metadata may lag.
     pub unknown_patience_us: u64,
@@ -57,9 +57,11 @@ pub enum Input<T> {
     Batch(ClosedBatch<T>),
     /// The stream is open and takes appends.
     Opened { stream: StreamId },
-    /// The router ended the stream with an error, or the shell could not open the stream.
+    /// The router ended the stream with an error, or the shell could not open the stream. A final
+    /// error fails all batches; otherwise the producer opens another stream.
     Refused { stream: StreamId, error: WireError },
-    /// The stream or its connection broke.
+    /// The stream or its connection broke. The producer resends the unanswered batches on a new
+    /// one.
     Broken { stream: StreamId, detail: String },
     /// The append number `seq` is committed, with its first record at `base_offset`.
     Ack {
@@ -67,7 +69,8 @@ pub enum Input<T> {
         seq: u64,
         base_offset: Offset,
     },
-    /// The append number `seq` failed. The stream stays open.
+    /// The append number `seq` failed. The stream stays open, and the producer resends the batch if
+    /// that can help.
     Failed {
         stream: StreamId,
         seq: u64,

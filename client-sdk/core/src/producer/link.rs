@@ -68,8 +68,8 @@ impl<T> RangeProducer<T> {
         }
     }
 
-    /// Handles the refusal of the current stream. Retries, or fails all batches if `error` is
-    /// final.
+    /// Gives the refused stream up. Retries after a backoff, or fails all batches and goes idle if
+    /// `error` is final. An unknown topic or range is final only after `unknown_patience_us`.
     pub(super) fn on_refused(&mut self, now: Tick, error: WireError, out: &mut Vec<Effect<T>>) {
         let router_may_lag = error.code.is_unknown_topic_or_range() && {
             let since = *self.unknown_since.get_or_insert(now);
@@ -84,8 +84,9 @@ impl<T> RangeProducer<T> {
         }
     }
 
-    /// Gives the stream up and starts a backoff. The batches in flight wait for a resend, and count
-    /// as possibly written. `detail` goes into the errors of batches that expire later.
+    /// Gives the stream up and starts a backoff, which is 0 for the first failure since an ack. The
+    /// batches in flight wait for a resend, and count as possibly written. `detail` goes into the
+    /// errors of batches that expire later.
     pub(super) fn break_link(&mut self, now: Tick, detail: String) {
         for batch in self.queue.iter_mut().filter(|batch| batch.is_in_flight()) {
             batch.in_flight_seq = None;
@@ -103,7 +104,9 @@ impl<T> RangeProducer<T> {
         self.link = Link::Backoff { until };
     }
 
-    /// Returns when the open timeout, the backoff or the stall timer ends, if one of them runs.
+    /// Returns when the link needs a tick: at the open timeout, at the end of the backoff, at the
+    /// stall timeout while appends are in flight, or else at `resume_at`. Without batches only the
+    /// open timeout runs.
     pub(super) fn link_deadline(&self) -> Option<Tick> {
         match &self.link {
             Link::Idle => None,
@@ -118,7 +121,9 @@ impl<T> RangeProducer<T> {
         }
     }
 
-    /// Acts on a [`Self::link_deadline`] that has passed: opens a stream or gives one up.
+    /// Acts on a [`Self::link_deadline`] that has passed. Opens a stream after a backoff, and
+    /// closes one that did not open or has stalled. A stall doubles the next stall timeout. Does
+    /// nothing for `resume_at`.
     pub(super) fn on_link_deadline(&mut self, now: Tick, out: &mut Vec<Effect<T>>) {
         match self.link {
             Link::Backoff { .. } => self.open_link(now, out),

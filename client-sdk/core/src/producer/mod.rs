@@ -35,6 +35,7 @@ use std::collections::VecDeque;
 #[derive(Debug)]
 pub struct RangeProducer<T> {
     settings: ProducerSettings,
+    /// The producer id in the batch headers. It changes when segd fences it or the epochs run out.
     id: ProducerId,
     /// The producer epoch in the batch headers. Raising it restarts the sequences.
     epoch: i16,
@@ -48,6 +49,7 @@ pub struct RangeProducer<T> {
     queue: VecDeque<PendingBatch<T>>,
     /// Batches accepted minus outcomes reported. Only the invariant check reads it.
     outcomes_owed: usize,
+    /// The state of the stream to the router.
     link: Link,
     /// The id for the next stream.
     next_stream: u64,
@@ -55,7 +57,7 @@ pub struct RangeProducer<T> {
     failures: u32,
     /// Stalled streams since the last ack. Each doubles the stall timeout.
     stalls: u32,
-    /// How many streams the producer has ever given up because the router did not answer.
+    /// How many open streams the producer has ever given up because appends went unanswered.
     pub stalls_total: u64,
     /// Since when routers answer that the topic or range is unknown. An opened stream clears it.
     unknown_since: Option<Tick>,
@@ -151,14 +153,15 @@ impl<T> RangeProducer<T> {
         }
     }
 
-    /// Returns how many more batches fit into the window of `max_in_flight`.
+    /// Returns how many more batches fit into the window of `max_in_flight`. Completed batches
+    /// still count while they lie between two batches without an outcome.
     pub fn room(&self) -> usize {
         let ends = self.queue.front().zip(self.queue.back());
         let span = ends.map_or(0, |(oldest, newest)| newest.order - oldest.order + 1);
         self.settings.max_in_flight.saturating_sub(span as usize)
     }
 
-    /// Returns the number of the oldest batch without an outcome.
+    /// Returns the number of the oldest batch without an outcome, or `None` if all have one.
     pub fn first_order(&self) -> Option<u64> {
         self.queue.front().map(|batch| batch.order)
     }

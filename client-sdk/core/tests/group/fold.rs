@@ -16,14 +16,16 @@ enum Write {
     Join(u64, bool),
     Heartbeat(u64),
     Leave(u64),
-    /// Names the member's latest entry if the flag is set, and otherwise offset 0.
+    /// Evicts the member with this session. The entry names the member's latest entry if the flag
+    /// is set, and otherwise offset 0, which is usually stale.
     Evict(u64, bool),
     /// Session, number of generations that the author lags, range index, offset.
     Commit(u64, u64, u32, u64),
-    /// The same parts as `Commit`.
+    /// Hands a range of "t" over. The parts are those of `Commit`; `None` commits nothing.
     Release(u64, u64, u32, Option<u64>),
     /// Whether the reset is forced, range index, offset.
     Reset(bool, u32, u64),
+    /// A snapshot of the group's current state.
     Snapshot,
     /// A record that is not an entry.
     Foreign,

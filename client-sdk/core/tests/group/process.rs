@@ -7,6 +7,7 @@ use client_core::group::member::{Claims, Effect, Input, Member, MemberSettings, 
 use seam_wire::{Machine, Offset, RangeId, Tick};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+/// The number of ranges of the consumed topic "t".
 pub const RANGES: u32 = 6;
 
 fn settings(auto_commit: bool) -> MemberSettings {
@@ -29,6 +30,7 @@ fn settings(auto_commit: bool) -> MemberSettings {
 
 pub struct Process {
     pub member: Member,
+    /// Whether the member commits by itself. Otherwise the test calls [`Process::commit`].
     pub auto_commit: bool,
     /// The next offset of the group's log to read.
     pub cursor: u64,
@@ -42,18 +44,20 @@ pub struct Process {
     positions: BTreeMap<u32, Position>,
     /// The ranges that deliver nothing because a hand-over is pending.
     paused_ranges: BTreeSet<u32>,
-    /// The progress that the application has not asked to commit yet.
+    /// The progress that the next commit covers: new deliveries, and commits that timed out.
     uncommitted: Claims,
-    /// The application's commits by ticket. `None` once answered.
+    /// The application's commits in order; the index is the ticket. `None` once answered.
     commits: Vec<Option<Claims>>,
-    /// The answered commits that the test has not checked yet, each with its fenced ranges.
+    /// The confirmed commits that the test has not checked yet, each with the indices of the ranges
+    /// to which it did not apply.
     pub answers: Vec<(Claims, Vec<u32>)>,
     /// How often the member was evicted.
     pub evictions: u64,
 }
 
 impl Process {
-    /// Starts a member that reads the group's log from the offset `cursor`.
+    /// Starts a member with the id `session` that reads the group's log from the offset `cursor`.
+    /// Its `Join` waits in `appends`.
     pub fn start(session: u64, auto_commit: bool, cursor: u64, now: Tick) -> Process {
         let mut process = Process {
             member: Member::new(session, settings(auto_commit)),
@@ -73,7 +77,7 @@ impl Process {
         process
     }
 
-    /// Steps the member and carries out its effects.
+    /// Steps the member and carries out its effects. Panics if the member fails.
     pub fn input(&mut self, now: Tick, input: Input) {
         let mut out = Vec::new();
         self.member.step(now, input, &self.positions, &mut out);
@@ -124,7 +128,9 @@ impl Process {
         }
     }
 
-    /// Asks for a record below `end`. Returns its range index and offset, if one may be delivered.
+    /// Marks earlier records as processed, and delivers the next record of a random owned range
+    /// that is not paused and has not reached `end`. Returns its range index and offset, or `None`
+    /// if there is no such range or the member has no valid lease.
     pub fn take(&mut self, now: Tick, end: u64, random: &mut Random) -> Option<(u32, Offset)> {
         self.finish_records();
         self.member.lease_until().filter(|until| now < *until)?;

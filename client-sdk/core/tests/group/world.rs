@@ -20,14 +20,15 @@ const MAX_PROCESSES: usize = 5;
 struct World {
     random: Random,
     now: Tick,
-    /// The encoded entries of the group's log, by offset.
+    /// The encoded entries of the group's log, by offset. Trimming removes none of them.
     log: Vec<Vec<u8>>,
     /// The log start, where new members begin to read.
     log_start: u64,
-    /// The fold of the whole log.
+    /// The group's state after all entries of `log`. The members may lag behind it.
     truth: Group,
+    /// The processes that have neither crashed nor left, including frozen ones.
     processes: Vec<Process>,
-    /// The entries that crashed processes had sent. They may still reach the log.
+    /// For each crashed process, the entries that it had in flight. They may still reach the log.
     orphans: Vec<VecDeque<Vec<u8>>>,
     /// The number of processes started so far.
     sessions: u64,
@@ -41,7 +42,7 @@ struct World {
     evictions: u64,
     /// Counts the ranges that commits reported as fenced.
     fenced: u64,
-    /// Whether steps inject faults.
+    /// Whether steps inject faults, trim the log, and make members join and leave.
     faults: bool,
 }
 

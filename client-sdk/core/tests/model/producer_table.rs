@@ -17,8 +17,9 @@ pub struct ModelTable {
 type WrittenBatch = (i32, u32, Offset);
 
 impl ModelTable {
-    /// Returns the original offset for a retry. For a new batch it returns `end`, the end of the
-    /// log, where the caller must write the batch.
+    /// Returns the original offset for a retry of one of the last `REMEMBERED_BATCHES` batches.
+    /// Records a new batch and returns `end`, the end of the log, where the caller must write it.
+    /// Refuses an old epoch, and a sequence that is not the next one; each epoch starts at 0.
     pub fn admit(&mut self, header: &BatchHeader, end: Offset) -> Result<Offset, WireError> {
         let (id, epoch, base) = header.producer.expect("the SDK always sends a producer id");
         if self.epochs.get(&id) > Some(&epoch) {

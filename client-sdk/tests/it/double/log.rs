@@ -11,15 +11,17 @@ use tokio::sync::watch;
 
 #[derive(Default)]
 pub struct RangeLog {
+    /// Recognizes retries, and refuses old epochs and gaps in the sequences.
     table: Mutex<producer_table::ModelTable>,
     /// The encoded batches, in offset order.
     batches: Mutex<Vec<Bytes>>,
-    /// The offset after the last record.
+    /// The offset after the last record. Readers subscribe to it to wait for new records.
     pub end: watch::Sender<Offset>,
 }
 
 impl RangeLog {
-    /// Writes a batch unless it is a retry, and returns its base offset.
+    /// Writes a batch and returns its base offset. For a retry it only returns the original offset.
+    /// Fails if the batch is damaged, of an old epoch or out of sequence.
     pub fn append(&self, batch: &Bytes) -> Result<Offset, WireError> {
         let header = batch::verify(batch, 64 << 20)?;
         let mut table = self.table.lock();
@@ -32,7 +34,8 @@ impl RangeLog {
         Ok(offset)
     }
 
-    /// Returns the batch that holds `offset`, and the offset after that batch.
+    /// Returns the batch that holds `offset`, and the offset after that batch. Panics unless
+    /// `offset` is below the end.
     pub fn batch_at(&self, offset: Offset) -> (Bytes, Offset) {
         let next = |batch: &Bytes| BatchHeader::parse(batch).unwrap().next_offset();
         let batches = self.batches.lock();

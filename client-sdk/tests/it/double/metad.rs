@@ -9,7 +9,9 @@ use tonic::{Request, Response, Status};
 pub struct MetadDouble {
     /// The number of ranges of [`TOPIC`].
     pub ranges: u32,
+    /// The consumer groups' logs, shared with the routers. Creating a `seam.*` topic adds one.
     pub groups: Arc<GroupLogs>,
+    /// Decides whether each call hangs, is delayed or fails.
     pub plan: Arc<FaultPlan>,
 }
 

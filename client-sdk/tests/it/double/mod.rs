@@ -43,16 +43,19 @@ impl GroupLogs {
 }
 
 pub struct Cluster {
+    /// The CA that signed the certificates of the servers and of "client".
     pub ca: DevCa,
     /// Holds the certificates. Tests may add files.
     pub dir: tempfile::TempDir,
     /// The logs of [`TOPIC`], by range index.
     pub ranges: Vec<Arc<RangeLog>>,
+    /// The faults and counters of metad and of all routers, except for the groups' logs.
     pub plan: Arc<FaultPlan>,
     pub groups: Arc<GroupLogs>,
     /// Each router's name and address, and its endpoint while it runs.
     routers: Vec<(Peer, Option<quinn::Endpoint>)>,
     pub metad: SocketAddr,
+    /// Stops metad's gRPC server.
     metad_task: tokio::task::AbortHandle,
 }
 
@@ -92,7 +95,8 @@ impl Cluster {
         cluster
     }
 
-    /// Starts the router with this index at its old address, as soon as that address is free.
+    /// Starts the stopped router with this index at its old address. Waits until that address is
+    /// free.
     pub async fn revive(&mut self, index: usize) {
         let (Peer { name, addr }, running) = &mut self.routers[index];
         let tls = TlsMaterial::load(&self.ca.paths(name)).unwrap();
@@ -112,17 +116,20 @@ impl Cluster {
         tokio::spawn(router.run(endpoint));
     }
 
-    /// Stops the router with this index and closes its connections.
+    /// Stops the router with this index and closes its connections. Panics if it is already
+    /// stopped.
     pub fn kill(&mut self, index: usize) {
         let endpoint = self.routers[index].1.take().unwrap();
         endpoint.close(quic::code::SHUTDOWN, b"killed");
     }
 
+    /// Stops metad for good. The routers keep working.
     pub fn kill_metad(&self) {
         self.metad_task.abort();
     }
 
-    /// Returns client settings whose connect timeout allows for a busy machine.
+    /// Returns client settings that list all servers, even stopped ones. The connect timeout of 10
+    /// s allows for a busy machine.
     pub fn config(&self) -> ClientConfig {
         let routers = self.routers.iter().map(|(peer, _)| peer.clone()).collect();
         let metad = vec![peer("metad-1", self.metad)];
@@ -131,13 +138,14 @@ impl Cluster {
         config
     }
 
-    /// Returns client settings with a short connect timeout, for tests that kill routers.
+    /// Like [`Self::config`] with a connect timeout of 1 s, for tests that kill routers.
     pub fn hasty_config(&self) -> ClientConfig {
         let mut config = self.config();
         config.connect_timeout_ms = 1_000;
         config
     }
 
+    /// Creates a new client from [`Self::config`].
     pub fn client(&self) -> Client {
         Client::connect(self.config()).unwrap()
     }
@@ -153,7 +161,8 @@ impl Cluster {
         self.client().producer(TOPIC).linger(Duration::ZERO)
     }
 
-    /// Waits until the routers have received `total` appends for [`TOPIC`].
+    /// Waits until the routers have received at least `total` appends for [`TOPIC`] since the
+    /// start, including refused and resent ones. Panics after 30 s.
     pub async fn wait_for_appends(&self, total: u64) {
         let all = async {
             while self.plan.appends.load(Ordering::Relaxed) < total {
@@ -163,17 +172,20 @@ impl Cluster {
         in_time(all).await;
     }
 
-    /// Replaces the planned failures.
+    /// Replaces the planned failures. From now on the servers fail each time they reach a listed
+    /// point.
     pub fn inject(&self, failures: &[(FaultPoint, Failure)]) {
         *self.plan.failures.lock() = failures.to_vec();
     }
 
-    /// Sets the function that chooses each append's fate from the number of appends before it.
+    /// Sets the function that chooses the fate of each append to [`TOPIC`]. It gets the number of
+    /// earlier appends at all routers since the start.
     pub fn on_append(&self, fate: impl FnMut(u64) -> Fate + Send + 'static) {
         *self.plan.append.lock() = Box::new(fate);
     }
 
-    /// Sets the function that chooses each tail batch's fate from the number of batches before it.
+    /// Sets the function that chooses the fate of each batch of [`TOPIC`] that is due for a
+    /// consumer. It gets the number of earlier such batches at all routers since the start.
     pub fn on_tail(&self, fate: impl FnMut(u64) -> TailFate + Send + 'static) {
         *self.plan.tail.lock() = Box::new(fate);
     }

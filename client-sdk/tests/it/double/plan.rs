@@ -8,7 +8,7 @@ use std::time::Duration;
 /// What a router does with an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
-    /// Offers the batch to the log and answers.
+    /// Offers the batch to the log, and answers with the offset or with the log's refusal.
     Written,
     /// Refuses the batch with a retryable error.
     Overloaded,
@@ -26,7 +26,7 @@ pub enum Fate {
     Withheld,
 }
 
-/// What a router does with the next batch of a tail.
+/// What a router does with the next batch of a tail, which is a consumer's read stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TailFate {
     Served,
@@ -63,7 +63,7 @@ pub enum FaultPoint {
     Metad,
 }
 
-/// Failure a server fails, each time it reaches a [`FaultPoint`].
+/// How a server fails, each time it reaches a [`FaultPoint`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Failure {
     /// Keeps the stream open and never answers.
@@ -84,12 +84,15 @@ pub struct FaultPlan {
     pub appends: AtomicU64,
     /// Counts the calls of `tail`.
     pub served: AtomicU64,
-    /// Failure many more streams the routers refuse as if they did not know the topic.
+    /// How many more streams the routers refuse as if they did not know the topic.
     pub unaware: AtomicU32,
+    /// How the servers fail at each point. The first entry for a point applies, and is never used
+    /// up.
     pub failures: Mutex<Vec<(FaultPoint, Failure)>>,
     /// Batches that the test may append later, as copies that were delayed in the network.
     pub withheld: Mutex<Vec<Bytes>>,
-    /// The range id in answers to offset queries. Changing it simulates a re-created topic.
+    /// The range id in answers to offset queries, for every range; initially 7. Changing it
+    /// simulates a re-created topic.
     pub first_range: AtomicU64,
     /// The batch size limit that routers announce and enforce.
     pub max_batch_bytes: AtomicU32,

@@ -16,7 +16,9 @@ use std::time::Duration;
 pub struct RouterDouble {
     /// The logs of [`TOPIC`], by range index.
     pub ranges: Vec<Arc<RangeLog>>,
+    /// The faults and counters for [`TOPIC`], which all routers share.
     pub plan: Arc<FaultPlan>,
+    /// The consumer groups' logs, which have their own fault plan.
     pub groups: Arc<GroupLogs>,
 }
 
@@ -53,7 +55,9 @@ impl RouterDouble {
 
 /// The router's side of one stream. Its methods return `None` when the stream must end.
 struct ServedStream {
+    /// The stream's connection, which some faults close.
     connection: Connection,
+    /// The router's plan, or the groups' plan if the stream is for a group's log.
     plan: Arc<FaultPlan>,
     reader: FrameReader,
     sender: FrameSender<FromRouter>,

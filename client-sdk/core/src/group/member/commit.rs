@@ -10,13 +10,15 @@ use std::collections::BTreeMap;
 /// The commits that a member has appended. `seq` is the number of one of the member's entries.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Commits {
-    /// The application's commits that are not yet read back, by `seq`.
+    /// The application's commits that are neither read back from the group's log nor expired, by
+    /// `seq`.
     pub pending: BTreeMap<u64, PendingCommit>,
-    /// When the next automatic commit is due.
+    /// When the next automatic commit is due. The first is due at once.
     pub auto_due: Tick,
-    /// The `seq` of the latest automatic commit.
+    /// The `seq` of the latest automatic commit. `None` if it had nothing to commit, and after a
+    /// rejoin.
     pub auto_seq: Option<u64>,
-    /// The `seq` of the commit that the member appended before `Leave`.
+    /// The `seq` of the commit that the member appended before `Leave`, if there was one.
     pub final_seq: Option<u64>,
     /// The indices of the ranges to which that final commit did not apply.
     final_fenced: Vec<u32>,
@@ -33,7 +35,8 @@ pub(super) struct PendingCommit {
 }
 
 impl Commits {
-    /// Notes the outcome of the commit `seq`. Returns the answer if the application waits for one.
+    /// Notes the outcome of the commit `seq` of `offsets`, which the member has read back. If it is
+    /// in `pending`, removes it and returns the answer for the application.
     pub fn on_folded(
         &mut self,
         seq: u64,
@@ -53,7 +56,8 @@ impl Commits {
         Some(Effect::Answer { ticket, result })
     }
 
-    /// Returns the result of the commit before `Leave`. `Ok` if none was read back.
+    /// Returns the result of the commit before `Leave`: `Fenced` if it did not apply to some range,
+    /// and otherwise `Ok`, also if none was read back.
     pub fn final_result(&self) -> Result<(), CommitError> {
         fail_if_fenced(self.final_fenced.clone())
     }
@@ -68,7 +72,9 @@ fn fail_if_fenced(mut ranges: Vec<u32>) -> Result<(), CommitError> {
 }
 
 impl Member {
-    /// Appends the application's commit. Answers at once if no owned range has a new offset.
+    /// Appends the application's commit, without the offsets that are already committed. Ranges
+    /// that the member has lost make the answer `Fenced`. Answers at once if no owned range has a
+    /// new offset.
     pub(super) fn on_commit(
         &mut self,
         now: Tick,
@@ -102,8 +108,8 @@ impl Member {
         }
     }
 
-    /// Commits the start offset of each range that has no commit, so that a later owner starts at
-    /// the same record. Repeats the commit after a session timeout.
+    /// Commits the start offset of each owned range that has no commit, even without auto commit,
+    /// so that a later owner starts at the same record. Repeats the commit after a session timeout.
     pub(super) fn commit_starts(
         &mut self,
         now: Tick,
@@ -125,8 +131,8 @@ impl Member {
         self.append_commit(now, starts, out);
     }
 
-    /// Commits the processed records when the interval has passed, unless the previous automatic
-    /// commit is still in flight.
+    /// If auto commit is on and due, restarts the interval and commits the processed records. Skips
+    /// the commit while the previous one is unconfirmed and younger than the session timeout.
     pub(super) fn auto_commit(&mut self, now: Tick, positions: &Positions, out: &mut Vec<Effect>) {
         match self.settings.auto_commit_us {
             Some(us) if now >= self.commits.auto_due => self.commits.auto_due = now.after_us(us),
@@ -181,7 +187,8 @@ impl Member {
         Some(self.seq)
     }
 
-    /// Returns the group's committed offset in the range with this index.
+    /// Returns the group's committed offset in the range with this index, or `None` if the member
+    /// has read none.
     pub(super) fn committed(&self, range: u32) -> Option<Offset> {
         self.shares().get(range as usize)?.committed
     }

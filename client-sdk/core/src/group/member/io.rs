@@ -21,11 +21,14 @@ pub struct MemberSettings {
     pub session_timeout_us: u64,
     /// The interval at which processed records are committed. With `None` the application commits.
     pub auto_commit_us: Option<u64>,
-    /// How long a hand-over waits for the application to finish the range's delivered records.
+    /// How long a hand-over waits for the application to finish the range's delivered records or,
+    /// without auto commit, to commit them. Then the range moves anyway.
     pub release_patience_us: u64,
     /// A commit that is not read back within this time fails with [`CommitError::Unknown`].
     pub commit_deadline_us: u64,
     /// A snapshot is due when the group's log has grown by this many records since the last one.
+    /// Members with higher ids wait for up to three times as many, so that usually only one writes
+    /// it.
     pub snapshot_records: u64,
     /// A snapshot is also due when the log has grown by this many bytes.
     pub snapshot_bytes: u64,
@@ -37,9 +40,10 @@ pub struct Position {
     pub term: u64,
     /// The offset at which reading began in this term.
     pub start: Offset,
-    /// The offset after the last record that the application received.
+    /// The offset after the last record that the application received. Initially `start`.
     pub delivered: Offset,
     /// The offset after the last record that the application finished by asking for another.
+    /// Initially `start`.
     pub processed: Offset,
 }
 
@@ -57,7 +61,8 @@ pub enum Input {
     Start,
     /// The offset and the value of the next record in the group's log, from the log start on.
     Record(Offset, Option<Bytes>),
-    /// The application commits. An [`Effect::Answer`] with the same `ticket` follows.
+    /// The application commits. An [`Effect::Answer`] with the same `ticket` follows, unless the
+    /// member stops first.
     Commit { ticket: u64, claims: Claims },
     /// Leaves the group. With auto commit the member first commits all delivered records if
     /// `all_processed` is true, and otherwise only those known to be processed.
@@ -91,7 +96,8 @@ pub enum Effect {
     },
     /// The group evicted the member. It loses its ranges and joins again.
     Evicted,
-    /// The member has left the group and stops. Holds the result of its final commit.
+    /// The member has left the group and stops. Holds the result of its final commit, or `Ok`
+    /// without one.
     Left(Result<(), CommitError>),
     /// The member stops with an error.
     Failed(GroupError),

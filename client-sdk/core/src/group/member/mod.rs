@@ -44,21 +44,26 @@ enum MemberPhase {
 #[derive(Clone, Debug)]
 pub struct Member {
     settings: MemberSettings,
+    /// The current id. It changes when the member rejoins after an eviction.
     id: MemberId,
-    /// The number of the member's latest entry. It keeps rising across rejoins.
+    /// The number of the member's latest entry, or 0. It keeps rising across rejoins. Evictions and
+    /// snapshots have no number.
     seq: u64,
     phase: MemberPhase,
     /// The group's log as far as the member has read it. The shell reports gap entries here.
     pub replay: Replay,
+    /// Times the other members' silence, so that this member can evict them.
     detector: FailureDetector,
-    /// The ranges that the shell was told to read, by index.
+    /// The ranges that the shell was told to read, including paused ones, by index.
     owned: BTreeMap<u32, OwnedRange>,
-    /// The send time of each own entry that is not yet read back, by `seq`.
+    /// The send time of each own entry that is not yet read back, by `seq`. Reading one back also
+    /// removes the earlier ones, which are lost.
     unconfirmed: BTreeMap<u64, Tick>,
     /// When the member appended its latest numbered entry.
     last_sent: Tick,
     /// The send time of the latest entry that was read back under the current id.
     lease_start: Option<Tick>,
+    /// The commits that wait to be read back, and the schedule of automatic commits.
     commits: Commits,
     /// The log offset at which this member last took a snapshot.
     snapshot_at: Option<Offset>,
@@ -126,7 +131,8 @@ impl Machine for Member {
 }
 
 impl Member {
-    /// `session` must be random, so that no other member of the group ever has it.
+    /// Creates a member that joins at [`Input::Start`]. `session` must be random, so that no other
+    /// member of the group ever has it.
     pub fn new(session: u64, settings: MemberSettings) -> Self {
         Member {
             settings,
@@ -157,7 +163,9 @@ impl Member {
         self.phase == MemberPhase::Joined
     }
 
-    /// Returns the time before which the shell may deliver records, or `None` if it may not.
+    /// Returns the time before which the shell may deliver records: 7/8 of the session timeout
+    /// after `lease_start`. It may have passed. `None` unless the member [is
+    /// joined](Self::is_joined).
     pub fn lease_until(&self) -> Option<Tick> {
         let timeout_us = self.settings.session_timeout_us;
         let start = self.lease_start.filter(|_| self.is_joined())?;
@@ -169,7 +177,8 @@ impl Member {
         self.replay.group().map_or(0, Group::generation)
     }
 
-    /// Returns the shares of all ranges of the consumed topic, whoever owns them, by range index.
+    /// Returns the owner and the committed offset of every range of the consumed topic, by range
+    /// index. Empty until the topic appears in the group's state.
     pub fn shares(&self) -> &[Share] {
         let topic = &self.settings.subscription.topic;
         self.replay.group().map_or(&[], |group| group.shares(topic))

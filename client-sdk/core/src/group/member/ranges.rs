@@ -7,11 +7,12 @@ use seam_wire::Tick;
 /// A range that the member owns.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct OwnedRange {
-    /// The generation in which the member got the range.
+    /// The group's generation when the member got the range or an operator reset it.
     pub term: u64,
     /// Set while the range is paused because it is moving to another member.
     handover: Option<Handover>,
-    /// When the member last appended a commit of the range's start offset.
+    /// When the member last appended a commit of the range's start offset. `None` if it has not. It
+    /// does so only while the group has no committed offset in the range.
     pub start_committed_at: Option<Tick>,
 }
 
@@ -28,7 +29,8 @@ enum Handover {
 }
 
 impl OwnedRange {
-    /// Returns when the pending hand-over needs a tick, or `None` if there is no hand-over.
+    /// Returns when the pending hand-over needs a tick: at once in `Pausing`, otherwise at `until`.
+    /// `None` if there is no hand-over.
     pub fn release_due(&self) -> Option<Tick> {
         self.handover.map(|handover| match handover {
             Handover::Pausing { .. } => Tick(0),
@@ -71,7 +73,8 @@ impl Member {
     }
 
     /// Appends `Release` for each paused range whose records the application has finished (without
-    /// auto commit: committed), or whose wait has run out.
+    /// auto commit: committed), or whose wait has run out. Repeats it after a session timeout. The
+    /// entry commits the processed offset or, without auto commit, only the start offset.
     pub(super) fn release_ranges(
         &mut self,
         now: Tick,
