@@ -15,6 +15,7 @@ static SERIAL: Mutex<()> = Mutex::new(());
 /// A directory with a copy of `seam` and scripts in place of the services.
 struct FakeServices {
     dir: tempfile::TempDir,
+    /// Keeps the other tests waiting until this value is dropped.
     _serial: MutexGuard<'static, ()>,
 }
 

@@ -56,8 +56,9 @@ impl Probe {
         }
     }
 
-    /// Waits until each of `processes` has been ready once. Fails with the end of the relevant log
-    /// if a process exits or the time runs out.
+    /// Waits until each of `processes` has been ready once. A draining node counts as ready, and so
+    /// does a metad member without a leader while no majority runs. Fails with the end of the
+    /// relevant log if a process exits or the time runs out.
     pub async fn await_ready(
         &self,
         processes: &[Process],

@@ -143,7 +143,7 @@ async fn all_replicas_crash_without_syncs(cluster: &Cluster) -> Topic {
     cluster.kill("all");
     cluster.restart("all").await;
     cluster.await_all_live().await;
-    assert_contains(&await_stuck(&topic).await, &["its end"]);
+    assert_contains(&await_stuck(&topic).await, &["the end of it"]);
 
     let next = accept_loss(cluster, &topic).await;
     let (numbers, gaps) = read(&topic, ReadFrom::Earliest).await;

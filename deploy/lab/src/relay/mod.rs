@@ -37,7 +37,7 @@ pub(crate) struct LinkConfig {
 
 impl Lab {
     /// Sets the round-trip time added to metad's links, in whole milliseconds. The relay applies it
-    /// within 50 ms.
+    /// within 50 ms. Fails above 10 s, and for any time but zero in a cluster without a relay.
     pub fn set_rtt(&self, rtt: Duration) -> Result<()> {
         ensure!(
             self.topology()?.has_relay() || rtt.is_zero(),

@@ -25,6 +25,7 @@ pub struct Cluster {
     pub footprint: Footprint,
     /// The scratch directory. The cluster's directory is inside it.
     dir: tempfile::TempDir,
+    /// Keeps the other tests waiting until this value is dropped.
     _serial: MutexGuard<'static, ()>,
 }
 

@@ -25,8 +25,10 @@ struct LoadCounters {
     rate_per_s: AtomicU64,
     /// Tells the producer to close.
     stopped: AtomicBool,
+    /// Records that the producer has accepted.
     sent: AtomicU64,
     acked: AtomicU64,
+    /// Records that the tail has received and checked.
     read: AtomicU64,
     errors: Mutex<Vec<String>>,
 }

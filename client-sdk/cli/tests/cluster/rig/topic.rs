@@ -61,7 +61,8 @@ impl Topic {
         producer.build().await.expect("a producer")
     }
 
-    /// Writes `records` one by one with a new producer. Returns the offset of the last.
+    /// Writes `records` one by one with a new producer. Returns the offset of the last, or 0 if
+    /// there is none.
     pub async fn write(&self, records: impl IntoIterator<Item = Record>) -> u64 {
         let (producer, mut last) = (self.producer().await, 0);
         for record in records {
