@@ -56,7 +56,8 @@ impl Out {
         self.line(text)
     }
 
-    /// Writes `rows` of cells as left-aligned columns under their `headings`.
+    /// Writes `rows` of cells as left-aligned columns under their `headings`. Panics if a row has
+    /// more cells than there are headings.
     pub fn table(
         &mut self,
         headings: &[&str],

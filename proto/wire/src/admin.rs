@@ -88,7 +88,7 @@ pub struct RangeInfo {
     /// Set if writes have stopped because too many replicas of the head are lost to recover it. The
     /// text names the replicas and the remedy.
     pub stuck: Option<String>,
-    /// Set to an explanation if the head's nodes send no heartbeats. This may pass by itself.
+    /// Set to an explanation if all nodes of the head are silent or lost. This may pass by itself.
     pub unserved: Option<String>,
     /// The chain in offset order, followed by the candidates.
     pub segments: Vec<SegmentInfo>,

@@ -277,6 +277,7 @@ pub struct TopicView {
     pub config: TopicConfig,
     /// The ids of the ranges, by range index.
     pub ranges: Vec<RangeId>,
+    /// `true` if the topic was deleted. A newer topic may have the same name.
     pub deleted: bool,
 }
 

@@ -49,7 +49,7 @@ impl RollRecord {
     }
 }
 
-/// What the old primary measured during a roll.
+/// What the old primary measured during a roll. A recovery leaves the durations at 0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct RollStats {
     /// Time from the first request for a successor until the primary saw a ready candidate.
