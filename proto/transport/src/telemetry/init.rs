@@ -72,13 +72,14 @@ fn flush(provider: &SdkTracerProvider) {
     }
 }
 
-/// Starts logging, and the export of traces if the environment names a collector. `service` is the
-/// program (`segd`), and `instance` its name in the cluster (`segd-3`). Needs a tokio runtime.
+/// Starts logging, and the export of traces if the environment names a collector and does not
+/// switch it off. `service` is the program (`segd`), and `instance` its name in the cluster
+/// (`segd-3`). Needs a tokio runtime. A second call fails.
 pub fn init(service: &'static str, instance: &str) -> Result<TelemetryGuard, TelemetryError> {
     init_with(service, instance, collector()?)
 }
 
-/// Returns true if the environment names a collector.
+/// Returns true if the environment names a collector, even if it also switches the export off.
 pub fn has_collector() -> bool {
     set(TRACES_ENDPOINT).or_else(|| set(ENDPOINT)).is_some()
 }
@@ -159,7 +160,14 @@ fn filter() -> Result<Targets, TelemetryError> {
 }
 
 fn parse_filter(variable: &'static str, value: String) -> Result<Targets, TelemetryError> {
-    let parsed = format!("{QUIET},{value}").parse();
+    // `Targets` would read an empty entry as the default level `error`.
+    let entries = Vec::from_iter(
+        QUIET
+            .split(',')
+            .chain(value.split(','))
+            .filter(|entry| !entry.is_empty()),
+    );
+    let parsed = entries.join(",").parse();
     parsed.map_err(|source| TelemetryError::Filter(variable, value, source))
 }
 
@@ -186,6 +194,12 @@ mod tests {
             error.contains("SEAM_LOG") && error.contains("segd=loud"),
             "{error}"
         );
+    }
+
+    #[test]
+    fn a_stray_comma_keeps_the_default_level() {
+        let filter = parse_filter("SEAM_LOG", "info,".to_owned()).unwrap();
+        assert!(filter.would_enable("segd", &tracing::Level::INFO));
     }
 
     #[test]
