@@ -45,7 +45,8 @@ pub struct RouterLimits {
     pub max_uncompressed_bytes: usize,
     /// The most unanswered appends for one range, of all clients of this router together.
     pub range_inflight_batches: usize,
-    /// The most bytes of unanswered appends for one range. At most 1 GiB.
+    /// The most bytes of unanswered appends for one range. At most 1 GiB. A range without
+    /// unanswered appends takes one batch of any allowed size.
     pub range_inflight_bytes: usize,
     /// How long an append waits for room in its range before the router refuses it as overloaded.
     /// Keep it below the 4 s after which the SDK leaves a silent router.
@@ -68,9 +69,11 @@ pub struct RouterLimits {
     pub tail_stall_ms: u64,
     /// After this much silence on an open segment a tail asks whether it is missing records.
     pub tail_silence_ms: u64,
-    /// A following tail fails after no replica has served it for this long.
+    /// A tail fails after no replica has served it for this long. A tail with an end fails after
+    /// `query_ms` if that is shorter.
     pub tail_patience_ms: u64,
-    /// The router closes a range's append streams after it has had no producer for this long.
+    /// The router closes a range's append streams after it has had neither a producer nor an
+    /// unanswered append for this long.
     pub range_idle_ms: u64,
     /// How long a stopping router waits for the answers to appends in flight.
     pub drain_ms: u64,
@@ -118,8 +121,9 @@ impl RouterLimits {
         }
     }
 
-    /// Returns the settings for one tail. A `bounded` tail has an end, and its client waits for the
-    /// result, so it gives up after `query_ms`.
+    /// Returns the settings for one tail, a client's read stream. A `bounded` tail has an end, and
+    /// its client waits for the result, so it gives up after the shorter of `query_ms` and
+    /// `tail_patience_ms`.
     pub fn tail(&self, bounded: bool) -> RelaySettings {
         let patience_ms = if bounded {
             self.query_ms.min(self.tail_patience_ms)
@@ -141,7 +145,8 @@ impl RouterLimits {
 }
 
 impl RouterConfig {
-    /// Checks the name and the bounds of the limits. The error names the first bad setting.
+    /// Checks that the name is not empty and that the limits are within their bounds. The error
+    /// names the first bad setting.
     pub fn validate(&self) -> anyhow::Result<()> {
         anyhow::ensure!(
             !self.name.is_empty(),

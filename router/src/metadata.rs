@@ -28,7 +28,8 @@ impl MetadataCache {
         subscribers.entry(range).or_default().subscribe()
     }
 
-    /// Applies an update from metad, or counts it as stale. The caller then calls `notify`.
+    /// Applies an update from metad and sets the version gauge. An update that is not newer is only
+    /// counted as stale. Wakes nobody: the caller passes the result to `notify`.
     pub fn apply(&self, update: MetaUpdate, metrics: &RouterMetrics) -> Changes {
         let (version, is_snapshot) = (update.version, update.reset);
         let changes = self.chains.write().apply(update);
@@ -43,7 +44,8 @@ impl MetadataCache {
         changes
     }
 
-    /// Wakes the subscribers that `changes` affects.
+    /// Wakes the subscribers of the changed ranges, or all of them if a node changed. Forgets the
+    /// ranges that have no subscriber left.
     pub fn notify(&self, changes: &Changes) {
         self.subscribers.lock().retain(|range, wake| {
             if changes.nodes || changes.ranges.contains(range) {

@@ -19,7 +19,7 @@ seam_transport::metric_struct! {
         pub tails: Gauge,
         /// Ranges that this router forwards appends to.
         pub ranges: Gauge,
-        /// Established connections to segd nodes.
+        /// Established connections to segd nodes: one per node for appends, and one for tails.
         pub segd_connections: Gauge,
         /// The version of this router's copy of the metadata.
         pub meta_version: Gauge,
@@ -35,9 +35,9 @@ seam_transport::metric_struct! {
         pub append_bytes: Counter,
         /// Bytes of batches sent to tails.
         pub tail_bytes: Counter,
-        /// Tails that clients asked for.
+        /// Tails of known ranges that clients asked for, refused ones included.
         pub tails_opened: Counter,
-        /// Tails that ended with an error other than Trimmed.
+        /// Admitted tails that ended with an error other than Trimmed.
         pub tails_failed: Counter,
         /// Tails that ended because retention had deleted their next offset.
         pub tails_trimmed: Counter,
@@ -71,7 +71,7 @@ seam_transport::metric_struct! {
         moved_batches: Counter,
         /// Rolls at which the append stream to the new segment already existed.
         warm_moves: Counter,
-        /// Batches sent again after a stream broke.
+        /// Batches sent again while an earlier copy may be in the log.
         resends: Counter,
         /// Append streams to segd nodes that broke.
         upstream_breaks: Counter,
@@ -141,8 +141,9 @@ fn add(counter: &Counter, amount: u64) {
 
 /// The counters of errors, labelled by cause.
 pub struct ErrorMetrics {
+    /// Holds the counters, each created at its first use.
     pub registry: Registry,
-    /// The names of the peers whose first bad frame has been logged.
+    /// The names of the peers whose first bad frame has been logged; `MAX_LOGGED_PEERS` at most.
     pub logged_peers: Mutex<BTreeSet<String>>,
 }
 

@@ -58,10 +58,12 @@ impl Drop for NodeLink {
 pub struct LinkStatus {
     id: NodeId,
     name: String,
+    /// True while this router has an established connection to the node.
     pub connected: bool,
 }
 
 impl NodeConnections {
+    /// Creates a set without connections. `update` dials the nodes from `endpoint`.
     pub fn new(endpoint: Endpoint, config: &RouterConfig) -> Self {
         NodeConnections {
             endpoint,
@@ -71,7 +73,8 @@ impl NodeConnections {
         }
     }
 
-    /// Opens a stream to `node`. Fails with `Unavailable` if the node is not connected in time.
+    /// Opens a bidirectional stream to `node`. Fails with `Unavailable`: at once if the node has no
+    /// link, else after `connect_wait` without a connection or `open_timeout` without a stream.
     pub async fn open(&self, node: NodeId) -> Result<(SendStream, FrameReader), WireError> {
         let failure = |why: &str| unavailable(format!("{node} {why}"));
         let mut link = match self.links.lock().get(&node) {
@@ -90,7 +93,8 @@ impl NodeConnections {
         }
     }
 
-    /// Sends `frame` to `node` as the only frame of a new stream, and returns the answers.
+    /// Sends `frame` to `node` as the only frame of a new stream, and returns the reader for the
+    /// answers without waiting for one.
     pub async fn request(
         &self,
         node: NodeId,
@@ -103,6 +107,7 @@ impl NodeConnections {
         Ok(reader)
     }
 
+    /// Returns an entry for each node that is connected or being dialed, ordered by id.
     pub fn status(&self) -> Vec<LinkStatus> {
         let status = |link: &NodeLink| LinkStatus {
             id: link.node.id,
@@ -118,7 +123,8 @@ impl NodeConnections {
         self.endpoint.close(quic::code::SHUTDOWN, b"router stops");
     }
 
-    /// Dials the live nodes that are new, restarted or moved, and stops dialing dead ones.
+    /// Starts to dial the live or draining nodes that are new, restarted or moved. Drops the link
+    /// to a dead node unless it is still connected.
     pub fn update(&self, router: &Arc<Router>) {
         let (chains, mut links) = (router.metadata.read(), self.links.lock());
         // Keep a working connection to a dead node: it may be cut off from metad only.

@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout_at};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
-/// Returns the answer to a client's `Offsets` request.
+/// Returns the answer to a client's `Offsets` request: the log start and the committed end.
 pub async fn answer(router: &Router, range: RangeId) -> Result<FromRouter, WireError> {
     let Range { start, end } = readable(router, range).await?;
     Ok(FromRouter::Offsets {
@@ -21,7 +21,8 @@ pub async fn answer(router: &Router, range: RangeId) -> Result<FromRouter, WireE
     })
 }
 
-/// Returns the offsets from the log start to the committed end. Fails as [`latest`] does.
+/// Returns the offsets from the log start to the committed end; empty if retention has passed that
+/// end meanwhile. Fails as [`latest`] does.
 pub async fn readable(router: &Router, range: RangeId) -> Result<Range<Offset>, WireError> {
     let end = latest(router, range).await?;
     let start = router.metadata.read().earliest(range);

@@ -14,7 +14,9 @@ use seam_wire::{ErrorCode, RangeId, WireError, batch};
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
-/// Serves the produce stream of the client named `peer` until its last answer, or until it breaks.
+/// Sends `ProduceOpened` to the client named `peer`, and passes its appends to `range` until the
+/// client finishes or the router stops. Returns once the client has its last answer, or the stream
+/// breaks. An invalid batch fails alone; an invalid frame ends the stream.
 pub async fn serve(
     router: &Arc<Router>,
     peer: &str,

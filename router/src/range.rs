@@ -37,14 +37,18 @@ pub struct ActiveRange {
 struct RangeState {
     runner: Runner<RangeForwarder>,
     clients: HashMap<ClientStream, ProducingClient>,
+    /// The append streams to the primaries of segments.
     upstreams: HashMap<UpstreamId, UpstreamSender>,
-    /// Since when the range has had neither clients nor unanswered appends. `None` while in use.
+    /// When `has_expired` first found neither clients nor unanswered appends. `None` before that,
+    /// and again once a client joins.
     idle_since: Option<Instant>,
+    /// The trace spans of the unanswered sampled appends.
     spans: AppendSpans,
 }
 
 /// The range's end of one client's produce stream.
 pub struct ProducingClient {
+    /// Queues acks and errors for the client.
     pub replies: FrameSender<FromRouter>,
     /// Counts the client's appends that have no answer yet.
     pub unanswered: u64,
@@ -197,7 +201,8 @@ impl ActiveRange {
         }
     }
 
-    /// Calls `action` on an upstream under the range's lock. Returns `None` if it is closed.
+    /// Calls `action` on the append stream `up` under the range's lock. Returns `None`, without the
+    /// call, if that stream is closed.
     pub fn with_upstream<T>(
         &self,
         up: UpstreamId,
@@ -206,7 +211,7 @@ impl ActiveRange {
         self.state.lock().upstreams.get_mut(&up).map(action)
     }
 
-    /// Adds a client's produce stream.
+    /// Adds a client's produce stream, and resets the range's idle time.
     pub fn join(&self, id: ClientStream, client: ProducingClient) {
         let mut state = self.state.lock();
         state.idle_since = None;
@@ -214,7 +219,7 @@ impl ActiveRange {
     }
 
     /// Waits until the core would admit `append`, for `limits.room_wait_ms` at most. Returns at
-    /// once if the core will refuse it in any case.
+    /// once if the core will refuse it for following a refused batch. Reserves no room.
     pub async fn wait_for_room(&self, append: &ClientAppend) {
         let must_wait = || {
             let core = &self.state.lock().runner.machine;
@@ -231,7 +236,8 @@ impl ActiveRange {
         }
     }
 
-    /// Notes that a client has sent its last append. Its stream ends with the last answer.
+    /// Notes that a client has sent its last append. Its stream ends with the last answer, or at
+    /// once if none is outstanding.
     pub fn finish(&self, id: ClientStream) {
         let clients = &mut self.state.lock().clients;
         match clients.get_mut(&id) {
@@ -263,7 +269,8 @@ impl ActiveRange {
         }
     }
 
-    /// Ends the range's task and all its streams.
+    /// Ends the range's task, closes its append streams and forgets its clients, without answering
+    /// their outstanding appends.
     pub fn close(&self) {
         self.closed.cancel();
         let mut state = self.state.lock();

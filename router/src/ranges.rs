@@ -34,7 +34,8 @@ impl ActiveRanges {
         (range.clone(), id)
     }
 
-    /// Periodically closes the ranges that have been unused for `idle`. Never returns.
+    /// Periodically closes the ranges that have been unused for `idle`, and the unused ranges of
+    /// deleted topics. Never returns.
     pub async fn sweep(&self, idle: Duration) {
         let period = idle.clamp(Duration::from_millis(10), Duration::from_secs(10));
         loop {

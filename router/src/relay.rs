@@ -31,7 +31,8 @@ pub type TailResult = Result<Option<Offset>, WireError>;
 /// A new stream from segd and its first frame, or `None` if it ended without one.
 type OpenResult = Result<(FrameReader, Option<Frame<FromSegd>>), WireError>;
 
-/// Writes the records from `start` up to `until`, or for ever with `None`, to `client`.
+/// Writes the records from `start` up to but excluding `until`, or for ever with `None`, to
+/// `client`. Fails if the core gives up or the router stops. The caller sends the last message.
 pub async fn relay(
     router: &Arc<Router>,
     range: RangeId,

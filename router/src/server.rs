@@ -27,6 +27,7 @@ pub struct Server {
     endpoint: quinn::Endpoint,
     /// The tasks that watch metad, accept clients and close idle ranges.
     tasks: JoinSet<()>,
+    /// Serves `/metrics`, `/healthz` and `/status` until it is dropped.
     metrics: MetricsServer,
 }
 

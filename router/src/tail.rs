@@ -14,7 +14,8 @@ use std::sync::Arc;
 use tokio_util::task::AbortOnDropHandle;
 
 /// Writes `TailOpened` and the records to `client`. With `follow` the tail goes on past the present
-/// committed end. Returns the last message or the error to send, or `None` if the client has left.
+/// committed end. Returns the `TailEnd` or the error for the caller to send, or `None` if the
+/// client has left. Fails at once with `Overloaded` if `limits.tails` tails are open.
 pub async fn serve(
     router: &Arc<Router>,
     range: RangeId,

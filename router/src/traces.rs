@@ -15,6 +15,7 @@ pub struct AppendSpans(HashMap<(ClientStream, u64), OpenSpan>);
 
 impl AppendSpans {
     /// Starts a span for a sampled append, and makes it the parent that the append carries to segd.
+    /// Does nothing for other appends, or while `MAX_OPEN` spans are open.
     pub fn begin(&mut self, append: &mut ClientAppend) {
         if let Some(trace) = &mut append.trace
             && self.0.len() < MAX_OPEN

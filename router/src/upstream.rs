@@ -25,14 +25,16 @@ pub struct UpstreamSender {
     sender: Option<FrameSender<ToSegd>>,
     /// The frames that wait for the stream to open.
     backlog: Vec<Frame<ToSegd>>,
-    /// When the first append was sent. The span `router.first_ack` starts then.
+    /// When `send` was first called, even if the stream was not open yet; `None` before. The span
+    /// `router.first_ack` starts then.
     pub first_sent: Option<Instant>,
     /// Opens the stream and passes its answers to the range.
     _reader: AbortOnDropHandle<()>,
 }
 
 impl UpstreamSender {
-    /// Spawns the task that opens a stream to `primary` and reports to `range` under the id `up`.
+    /// Spawns the task that opens a stream to `primary`, and returns at once. The task gives
+    /// `range` each answer under the id `up`, and `UpstreamBroken` when the stream fails or ends.
     pub fn open(range: Arc<ActiveRange>, up: UpstreamId, primary: ReplicaAddress) -> Self {
         let reader = tokio::spawn(async move {
             if let Err(error) = read_answers(&range, up, primary).await {

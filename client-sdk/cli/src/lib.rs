@@ -20,7 +20,9 @@ use seam_transport::telemetry;
 use seam_wire::units;
 use std::process::ExitCode;
 
-/// Parses the command line, runs the command and returns the process's exit status.
+/// Parses the command line, runs the command and prints any error. Returns 0 on success or if
+/// standard output was closed, 128 plus the number of a caught signal that failed the command, and
+/// otherwise 1.
 #[tokio::main]
 pub async fn main() -> ExitCode {
     match run_with_logs(Cli::parse()).await {

@@ -72,12 +72,14 @@ impl MetaClient {
         Ok(MetaClient { members, config })
     }
 
-    /// Returns the name of the last known leader.
+    /// Returns the name of the presumed leader, without a call. `None` before the first answer, and
+    /// after that leader has failed.
     pub fn leader(&self) -> Option<String> {
         self.members.leader_name()
     }
 
-    /// Registers a segd node that has started.
+    /// Announces a segd node to the leader after a start of its process, or when the leader no
+    /// longer knows it.
     pub async fn register(
         &self,
         request: rpc::RegisterRequest,
@@ -106,8 +108,8 @@ impl MetaClient {
         Ok(MetaSession::new(members, timeout, beats, answers))
     }
 
-    /// Sends a node's report to the leader. If the answer's `done` is false, the node must send the
-    /// report again later.
+    /// Sends a node's report to the leader, under `trace` if given and else under the current span.
+    /// If the answer's `done` is false, the node must send the report again later.
     pub async fn report(
         &self,
         node: NodeId,

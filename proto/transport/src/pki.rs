@@ -115,7 +115,8 @@ impl DevCa {
     }
 
     /// Writes or replaces `<name>.crt` and `<name>.key`, valid for 825 days as server and as
-    /// client. The certificate names `name`, the role, `localhost`, `127.0.0.1` and `::1`.
+    /// client. The certificate names `name`, the role, `localhost`, `127.0.0.1` and `::1`. Fails if
+    /// `name` is not a lower-case DNS label, or is `ca`, `localhost` or another role.
     pub fn issue(&self, name: &str, role: Role) -> Result<TlsPaths, PkiError> {
         self.issue_until(name, role, SystemTime::now() + DAY * LEAF_DAYS)
     }

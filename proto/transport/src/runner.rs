@@ -27,13 +27,14 @@ const IDLE: Duration = Duration::from_secs(24 * 3600);
 pub struct Runner<M: Machine> {
     /// The core. Only [`Runner::step`] sets the alarm, so call it after changing a deadline here.
     pub machine: M,
-    /// Rings when the machine needs its tick input.
+    /// Rings when the machine needs its tick input, and sometimes earlier.
     pub alarm: Alarm,
     effects: VecDeque<M::Effect>,
 }
 
 impl<M: Machine> Runner<M> {
-    /// Wraps `machine`, which gets its time from `clock`. Panics outside a tokio runtime.
+    /// Wraps `machine`, which gets its time from `clock`, and sets the alarm to its first deadline.
+    /// Panics outside a tokio runtime.
     pub fn new(machine: M, clock: Clock) -> Self {
         let sleep = Arc::new(Mutex::new(Box::pin(tokio::time::sleep(IDLE))));
         let alarm = Alarm { clock, sleep };
@@ -70,12 +71,14 @@ impl<M: Machine> Runner<M> {
 #[derive(Clone)]
 pub struct Alarm {
     clock: Clock,
+    /// Ends at the next ring: `IDLE` after the last one, unless `ring_by` has brought it forward.
     sleep: Arc<Mutex<Pin<Box<Sleep>>>>,
 }
 
 impl Alarm {
-    /// Makes the alarm ring at `deadline`, unless it is set to ring earlier. Most deadlines move
-    /// later with every input, and one early tick costs less than resetting the timer each time.
+    /// Makes the alarm ring at `deadline`, unless it is set to ring earlier. `None` changes
+    /// nothing. Most deadlines move later with every input, and one early tick costs less than
+    /// resetting the timer each time.
     pub fn ring_by(&self, deadline: Option<Tick>) {
         let Some(deadline) = deadline else { return };
         let at = self.clock.instant(deadline);

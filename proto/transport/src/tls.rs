@@ -60,7 +60,8 @@ impl TlsMaterial {
         })
     }
 
-    /// Derives a secret for `purpose` from the private key. It stays the same across restarts.
+    /// Derives a secret for `purpose` from the private key. It stays the same across restarts,
+    /// until the key is replaced.
     pub(crate) fn secret(&self, purpose: &str) -> [u8; 32] {
         let key = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, &self.loaded.load().files.key);
         let tag = ring::hmac::sign(&key, purpose.as_bytes());

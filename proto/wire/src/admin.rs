@@ -173,6 +173,7 @@ pub struct NodeInfo {
     pub incarnation: u64,
     /// Free space on the data disk; 0 if this leader has had no heartbeat from the node.
     pub free_bytes: u64,
+    /// The node's recent write rate, from its heartbeats.
     pub write_bytes_per_s: u64,
     /// Number of unsealed segments whose primary is on this node.
     pub primaries: u32,

@@ -45,8 +45,8 @@ pub enum ErrorCode {
 }
 
 impl ErrorCode {
-    /// Returns whether the error is about the addressed segment and not about the request, so that
-    /// the same request may succeed at the range's current head.
+    /// Returns true for `NotPrimary`, `UnknownSegment` and `Fenced`. They are about the addressed
+    /// segment and not about the request, which may succeed at the range's current head.
     pub fn refers_to_segment(self) -> bool {
         matches!(self, Self::NotPrimary | Self::UnknownSegment | Self::Fenced)
     }

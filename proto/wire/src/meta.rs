@@ -199,7 +199,7 @@ pub struct SegmentView {
     pub release_asked: bool,
     /// Counts metad's requests to roll this segment. The primary rolls when the number rises.
     pub roll_requested: u32,
-    /// The reason for the latest of these requests.
+    /// The reason for the latest of these requests; `None` before the first.
     pub roll_reason: Option<RollReason>,
     /// The trace of the roll or latest recovery that ends this segment, if there is one.
     pub trace: Option<TraceContext>,
@@ -220,8 +220,9 @@ impl SegmentView {
         }
     }
 
-    /// Returns whether a recovery with an accepted loss sealed the segment. metad's decision may
-    /// then differ from one that the replicas reached earlier.
+    /// Returns whether a recovery with an accepted loss sealed the segment, with its own candidate
+    /// as the successor. metad's decision may then differ from one that the replicas reached
+    /// earlier.
     pub fn lost(&self) -> bool {
         let next = self.state.decision().map(|decision| decision.next);
         let recovery = self.recovery.as_ref();
@@ -265,6 +266,7 @@ pub struct NodeView {
     pub addr: String,
     /// Failure domain; replicas spread over domains where there are enough.
     pub domain: String,
+    /// The run of the node's process that registered last.
     pub incarnation: Incarnation,
     pub state: NodeState,
 }

@@ -9,13 +9,14 @@ pub struct Quorum {
 }
 
 impl Quorum {
-    /// Returns how many replicas of a candidate must exist before a roll may choose it: enough both
-    /// to write to it and to recover it.
+    /// Returns how many replicas of a candidate must exist before a roll may choose it: the larger
+    /// of `ack` and [`Self::recovery`], so that it can be both written and recovered.
     pub fn open(self) -> usize {
         self.ack.max(self.recovery())
     }
 
-    /// Returns how many replicas a recovery must fence so that they overlap every ack quorum.
+    /// Returns `replicas - ack + 1`: how many replicas a recovery must fence so that they overlap
+    /// every ack quorum.
     pub fn recovery(self) -> usize {
         self.replicas - self.ack + 1
     }

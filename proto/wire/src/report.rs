@@ -18,6 +18,7 @@ pub enum Report {
         end: Offset,
         /// The current write rate.
         rate_bytes_per_s: u64,
+        /// The size at which the primary planned to ask for a successor.
         soft_mark_bytes: u64,
         /// The number of the candidate that the primary asks for; see `SegmentSpec::attempt`.
         attempt: u32,
@@ -39,7 +40,8 @@ pub enum Report {
         next: SegmentId,
         stats: RollStats,
     },
-    /// The gate of the new segment opened. Sent again after the first commit and delivery.
+    /// The gate of the new segment opened: its predecessor is decided, so it may commit. Sent again
+    /// after the first commit and delivery.
     GateOpened { segment: SegmentId, gate: GateStats },
     /// The prior segment's primary promises never to switch to the candidate `segment`.
     Released { segment: SegmentId },

@@ -41,8 +41,8 @@ pub struct RollRecord {
 }
 
 impl RollRecord {
-    /// Returns the network's share of `announce_to_ready_us`, both ways together: the time that the
-    /// old primary waited beyond what metad's leader measured.
+    /// Returns the network's part of `announce_to_ready_us`, both ways together: what remains after
+    /// the leader's `commit_us`, `open_us` and `ready_us`, or 0 if nothing does.
     pub fn announce_us(&self) -> u64 {
         let accounted = self.opening.commit_us + self.opening.open_us + self.ready_us;
         self.stats.announce_to_ready_us.saturating_sub(accounted)

@@ -114,7 +114,8 @@ impl TopicConfig {
         }
     }
 
-    /// Checks the bounds of every setting, and that the ack quorum suits the replica count.
+    /// Checks the bounds of every setting, and that the ack quorum is at most the replica count
+    /// and, with several replicas, at least 2.
     pub fn validate(&self) -> Result<(), TopicConfigError> {
         for setting in Self::SETTINGS {
             setting.check(self)?;

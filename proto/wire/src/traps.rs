@@ -128,7 +128,8 @@ mod state {
         static PRIVATE: Cell<usize> = const { Cell::new(0) };
     }
 
-    /// Activates one trap for the whole process.
+    /// Activates `trap` for the whole process, in place of any other. `Trap::None` switches all
+    /// off.
     pub fn activate(trap: Trap) {
         ACTIVE.store(trap as u8, Ordering::SeqCst);
     }
@@ -140,7 +141,7 @@ mod state {
         ACTIVE.load(Ordering::Relaxed) == trap as u8
     }
 
-    /// Returns how often this thread has called this function since [`begin_run`].
+    /// Returns the number of this thread's earlier calls since [`begin_run`]: 0, 1, 2 and so on.
     /// [`Trap::PlacementInApply`] uses the count as a value on which metad's members disagree.
     pub fn private_number() -> usize {
         PRIVATE.replace(PRIVATE.get() + 1)

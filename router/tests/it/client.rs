@@ -24,7 +24,8 @@ impl TestStream {
         TestStream { writer, reader }
     }
 
-    /// Asks for a tail of the topic `t`, without reading the answer.
+    /// Asks for a read stream on the topic `t`, without reading the answer. With `follow` it goes
+    /// on past the present end.
     pub async fn tail(connection: &Connection, from: TailFrom, follow: bool) -> Self {
         let request = ToRouter::TailOpen {
             topic: "t".to_owned(),
@@ -101,7 +102,8 @@ impl TestStream {
     }
 }
 
-/// Builds a batch of `records` records of `bytes` bytes. It has a producer id if given a sequence.
+/// Builds a batch of `records` records with a value of `bytes` bytes each. With a `sequence` for
+/// its first record it belongs to producer 5, and otherwise to none.
 pub fn batch(records: usize, bytes: usize, sequence: Option<u64>) -> Bytes {
     let producer = sequence.map(|sequence| (ProducerId(5), 0, sequence as i32));
     let mut builder = BatchBuilder::new(Compression::None, producer);

@@ -17,6 +17,7 @@ use tokio::sync::watch;
 struct FakeSegment {
     /// `None` for a candidate that is not begun.
     start: Option<Offset>,
+    /// The offset after the last record; the start while empty, and 0 for a candidate.
     end: Offset,
     /// The batches, each with the offset after its last record.
     batches: Vec<(Offset, Bytes)>,
@@ -28,14 +29,17 @@ struct FakeSegment {
 
 #[derive(Default)]
 struct FakeState {
+    /// The segments by id.
     segments: BTreeMap<u64, FakeSegment>,
     /// The offset of each stored batch, by producer id, epoch and sequence.
     stored: BTreeMap<(ProducerId, i16, i32), Offset>,
     /// While true, the node stores appends and keeps their acks back.
     withholds_acks: bool,
+    /// Counts all read streams that were ever opened.
     tails_opened: u64,
-    /// The first this many tails send nothing more.
+    /// The read streams numbered 1 to this, in the order of their opening, send nothing more.
     frozen_tails: u64,
+    /// Every connection accepted so far, closed ones included.
     connections: Vec<Connection>,
 }
 
@@ -61,14 +65,15 @@ impl FakeNode {
         });
     }
 
-    /// Moves the head from `old` to `next`, and returns the end of `old`.
+    /// Moves the head from `old` to `next`, and returns the end of `old`, where `next` starts. The
+    /// streams of `old` end with `Moved` or `End`.
     pub fn switch(&self, old: u64, next: u64) -> u64 {
         self.change(old, |segment| segment.next = Some(SegmentId(next)));
         self.add(next, Some(self.end(old)));
         self.end(old)
     }
 
-    /// Starts to keep acks back, or sends those kept back.
+    /// With true the node still stores appends but keeps their acks back. With false it sends them.
     pub fn withhold_acks(&self, withhold: bool) {
         self.0.send_modify(|state| state.withholds_acks = withhold);
     }
@@ -78,7 +83,7 @@ impl FakeNode {
         self.segment(id).end.0
     }
 
-    /// Closes all connections from routers.
+    /// Closes all present connections from routers. The node keeps its data and accepts new ones.
     pub fn cut(&self) {
         for connection in &self.0.borrow().connections {
             quic::close(connection, quic::code::SHUTDOWN, "cut by the test");

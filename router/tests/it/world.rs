@@ -24,6 +24,7 @@ pub struct World {
     /// Stands in for metad's watch.
     updates: mpsc::UnboundedSender<MetaUpdate>,
     ca: DevCa,
+    /// Holds the certificate files.
     _dir: tempfile::TempDir,
     /// A client's connection to the router.
     pub client: Connection,
@@ -110,7 +111,8 @@ impl World {
         self.publish(MetaItem::Segment(view)).await;
     }
 
-    /// Tells the router that segment `id` is open from offset `start`, on `node`.
+    /// Tells the router that segment `id` is open from offset `start`, on `node`, and waits until
+    /// it has applied that. Does not change the stand-in node.
     pub async fn publish_head(&self, id: u64, start: u64, node: NodeId) {
         let state = SegmentState::Open {
             start: Offset(start),
@@ -118,14 +120,16 @@ impl World {
         self.publish_segment(id, state, node).await;
     }
 
-    /// Creates segment `id` as a ready candidate, and tells the router.
+    /// Creates segment `id` on the node as a ready candidate to follow `id - 1`, and waits until
+    /// the router knows it.
     pub async fn prepare(&self, id: u64) {
         self.node.add(id, None);
         let state = SegmentState::Ready { open_on: vec![] };
         self.publish_segment(id, state, NodeId(1)).await;
     }
 
-    /// Tells the router that segment `id` is sealed with `offsets`, and that the next one is open.
+    /// Tells the router that segment `id` is sealed with `offsets` and that `id + 1` is open, and
+    /// waits until it has applied that. Does not change the stand-in node.
     pub async fn record_roll(&self, id: u64, offsets: std::ops::Range<u64>) {
         let (start, end, next) = (
             Offset(offsets.start),
@@ -156,7 +160,8 @@ impl World {
         TestStream::open(&self.client, ToRouter::ProduceOpen { topic, range_index }).await
     }
 
-    /// Asks for a tail, without reading the answer.
+    /// Asks for a read stream, without reading the answer. With `follow` it goes on past the
+    /// present end.
     pub async fn tail(&self, from: TailFrom, follow: bool) -> TestStream {
         TestStream::tail(&self.client, from, follow).await
     }
@@ -167,7 +172,8 @@ impl World {
         tail.expect_start(0).await
     }
 
-    /// Returns the sum of a metric over its labels, as `/metrics` shows it.
+    /// Returns the sum of a metric over its labels, or 0 if `/metrics` lacks it. `name` has neither
+    /// the prefix `router_` nor the suffix `_total`.
     pub async fn metric(&self, name: &str) -> u64 {
         let value = |line: &str| {
             let (metric, value) = line.strip_prefix("router_")?.rsplit_once(' ')?;
@@ -177,7 +183,7 @@ impl World {
         self.get("/metrics").await.lines().filter_map(value).sum()
     }
 
-    /// Waits until the metric `name` equals `value`.
+    /// Waits until the metric `name` equals `value`. Panics after `TIMEOUT`.
     pub async fn await_metric(&self, name: &str, value: u64) {
         wait_for(name, async || self.metric(name).await == value).await;
     }

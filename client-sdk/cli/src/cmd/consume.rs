@@ -51,7 +51,8 @@ pub struct Consume {
 }
 
 impl Consume {
-    /// Prints records until the end of the topic, `--count` or an error.
+    /// Prints records until `--count`, an error or, without `--follow`, the end of the topic. Fails
+    /// if both `--group` and `--range` are given.
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
         if let Some(group) = &self.group {
             let conflict = "a group assigns the ranges itself: leave out --range or --group";

@@ -15,8 +15,9 @@ const COMMIT_EVERY: Duration = Duration::from_millis(500);
 /// How often an idle member without `--follow` checks whether it has reached the end.
 const END_POLL: Duration = Duration::from_millis(50);
 
-/// Joins `group` and prints this member's share of the records, until the end of the topic,
-/// `--count` or a signal. Then commits and leaves the group.
+/// Joins `group` and prints the records of the ranges assigned to this member, until `--count`, a
+/// signal or, without `--follow`, the ends that they had at the start. Commits as it goes and at
+/// the end, and then leaves the group.
 pub async fn run(client: &Client, group: &str, asked: &Consume, out: &mut Out) -> Result<()> {
     let builder = client.consumer(&asked.topic).group(group);
     let mut builder = builder.from(asked.from).auto_commit(None);

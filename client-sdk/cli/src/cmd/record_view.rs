@@ -24,6 +24,7 @@ pub fn print(item: Result<ConsumedRecord, ConsumeError>, out: &mut Out) -> Resul
 
 #[derive(Serialize)]
 struct RecordJson<'a> {
+    /// The index of the range in its topic.
     range: u32,
     offset: u64,
     timestamp_ms: i64,

@@ -14,7 +14,9 @@ use serde_json::{Map, Value, json};
 #[derive(Clone, Debug)]
 pub struct SettingFlags<const NEW: bool>(Map<String, Value>);
 
+/// The flags of `seam topic create`.
 pub type CreateFlags = SettingFlags<true>;
+/// The flags of `seam topic alter`.
 pub type AlterFlags = SettingFlags<false>;
 
 impl CreateFlags {

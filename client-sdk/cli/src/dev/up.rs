@@ -34,7 +34,8 @@ pub struct UpArgs {
 }
 
 impl UpArgs {
-    /// Starts the cluster. A failure or Ctrl-C stops the processes that were started.
+    /// Starts the cluster, waits until it is ready, and prints commands to try. A failure or Ctrl-C
+    /// stops the processes that were started.
     pub async fn run(self, lab: &Lab, out: &mut Out) -> Result<()> {
         lab::relay::check_rtt(self.metad_rtt)?;
         lab.prepare(&self.cluster)?;

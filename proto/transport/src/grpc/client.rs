@@ -43,7 +43,8 @@ pub enum NoConnection {
 const ALERT: &str = "received fatal alert";
 
 impl NoConnection {
-    /// Finds a connection failure among the causes of a failed call. `None` if there is none.
+    /// Finds a failed connect, or the peer's rejection of our certificate, among the causes of a
+    /// failed call. `None` if there is neither.
     pub fn of(error: &(dyn Error + 'static)) -> Option<NoConnection> {
         let mut causes = std::iter::successors(Some(error), |&error| error.source());
         if let Some(found) = causes.find_map(|cause| cause.downcast_ref::<NoConnection>()) {

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The largest gRPC message that a client or server decodes.
+/// The largest gRPC message that a client or server encodes or decodes.
 pub const MAX_MESSAGE_BYTES: usize = 16 << 20;
 
 /// The `[grpc]` settings, for clients and servers.

@@ -17,7 +17,8 @@ struct MemberRotation {
     members: usize,
     /// The member to ask now.
     at: usize,
-    /// The members that did not answer in this round. A hint to one of them may name a dead leader.
+    /// The members that did not answer, starting with the leader that failed before this call. The
+    /// call follows no hint (a member's naming of the leader) to them. Cleared when it holds all.
     silent: Vec<usize>,
     /// Counts the hints followed without a pause, so that two members cannot redirect us for ever.
     hints: usize,
@@ -88,8 +89,9 @@ fn describe(failures: &BTreeMap<usize, MemberFailure>, members: &Members) -> Str
 }
 
 impl MetaClient {
-    /// Repeats `attempt` with `request` until a member answers or refuses, or the deadline passes.
-    /// `name` names the call in errors.
+    /// Repeats `attempt` with `request` until a member answers or refuses for good, TLS trust fails
+    /// with most members, or the deadline passes. Updates the presumed leader. `name` names the
+    /// call in errors.
     pub(super) async fn call<Q, A, F>(
         &self,
         name: &'static str,

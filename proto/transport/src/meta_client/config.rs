@@ -25,11 +25,12 @@ pub struct MetaClientConfig {
     pub backoff_ms: u64,
     /// The longest pause between two attempts.
     pub backoff_max_ms: u64,
-    /// How long a call retries a refusal that metad marked as temporary.
+    /// For how long after its start a call retries a refusal that metad marked as temporary.
     pub settle_ms: u64,
     /// The watch leaves a member that sends neither an update nor a keep-alive for this long.
     pub stall_ms: u64,
-    /// The most updates that may wait for the watch's consumer.
+    /// The most updates that may wait for the watch's consumer; then the watch pauses. 0 counts as
+    /// 1.
     pub watch_queue: usize,
 }
 

@@ -70,6 +70,8 @@ pub(super) enum AfterFailure {
     Settle,
 }
 
+/// Returns `Settle` for any status with [`RETRY_KEY`], `Later` for `ResourceExhausted`, `Elsewhere`
+/// for failures of the member or the connection, and `GiveUp` for the rest.
 pub(super) fn next_after(status: &Status) -> AfterFailure {
     if status.metadata().contains_key(RETRY_KEY) {
         return AfterFailure::Settle;

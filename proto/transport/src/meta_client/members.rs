@@ -28,6 +28,8 @@ pub(super) struct Members {
 }
 
 impl Members {
+    /// Creates channels that connect on first use, with no leader known. Fails if `members` is
+    /// empty, or has an invalid address or name.
     pub fn new(
         members: &[MetaMember],
         tls: &TlsMaterial,
@@ -78,14 +80,14 @@ impl Members {
         self.leader.subscribe()
     }
 
-    /// Records member `at` as the leader.
+    /// Records member `at` as the leader, and clears `failed`.
     pub fn set_leader(&self, at: usize) {
         *self.failed.lock() = None;
         self.leader
             .send_if_modified(|known| known.replace(at) != Some(at));
     }
 
-    /// Forgets the leader if it is member `at`, and remembers that it failed.
+    /// If member `at` is the presumed leader, forgets that and remembers it as `failed`.
     pub fn forget_leader(&self, at: usize) {
         if self
             .leader
@@ -95,7 +97,8 @@ impl Members {
         }
     }
 
-    /// Returns the member that an answer's metadata names as the leader.
+    /// Returns the member that an answer's metadata names as the leader. `None` if it names nobody,
+    /// or a member that the settings lack.
     pub fn named_in(&self, metadata: &MetadataMap) -> Option<usize> {
         let name = metadata.get(LEADER_KEY)?.to_str().ok()?;
         self.all.iter().position(|member| member.name == name)

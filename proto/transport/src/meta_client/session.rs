@@ -30,22 +30,26 @@ pub(super) async fn open(
     Ok(response.map(|answers| (beats, answers)))
 }
 
-/// An open session. Dropping it ends it, which the leader takes as the death of this process.
+/// An open session. Dropping it ends it, and the leader declares the node dead unless it opens a
+/// new one in time.
 pub struct MetaSession {
     members: Arc<Members>,
-    /// The index of the member at the other end. Other calls may learn of a newer leader meanwhile.
+    /// The index of the member at the other end: the presumed leader when the session opened, if
+    /// there was one. It is forgotten as leader if an answer times out.
     member: Option<usize>,
     /// How long the answer to one heartbeat may take.
     patience: Duration,
     beats: mpsc::Sender<rpc::HeartbeatRequest>,
     answers: Streaming<rpc::HeartbeatResponse>,
-    /// When the last heartbeat was sent.
+    /// When the last heartbeat was sent; for the first one, when the session was created.
     sent: Instant,
     /// The round trip of the last answered heartbeat.
     round_trip: Duration,
 }
 
 impl MetaSession {
+    /// Wraps the streams that `open` returned. The answer to the first heartbeat is due `patience`
+    /// from now.
     pub(super) fn new(
         members: Arc<Members>,
         patience: Duration,
@@ -93,7 +97,8 @@ impl MetaSession {
         }
     }
 
-    /// Sends the next heartbeat. Fails if the session has ended.
+    /// Sends the next heartbeat and starts the timeout of its `answer`. Fails if the session has
+    /// ended.
     pub async fn beat(&mut self, beat: rpc::HeartbeatRequest) -> Result<(), Status> {
         self.sent = Instant::now();
         self.beats

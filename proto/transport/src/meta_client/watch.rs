@@ -14,7 +14,8 @@ use tokio::task::JoinHandle;
 use tokio_stream::Stream;
 use tonic::{Status, Streaming};
 
-/// The stream of metadata updates, each once and in version order. Dropping it stops the watch.
+/// The stream of metadata updates, each once and in version order. Only a snapshot, which comes
+/// whole, may repeat a version or go back. Dropping the stream stops the watch.
 pub struct MetaWatch {
     updates: mpsc::Receiver<MetaUpdate>,
     /// The task that runs the `WatchLoop`.
@@ -99,7 +100,8 @@ struct WatchLoop {
     config: MetaClientConfig,
     /// This process's name, for metad's log.
     who: String,
-    /// The newest version passed to the consumer.
+    /// The version of the last update passed to the consumer; at first `after_version`. A new
+    /// stream resumes after it.
     version: u64,
     /// Signals when other calls learn of a new leader.
     leader: watch::Receiver<Option<usize>>,

@@ -8,8 +8,9 @@ use std::sync::Arc;
 
 pub use tokio::net::{TcpListener, TcpStream};
 
-/// Binds a UDP socket to `addr` with send and receive buffers of `buffer_bytes` each. Port 0 picks
-/// a free port. Must be called inside a tokio runtime.
+/// Binds a UDP socket to `addr` with send and receive buffers of `buffer_bytes` each, and warns if
+/// the kernel grants less. Port 0 picks a free port. An IPv6 socket serves IPv4 too. Must be called
+/// inside a tokio runtime.
 pub fn udp(addr: SocketAddr, buffer_bytes: usize) -> io::Result<Arc<dyn AsyncUdpSocket>> {
     let socket = Socket::new(Domain::for_address(addr), Type::DGRAM, Some(Protocol::UDP))?;
     if addr.is_ipv6() {

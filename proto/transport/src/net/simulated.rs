@@ -48,6 +48,7 @@ fn any(addr: SocketAddr) -> SocketAddr {
 pub struct TcpListener(turmoil::net::TcpListener);
 
 impl TcpListener {
+    /// Listens on the port of `addr` on this simulated host, and ignores the IP address.
     pub async fn bind(addr: SocketAddr) -> io::Result<TcpListener> {
         turmoil::net::TcpListener::bind(any(addr))
             .await

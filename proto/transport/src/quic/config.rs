@@ -159,7 +159,8 @@ impl QuicConfig {
         Ok(Arc::new(transport))
     }
 
-    /// Returns quinn's settings for an endpoint that can receive packets of `max_mtu` bytes.
+    /// Returns quinn's settings for an endpoint that can receive packets of `max_mtu` bytes, and of
+    /// 1472 at least.
     pub(super) fn endpoint(&self) -> Result<EndpointConfig, QuicConfigError> {
         let mut config = EndpointConfig::default();
         config

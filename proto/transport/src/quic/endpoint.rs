@@ -28,8 +28,8 @@ pub enum EndpointError {
     Crypto(#[from] NoInitialCipherSuite),
 }
 
-/// Creates an endpoint that accepts and dials. Port 0 picks a free port. Must be called inside a
-/// tokio runtime.
+/// Creates an endpoint that accepts and dials. Port 0 picks a free port. It resets the connections
+/// of an earlier process with the same private key. Must be called inside a tokio runtime.
 pub fn endpoint(
     addr: SocketAddr,
     tls: &TlsMaterial,

@@ -6,8 +6,8 @@ use seam_wire::frame::{EncodedFrame, Frame, Message};
 
 /// The writing end of a stream of frames. Belongs to one task.
 ///
-/// No method is cancel safe: a write that is dropped half way leaves half a frame on the stream.
-/// Keep them out of `select!`, or use `spawn_writer`.
+/// No write is cancel safe: one that is dropped half way leaves half a frame on the stream.
+/// Keep writes out of `select!`, or use `spawn_writer`.
 #[derive(Debug)]
 pub struct FrameWriter {
     stream: SendStream,
@@ -33,7 +33,8 @@ impl FrameWriter {
         Ok(self.stream.write_all_chunks(chunks).await?)
     }
 
-    /// Ends the stream. The peer still receives all written frames, if the connection stays open.
+    /// Ends the stream without waiting. The peer still receives all written frames, if the
+    /// connection stays open. Fails with `Finished` if the stream was already finished or reset.
     pub fn finish(&mut self) -> Result<(), StreamError> {
         self.stream.finish().map_err(|_| StreamError::Finished)
     }

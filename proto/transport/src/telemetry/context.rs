@@ -57,7 +57,7 @@ fn hex(text: &str, digits: usize) -> Option<u128> {
         .flatten()
 }
 
-/// Puts the current span's context into outgoing metadata.
+/// Puts the current span's context into outgoing metadata. Does nothing without a sampled span.
 pub fn inject(metadata: &mut MetadataMap) {
     inject_context(metadata, current().as_ref());
 }

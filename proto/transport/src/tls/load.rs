@@ -29,6 +29,7 @@ pub struct TlsPaths {
 /// Why the certificate files cannot be used. Each text names the file and the remedy.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
+    /// The file cannot be read, or the key file holds no private key.
     #[error("cannot read {0}: {1}; issue it, or correct the path in the [tls] section")]
     Read(PathBuf, String),
     #[error("{0} is not usable: {1}; it must hold PEM certificates")]

@@ -19,7 +19,8 @@ pub struct CertWatch {
     current: Weak<ArcSwap<Credentials>>,
     /// Counts successful reloads.
     pub reloads: Counter,
-    /// Counts refused reloads, once for each new content of the files.
+    /// Counts refused reloads, once for each new content of the files. They were unreadable or
+    /// invalid, or would change a service's name or role.
     pub failures: Counter,
 }
 

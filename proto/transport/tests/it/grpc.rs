@@ -16,7 +16,8 @@ use tonic::service::Routes;
 use tonic::transport::Channel;
 use tower::ServiceExt;
 
-/// A running server with the routes `/whoami` and `/hang`.
+/// A running server. Its route `/whoami` names a router or client and refuses other roles, and
+/// `/hang` never answers.
 pub struct Server {
     addr: String,
     failures: Arc<HandshakeFailures>,
@@ -24,6 +25,7 @@ pub struct Server {
     hanging: Arc<Notify>,
     /// Starts the shutdown.
     shutdown: oneshot::Sender<()>,
+    /// Runs the server, and ends when the shutdown is complete.
     task: tokio::task::JoinHandle<()>,
 }
 

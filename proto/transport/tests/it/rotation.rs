@@ -20,8 +20,10 @@ const KEY: &str = "key.pem";
 
 /// The certificate files of one process, and the watch that reloads them.
 struct Process {
+    /// The name in the process's certificate.
     name: &'static str,
     role: Role,
+    /// The three files. Their folder is a symbolic link, which `replace` redirects.
     paths: TlsPaths,
     tls: TlsMaterial,
     watch: CertWatch,

@@ -24,6 +24,7 @@ pub struct World {
     pub ca: DevCa,
     /// A CA that the cluster does not trust.
     pub other: DevCa,
+    /// Holds the files of both CAs.
     _dir: TempDir,
 }
 
@@ -60,7 +61,8 @@ impl World {
         TlsMaterial::load_untrusted(&expired.unwrap()).unwrap()
     }
 
-    /// Returns the TLS configuration of a client without a certificate.
+    /// Returns the TLS configuration of a client that has no certificate, trusts the cluster's CA
+    /// and offers the protocol `alpn`.
     pub fn nameless(&self, alpn: &[u8]) -> rustls::ClientConfig {
         use rustls_pki_types::pem::PemObject;
         let mut roots = rustls::RootCertStore::empty();
@@ -81,6 +83,7 @@ impl World {
 pub struct Pair {
     pub client: Connection,
     pub server: Connection,
+    /// Keeps the client's and the server's endpoint alive.
     _endpoints: (Endpoint, Endpoint),
     _acceptor: Acceptor,
 }

@@ -21,6 +21,7 @@ pub struct BatchBuilder {
     header_count: usize,
     /// Timestamp of the first record.
     base_timestamp_ms: i64,
+    /// The largest timestamp so far; `i64::MIN` while there is no record.
     max_timestamp_ms: i64,
 }
 
@@ -55,7 +56,8 @@ impl BatchBuilder {
     }
 
     /// Adds a record. Fails and leaves the batch unchanged if the record or the batch would exceed
-    /// a limit, or if the distance from the first record's timestamp overflows.
+    /// a limit, or if the distance from the first record's timestamp overflows. With compression,
+    /// only `build` checks `max_batch_bytes`.
     pub fn push(
         &mut self,
         timestamp_ms: i64,

@@ -25,6 +25,7 @@ impl Compression {
         }
     }
 
+    /// Reverses `codec`. Fails with `UnsupportedCompression` for any number but 0 and 3.
     pub(super) fn from_codec(codec: u8) -> Result<Self, BatchError> {
         let name = match codec {
             0 => return Ok(Compression::None),

@@ -13,14 +13,16 @@ use std::borrow::Cow;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
     pub offset: Offset,
+    /// The producer's timestamp, in milliseconds since 1970.
     pub timestamp_ms: i64,
     pub key: Option<Bytes>,
     pub value: Option<Bytes>,
-    /// In the producer's order; a null value is read as empty.
+    /// The names and values, in the producer's order; a null value is read as empty.
     pub headers: Vec<(String, Bytes)>,
 }
 
-/// Checks the checksum of the batch at the front of `batch`.
+/// Checks the header and the checksum of the batch or gap entry at the front of `batch`. Ignores
+/// any bytes after it.
 pub fn verify_crc(batch: &[u8]) -> Result<(), BatchError> {
     let header = BatchHeader::parse(batch)?;
     check_crc(&header, batch)
@@ -43,8 +45,9 @@ pub fn verify_with(batch: &[u8], limits: &BatchLimits) -> Result<BatchHeader, Ba
     Ok(header)
 }
 
-/// Verifies and decodes exactly one batch. Applies the default limits, except those on the size of
-/// the batch and of a record: stored batches must stay readable when these are lowered.
+/// Verifies and decodes exactly one batch, and rejects a gap entry. Applies the default limits,
+/// except those on the size of the batch and of a record: stored batches must stay readable when
+/// these are lowered.
 pub fn records(batch: &Bytes) -> Result<Vec<Record>, BatchError> {
     let limits = BatchLimits {
         max_batch_bytes: usize::MAX,

@@ -33,7 +33,8 @@ pub fn stamp_producer(batch: &mut [u8], producer: ProducerStamp) -> Result<(), B
     Ok(())
 }
 
-/// Writes the producer fields, all -1 for `None`. Does not update the checksum.
+/// Writes the producer fields, all -1 for `None`. Does not update the checksum. Fails without
+/// writing if a field is out of range.
 pub(super) fn write_producer(
     batch: &mut [u8],
     producer: Option<ProducerStamp>,

@@ -32,7 +32,8 @@ pub(super) fn take_i64(input: &mut &[u8]) -> Option<i64> {
     None
 }
 
-/// Consumes a varint from `input`. Returns `None` if it is truncated or exceeds 32 bits.
+/// Consumes a varint from `input`. Returns `None` if it is truncated, takes more than 5 bytes or
+/// exceeds 32 bits.
 pub(super) fn take_i32(input: &mut &[u8]) -> Option<i32> {
     let before = *input;
     let value = i32::try_from(take_i64(input)?).ok()?;

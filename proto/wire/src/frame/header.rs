@@ -53,7 +53,9 @@ pub struct FrameHeader {
     pub meta_len: u32,
     /// Bytes of the payload.
     pub payload_len: u32,
+    /// The range that the message is about; 0 if the message needs none.
     pub range: RangeId,
+    /// The segment that the message is about; 0 if the message needs none.
     pub segment: SegmentId,
     /// The sender's epoch for `segment`.
     pub epoch: Epoch,
@@ -96,6 +98,7 @@ impl FrameHeader {
         self.meta_len as usize + self.payload_len as usize
     }
 
+    /// Encodes the header with `crc` as it is; it computes no checksum.
     pub(super) fn to_bytes(self) -> [u8; HEADER_LEN] {
         let mut out = [0; HEADER_LEN];
         let mut put = |at: usize, field: &[u8]| out[at..at + field.len()].copy_from_slice(field);

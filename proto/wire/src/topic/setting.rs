@@ -15,7 +15,8 @@ pub enum SettingUnit {
 }
 
 impl SettingUnit {
-    /// Formats `value` as a flag accepts it: `3`, `64MiB`, `10m` or `sticky`.
+    /// Formats `value` as a flag accepts it: `3`, `64MiB`, `10m` or `sticky`. Panics if a `Word`
+    /// has no such index.
     pub fn format(self, value: u64) -> String {
         match self {
             Self::Count => value.to_string(),

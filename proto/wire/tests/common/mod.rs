@@ -17,6 +17,7 @@ pub type RecordSpec = (i64, Option<Vec<u8>>, Option<Vec<u8>>, Headers);
 pub struct BatchSpec {
     pub compression: Compression,
     pub producer: Option<ProducerStamp>,
+    /// The first offset in `expected`. `build` ignores it.
     pub base_offset: Offset,
     pub records: Vec<RecordSpec>,
 }

@@ -32,11 +32,13 @@ impl Chains {
         topic().map_or(self.version > 0, |topic| topic.deleted)
     }
 
+    /// Returns the segment's view, or `None` if metad has not announced it or has reclaimed it.
     pub fn segment(&self, segment: SegmentId) -> Option<&SegmentView> {
         self.segments.get(&segment)
     }
 
-    /// Returns the trace of the roll for which `candidate` was prepared, while that roll runs.
+    /// Returns the trace of the roll for which `candidate` was prepared. `None` if that roll has no
+    /// trace, or once metad has sealed the old segment.
     pub fn roll_trace(&self, candidate: SegmentId) -> Option<TraceContext> {
         let old = self.segment(self.segment(candidate)?.spec.prior?)?;
         old.trace.filter(|_| old.state.decision().is_none())
@@ -54,6 +56,7 @@ impl Chains {
     }
 
     /// Returns true if the segment's primary has died or restarted, so it sends no more answers.
+    /// False if the segment or its node is unknown.
     pub fn primary_is_lost(&self, segment: SegmentId) -> bool {
         let node = self.primary(segment).and_then(|id| self.nodes.get(&id));
         node.zip(self.segment(segment)).is_some_and(|(node, view)| {
@@ -90,7 +93,7 @@ impl Chains {
         self.head(range).and_then(start).unwrap_or(Offset(0))
     }
 
-    /// Returns the log start of `range`, or `None` if the range has no segment.
+    /// Returns the log start of `range`, or `None` if the range has no open or sealed segment.
     pub fn earliest(&self, range: RangeId) -> Option<Offset> {
         Some(self.ranges.get(&range)?.chain.first()?.0)
     }
@@ -121,8 +124,8 @@ impl Chains {
         self.segment(segment)?.state.decision()
     }
 
-    /// Returns the ready candidates to succeed `prior`, oldest first. With `None` it returns those
-    /// for the first segment of `range`.
+    /// Returns the ready candidates to succeed `prior`, oldest first; none if `prior` is unknown.
+    /// With `None` it returns those for the first segment of `range`.
     pub fn candidates(
         &self,
         range: RangeId,
@@ -134,8 +137,9 @@ impl Chains {
         ready.filter_map(move |(id, follows)| (*follows == prior).then_some(*id))
     }
 
-    /// Returns true for a candidate that is being reclaimed or whose predecessor got another
-    /// successor. Nothing that was sent to it can ever commit.
+    /// Returns true for a segment that is being reclaimed or was recently reclaimed, and for a
+    /// candidate whose predecessor got another successor. Nothing sent to it can commit any more.
+    /// False for a segment that retention has trimmed.
     pub fn never_chosen(&self, segment: SegmentId) -> bool {
         let Some(view) = self.segment(segment) else {
             return self.unchosen.contains(&segment);
@@ -159,8 +163,9 @@ impl Chains {
         self.never_chosen(segment) || self.discarded(segment)
     }
 
-    /// Returns the nodes that can serve `segment`: all live replicas once it is sealed, only its
-    /// primary before that, and none once it is discarded.
+    /// Returns the nodes that can serve `segment`: its live or draining replicas once it is sealed,
+    /// and before that only its primary, even a dead one. Empty for an unknown or discarded
+    /// segment.
     pub fn readable_replicas(&self, segment: SegmentId) -> Vec<NodeId> {
         let Some(view) = self.segment(segment).filter(|_| !self.discarded(segment)) else {
             return Vec::new();

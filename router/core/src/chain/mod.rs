@@ -14,11 +14,11 @@ use std::collections::{BTreeMap, BTreeSet};
 /// What one update changed, so that the shell wakes only the affected tasks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Changes {
-    /// Ranges whose chain, candidates or topic changed.
+    /// Ranges whose chain, candidates or topic changed. After a snapshot: all, old and new.
     pub ranges: BTreeSet<RangeId>,
-    /// True if any node was added or changed.
+    /// True if any node was added or changed, and after every snapshot.
     pub nodes: bool,
-    /// True if the update was ignored because a lagging metad member sent an old version.
+    /// True if the update was ignored because its version was not newer than the copy's.
     pub stale: bool,
 }
 
@@ -50,7 +50,8 @@ impl Chains {
         self.version
     }
 
-    /// Applies one update of the watch. Ignores an update that is not newer than this copy.
+    /// Applies one update of the watch; a snapshot replaces the whole copy. Ignores an update that
+    /// is not newer than this copy, even a snapshot.
     pub fn apply(&mut self, update: MetaUpdate) -> Changes {
         let mut changes = Changes::default();
         if update.version <= self.version {

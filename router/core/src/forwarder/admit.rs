@@ -17,15 +17,17 @@ pub(super) struct Refusal {
 }
 
 impl RangeForwarder {
-    /// Returns true if a batch of `bytes` bytes fits within the in-flight limits.
+    /// Returns true if a batch of `bytes` bytes fits within the in-flight limits of batches and
+    /// bytes. Always true while nothing is in flight.
     pub fn has_room(&self, bytes: usize) -> bool {
         self.inflight.len() == 0
             || (self.inflight.len() < self.settings.max_inflight_batches
                 && self.inflight.bytes() + bytes <= self.settings.max_inflight_bytes)
     }
 
-    /// Returns true if the client sent `append` behind a refused batch. The forwarder then refuses
-    /// it even if there is room.
+    /// Returns true if `append` has the producer and epoch of its client's last refused batch, and
+    /// a later sequence. The forwarder then refuses it even if there is room. False without a
+    /// producer id.
     pub fn follows_refused(&self, append: &ClientAppend) -> bool {
         let both = self.refused.get(&append.client).zip(append.producer);
         both.is_some_and(|(refusal, this)| {
@@ -34,7 +36,8 @@ impl RangeForwarder {
         })
     }
 
-    /// Queues `append`, or fails it because the topic is deleted or the range is overloaded.
+    /// Queues `append` and forgets its client's refusal. Fails it instead if the topic is deleted,
+    /// and as `Overloaded` if it has no room or follows a refused batch.
     pub(super) fn admit(&mut self, cx: &mut Context<'_>, append: ClientAppend) {
         self.counters.appends += 1;
         if cx.chains.deleted(self.range) {

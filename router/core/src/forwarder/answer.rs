@@ -1,4 +1,4 @@
-//! Handles the messages that a primary sends on an upstream.
+//! Handles the messages that a primary sends on an upstream, the router's append stream to it.
 
 use super::stream::UpstreamState;
 use super::{Context, Effect, RangeForwarder, UpstreamId};
@@ -6,7 +6,8 @@ use seam_wire::Certainty;
 use seam_wire::msg::FromSegd;
 
 impl RangeForwarder {
-    /// Acks, fails or requeues batches as `msg` says. Ignores messages from closed upstreams.
+    /// Acks, fails or requeues batches as `msg` says. Follows `Moved` to the new head, and treats
+    /// `Error` as a broken stream. Ignores messages from closed upstreams.
     pub(super) fn on_message(&mut self, cx: &mut Context<'_>, up: UpstreamId, msg: FromSegd) {
         let Some(stream) = self.streams.get_mut(&up) else {
             return;

@@ -1,4 +1,5 @@
-//! Finds the range's head, and keeps upstreams open to the head and to its ready candidates.
+//! Finds the range's head, and keeps upstreams (append streams) open to the primaries of the head
+//! and of its ready candidates.
 
 use super::stream::{Upstream, UpstreamState};
 use super::{Context, Effect, RangeForwarder};
@@ -18,8 +19,8 @@ enum StreamVerdict {
 }
 
 impl RangeForwarder {
-    /// Updates the head, ends obsolete upstreams and opens missing ones. Fails the queued batches
-    /// if the topic is deleted.
+    /// Updates the head, ends obsolete upstreams and retries their batches, and opens missing ones.
+    /// If the topic is deleted, it opens none and fails the queued batches.
     pub(super) fn follow_head(&mut self, cx: &mut Context<'_>) {
         let chains = cx.chains;
         self.prune_moves(chains);

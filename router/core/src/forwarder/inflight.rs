@@ -11,7 +11,8 @@ pub(super) type BatchId = u64;
 #[derive(Clone, Debug)]
 pub(super) struct InflightBatch {
     pub append: ClientAppend,
-    /// The upstream that carries the batch, and its `seq` there. `None` while the batch is queued.
+    /// The append stream that carries the batch to a primary, and its `seq` there. `None` while the
+    /// batch is queued.
     pub sent_on: Option<(UpstreamId, u64)>,
     /// True if an earlier attempt may have put a copy into the log.
     pub may_exist: bool,
@@ -90,7 +91,8 @@ impl Inflight {
     }
 
     /// Puts a batch back into the queue at its original position, or drops it if its client has
-    /// left. `may_exist` says that the last attempt may have stored it.
+    /// left. `may_exist` says that the last attempt may have stored it; false keeps an earlier
+    /// true.
     pub fn requeue(&mut self, id: BatchId, may_exist: bool) {
         let batch = self.batches.get_mut(&id).expect("the batch is in flight");
         if batch.abandoned {

@@ -131,18 +131,18 @@ pub struct ForwarderCounters {
     pub overloaded: u64,
     /// Appends that reached their deadline unanswered.
     pub expired: u64,
-    /// `Moved` messages received: one for each roll.
+    /// Upstreams on which `Moved` arrived: usually one for each roll.
     pub moved: u64,
-    /// Batches that reached the old primary after its switch and went to the new segment.
+    /// Batches that `Moved` handed back because the old primary had not accepted them.
     pub moved_batches: u64,
     /// Batches sent again while an earlier copy may be in the log.
     pub resends: u64,
-    /// Upstreams that broke or were given up with unanswered batches.
+    /// Upstreams that broke, even idle ones, and those given up with unanswered batches.
     pub breaks: u64,
     /// Upstreams opened to candidates, ahead of a switch.
     pub warmed: u64,
     /// Rolls at which the upstream to the new segment already existed.
     pub warm_moves: u64,
-    /// Messages from segd that violate the protocol.
+    /// Messages from segd that violate the protocol, and loops of `Moved` messages.
     pub anomalies: u64,
 }

@@ -40,13 +40,16 @@ pub struct RangeForwarder {
     next_up: u64,
     /// Maps an old segment to the successor that `Moved` named, until metad records that roll.
     moved_to: BTreeMap<SegmentId, SegmentId>,
-    /// The backoff of each segment whose last upstream failed or moved.
+    /// The backoff of each segment whose last upstream failed or moved, until it acks or is sealed.
     retries: BTreeMap<SegmentId, ReopenBackoff>,
-    /// The earliest end of a backoff that keeps a needed upstream from opening.
+    /// The earliest end of a backoff that keeps a needed upstream from opening; `None` if none
+    /// does.
     reopen_at: Option<Tick>,
-    /// The clients whose last append was refused as `Overloaded`.
+    /// The clients that had a batch with a producer id refused as `Overloaded`, until one of their
+    /// batches is admitted or they leave.
     refused: BTreeMap<ClientStream, Refusal>,
-    /// The segment that gets appends. `None` while the range has no segment.
+    /// The segment that gets appends: metad's head, or a later one that `Moved` named. `None`
+    /// before the first input and while the range has no segment.
     head: Option<SegmentId>,
     counters: ForwarderCounters,
 }
@@ -100,6 +103,8 @@ impl Machine for RangeForwarder {
 }
 
 impl RangeForwarder {
+    /// Creates a forwarder without head or streams. Its first `ChainChanged` or append finds the
+    /// head.
     pub fn new(range: RangeId, settings: ForwarderSettings) -> Self {
         RangeForwarder {
             range,

@@ -30,7 +30,7 @@ pub(super) struct Upstream {
 }
 
 impl Upstream {
-    /// Returns true if the stream takes more appends.
+    /// Returns true if the stream takes more appends: it is `Opening` or `Open`.
     pub fn usable(&self) -> bool {
         matches!(self.state, UpstreamState::Opening | UpstreamState::Open)
     }
@@ -57,7 +57,8 @@ pub(super) struct ReopenBackoff {
 }
 
 impl RangeForwarder {
-    /// Opens an upstream to `segment`, unless one exists, a backoff runs or the primary is unknown.
+    /// Opens an upstream to `segment`, unless one exists that has not moved, or the primary is
+    /// unknown. During a backoff it only sets the timer for the backoff's end.
     pub(super) fn open_stream(&mut self, cx: &mut Context<'_>, segment: SegmentId) {
         let mut streams = self.streams.values();
         if streams.any(|stream| stream.segment == segment && !stream.moved()) {

@@ -18,7 +18,8 @@ pub struct RelaySettings {
     pub silence_us: u64,
     /// The longest wait between two such questions.
     pub silence_max_us: u64,
-    /// The first backoff before a broken stream is opened again. Each failure doubles it.
+    /// The first backoff before a broken stream is opened again. Each failure doubles it. The
+    /// stream being read gets one immediate retry before that.
     pub retry_min_us: u64,
     /// The longest such backoff.
     pub retry_max_us: u64,
@@ -106,9 +107,10 @@ pub struct RelayCounters {
     pub stalls: u64,
     /// Streams of open segments that were left because committed records did not arrive.
     pub stuck: u64,
-    /// Streams that broke, returned an error or led to a dead node.
+    /// Streams, of candidates too, that broke, sent an error or a wrong message, or led to a dead
+    /// node.
     pub breaks: u64,
-    /// Messages discarded because they did not continue at the expected offset.
+    /// Messages discarded because they were malformed or unexpected, or left a gap in the offsets.
     pub order_faults: u64,
     /// 1 if the tail failed because retention had deleted its next offset, else 0.
     pub trimmed: u64,

@@ -27,6 +27,7 @@ struct Source {
     segment: SegmentId,
     node: NodeId,
     stream: TailStream,
+    /// Decides when silence on `stream` makes the relay ask for the committed end or leave.
     silence: SilenceTimer,
 }
 
@@ -66,13 +67,14 @@ pub struct TailRelay {
     successors: BTreeMap<SegmentId, Successor>,
     /// The number of the next `TailStream`.
     next_stream: u64,
-    /// Selects a replica, modulo their number. It rises each time the relay leaves one.
+    /// Selects a replica, modulo their number. It rises each time the relay leaves a failing one.
     rotation: u64,
     /// Counts the replicas left since the last delivery or handover.
     failures: u32,
-    /// Since when no replica has served the tail. `None` while one does.
+    /// Since when no replica has served the tail; it fails `patience_us` later. `None` while one
+    /// does, and before the first input.
     unserved_since: Option<Tick>,
-    /// Why the relay last left a replica. Cleared when one serves the tail again.
+    /// The last known reason for leaving a replica. Cleared when one serves the tail again.
     last_error: Option<WireError>,
     counters: RelayCounters,
 }
@@ -129,7 +131,8 @@ impl Machine for TailRelay {
 
 impl TailRelay {
     /// Creates a tail of `range` from offset `from`, up to but excluding `until` if given.
-    /// Different values of `rotation` spread tails over the replicas.
+    /// Different values of `rotation` spread tails over the replicas. The first input opens a
+    /// stream.
     pub fn new(
         range: RangeId,
         from: Offset,

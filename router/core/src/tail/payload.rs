@@ -5,11 +5,11 @@ use seam_wire::Offset;
 use seam_wire::batch::BatchHeader;
 
 /// Returns the whole batches of `payload` that overlap the offsets `from..until`, without copying,
-/// and the offset after them. The bytes are empty if no batch overlaps.
+/// and the offset after them. `until: None` sets no end. The bytes are empty if no batch overlaps.
 ///
 /// # Errors
-/// Describes the fault if a batch does not parse, the first one starts above `from`, the offsets
-/// have a gap, or the batches do not end at `claimed_end`.
+/// Describes the fault if `payload` is empty, a batch does not parse, the first one starts above
+/// `from`, the offsets have a gap or an overlap, or the batches do not end at `claimed_end`.
 pub(super) fn undelivered_batches(
     payload: Bytes,
     from: Offset,

@@ -7,8 +7,9 @@ use seam_wire::msg::FromSegd;
 use seam_wire::{ErrorCode, Offset, WireError};
 
 impl TailRelay {
-    /// Delivers records, moves on at a segment's end, or leaves a faulty replica. Passes messages
-    /// of any other stream than the current one to the successors.
+    /// Delivers records, moves on at a segment's end, or leaves a faulty replica. Fails the tail if
+    /// the replica reports its next offset as trimmed. Passes messages of any other stream than the
+    /// current one to `on_successor_message`.
     pub(super) fn on_message(
         &mut self,
         cx: &mut Context<'_>,

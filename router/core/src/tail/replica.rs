@@ -8,8 +8,8 @@ use seam_wire::{Certainty, ErrorCode, NodeId, Offset, SegmentId, WireError};
 const OUT_OF_RANGE_ROUNDS: u32 = 2;
 
 impl TailRelay {
-    /// Handles the failure of the current stream or of a candidate's. `error` is the cause, if
-    /// known.
+    /// Counts a broken stream. Leaves the replica if it was the current stream, and schedules a new
+    /// one if it was a candidate's. Ignores other streams. `error` is the cause, if known.
     pub(super) fn on_broken(
         &mut self,
         cx: &mut Context<'_>,
@@ -25,7 +25,8 @@ impl TailRelay {
     }
 
     /// Closes the current stream and schedules a try at the next replica: at once after the first
-    /// failure, and with a backoff after further ones.
+    /// failure, and with a backoff after further ones. Keeps `error` for the tail's final failure;
+    /// `None` keeps the earlier one.
     pub(super) fn leave_replica(&mut self, cx: &mut Context<'_>, error: Option<WireError>) {
         let earlier = self.failures.checked_sub(1);
         let wait_us = earlier.map_or(0, |earlier| self.settings.backoff_us(earlier));

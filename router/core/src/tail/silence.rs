@@ -13,9 +13,11 @@ pub(super) enum SilenceTimer {
     Idle { since: Tick, wait_us: u64 },
     /// The relay asked after waiting `wait_us`, and the answer is outstanding.
     Asking { wait_us: u64 },
-    /// At this time the primary answered that records or the segment's end are due.
+    /// At this time the primary answered that records or the segment's end are due. The relay
+    /// leaves the stream if it is still silent `stall_us` later.
     Behind(Tick),
     /// The segment is sealed. The time is that of the last message or of learning about the seal.
+    /// The relay leaves the replica `stall_us` later.
     Sealed(Tick),
 }
 
@@ -41,7 +43,8 @@ impl SilenceTimer {
 }
 
 impl TailRelay {
-    /// Notes that the current stream was active at `now`.
+    /// Restarts the current stream's timer at `now`, with the shortest wait. Does nothing without a
+    /// current stream.
     pub(super) fn restart_silence_timer(&mut self, now: Tick) {
         if let RelayState::Reading(source) = &mut self.state {
             source.silence = if source.silence.is_sealed() {
@@ -79,8 +82,10 @@ impl TailRelay {
         self.leave_replica(cx, Some(WireError::retry(ErrorCode::Unavailable, detail)));
     }
 
-    /// Takes the primary's answer: its committed end and, if decided, the segment's final end.
-    /// `None` means that the query failed. Ignores the answer if a message has arrived meanwhile.
+    /// Takes the primary's answer: its committed end and, if decided, the segment's final end. The
+    /// timer becomes `Behind` if records or the end are due. Otherwise, and after a failed query
+    /// (`None`), the wait doubles up to its bound. Ignores the answer if a message has arrived
+    /// meanwhile.
     pub(super) fn on_committed(
         &mut self,
         now: Tick,

@@ -8,7 +8,7 @@ use seam_wire::{SegmentId, Tick};
 /// The relay's stream to one candidate.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Successor {
-    /// The stream. `None` after a failure, until `backoff_until`.
+    /// The stream. `None` before it is first opened, and after a failure until `backoff_until`.
     source: Option<Source>,
     /// True once the candidate's primary has answered on the stream.
     confirmed: bool,
@@ -47,7 +47,8 @@ impl Successor {
 
 impl TailRelay {
     /// Closes the streams of candidates that can no longer be chosen. Then, unless the tail is
-    /// bounded, opens one on each ready candidate of the current segment.
+    /// bounded, opens one on each ready candidate of the current segment that has neither stream
+    /// nor backoff. Does nothing while the relay reads no segment.
     pub(super) fn open_successors(&mut self, cx: &mut Context<'_>) {
         let Some(segment) = self.segment() else {
             return;
@@ -85,7 +86,8 @@ impl TailRelay {
         }
     }
 
-    /// Keeps a candidate's records until the handover. An error counts as a broken stream.
+    /// Marks a candidate's stream as confirmed, and keeps its `Records` and `End` until the
+    /// handover. An error counts as a broken stream. Ignores unknown streams.
     pub(super) fn on_successor_message(
         &mut self,
         cx: &mut Context<'_>,
@@ -112,8 +114,9 @@ impl TailRelay {
         }
     }
 
-    /// Moves from the end of the current segment to its successor `next`, and closes all other
-    /// streams. The relay searches for a replica if it has no stream on `next`.
+    /// Moves from the end of the current segment to its successor `next`, processes the messages
+    /// kept from it, and closes all other streams. The relay searches for a replica if it has no
+    /// stream on `next`.
     pub(super) fn hand_over(&mut self, cx: &mut Context<'_>, next: SegmentId) {
         self.counters.handovers += 1;
         self.failures = 0;

@@ -21,11 +21,13 @@ pub struct Entry {
 
 #[derive(Debug, Default)]
 struct ModelSegment {
-    /// The segment that this one was prepared to succeed.
+    /// The segment that this one was prepared to succeed; `None` for the first.
     prior: Option<u64>,
+    /// The first offset; 0 until the segment is begun.
     start: u64,
     /// True once the segment has its start and takes appends.
     begun: bool,
+    /// The accepted batches in offset order, committed or not.
     entries: Vec<Entry>,
     /// The appends that arrived before the segment was begun, with their stream and `seq`.
     held: Vec<(UpstreamId, u64, Entry)>,
@@ -45,7 +47,7 @@ struct ModelSegment {
     recorded: bool,
 }
 
-/// One upstream, as the primary sees it.
+/// One append stream from the router, as the segment's primary sees it.
 #[derive(Debug, Default)]
 pub struct ModelUpstream {
     pub segment: u64,
@@ -66,15 +68,18 @@ pub struct ModelUpstream {
 pub struct World {
     /// The time in microseconds.
     now: u64,
+    /// Every segment and candidate so far, by id from 1.
     segments: BTreeMap<u64, ModelSegment>,
     /// The id of the segment that really takes appends.
     pub head: u64,
+    /// The forwarder's open append streams.
     pub ups: BTreeMap<UpstreamId, ModelUpstream>,
     /// The updates that metad has committed and the router has not received.
     unpublished: VecDeque<Vec<MetaItem>>,
+    /// The router's copy of the metadata, which lacks `unpublished`.
     chains: Chains,
     pub core: RangeForwarder,
-    /// All appends that clients have sent.
+    /// All appends that clients have sent. An append's payload is its index here.
     appended: Vec<Entry>,
     /// The acked offset or the error of each answered append, by client and `seq`.
     pub answers: BTreeMap<(u64, u64), Result<u64, WireError>>,
@@ -87,7 +92,8 @@ pub struct World {
 }
 
 impl World {
-    /// Creates a range with open segment 1, and a forwarder with room for 12 batches.
+    /// Creates a range with open segment 1, and a forwarder with room for 12 batches that has
+    /// opened its stream. Each append expires `deadline_us` after it is sent.
     pub fn new(deadline_us: u64) -> Self {
         let settings = ForwarderSettings {
             max_inflight_batches: 12,
@@ -212,7 +218,8 @@ impl World {
         log
     }
 
-    /// Lets the primary process the next append on `up`, if there is one.
+    /// Lets the primary process the next append on `up`, if there is one. After `Moved` it discards
+    /// the append. Answers wait for `hear`.
     pub fn serve(&mut self, up: UpstreamId) {
         if let Some(stream) = self.ups.get_mut(&up)
             && let Some((seq, entry)) = stream.to.pop_front()
@@ -290,7 +297,8 @@ impl World {
         undecided.last().unwrap_or(self.head)
     }
 
-    /// Commits up to `more` records of the oldest undecided segment.
+    /// Commits up to `more` records of the oldest undecided segment, and queues their acks. The
+    /// segment becomes decided if it has switched and all its records are committed.
     pub fn commit(&mut self, more: usize) {
         let seg = self.segment(self.first_undecided());
         seg.committed = (seg.committed + more).min(seg.entries.len());
@@ -314,7 +322,8 @@ impl World {
         Some(*self.segments.iter().rfind(|(_, seg)| fits(seg))?.0)
     }
 
-    /// Has the primary switch to the newest candidate, if there is one and the gate is open.
+    /// Has the primary switch to the newest candidate and queue `Moved` on its streams. Does
+    /// nothing without a candidate, or while the head's predecessor is undecided.
     pub fn switch(&mut self) {
         let head = &self.segments[&self.head];
         let gate_open = head.prior.is_none_or(|prior| self.segments[&prior].decided);
@@ -377,8 +386,12 @@ impl World {
             .push_back(items.into_iter().map(MetaItem::Segment).collect());
     }
 
-    /// Recovers the oldest undecided segment. With `adopt` the recovery keeps the old primary's
-    /// switch; else `pick` selects the end. `tell` selects how the router's streams find out.
+    /// Fences and recovers the oldest undecided segment, and has metad record one roll. With
+    /// `adopt` the recovery keeps the old primary's switch, if there was one. Otherwise `pick`
+    /// selects how many uncommitted records survive, and a new successor begins.
+    ///
+    /// An even `tell` breaks the streams to the segment. Those to an overruled successor break, get
+    /// `Moved` or stay silent for `tell % 3` of 0, 1 or 2.
     pub fn recover(&mut self, pick: usize, adopt: bool, tell: u8) {
         let at = self.first_undecided();
         if self.segments[&at].decided || self.segments[&at].fenced {
@@ -432,14 +445,16 @@ impl World {
         }
     }
 
-    /// Breaks `up`. All that is on its way in either direction is lost.
+    /// Breaks `up`, if it is open, and tells the forwarder. All that is on its way in either
+    /// direction is lost.
     pub fn break_one(&mut self, up: UpstreamId) {
         if self.ups.remove(&up).is_some() {
             self.feed(Input::UpstreamBroken { up });
         }
     }
 
-    /// Delivers the next answer on `up` to the router, and returns it.
+    /// Delivers the next answer on `up` to the router, and returns it. `None` if no answer waits or
+    /// the stream is closed.
     pub fn hear(&mut self, up: UpstreamId) -> Option<FromSegd> {
         let msg = self.ups.get_mut(&up)?.from.pop_front()?;
         let heard = msg.clone();
@@ -483,6 +498,7 @@ impl World {
     }
 
     /// Runs without faults until every append is answered, then checks the answers against the log.
+    /// Panics if that takes 200 rounds.
     pub fn finish(&mut self) {
         for _ in 0..200 {
             if self.core.inflight_batches() == 0 {

@@ -32,7 +32,7 @@ pub fn view(id: u64, prior: Option<u64>, state: SegmentState) -> SegmentView {
     view
 }
 
-/// Returns `view` as an item of an update.
+/// Returns the result of [`view`] as an item of an update.
 pub fn segment(id: u64, prior: Option<u64>, state: SegmentState) -> MetaItem {
     MetaItem::Segment(view(id, prior, state))
 }
@@ -90,6 +90,7 @@ pub fn open(start: u64) -> SegmentState {
     }
 }
 
+/// Returns the state of a segment with the offsets `start..end` and the successor `next`.
 pub fn sealed(start: u64, end: u64, next: u64) -> SegmentState {
     SegmentState::Sealed {
         start: Offset(start),
@@ -109,6 +110,7 @@ pub fn topic() -> MetaItem {
     })
 }
 
+/// Returns the node `segd-<id>` in its first incarnation.
 pub fn node(id: u32, state: NodeState) -> MetaItem {
     MetaItem::Node(NodeView {
         id: NodeId(id),

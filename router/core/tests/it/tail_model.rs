@@ -13,7 +13,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 #[derive(Default)]
 struct ModelSegment {
+    /// The first offset; 0 for a candidate.
     start: u64,
+    /// The committed batches, in offset order.
     batches: Vec<Bytes>,
     /// The successor, once the segment is sealed.
     next: Option<u64>,
@@ -44,27 +46,34 @@ pub struct ModelStream {
 pub struct World {
     /// The time in microseconds.
     pub now: u64,
+    /// Every segment and candidate so far, by id from 1.
     segments: BTreeMap<u64, ModelSegment>,
     /// The ready candidates of the head.
     candidates: Vec<u64>,
+    /// The id of the segment that really takes appends.
     head: u64,
     /// The committed end of the range.
     pub end: u64,
-    /// While true, replicas sometimes skip or repeat batches, and queries sometimes fail.
+    /// While true, replicas sometimes skip or repeat batches or overstate their end, and queries
+    /// sometimes fail. True from the start until `heal`.
     pub faulty: bool,
+    /// The relay's open read streams.
     pub streams: BTreeMap<TailStream, ModelStream>,
     /// The updates that metad has committed and the router has not received.
     unpublished: VecDeque<Vec<MetaItem>>,
+    /// The router's copy of the metadata, which lacks `unpublished`.
     chains: Chains,
     pub tail: TailRelay,
-    /// The end of a bounded tail.
+    /// The exclusive end of a bounded tail; `None` if it follows for ever.
     until: Option<u64>,
-    /// The start and the end of each delivered batch.
+    /// The first offset and the exclusive end of each delivered batch, across restarts.
     pub delivered: Vec<(u64, u64)>,
-    /// The end that the tail finished at, or the error that it failed with.
+    /// The end that the tail finished at, or the error that it failed with. `None` while it runs.
+    /// After `Trimmed` the world restarts the tail at the log start and clears this.
     pub result: Option<Result<u64, WireError>>,
     /// The id of the first segment that is not trimmed.
     first: u64,
+    /// The ids of the segments that retention has deleted.
     trimmed: BTreeSet<u64>,
     /// For each `Trimmed` error: the offset that the tail needed, and the log start.
     pub missed: Vec<(u64, u64)>,
@@ -108,7 +117,7 @@ impl World {
         self.feed(Input::ChainChanged);
     }
 
-    /// Advances the clock by `micros` and gives the relay a tick.
+    /// Advances the clock by `micros` and gives the relay a tick. Panics if its timer is still due.
     pub fn tick(&mut self, micros: u64) {
         self.now += micros;
         self.feed(Input::Tick);
@@ -116,7 +125,8 @@ impl World {
         assert!(due.is_none_or(|at| at.0 > self.now), "the timer spins");
     }
 
-    /// Returns the microseconds until the relay's next deadline, if it has one.
+    /// Returns the microseconds until the relay's next deadline, if it has one; 0 if that has
+    /// passed.
     pub fn due_in(&self) -> Option<u64> {
         Some(self.tail.next_deadline()?.0.saturating_sub(self.now))
     }
@@ -200,7 +210,8 @@ impl World {
         self.unpublished.push_back(items.collect());
     }
 
-    /// Seals the head and moves to the newest candidate, if there is one.
+    /// Seals the head, moves to the newest candidate and reclaims the others. Does nothing without
+    /// a candidate. `publish` tells the router.
     pub fn switch(&mut self) {
         let Some(next) = self.candidates.pop() else {
             return;
@@ -242,8 +253,8 @@ impl World {
         }
     }
 
-    /// Has the replica on stream `id` send its next message. `how` selects the number of batches
-    /// and whether a faulty replica lies; 2 never lies.
+    /// Has the replica on stream `id` queue its next message, if it has one, for `hear`. It sends
+    /// up to `1 + how % 3` batches. While `faulty`, it lies if `how % 16` is 0 or 1.
     pub fn serve(&mut self, id: TailStream, how: u8) {
         let faulty = self.faulty;
         let Some(stream) = self.streams.get_mut(&id).filter(|stream| !stream.ended) else {
@@ -315,7 +326,7 @@ impl World {
         stream.copied().unwrap_or(TailStream(u64::MAX))
     }
 
-    /// Breaks stream `id`. The messages on their way are lost.
+    /// Breaks stream `id` and tells the relay. The messages on their way are lost.
     pub fn break_one(&mut self, id: TailStream) {
         self.streams.remove(&id);
         self.feed(Input::Broken { stream: id });
@@ -344,7 +355,8 @@ impl World {
         }
     }
 
-    /// Runs without faults until the tail reaches offset `target` or ends.
+    /// Switches faults off for good, publishes all updates, and runs until the tail reaches offset
+    /// `target` or ends. Panics if that takes 2,000 rounds.
     pub fn heal(&mut self, target: u64) {
         self.faulty = false;
         while !self.unpublished.is_empty() {

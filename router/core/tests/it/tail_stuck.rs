@@ -27,6 +27,7 @@ fn reopen(segment: u32) -> [Effect; 2] {
 }
 
 struct IdleTail {
+    /// The time in microseconds.
     now: u64,
     chains: Chains,
     tail: TailRelay,

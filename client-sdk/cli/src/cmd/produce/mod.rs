@@ -85,7 +85,8 @@ async fn reach_router(client: &Client) -> Result<(), seamlog::Error> {
 }
 
 impl Produce {
-    /// Writes the input and prints a summary, even if a record fails or a signal arrives.
+    /// Writes the input and prints a summary. If a record fails or a signal arrives, it still
+    /// prints the summary and then returns an error. Fails before reading if no router answers.
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
         let client = session::open(global)?;
         // Report a wrong router address now, and not when the first record times out.

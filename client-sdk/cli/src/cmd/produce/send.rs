@@ -12,8 +12,9 @@ use tokio::sync::{mpsc, oneshot};
 const OUTCOMES_AHEAD: usize = 1 << 16;
 
 impl Produce {
-    /// Sends standard input, closes the producer and counts all outcomes in `tally`. Returns the
-    /// signal if one arrived on `stopped` before the input ended.
+    /// Sends standard input, closes the producer and waits until all outcomes are counted in
+    /// `tally`. Returns the signal if one arrived on `stopped` before the input ended. A failed
+    /// record stops the sending and shows only in `tally`.
     pub(super) async fn write(
         &self,
         producer: &Producer,

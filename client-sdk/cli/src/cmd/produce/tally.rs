@@ -43,7 +43,8 @@ pub struct Tally {
     pub sent: u64,
     /// Number of accepted records that then failed.
     failed: u64,
-    /// The line number and the error of the first failure, as text.
+    /// The line number and the error of the first failure, as text. This may be a line that could
+    /// not be read or sent, which `failed` does not count.
     pub first_failure: Option<String>,
     /// The last line that was processed, if a failure stopped the input early.
     pub stopped_at: Option<u64>,
@@ -109,7 +110,8 @@ impl Tally {
         Some(text)
     }
 
-    /// Prints the summary. `took` is the duration of the whole write.
+    /// Prints one line for each range with acks. As JSON it prints all counts, with `topic` and
+    /// with `took`, the duration of the whole write.
     pub fn show(&self, topic: &str, took: Duration, out: &mut Out) -> Result<()> {
         if out.is_json() {
             return out.json(&serde_json::json!({

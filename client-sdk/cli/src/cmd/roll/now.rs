@@ -18,7 +18,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const HISTORY_DEPTH: u32 = 16;
 
 impl Roll {
-    /// Requests the rolls. Unless `--no-wait` is given, prints each or fails after `TIMEOUT`.
+    /// Requests the rolls. With `--no-wait` it prints the segments asked to roll. Otherwise it
+    /// waits up to `TIMEOUT`, prints the completed rolls, and fails if any is missing.
     pub(super) async fn roll_now(self, global: &Global, out: &mut Out) -> Result<()> {
         let topic = &self.topic.context("name a topic")?;
         let admin = session::open(global)?.admin();

@@ -82,7 +82,7 @@ impl Timeline {
         timeline
     }
 
-    /// Returns how long the ready successor stood by before the roll was due.
+    /// Returns how long the ready successor stood by before the roll was due; 0 for a recovery.
     pub fn standby_us(&self) -> u64 {
         let standby = self.phases.iter().find(|phase| phase.phase == STANDBY);
         standby.map_or(0, |phase| phase.took_us)

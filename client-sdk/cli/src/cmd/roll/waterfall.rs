@@ -10,7 +10,8 @@ const WIDTH: u64 = 48;
 /// The width to which a long standby phase is shrunk, in characters.
 const SHRUNK_WIDTH: u64 = 8;
 
-/// Prints the table of phases and the length of the critical path.
+/// Prints the table of phases, and the length of the critical path without the time in which the
+/// successor stood by. That time follows separately unless it is 0.
 pub fn draw(line: &Timeline, out: &mut Out) -> Result<()> {
     let rows = line.phases.iter().map(|phase| {
         let mark = if phase.critical { symbol(phase) } else { " " };

@@ -6,7 +6,8 @@ use seam_wire::roll::MarkBasis::{AtOpen, Floor, Lead, Off, Unmeasured};
 use seam_wire::roll::RollCause::{Age, Asked, Bytes, Records};
 use seam_wire::roll::{Announcement, RecoveryCause, RecoveryStats, RollRecord, RollStats};
 
-/// Says what caused the recovery, or why the primary announced the roll when it did.
+/// Says what caused the recovery, or else why the primary asked for a successor when it did, or
+/// that it never asked.
 pub fn started(roll: &RollRecord) -> String {
     match (&roll.recovery, &roll.stats.announced) {
         (Some(recovery), _) => recovered(recovery),
@@ -49,7 +50,8 @@ fn announced(figures: &Announcement) -> String {
     format!("announced {fill}, soft mark {mark}: {reason}")
 }
 
-/// Says why the head switched and how many appends waited. Empty if no cause is recorded.
+/// Says why the head switched, whether a successor was ready, and how many appends waited. Empty if
+/// no cause is recorded.
 pub fn switched(stats: &RollStats) -> String {
     let when = match stats.switched_by {
         None => return String::new(),

@@ -13,17 +13,17 @@ const TIMEOUT_MS: u64 = 3_000;
 /// The state of a cluster, as `seam status --json` prints it.
 #[derive(Debug, Serialize)]
 pub struct Survey {
-    /// Every metad member and router answers, metad has a leader, no node is `silent`, and `ranges`
-    /// is empty.
+    /// True if every metad member and router answers, each member knows a leader, no node is
+    /// `silent`, and `ranges` and `unknown` are empty. A dead node without replicas does no harm.
     pub healthy: bool,
     pub metad: Vec<PeerStatus>,
     /// The routers in the config file; the cluster may have more.
     pub routers: Vec<PeerStatus>,
-    /// `None` if metad's leader did not answer.
+    /// `None` if the nodes or the topics could not be listed.
     pub nodes: Option<Vec<NodeInfo>>,
-    /// Only the ranges that are stuck or under-replicated.
+    /// Only the ranges that are stuck or under-replicated. Empty if `unknown` is set.
     pub ranges: Vec<UnhealthyRange>,
-    /// Number of ranges of all topics, healthy or not.
+    /// Number of ranges of all topics, healthy or not; 0 if `unknown` is set.
     pub range_count: u64,
     /// The error, if the nodes and topics could not be listed.
     pub unknown: Option<String>,
@@ -36,6 +36,7 @@ pub struct PeerStatus {
     pub addr: String,
     /// `leader`, `follower` or `no leader` for a member, `answers` for a router, or `no answer`.
     pub state: &'static str,
+    /// Why the query failed; `None` if the process answered.
     pub error: Option<String>,
 }
 
@@ -47,7 +48,8 @@ pub struct UnhealthyRange {
     pub range: u32,
     /// Why the head cannot be recovered, if that is the case.
     pub stuck: Option<String>,
-    /// Number of segments with a replica on a node that is dead or silent or has a failed disk.
+    /// Number of open or sealed segments with a replica on a node that is dead or silent or has a
+    /// failed disk.
     pub segments_short: u64,
     /// The names of these nodes.
     pub missing: BTreeSet<String>,
