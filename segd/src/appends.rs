@@ -20,7 +20,9 @@ const REPLIES: WriterLimits = WriterLimits {
     bytes: 16 << 20,
 };
 
-/// Serves one append stream to `segment` until either side closes it.
+/// Serves one append stream to `segment` until either side closes it, or a bad frame or batch
+/// arrives. A bad batch is answered with `AppendError` first. Tells the node loop when the stream
+/// opens and closes.
 pub async fn serve(
     segment: SegmentId,
     send: SendStream,

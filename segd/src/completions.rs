@@ -10,6 +10,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 /// Reorders the journal's completions and sends them to the node loop as `Input::Persisted`.
 pub struct Completions {
+    /// The node loop's queues, which get the reports.
     inbox: Inbox,
     order: Mutex<WriteOrder>,
 }
@@ -33,7 +34,8 @@ impl Completions {
         self.order.lock().issued.push_back(token);
     }
 
-    /// Marks a write as finished, and reports it once all older writes have finished too.
+    /// Marks a write as finished, and reports it once all older writes have finished too. One
+    /// report with the newest token covers several writes.
     pub fn complete(&self, token: Token) {
         let mut order = self.order.lock();
         if let Some(token) = order.complete(token) {

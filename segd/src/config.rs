@@ -50,10 +50,11 @@ pub struct SegdLimits {
     /// The size of each journal file, in bytes: a multiple of 4096, from 21 MiB to 1 GiB. A new
     /// node needs free space for three such files.
     pub journal_file_bytes: u64,
-    /// The number of received messages that may wait for processing. When the queue is full, the
-    /// node stops reading from routers and other nodes.
+    /// The number of received messages that may wait for processing; 0 counts as 1. When the queue
+    /// is full, the node stops reading from routers and other nodes.
     pub input_queue: usize,
-    /// How many bytes of each open segment's newest records stay in memory for readers.
+    /// How many bytes of each open segment's newest records stay in memory for readers. Records
+    /// that are not yet in the segment file stay even beyond this.
     pub cache_bytes: usize,
     /// The most bytes of records in one message to a reader. A larger batch is still sent whole.
     pub tail_chunk_bytes: u32,

@@ -59,6 +59,8 @@ pub enum Content {
 /// An envelope that cannot be read.
 #[derive(Debug, Error)]
 pub enum EntryError {
+    /// The envelope is cut short, its header or checksum is wrong, or it belongs to another
+    /// segment.
     #[error(transparent)]
     Envelope(#[from] EnvelopeError),
     #[error("cannot decode the {kind:?} envelope of {segment}: {why}")]
@@ -82,7 +84,7 @@ pub enum EntryError {
 }
 
 /// Encodes one write. `Write::Records` yields an envelope for each batch, any other write yields
-/// one.
+/// one. Panics on a malformed batch.
 pub fn encode(segment: SegmentId, write: &Write) -> Vec<RawEnvelope> {
     let (kind, offset, body) = match write {
         Write::Header { spec } => (EnvelopeKind::Header, Offset(0), serialize(spec)),

@@ -30,7 +30,8 @@ impl NodeHealth {
         *self.metad_error.lock() = Some(why);
     }
 
-    /// Returns the text for `/healthz`: `Ok` if the node can take writes, otherwise the reason.
+    /// Returns the text for `/healthz`. It is `Err` before metad first accepts a heartbeat, and
+    /// after a disk failure. A later error of metad only shows in the `Ok` text.
     pub fn check(&self) -> Result<String, String> {
         if self.disk_failed.load(Ordering::Relaxed) {
             return Err("the journal failed: see this node's log, then restart it".to_owned());

@@ -27,12 +27,13 @@ const LIMITS: WriterLimits = WriterLimits {
 
 struct PeerStream {
     sender: FrameSender<Peer>,
+    /// When a message was last offered to the stream, even if it was dropped.
     last_used: Instant,
 }
 
 /// The outgoing connection to one node.
 struct PeerLink {
-    /// The node's view when it was dialed.
+    /// metad's entry for the node, with its address and incarnation, as of the call to `dial`.
     peer: NodeView,
     /// `None` while the node is not connected.
     connection: Option<Connection>,
@@ -83,7 +84,8 @@ impl PeerLinks {
         self.links.insert(peer.id, link);
     }
 
-    /// Records a new connection to `node`, or with `None` its loss. Drops the old streams.
+    /// Records a new connection to `node`, or with `None` its loss. Drops the old streams. Ignores
+    /// a node that was never dialed.
     pub fn set_connection(&mut self, node: NodeId, connection: Option<Connection>) {
         if let Some(link) = self.links.get_mut(&node) {
             link.streams.clear();
@@ -91,7 +93,9 @@ impl PeerLinks {
         }
     }
 
-    /// Queues `frame` on its segment's stream to the node `to`. Returns false if it was dropped.
+    /// Queues `frame` on its segment's stream to the node `to`, and opens that stream if needed.
+    /// Returns false and drops the frame if there is no connection, no stream can open at once, or
+    /// the queue is full.
     pub fn send(&mut self, to: NodeId, frame: Frame<Peer>) -> bool {
         let link = self.links.get_mut(&to);
         let stream = link.and_then(|link| link.stream(frame.segment));
@@ -108,7 +112,7 @@ impl PeerLinks {
         }
     }
 
-    /// Drops the streams that are broken or have been unused for a while.
+    /// Drops the streams that are broken or have been unused for `IDLE`.
     pub fn close_idle_streams(&mut self) {
         for PeerLink { streams, .. } in self.links.values_mut() {
             streams.retain(|_, open| open.last_used.elapsed() < IDLE && !open.sender.is_closed());

@@ -20,7 +20,9 @@ use std::sync::atomic::AtomicU64;
 /// The handles that every stream's task needs.
 #[derive(Clone)]
 pub struct StreamContext {
+    /// The queues to the node loop, the task that owns the core.
     pub inbox: Inbox,
+    /// The replicas' records, which tails (read streams) and queries read directly.
     pub store: Arc<Store>,
     pub counters: Arc<NodeMetrics>,
     pub limits: SegdLimits,

@@ -23,11 +23,13 @@ const MAX_PAUSE: Duration = Duration::from_secs(1);
 pub struct MetadLink {
     pub client: MetaClient,
     pub config: Config,
+    /// The number of this run of the process. Registrations, heartbeats and reports carry it.
     pub incarnation: Incarnation,
     /// Supplies the load for heartbeats, and records whether metad answers.
     pub health: Arc<NodeHealth>,
     /// The data directory. Heartbeats report its free space.
     pub home: Arc<dyn Disk>,
+    /// The node loop's queues, which get metad's answers and updates.
     pub inbox: Inbox,
 }
 

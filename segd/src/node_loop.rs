@@ -74,6 +74,7 @@ impl Inbox {
 
 /// The core together with everything that carries out its effects.
 pub struct NodeLoop {
+    /// Holds the core, its pending effects and the alarm for its next deadline.
     pub runner: Runner<Node>,
     pub store: Arc<Store>,
     /// The senders of this loop's own queues, for completions of the work that it starts.
@@ -82,14 +83,18 @@ pub struct NodeLoop {
     pub network: mpsc::Receiver<NodeEvent>,
     /// Receives from [`Inbox::internal`].
     pub internal: mpsc::UnboundedReceiver<NodeEvent>,
+    /// The outgoing connections to other nodes.
     pub links: PeerLinks,
     /// Sends the core's reports to metad.
     pub metad: Arc<MetadLink>,
     pub counters: Arc<NodeMetrics>,
+    /// Where the loop publishes its load and a disk failure, for heartbeats and `/healthz`.
     pub health: Arc<NodeHealth>,
     /// The open append streams.
     pub streams: BTreeMap<StreamId, AppendStream>,
+    /// Reports finished journal writes back to this loop, in the order of their requests.
     pub completions: Arc<Completions>,
+    /// Sees every input and effect, and makes tracing spans of them.
     pub traces: NodeTraces,
     pub clock: Clock,
 }

@@ -19,7 +19,8 @@ struct Args {
     config: PathBuf,
 }
 
-/// Runs a node until a signal stops it or metad refuses it permanently.
+/// Runs a node until a signal stops it (`Ok`) or metad refuses it permanently (`Err`). Shuts down
+/// cleanly in both cases.
 #[tokio::main]
 pub async fn main() -> anyhow::Result<()> {
     let args = Args::parse();

@@ -45,13 +45,16 @@ pub struct Server {
     /// The accept loop, the watch and the session with metad.
     tasks: JoinSet<()>,
     store: Arc<Store>,
+    /// The QUIC socket of all incoming and outgoing connections.
     endpoint: quinn::Endpoint,
+    /// Keeps the HTTP server for `/metrics`, `/status` and `/healthz` running.
     _metrics: MetricsServer,
 }
 
 impl Server {
-    /// Reads the data directory, binds the sockets and starts the node's tasks. Does not wait for
-    /// metad.
+    /// Reads the data directory, stores a new incarnation, binds the sockets and starts the node's
+    /// tasks. Does not wait for metad. Fails if the settings are invalid or do not match the
+    /// certificate.
     pub async fn start(config: Config) -> anyhow::Result<Server> {
         config.validate()?;
         let data_dir = config.data_dir.clone();
@@ -158,7 +161,8 @@ impl Server {
         }
     }
 
-    /// Stops the tasks, syncs all data and records a clean stop.
+    /// Stops the tasks, syncs all data and records a clean stop. Errors are only logged. If the
+    /// node loop or the journal has failed, the stop counts as a crash.
     pub async fn shutdown(mut self) {
         self.stop.cancel();
         self.endpoint.close(quic::code::SHUTDOWN, b"segd stops");

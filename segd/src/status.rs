@@ -24,7 +24,8 @@ seam_transport::metric_struct! {
     }
 }
 
-/// Registers the disk's metrics. Each scrape reads them afresh.
+/// Registers the disk's metrics. Each scrape reads them afresh; once the store is dropped, they
+/// keep their last values.
 pub fn register(registry: &Registry, store: &Arc<Store>) {
     let store = Arc::downgrade(store);
     let disk = DiskMetrics::new(registry);
@@ -49,7 +50,9 @@ pub fn register(registry: &Registry, store: &Arc<Store>) {
     });
 }
 
-/// Returns a function that renders the JSON document of `/status` for the node `name`.
+/// Returns a function that renders the JSON document of `/status` for the node `name`: the
+/// statistics of the journal and the segment files, or the state `stopping` once the store is
+/// dropped.
 pub fn json(name: String, store: &Arc<Store>) -> impl Fn() -> String + Send + Sync + 'static {
     let store = Arc::downgrade(store);
     move || {

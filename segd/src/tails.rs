@@ -31,13 +31,15 @@ pub struct TailRequest {
     pub segment: SegmentId,
     /// The segment's range, to look up the log start if the segment was trimmed.
     pub range: RangeId,
-    /// The first offset to send; `None` for the segment's start, which may not be known yet.
+    /// The first offset to send; its batch is sent whole. `None` for the segment's start, which may
+    /// not be known yet.
     pub from: Option<Offset>,
     /// Where to stop (exclusive); `None` to follow the segment to its end.
     pub until: Option<Offset>,
 }
 
-/// Serves one tail until it reaches `until` or the segment's end, fails, or the router leaves.
+/// Serves one tail (read stream) until it reaches `until` or the segment's end, fails, or the
+/// router leaves. At the segment's end it sends `End` with the successor, and on a failure `Error`.
 pub async fn serve(
     tail: TailRequest,
     send: SendStream,
@@ -246,7 +248,9 @@ async fn settled(segment: SegmentId, shared: &StreamContext) -> Result<Published
     Ok(settled)
 }
 
-/// Answers a router's query with the segment's start, committed end and decided end.
+/// Answers a router's query with the segment's start, committed end and decided end. During a
+/// switch it waits up to `SWITCH_TIMEOUT` for the decision. Answers with an error if that passes,
+/// or if this node may not serve the segment.
 pub async fn committed(segment: SegmentId, send: SendStream, shared: StreamContext) {
     let answer = match settled(segment, &shared).await {
         Ok(published) => FromSegd::Committed {

@@ -18,6 +18,7 @@ const MAX_OPEN: usize = 4096;
 
 /// The spans that have started and not yet ended.
 pub struct NodeTraces {
+    /// Converts the ticks of the core's steps into instants.
     clock: Clock,
     /// The root spans of the rolls that this node announced, by old segment.
     rolls: BTreeMap<SegmentId, OpenSpan>,
@@ -75,7 +76,8 @@ impl NodeTraces {
         }
     }
 
-    /// Ends or records spans for an effect, and puts the roll's context into a soft-mark report.
+    /// Ends or records spans for an effect. Puts the roll's context into a soft-mark report that
+    /// has none, and starts the roll's root span the first time.
     pub fn on_effect(&mut self, effect: &mut Effect) {
         match effect {
             Effect::Report {

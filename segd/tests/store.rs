@@ -26,12 +26,16 @@ const SEGMENT: SegmentId = SegmentId(7);
 /// An open store with the queue on which its completions arrive.
 struct Rig {
     store: Arc<Store>,
+    /// Passed to each `Store::persist`. It turns finished writes into `Persisted` inputs on
+    /// `events`.
     completions: Arc<Completions>,
+    /// Stands in for the node loop's queue. [`Rig::persist`] blocks on it until its token arrives.
     events: mpsc::UnboundedReceiver<NodeEvent>,
-    /// The last token used.
+    /// The number that identified the latest write; 0 before the first.
     token: u64,
 }
 
+/// Returns limits under which segment files are synced almost at once.
 fn limits() -> SegdLimits {
     SegdLimits {
         journal_file_bytes: 64 << 20,
@@ -42,12 +46,15 @@ fn limits() -> SegdLimits {
     }
 }
 
+/// Like [`open_all`], but panics if a replica is lost.
 fn open(dir: &Path) -> (Rig, Vec<RestoredReplica>) {
     let (rig, stored) = open_all(dir);
     assert!(stored.lost.is_empty());
     (rig, stored.replicas)
 }
 
+/// Opens the store in `dir`, and returns what it found there. Leaves the clean-stop marker in
+/// place.
 fn open_all(dir: &Path) -> (Rig, StoredReplicas) {
     let (network, _) = mpsc::channel(1);
     let (internal, events) = mpsc::unbounded_channel();
@@ -76,6 +83,7 @@ fn spec() -> SegmentSpec {
     }
 }
 
+/// Returns a batch of one record, with the offset `base` and the producer sequence `sequence`.
 fn batch(base: u64, sequence: i32, value: &[u8]) -> Bytes {
     let mut builder = BatchBuilder::new(Compression::None, Some((ProducerId(5), 0, sequence)));
     builder.push(1, None, Some(value), &[]).unwrap();
@@ -98,7 +106,7 @@ impl Rig {
         self.store.shutdown(&BTreeSet::new());
     }
 
-    /// Persists `writes` and waits until they are durable.
+    /// Persists `writes` to [`SEGMENT`] and waits until they are durable.
     fn persist(&mut self, writes: &[Write]) {
         self.token += 1;
         let token = Token(self.token);

@@ -23,7 +23,8 @@ pub struct JournalConfig {
     pub dir: PathBuf,
     /// Size of each file in bytes: a multiple of 4096, from 8 KiB to 1 GiB. Default 64 MiB.
     pub file_bytes: u64,
-    /// Number of zero-filled files to keep ready for the writer. Default 2.
+    /// Number of zero-filled or recycled files to keep ready for the writer. At most `keep_files`.
+    /// Default 2.
     pub spare_files: usize,
     /// Most free files to keep for reuse; further ones are deleted. At least `spare_files`, and at
     /// least 1. Default 16.
@@ -35,7 +36,7 @@ pub struct JournalConfig {
     /// Further appends fail with `Overloaded`. The largest entry must fit. Default 64 MiB.
     pub queue_bytes: usize,
     /// Most bytes in one group (one write and sync), so that a full queue does not cause one huge
-    /// sync. A larger entry gets a group of its own. Default 8 MiB.
+    /// sync. A larger entry gets a group of its own. Must be above 0. Default 8 MiB.
     pub max_group_bytes: usize,
     /// Longest wait of a [`Durability::Written`] entry for its sync when no `Synced` entry asks for
     /// one. Default 5 ms.
@@ -70,6 +71,7 @@ impl JournalConfig {
         BLOCK_BYTES + format::group_bytes(1, self.max_entry_bytes as u64)
     }
 
+    /// Checks the bounds that the fields state. The error says how to correct the first violation.
     pub(crate) fn validate(&self) -> Result<(), OpenError> {
         let what = if !self.file_bytes.is_multiple_of(BLOCK_BYTES) {
             "make file_bytes a multiple of 4096"

@@ -24,7 +24,8 @@ use std::sync::Arc;
 use crate::OpenError;
 
 /// Opens or creates the directory at `path` and locks it exclusively until the handle is dropped.
-/// With the feature `simulated`, returns the simulated directory of that path.
+/// Fails with `InUse` if it is locked already. With the feature `simulated`, returns the simulated
+/// directory of that path, without a lock.
 pub fn open_dir(path: &Path) -> Result<Arc<dyn Disk>, OpenError> {
     #[cfg(not(feature = "simulated"))]
     let disk = crate::RealDisk::open(path)?;

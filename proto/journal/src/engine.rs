@@ -14,6 +14,7 @@ use crate::{Entry, JournalError, Lsn, OpenError};
 
 /// One open journal, driven by its caller. It must not be used after an error.
 pub struct Engine {
+    /// Writes and syncs the entries, and leads to the lists of used and free files.
     pub(crate) writer: GroupWriter,
 }
 
@@ -30,7 +31,8 @@ impl Engine {
         Ok((Engine { writer }, report))
     }
 
-    /// Writes entries, in order, in as few groups as the files allow.
+    /// Writes entries, in order, in as few groups as the files allow. Does not sync them. Creates a
+    /// file if no spare is ready. The caller must keep each entry within `max_entry_bytes`.
     pub fn write(&mut self, entries: &[Entry]) -> io::Result<()> {
         self.writer.write(entries)
     }
@@ -40,8 +42,8 @@ impl Engine {
         self.writer.sync()
     }
 
-    /// Declares that the entries below `before` are no longer needed, so their files can be
-    /// recycled.
+    /// Declares that the entries below `before` are no longer needed. [`Engine::supply`] recycles
+    /// their files once they are synced. A lower value than before has no effect.
     pub fn release(&self, before: Lsn) {
         self.writer.ledger.release(before);
     }

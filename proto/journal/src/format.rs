@@ -51,7 +51,8 @@ const KIND_LIVE: u32 = 2;
 pub(crate) struct OpenCount(u32);
 
 impl OpenCount {
-    /// Returns the count for this open: one above the highest count in `generations`.
+    /// Returns the count for this open: one above the highest count in `generations`, or 1 if there
+    /// are none.
     pub fn after(generations: impl Iterator<Item = u64>) -> OpenCount {
         OpenCount(generations.max().map_or(0, |last| (last >> 32) as u32) + 1)
     }
@@ -75,7 +76,8 @@ pub(crate) struct FileHeader {
     pub first_lsn: Lsn,
     /// All entries below this one had been released when the header was written.
     pub floor: Lsn,
-    /// The last entry that was synced when the header was written.
+    /// The last entry that was synced when the header was written; 0 if none was, and in a newly
+    /// created file.
     pub synced_through: Lsn,
 }
 
@@ -96,10 +98,11 @@ pub(crate) struct GroupHeader {
     pub generation: u64,
     /// The byte position of this header in the file.
     pub position: u64,
+    /// The number of the group's first entry; in an empty group, that of the next entry.
     pub first_lsn: Lsn,
     /// The last entry that was synced when the group was written.
     pub synced_through: Lsn,
-    /// The number of entries.
+    /// The number of entries; 0 in the group that a clean shutdown appends.
     pub count: u32,
     /// The size of the length table and the entries, without header and padding.
     pub body_bytes: u32,

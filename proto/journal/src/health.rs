@@ -12,6 +12,7 @@ type Listener = Box<dyn FnOnce(&JournalError) + Send>;
 pub(crate) struct FailureFlag {
     /// The first failure; unset while the journal works.
     failure: OnceLock<JournalError>,
+    /// The callbacks that wait for the failure. Empty once they were called.
     listeners: Mutex<Vec<Listener>>,
 }
 

@@ -14,7 +14,8 @@ use parking_lot::Mutex;
 use seam_work::Worker;
 use std::sync::Arc;
 
-/// A callback that the writer thread calls once for each accepted append. It must not block.
+/// A callback that the writer thread calls once for each accepted append, with the entry's number
+/// or the journal's failure. It must not block; if it panics, the journal fails.
 pub type Completion = Box<dyn FnOnce(Result<Lsn, JournalError>) + Send>;
 
 /// An open journal. Clones share it. Dropping the last clone shuts it down, which blocks.
@@ -24,7 +25,10 @@ pub struct Journal {
 }
 
 struct OpenJournal {
+    /// The accepted appends that wait for the writer thread.
     queue: Arc<Queue>,
+    /// Tracks which entries are synced and released, and in which files. It also holds the free
+    /// files, the counters and the failure flag.
     ledger: Arc<Ledger>,
     /// The writer thread, then the spare-file thread. Empty after the shutdown.
     workers: Mutex<Vec<Worker>>,
@@ -95,7 +99,7 @@ impl Journal {
 
     /// Queues several entries atomically, so that they share a sync if they fit in one group.
     /// Returns the number of the first entry; the others follow consecutively. `done` is called
-    /// once, for the last entry.
+    /// once, for the last entry, and never if `entries` is empty.
     ///
     /// On `Err` nothing was queued, and `done` is never called.
     pub fn append_all(
@@ -133,13 +137,14 @@ impl Journal {
         stats
     }
 
-    /// Bytes that wait to be written.
+    /// Returns the bytes that wait to be written, including 64 bytes of overhead for each entry.
     pub fn queued_bytes(&self) -> usize {
         self.inner.queue.bytes()
     }
 
-    /// Marks the journal as permanently failed. The owner calls this when its other files on the
-    /// same disk fail.
+    /// Marks the journal as permanently failed: calls the listeners, and fails all queued and later
+    /// appends. An earlier failure keeps its reason. The owner calls this when its other files on
+    /// the same disk fail.
     pub fn fail(&self, reason: String) {
         self.inner.ledger.pool.health.fail(reason);
     }

@@ -1,5 +1,6 @@
-//! Tracks which entries each live file holds and which the owner has released, and hands files to
-//! the pool when they can be recycled.
+//! Tracks which entries each live (not free) file holds and which the owner has released, and hands
+//! files to the pool for recycling. A closed file is due for that when all its entries are released
+//! and synced.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -20,18 +21,20 @@ pub(crate) struct ClosedFile {
 struct LiveFiles {
     /// Oldest first.
     closed: VecDeque<ClosedFile>,
-    /// The first entry and the used bytes of the file being written; `None` before the first write.
+    /// The first entry and the used bytes of the file being written; `None` before the first write,
+    /// and between two files.
     active: Option<(Lsn, u64)>,
     /// The number after the last written entry.
     next_lsn: Lsn,
-    /// The last durable entry.
+    /// The last durable entry; 0 if there is none.
     synced_through: Lsn,
-    /// The owner no longer needs the entries below this one.
+    /// The owner no longer needs the entries below this one. Each open starts at 0.
     released: Lsn,
 }
 
 /// The list of live files, shared by the writer and the journal's handle.
 pub(crate) struct Ledger {
+    /// Takes the files that are due, and supplies free ones. Also holds the settings and counters.
     pub pool: Arc<Pool>,
     live: Mutex<LiveFiles>,
 }
@@ -54,7 +57,8 @@ impl Ledger {
         self.live.lock().synced_through
     }
 
-    /// Returns the first entry of the oldest live file. New file headers record it as the floor.
+    /// Returns the first entry of the oldest live file, or the next entry to write if no file is
+    /// live. All lower entries were released.
     pub fn floor(&self) -> Lsn {
         let live = self.live.lock();
         let oldest = live.closed.front().map(|file| file.first_lsn);
@@ -62,7 +66,8 @@ impl Ledger {
         oldest.or(active).unwrap_or(live.next_lsn)
     }
 
-    /// Records the extent of the file being written.
+    /// Records the extent of the file being written: it holds the entries `first_lsn..next_lsn` in
+    /// `used_bytes`, headers and padding included.
     pub fn note_active(&self, first_lsn: Lsn, used_bytes: u64, next_lsn: Lsn) {
         let mut live = self.live.lock();
         live.active = Some((first_lsn, used_bytes));
@@ -84,7 +89,8 @@ impl Ledger {
         live.recycle(&self.pool);
     }
 
-    /// Releases the entries below `before`, and recycles the files that are due.
+    /// Releases the entries below `before`, and recycles the files that are due. A lower value than
+    /// before has no effect.
     pub fn release(&self, before: Lsn) {
         let mut live = self.live.lock();
         live.released = live.released.max(before);

@@ -21,7 +21,7 @@ use crate::{JournalError, Lsn, OpenError, whole};
 
 const FILL_STEP_BYTES: usize = 1 << 20;
 
-/// An open journal file, live or free.
+/// An open journal file, live (holding entries) or free.
 pub(crate) struct JournalFile {
     pub name: String,
     pub file: Arc<dyn DiskFile>,
@@ -38,6 +38,7 @@ impl JournalFile {
     }
 }
 
+/// Returns a name such as `00000007.journal`.
 pub(crate) fn file_name(number: u64) -> String {
     format!("{number:08}.journal")
 }
@@ -51,13 +52,14 @@ pub(crate) fn file_number(name: &str) -> Option<u64> {
 /// The files that hold no needed entries.
 #[derive(Default)]
 pub(crate) struct FreeFiles {
-    /// Files that the writer may take, in the order of the floors in their headers.
+    /// Files that the writer may take, from the front. A recycled or new file joins at the back.
     pub ready: VecDeque<JournalFile>,
     /// Released files, oldest first, each with the free header that it still has to get.
     retiring: VecDeque<(JournalFile, FileHeader)>,
     /// The highest number used in a file name so far.
     pub last_number: u64,
-    /// Creating a spare failed for lack of space. Cleared when a file is taken or recycled.
+    /// Creating a spare failed for lack of space, so the background work creates no more. Cleared
+    /// when a file is taken or recycled.
     is_full: bool,
     /// Tells [`SpareFileLoop`] to end.
     is_stopping: bool,
@@ -84,8 +86,11 @@ struct Filling {
 pub(crate) struct Pool {
     pub disk: Arc<dyn Disk>,
     pub config: JournalConfig,
+    /// The journal's permanent failure, if any, and the listeners for it.
     pub health: FailureFlag,
     pub counters: Mutex<JournalCounters>,
+    /// How often the journal has been opened, this time included. File headers record it, so that
+    /// bytes from an earlier open never pass for new entries.
     pub open_count: OpenCount,
     /// The floor that the open found: all lower entries were released. New files record it.
     pub floor: Lsn,
@@ -126,7 +131,8 @@ impl Pool {
         self.free.lock().ready.len()
     }
 
-    /// Takes a ready file for the writer. If there is none, creates one, which blocks for long.
+    /// Takes a ready file for the writer, and wakes the loop that replaces it. If there is none,
+    /// counts a wait and creates one, which blocks for long.
     pub fn take(&self) -> io::Result<JournalFile> {
         let name = {
             let mut free = self.free.lock();
@@ -141,8 +147,9 @@ impl Pool {
         self.make(&name)
     }
 
-    /// Queues a released file, whose entries all lie below `floor`, for reuse. The caller must
-    /// retire files oldest first.
+    /// Queues a released file, whose entries all lie below `floor`, for reuse. Its free header will
+    /// record `floor` and `synced_through`, the last durable entry. The caller must retire files
+    /// oldest first.
     pub fn retire(&self, handle: JournalFile, floor: Lsn, synced_through: Lsn) {
         let header = self.free_header(&handle, floor, synced_through);
         self.free.lock().retiring.push_back((handle, header));
@@ -155,7 +162,8 @@ impl Pool {
         self.changed.ring();
     }
 
-    /// Recycles, deletes or creates one file. Returns `false` if there was nothing to do.
+    /// Recycles, deletes or creates one file. Returns `false` if there was nothing to do. A disk
+    /// error fails the journal, but lack of space for a new spare is no error.
     pub fn work_once(&self) -> Result<bool, JournalError> {
         let task = self.free.lock().next_task(&self.config);
         task.map_or(Ok(false), |task| self.execute(task).map(|()| true))

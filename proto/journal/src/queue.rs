@@ -19,11 +19,14 @@ pub(crate) struct QueuedAppend {
     pub lsn: Lsn,
     pub entry: Entry,
     pub durability: Durability,
+    /// Called when the entry reaches `durability` or fails. Does nothing for all but the last entry
+    /// of one `push_all`.
     pub done: Completion,
 }
 
 #[derive(Default)]
 struct QueueState {
+    /// The entries that the writer has not taken yet, oldest first.
     waiting: VecDeque<QueuedAppend>,
     /// The total [`cost`] of accepted, unwritten entries, including those that the writer has
     /// taken.
@@ -64,7 +67,8 @@ impl Queue {
     }
 
     /// Queues all `entries` or none, and returns the number of the first. `done` belongs to the
-    /// last.
+    /// last, and is dropped if there is none. Never waits: fails if an entry is too large, or the
+    /// queue is full or closed.
     pub fn push_all(
         &self,
         entries: Vec<Entry>,
@@ -110,8 +114,9 @@ impl Queue {
         Ok(first)
     }
 
-    /// Takes the oldest entries, up to one group's size; an empty list if none wait. Returns `None`
-    /// if the writer must end: the journal has failed, or is closed with nothing left to write.
+    /// Takes the oldest entries, up to one group's size but at least one; an empty list if none
+    /// wait. They occupy room until [`Queue::written`]. Returns `None` if the writer must end: the
+    /// journal has failed, or is closed with nothing left to write.
     pub fn take(&self) -> Option<Vec<QueuedAppend>> {
         let mut inner = self.inner.lock();
         if inner.waiting.is_empty() || inner.is_failed() {
@@ -131,8 +136,8 @@ impl Queue {
         self.inner.lock().bytes -= bytes;
     }
 
-    /// Refuses all further appends with `error`. Queued entries are still written after `Closed`,
-    /// but not after `Failed`.
+    /// Refuses all further appends with `error`, unless an earlier `Failed` stands, and wakes the
+    /// writer. Queued entries are still written after `Closed`, but not after `Failed`.
     pub fn refuse(&self, error: JournalError) {
         let mut inner = self.inner.lock();
         if !inner.is_failed() {
@@ -141,14 +146,15 @@ impl Queue {
         self.arrived.ring();
     }
 
-    /// Empties the queue. The caller must complete the returned appends with an error.
+    /// Empties the queue and resets its byte count. The caller must complete the returned appends
+    /// with an error.
     pub fn drain(&self) -> VecDeque<QueuedAppend> {
         let mut inner = self.inner.lock();
         inner.bytes = 0;
         std::mem::take(&mut inner.waiting)
     }
 
-    /// Sets the fields of `stats` that the queue counts.
+    /// Sets `appends`, `overloaded` and `queued_bytes` in `stats`.
     pub fn fill_in(&self, stats: &mut JournalStats) {
         let inner = self.inner.lock();
         stats.appends = inner.appends;

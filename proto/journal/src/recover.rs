@@ -1,5 +1,6 @@
-//! Opens a journal's directory: replays the entries, distinguishes a torn tail from corruption, and
-//! prepares the files for the writer. A crash at any point of this is safe.
+//! Opens a journal's directory: replays the entries, distinguishes a torn tail (damage after the
+//! last entry known to be synced) from corruption, and prepares the files for the writer. A crash
+//! at any point of this is safe.
 
 use crate::format::{
     BLOCK_BYTES, FileHeader, FirstSector, GroupHeader, HEADER_BYTES, OpenCount, SECTOR_BYTES,
@@ -41,9 +42,9 @@ struct ReplayedFile {
     file: ExistingFile,
     /// The headers of its intact groups, in order.
     groups: Vec<GroupHeader>,
-    /// The number after its last replayed entry.
+    /// The number after its last replayed entry; its `first_lsn` if it has none.
     end_lsn: Lsn,
-    /// The byte position after its last intact group.
+    /// The byte position after its last intact group, or after the header block if it has none.
     end_position: u64,
 }
 
@@ -52,7 +53,8 @@ struct ReplayedFile {
 struct Listing {
     /// Files that hold entries, oldest first.
     live: Vec<ExistingFile>,
-    /// Files that are marked free, lowest floor first.
+    /// Files that are marked free, sorted by their header's floor, below which all entries were
+    /// released.
     free: Vec<ExistingFile>,
     /// Names of files whose creation was interrupted.
     unfinished: Vec<String>,
@@ -62,6 +64,7 @@ struct Listing {
 
 /// The progress of reading the live files.
 struct Replay<'a> {
+    /// The totals so far. Its `next_lsn` is the entry that must come next.
     report: OpenReport,
     /// The highest `synced_through` in any header so far. Entries up to it must be intact.
     known_synced: Lsn,

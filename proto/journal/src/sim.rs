@@ -25,9 +25,10 @@ pub enum Fault {
     /// The operation fails with `EIO`. A write is done in part. A sync stores a random part of the
     /// dirty sectors and marks all of them as clean.
     Eio,
-    /// The operation fails with `ENOSPC`.
+    /// The operation fails with `ENOSPC`, with the same partial effects as `Eio`.
     NoSpace,
-    /// The next write reports success but overwrites a random block of the same file.
+    /// The next write reports success but lands on a random block of the same file, possibly the
+    /// right one. Other operations do not trigger this.
     Misdirect,
     /// The machine or process stops in the middle of the operation: it and all later ones fail,
     /// until [`SimDisk::power_cut`] or [`SimDisk::kill`].
@@ -61,12 +62,14 @@ struct SimDirectory {
     next_inode: u64,
     /// The number of power cuts and kills so far. Handles opened before the last one fail.
     restarts: u64,
-    /// The number of modifying operations so far.
+    /// The number of modifying operations so far, including syncs and failed ones.
     operations: u64,
-    /// The planned fault, and the value of `operations` at which it strikes.
+    /// The value of `operations` from which the planned fault strikes, and that fault. It strikes
+    /// once.
     fault: Option<(u64, Fault)>,
     /// True between a [`Fault::Crash`] and the next restart.
     is_crashed: bool,
+    /// The limit on the total size of all files; `u64::MAX` until one is set.
     capacity_bytes: u64,
     random: SplitMix64,
 }
@@ -90,7 +93,8 @@ impl SimDisk {
         SimDisk { sim }
     }
 
-    /// Returns the number of creations, renames, removals, writes and syncs so far.
+    /// Returns the number of creations, renames, removals, writes and syncs so far. Failed ones
+    /// count too, unless the machine was already down.
     pub fn operations(&self) -> u64 {
         self.sim.lock().operations
     }
@@ -102,7 +106,8 @@ impl SimDisk {
         sim.fault = Some((sim.operations + operations, fault));
     }
 
-    /// Limits the total size of all files. Writes beyond the limit fail with `ENOSPC`.
+    /// Limits the total size of all files. Writes beyond the limit fail with `ENOSPC`. A removed
+    /// file counts until its removal is durable.
     pub fn set_capacity(&self, bytes: u64) {
         self.sim.lock().capacity_bytes = bytes;
     }
@@ -135,7 +140,8 @@ impl SimDisk {
         }
     }
 
-    /// The contents of a file as reads see them.
+    /// Returns the contents of a file as reads see them, or `None` if there is no such file. Works
+    /// even while the machine is down.
     pub fn contents(&self, name: &str) -> Option<Vec<u8>> {
         let sim = self.sim.lock();
         Some(sim.inodes[sim.names.get(name)?].current.clone())

@@ -20,7 +20,7 @@ pub struct JournalStats {
     pub max_group: u64,
     /// Rounds of `fdatasync` done by the writer.
     pub syncs: u64,
-    /// Median duration of a sync, rounded up by at most a quarter.
+    /// Median duration of a sync, rounded up by at most a quarter; zero before the first sync.
     pub sync_p50: Duration,
     /// 99th percentile of the duration of a sync, rounded up likewise.
     pub sync_p99: Duration,
@@ -33,7 +33,7 @@ pub struct JournalStats {
     pub files_made: u64,
     /// Released files made ready for reuse.
     pub files_recycled: u64,
-    /// Files ready to be written.
+    /// Spare files that are ready for the writer now.
     pub files_ready: u64,
     /// Bytes that wait to be written, including 64 bytes of overhead for each entry.
     pub queued_bytes: u64,
@@ -69,6 +69,7 @@ impl JournalCounters {
 pub(crate) struct Histogram {
     /// Counts by the bucket's exclusive upper bound in nanoseconds.
     buckets: BTreeMap<u64, u64>,
+    /// The longest recorded duration, not rounded.
     max: Duration,
 }
 

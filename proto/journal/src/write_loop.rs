@@ -12,7 +12,8 @@ use std::time::Instant;
 pub(crate) struct WriteLoop {
     queue: Arc<Queue>,
     writer: GroupWriter,
-    /// Appends that the next sync completes, oldest first.
+    /// The written `Synced` appends that the next sync completes, oldest first. After a failed
+    /// write it also holds the `Written` ones, until the drop fails them all.
     unsynced: Vec<(Lsn, Completion)>,
     /// When the oldest unsynced write must be synced at the latest; `None` if all are synced.
     sync_due: Option<Instant>,

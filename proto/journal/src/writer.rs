@@ -17,16 +17,20 @@ static ZEROES: [u8; BLOCK_BYTES as usize] = [0; BLOCK_BYTES as usize];
 /// The file that is being written.
 struct ActiveFile {
     handle: JournalFile,
+    /// The number of the file's first entry.
     first_lsn: Lsn,
     /// The byte position of the next group.
     position: u64,
 }
 
 pub(crate) struct GroupWriter {
+    /// The shared list of files with entries. The writer reports its writes and syncs there, and
+    /// takes free files from its pool.
     pub ledger: Arc<Ledger>,
     /// `None` until the first write after the open.
     active: Option<ActiveFile>,
-    /// The generation of the active file. Each new file gets the next one.
+    /// Marks the active file's groups, so that stale bytes of an earlier use are never replayed.
+    /// Each new file gets the next number.
     generation: u64,
     /// The number of the next entry to write.
     next_lsn: Lsn,
@@ -58,8 +62,8 @@ impl GroupWriter {
         active.is_some_and(|active| active.position + bytes <= active.handle.file_bytes)
     }
 
-    /// Writes `entries` in order, in as few groups as the files allow. After an error the writer
-    /// must not be used again.
+    /// Writes `entries` in order, in as few groups as the files allow, without syncing them. Blocks
+    /// to create a file if no spare is ready. After an error the writer must not be used again.
     pub fn write(&mut self, mut entries: &[Entry]) -> io::Result<()> {
         while let Some(first) = entries.first() {
             if !self.has_room(1, first.len as u64) {
@@ -156,7 +160,8 @@ impl GroupWriter {
         Ok(())
     }
 
-    /// Makes all written entries durable. After an error the writer must not be used again.
+    /// Makes all written entries durable and tells the ledger, which may recycle files. Does
+    /// nothing if all are synced. After an error the writer must not be used again.
     pub fn sync(&mut self) -> io::Result<()> {
         if self.unsynced.is_empty() {
             return Ok(());
@@ -172,8 +177,9 @@ impl GroupWriter {
         Ok(())
     }
 
-    /// Syncs, then appends an empty group if there is room. Its header records the last entries as
-    /// synced, so the next open does not mistake damage to them for a torn tail.
+    /// Syncs. Then appends and syncs an empty group, if the last group has entries and the file has
+    /// room. Its header records those entries as synced, so the next open does not mistake damage
+    /// to them for an interrupted write.
     pub fn close(&mut self) -> io::Result<()> {
         self.sync()?;
         if self.needs_closing_group && self.has_room(0, 0) {

@@ -33,7 +33,8 @@ impl Bell {
     }
 }
 
-/// Sets the function that draws the latency of each turn and blocking call on this thread.
+/// Sets the function that draws the latency of each turn and blocking call on this thread. Until
+/// then the latency is zero.
 pub fn set_latency(draw: impl FnMut() -> Duration + 'static) {
     LATENCY.with_borrow_mut(|latency| *latency = Box::new(draw));
 }
@@ -76,7 +77,8 @@ fn turn(work: &Shared) -> Next {
 }
 
 impl Worker {
-    /// Starts a loop that `bell` wakes. Must be called inside a tokio runtime.
+    /// Starts a loop that `bell` wakes; its first turn needs no ring. Ignores the name and never
+    /// returns `Err`. Panics outside a tokio runtime.
     pub fn start(_name: &str, bell: Bell, work: impl Work) -> io::Result<Worker> {
         let work: Shared = Arc::new(Mutex::new(Some(Box::new(work))));
         let running = Arc::clone(&work);
@@ -93,8 +95,9 @@ impl Worker {
         Ok(Worker { work })
     }
 
-    /// Runs the loop's remaining turns on the caller's stack. The caller must first tell the loop
-    /// to end. Returns at once if the loop itself calls this.
+    /// Runs the loop's remaining turns on the caller's stack, without latency. The caller must
+    /// first tell the loop to end: this panics if a turn asks to wait. Returns at once inside
+    /// [`crash`], or if the loop itself calls this. Never returns `Err`.
     pub fn join(self) -> Result<(), Panicked> {
         if IS_CRASHING.get() {
             return Ok(());

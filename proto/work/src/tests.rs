@@ -7,10 +7,11 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
-/// Counts its turns, and ends three turns after `orders` is closed.
+/// Counts its turns, and ends three turns after the one that finds `orders` closed.
 struct Counting {
+    /// The number of finished turns, shared with the test.
     turns: Arc<AtomicU32>,
-    /// The deadline for each next wait.
+    /// The deadline for each next wait. With `None` or no order, the loop waits only for its bell.
     orders: mpsc::Receiver<Option<Instant>>,
     /// The turns left before the last one; `None` while `orders` is open.
     left: Option<u32>,

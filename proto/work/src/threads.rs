@@ -38,8 +38,8 @@ pub struct Worker {
 }
 
 impl Worker {
-    /// Starts a loop that `bell` wakes, on a thread called `name`. Fails if no thread can be
-    /// spawned.
+    /// Starts a loop that `bell` wakes, on a thread called `name`. Its first turn needs no ring.
+    /// Fails if no thread can be spawned.
     pub fn start(name: &str, bell: Bell, mut work: impl Work) -> io::Result<Worker> {
         let run = move || {
             loop {

@@ -10,7 +10,7 @@ use seam_wire::Epoch;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Fence {
-    /// The highest epoch whose promise is durable.
+    /// The highest epoch whose promise is durable. [`Epoch::PRIMARY`] before the first promise.
     promised: Epoch,
     /// The highest epoch that was requested, durable or not. Never below `promised`.
     raised: Epoch,
@@ -54,7 +54,8 @@ impl Fence {
         }
     }
 
-    /// Notes that the promise for `epoch` is durable.
+    /// Notes that the promise for `epoch` is durable. Never lowers the promise. Panics if the fence
+    /// was not raised to `epoch` before.
     pub fn persisted(&mut self, epoch: Epoch) {
         self.promised = self.promised.max(epoch);
         assert!(
@@ -69,7 +70,8 @@ impl Fence {
         epoch == self.raised || (traps::active(Trap::UnfencedRead) && epoch > self.raised)
     }
 
-    /// Returns true if a finished write may be acknowledged. The fence may have risen meanwhile.
+    /// Returns true if a finished write from `epoch` may be acknowledged, because the fence is
+    /// still exactly there.
     pub fn admits_completion(&self, epoch: Epoch) -> bool {
         traps::active(Trap::FenceNotRechecked)
             || traps::active(Trap::AckAfterFence)

@@ -63,7 +63,9 @@ impl Gate {
     }
 
     /// Notes that `node` made the old segment's `seal` durable before any fence, and opens the gate
-    /// if that completes the quorum. `start` is the new segment's start, or `None` if not begun.
+    /// if that completes the quorum. Ignores a node that is no voter, and an entry that names
+    /// another successor. `start` is the new segment's start; while it is `None`, votes are only
+    /// stored.
     pub fn vote(&mut self, node: NodeId, seal: SealEntry, start: Option<Offset>) {
         if self.voters.contains(&node) && seal.next == self.segment {
             self.votes.insert(node, seal);
@@ -71,7 +73,8 @@ impl Gate {
         self.count(start);
     }
 
-    /// Opens the gate if enough votes name `start` as the old segment's end. `None` does nothing.
+    /// Opens a `Closed` gate if enough votes name `start` as the old segment's end. `None` does
+    /// nothing.
     pub fn count(&mut self, start: Option<Offset>) {
         let Some(start) = start else { return };
         let votes = self.votes.values().filter(|seal| seal.end == start).count();
@@ -80,7 +83,8 @@ impl Gate {
         }
     }
 
-    /// Applies metad's decision after an accepted loss. It may shut a gate that votes had opened.
+    /// Applies metad's decision after an operator accepted a loss of records. Whatever its state,
+    /// the gate becomes `Open` if the decision names this segment, and otherwise `NotChosen`.
     pub fn overruled(&mut self, decision: Decision) {
         self.state = if decision.next == self.segment {
             GateState::Open

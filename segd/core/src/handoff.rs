@@ -49,14 +49,15 @@ impl Handoff {
         self.candidates.insert(id, candidate);
     }
 
-    /// Records whether the primary of candidate `id` answers pings.
+    /// Records whether the primary of candidate `id` answers pings. Ignores an unknown `id`.
     pub fn answers(&mut self, id: SegmentId, answers: bool) {
         if let Some(candidate) = self.candidates.get_mut(&id) {
             candidate.answers = answers;
         }
     }
 
-    /// Forgets a candidate that metad reclaims, or whose primary has restarted.
+    /// Forgets a candidate that metad reclaims, or whose primary has restarted. If it was released
+    /// or chosen, it stays so.
     pub fn remove(&mut self, id: SegmentId) {
         self.candidates.remove(&id);
     }
@@ -70,8 +71,9 @@ impl Handoff {
         true
     }
 
-    /// Returns the newest ready, unreleased candidate whose primary answers. Unless `allow_partial`
-    /// is set, it must be open on all its replicas, so that it does not start under-replicated.
+    /// Returns the ready, unreleased candidate with the highest attempt whose primary answers.
+    /// Unless `allow_partial` is set, it must be open on all its replicas, so that it does not
+    /// start under-replicated.
     pub fn best(&self, allow_partial: bool) -> Option<SegmentId> {
         let usable = self.candidates.iter().filter(|(id, candidate)| {
             let released = self.released.contains(id) && !traps::active(Trap::ReleasedIsChosen);

@@ -62,9 +62,10 @@ pub enum Input {
     StreamClosed { stream: StreamId },
     /// All journal writes up to and including `token` have reached the durability they asked for.
     Persisted { token: Token },
-    /// This process has sent records of `segment` to a tail for the first time.
+    /// This process has sent records of `segment` to a tail (a read stream) for the first time.
     Delivered { segment: SegmentId },
-    /// The journal has failed. The node closes its append streams and ignores all further inputs.
+    /// The journal, or another write to the disk, has failed. The node closes its append streams
+    /// and ignores all further inputs.
     JournalFailed,
     /// The result of [`Effect::Read`]: the batches with the offsets `base..next`, back to back.
     /// `next == base` if the store could not read any.
@@ -85,7 +86,7 @@ pub enum Input {
 pub enum Durability {
     /// After the journal has synced it to disk.
     Synced,
-    /// When the journal has queued it; the sync follows later. Used for `ack = replicated`.
+    /// When the journal has written it; the sync follows later. Used for `ack = replicated`.
     Received,
 }
 
@@ -167,8 +168,9 @@ pub enum Effect {
         decision: Option<Decision>,
         serves: bool,
     },
-    /// The head may now leave this segment, so later records may be committed without this node's
-    /// knowledge. Stop answering questions for the range's end until `Publish` brings the decision.
+    /// The primary switches or was fenced, so a successor may commit later records without this
+    /// node's knowledge. Stop answering questions for the range's end until `Publish` brings the
+    /// decision.
     Moving { segment: SegmentId },
     /// Retention has raised the range's log start. Tell the tails that read below `start`. This
     /// comes before the `Forget` of the trimmed segment.
@@ -205,6 +207,7 @@ pub enum Effect {
 /// A finished step of a traced roll or recovery. It ran `from` one tick of this node `to` another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Step {
+    /// The context of the span's parent: the roll or recovery.
     pub trace: TraceContext,
     /// The span's name, such as `roll.switch`.
     pub name: &'static str,
@@ -220,7 +223,8 @@ pub enum Counter {
     Switched,
     /// A segment reached its hard cap and could not switch yet. Counted once per segment.
     SwitchedNotReady,
-    /// An append was held back because its segment was at the ceiling.
+    /// An append was held back because its segment was at the ceiling, the most that it may hold
+    /// while no successor is ready.
     AppendsWaited,
     /// An append was recognized as a retry of a batch in the log.
     Duplicates,
@@ -230,7 +234,7 @@ pub enum Counter {
     ProducerFenced,
     /// A fenced replica refused a write with an older epoch.
     WritesFenced,
-    /// A new segment's gate opened.
+    /// A new segment learnt that the old one is decided, and so became free to commit.
     GateOpened,
     /// Reserved for a candidate that learns it was not chosen. The node does not emit this.
     GateElsewhere,

@@ -46,6 +46,7 @@ mod fixtures {
         }
     }
 
+    /// Returns a seal entry with the table hash 0.
     pub fn seal(end: u64, next_segment: u64) -> SealEntry {
         SealEntry {
             end: Offset(end),

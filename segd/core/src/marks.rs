@@ -30,7 +30,10 @@ struct Rate {
     window_start: Tick,
     /// The amount added since `window_start`.
     in_window: u64,
+    /// Jumps to a higher window's rate, and falls halfway to a lower one; after a pause of several
+    /// windows, all the way.
     quick_per_s: u64,
+    /// Moves an eighth of the way to each window's rate.
     slow_per_s: u64,
 }
 
@@ -92,7 +95,7 @@ impl Rate {
 struct Fill {
     /// The amount appended so far.
     used: u64,
-    /// `u64::MAX` if the topic sets no limit in this unit.
+    /// The amount at which the switch is due. `u64::MAX` if the topic sets no limit in this unit.
     hard_cap: u64,
     rate: Rate,
 }
@@ -134,6 +137,8 @@ pub struct Marks {
     records: Fill,
     /// The age at which a segment with records rolls, or 0 for no limit.
     max_age_us: u64,
+    /// Where the soft marks lie: ahead of the hard caps (`Soft`), at an empty segment (`AtOpen`),
+    /// or at the hard caps (`Off`).
     anticipation: Anticipation,
     /// The time from which the segment's age counts.
     opened: Tick,
@@ -161,7 +166,8 @@ impl Marks {
         }
     }
 
-    /// Resets the age, and takes over the old segment's `pace`. Called when the segment begins.
+    /// Resets the age, and takes over the old segment's `pace`. Keeps the fill and any request.
+    /// Called when the segment begins.
     pub fn restart(&mut self, now: Tick, pace: Pace) {
         self.opened = now;
         self.bytes.rate = Rate::seeded(now, pace.rate_bytes_per_s);
@@ -178,7 +184,7 @@ impl Marks {
     }
 
     /// Updates the roll latency. It rises to a higher sample at once, and falls by at most an
-    /// eighth.
+    /// eighth, never below 1.
     pub fn observe_roll_latency(&mut self, sample_us: u64) {
         let decayed = self.roll_latency_us - self.roll_latency_us / 8;
         self.roll_latency_us = decayed.max(sample_us).max(1);
@@ -208,7 +214,8 @@ impl Marks {
         }
     }
 
-    /// Returns the soft mark in bytes at the current rate.
+    /// Returns the soft mark in bytes at the current rate. It is 0 with anticipation `AtOpen`, and
+    /// the hard cap with `Off`.
     pub fn soft_bytes(&self) -> u64 {
         self.soft_mark(&self.bytes)
     }
@@ -233,6 +240,7 @@ impl Marks {
         self.max_age_us != 0 && self.records.used > 0
     }
 
+    /// Returns the highest urgency that bytes, records, age or a request call for.
     pub fn urgency(&self, now: Tick) -> RollUrgency {
         let has_age = |age_us| self.ages() && now.since(self.opened) >= age_us;
         if self.is_at_ceiling() {
@@ -251,7 +259,8 @@ impl Marks {
         }
     }
 
-    /// Returns the next time at which age alone may raise the urgency, if there is one.
+    /// Returns the next time after `now` at which age alone may raise the urgency. `None` if the
+    /// segment is empty, has no age limit, or has reached it.
     pub fn next_age_deadline(&self, now: Tick) -> Option<Tick> {
         let ages_us = [ahead_of(self.max_age_us, self.lead_us()), self.max_age_us];
         let deadlines = ages_us.map(|age_us| self.opened.after_us(age_us));
@@ -277,7 +286,8 @@ impl Marks {
         self.bytes.used.saturating_sub(self.bytes.hard_cap)
     }
 
-    /// Returns why the switch is due. Meaningful only if it is due.
+    /// Returns why the switch is due: the first that applies of bytes, records, age and a request.
+    /// `Age` if none applies.
     pub fn switch_cause(&self, now: Tick) -> RollCause {
         self.cause(now, Fill::is_full)
     }
@@ -325,7 +335,8 @@ impl Marks {
     }
 }
 
-/// Returns the mark that lies `lead` below `limit`, but at least a tenth of `limit`.
+/// Returns the mark that lies `lead` below `limit`, or a tenth of `limit` below it if that is more.
+/// Never below 0.
 fn ahead_of(limit: u64, lead: u64) -> u64 {
     limit.saturating_sub(lead.max(limit / FLOOR_DIVISOR))
 }

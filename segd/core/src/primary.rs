@@ -27,15 +27,16 @@ pub enum Phase {
     Switched(SealEntry),
     /// An ack quorum holds the seal entry, so the end and the successor are final.
     Decided(SealEntry),
-    /// The primary has stopped for good: it was fenced, a recovery decided the segment, or the
-    /// segment was not chosen.
+    /// The primary has stopped for good: it was fenced, its journal failed, a recovery decided the
+    /// segment, or the segment was not chosen.
     Closed,
 }
 
 /// Why a `Begin` is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BeginRefused {
-    /// The sender is not the party that metad allowed to begin this candidate.
+    /// The sender is not the party that metad allowed to begin this candidate, or it names another
+    /// old segment.
     NotEntitled,
     /// The segment is still opening, or its primary is closed.
     NotReady,
@@ -57,15 +58,18 @@ pub struct Primary {
     phase: Phase,
     /// The segment's first offset. `None` until the segment begins.
     start: Option<Offset>,
-    /// The offset that the next record gets.
+    /// The offset that the next record gets; 0 until the segment begins.
     assigned: Offset,
     /// What each replica has confirmed.
     quorum: AckTracker,
+    /// Holds back commits and the switch until the old segment is decided with this one as its
+    /// successor.
     gate: Gate,
 }
 
 impl Primary {
-    /// Pass [`Gate::root`] for the first segment of a range, and otherwise [`Gate::after`].
+    /// Creates a primary in the phase `Opening`. Pass [`Gate::root`] for the first segment of a
+    /// range, and otherwise [`Gate::after`].
     pub fn new(spec: &SegmentSpec, gate: Gate) -> Self {
         Primary {
             id: spec.id,
@@ -94,8 +98,9 @@ impl Primary {
         primary
     }
 
-    /// Notes that `node` has created its replica. Returns true if `Ready` should be reported: the
-    /// node is new, and enough replicas exist, including the primary's own.
+    /// Notes that `node` has created its replica. `Opening` becomes `Ready` once enough replicas
+    /// exist, including the primary's own. Returns true if there are enough and `node` is new; the
+    /// caller then reports `Ready`.
     pub fn opened(&mut self, node: NodeId) -> bool {
         let is_new = self.opened.insert(node);
         let enough = self.opened.contains(&self.me) && self.opened.len() >= self.sizes.open();
@@ -105,8 +110,9 @@ impl Primary {
         is_new && enough
     }
 
-    /// Sets the segment's start, if `prior` and `by` match its spec. Returns `Ok(true)` the first
-    /// time and `Ok(false)` for a repetition. Panics if a repetition names another start.
+    /// Sets the segment's start and enters the phase `Open`, if `prior` and `by` match its spec.
+    /// Returns `Ok(true)` the first time and `Ok(false)` for a repetition. Panics if a repetition
+    /// names another start.
     pub fn begin(
         &mut self,
         prior: Option<SegmentId>,
@@ -156,8 +162,8 @@ impl Primary {
         }
     }
 
-    /// Returns the committed end, which stays at the start while the gate is closed. `None` until
-    /// the segment begins.
+    /// Returns the end that an ack quorum has confirmed. It stays at the start while the gate is
+    /// closed or too few have answered. `None` until the segment begins.
     pub fn committed(&self) -> Option<Offset> {
         let start = self.start?;
         if !self.gate.is_open() {
@@ -186,7 +192,8 @@ impl Primary {
         seal
     }
 
-    /// Counts a vote at the gate: `node` holds `seal`, the old segment's seal entry.
+    /// Counts a vote at the gate: `node` holds `seal`, the old segment's seal entry. An ack quorum
+    /// of votes that name this segment and its start opens the gate.
     pub fn vote(&mut self, node: NodeId, seal: SealEntry) {
         self.gate.vote(node, seal, self.start);
         self.close_if_not_chosen();
@@ -231,7 +238,8 @@ impl Primary {
     }
 
     /// Like [`Primary::settle`], after an accepted loss. That guarantees no copies, so only the
-    /// records that an ack quorum confirmed may be acknowledged.
+    /// records that an ack quorum confirmed may be acknowledged. Returns 0 if too few have
+    /// answered.
     pub fn settle_lost(&mut self, decision: Decision) -> Offset {
         self.phase = Phase::Closed;
         let known = self.quorum.committed().unwrap_or_default();

@@ -63,7 +63,8 @@ impl Agent {
         }
     }
 
-    /// Allows the agent to choose an end without a recovery quorum. Needs an operator's consent.
+    /// Allows the agent to choose an end without a recovery quorum, once all replicas have replied
+    /// or it has given up on the silent ones. Needs an operator's consent.
     pub fn accepting_loss(self) -> Self {
         Agent {
             loss_rounds: Some(LOSS_ROUNDS),
@@ -71,8 +72,8 @@ impl Agent {
         }
     }
 
-    /// Notes that `node` is durably fenced and holds `tail`. Returns the decision only if this call
-    /// made it.
+    /// Notes that `node` is durably fenced, and that its start, end and seal entry are `tail`.
+    /// Returns the decision only if this call made it. Panics if `tail` has another start.
     pub fn promised(&mut self, node: NodeId, tail: ReplicaTail) -> Option<Decision> {
         assert!(
             tail.start.is_none_or(|start| start == self.start),
@@ -109,7 +110,8 @@ impl Agent {
         self.decision
     }
 
-    /// Notes that `node` may have lost records. Returns the decision only if this call made it.
+    /// Notes that `node` may have lost records, unless it has promised already. Returns the
+    /// decision only if this call made it.
     pub fn cannot_answer(&mut self, node: NodeId) -> Option<Decision> {
         if !self.has_answered(node) {
             self.unable.insert(node);
@@ -127,8 +129,8 @@ impl Agent {
         self.choose_end()
     }
 
-    /// Returns the replicas that cannot answer, if the others are too few for a recovery quorum and
-    /// no loss was accepted.
+    /// Returns the replicas that cannot answer, if no end is chosen, the others are too few for a
+    /// recovery quorum, and no loss was accepted.
     pub fn undecidable(&self) -> Option<Vec<NodeId>> {
         let hopeless = self.decision.is_none() && self.replicas - self.unable.len() < self.quorum;
         (hopeless && self.loss_rounds.is_none()).then(|| self.unable.iter().copied().collect())
@@ -142,7 +144,7 @@ impl Agent {
             && self.answers.len() + self.unable.len() < self.replicas
     }
 
-    /// Notes that `node` durably holds all records below `end`.
+    /// Notes that `node` durably holds all records below `end`. Ignores a lower value than before.
     pub fn holds(&mut self, node: NodeId, end: Offset) {
         let held = self.holds.entry(node).or_insert(end);
         *held = (*held).max(end);
@@ -155,6 +157,7 @@ impl Agent {
     }
 
     /// Returns the fenced replicas that lack records below the chosen end, each with its own end.
+    /// Empty until the end is chosen.
     pub fn behind(&self) -> Vec<(NodeId, Offset)> {
         let chosen_end = self.decision.map(|decision| decision.end);
         let ends = self.holds.iter().map(|(node, end)| (*node, *end));

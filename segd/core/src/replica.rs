@@ -14,6 +14,7 @@ use std::ops::Range;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Replica {
     id: SegmentId,
+    /// The one epoch that may write, and whether the promise to it is durable.
     fence: Fence,
     /// The recovery agent that last raised the fence. It is answered when the promise is durable.
     agent: Option<NodeId>,
@@ -21,7 +22,8 @@ pub struct Replica {
     start: Option<Offset>,
     /// The start was handed to the journal.
     start_written: bool,
-    /// The offset after the last record handed to the journal.
+    /// The offset after the last record handed to the journal. Without records it is the start, or
+    /// 0 while that is unknown.
     written_end: Offset,
     /// The offset after the last record whose journal write is complete. At most `written_end`.
     durable_end: Offset,
@@ -100,7 +102,8 @@ pub struct Stored {
 pub struct RestoredState {
     /// The segment's first offset, or `None` if the replica never received it.
     pub start: Option<Offset>,
-    /// The offset after the last record on disk.
+    /// The offset after the last record on disk. Without records it is the start, or 0 if there is
+    /// none.
     pub durable_end: Offset,
     pub seal: Option<SealEntry>,
     /// The highest epoch promised to a recovery agent, or [`Epoch::PRIMARY`] if none was.
@@ -128,6 +131,8 @@ impl Replica {
         Self::restored(id, RestoredState::EMPTY)
     }
 
+    /// Creates a replica from its state on disk. Its seal entry counts at the gate only if it was
+    /// never fenced.
     pub fn restored(id: SegmentId, state: RestoredState) -> Self {
         let promised = if traps::active(Trap::PromiseForgotten) {
             Epoch::PRIMARY
@@ -154,6 +159,8 @@ impl Replica {
     }
 
     /// Checks a write. If it returns [`Accept::Write`], the replica counts that part as written.
+    /// Takes a seal entry only from the primary. Panics on a second start, and on records after the
+    /// seal entry.
     pub fn accept(&mut self, write: WriteRequest) -> Accept {
         if !self.tail_known {
             return Accept::Ignore;
@@ -312,7 +319,7 @@ impl Replica {
     }
 
     /// Returns the start and end of the decided segment if the replica holds all of it, and so may
-    /// serve reads.
+    /// serve reads. Always `None` if the replica may have lost records.
     pub fn complete(&self) -> Option<(Offset, Offset)> {
         let decision = self.decision?;
         let start = self.start?;
@@ -321,7 +328,7 @@ impl Replica {
     }
 
     /// Takes the start from metad if the sealed segment is empty, so that a replica that was never
-    /// written counts as complete. Does nothing for a segment with records.
+    /// written counts as complete. Does nothing if `start != end` or the replica has a start.
     pub fn decided_bounds(&mut self, start: Offset, end: Offset) {
         if self.start.is_none() && start == end {
             self.bind_start(start);

@@ -123,8 +123,9 @@ impl ProducerTable {
         }
     }
 
-    /// Adds a batch that the log holds at `base_offset`, dropping the oldest batch or producer if
-    /// the table is full. Every replica calls this for every batch, in log order.
+    /// Adds a batch that the log holds at `base_offset`, without checking it, and drops the oldest
+    /// batch or producer if the table is full. Another epoch clears the producer's batches. Every
+    /// replica calls this for every batch, in log order.
     pub fn record(&mut self, claim: &Claim, base_offset: Offset) {
         let new_session = || ProducerEntry {
             id: claim.id,

@@ -23,8 +23,8 @@ pub enum LastStop {
 }
 
 impl LastStop {
-    /// Returns whether the disk has all records that this replica acknowledged, even those
-    /// acknowledged before their sync.
+    /// Returns whether the disk surely has all records that this replica acknowledged, even those
+    /// acknowledged before their sync: the stop was clean, and `segment` is not in `unknown`.
     pub fn knows_tail(&self, segment: SegmentId) -> bool {
         matches!(self, LastStop::Clean { unknown } if !unknown.contains(&segment))
     }
@@ -41,7 +41,7 @@ pub fn read(home: &dyn Disk) -> anyhow::Result<LastStop> {
     Ok(LastStop::Clean { unknown })
 }
 
-/// Durably removes the marker. Call this before acknowledging anything.
+/// Durably removes the marker, if there is one. Call this before acknowledging anything.
 pub fn clear(home: &dyn Disk) -> io::Result<()> {
     if whole::remove(home, NAME)? {
         home.sync_dir()?;

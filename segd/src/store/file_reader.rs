@@ -12,6 +12,7 @@ use std::sync::Arc;
 const CHUNK_BYTES: u64 = 512 << 10;
 
 pub struct FileReader {
+    /// The segment that every envelope in the file must name.
     segment: SegmentId,
     file: Arc<dyn DiskFile>,
     /// Bytes that are read but not yet decoded. They start at `position`.

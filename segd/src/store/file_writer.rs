@@ -94,7 +94,8 @@ impl FileWriter {
         self.queued.load(Ordering::Relaxed)
     }
 
-    /// Queues a task. Never blocks.
+    /// Queues a task and wakes the thread. Never blocks. If the thread has ended, logs an error and
+    /// drops the task.
     pub fn send(&self, task: FileTask) {
         if let FileTask::Write(_, FileWrite { envelope, .. }) = &task {
             self.queued.fetch_add(envelope.size(), Ordering::Relaxed);
@@ -105,7 +106,8 @@ impl FileWriter {
         self.sent.ring();
     }
 
-    /// Waits until the thread has written and synced all queued data and has ended.
+    /// Waits until the thread has written and synced all queued data and has ended. After a disk
+    /// failure, it discards the data instead. A second call does nothing.
     pub fn stop(&self) {
         if let Some(worker) = self.worker.lock().take() {
             self.send(FileTask::Stop);
@@ -122,6 +124,7 @@ struct UnsyncedWrites {
     first_lsn: Lsn,
     /// When the oldest one was written.
     since: Instant,
+    /// The total size of their envelopes.
     bytes: u64,
 }
 
@@ -134,21 +137,25 @@ struct FileWriteLoop {
     next: Option<FileTask>,
     /// The journal's last durable entry, as of the last check.
     durable_through: Lsn,
+    /// The directory of the segment files.
     dir: Arc<dyn Disk>,
     limits: SegdLimits,
-    /// The shortest time between two syncs.
+    /// The shortest time between two syncs, except at the stop. Also the longest sleep of the idle
+    /// thread.
     pause: Duration,
+    /// The loop asks it what is durable, releases its entries, and fails it if a file fails.
     journal: Journal,
     /// The files with unsynced writes.
     dirty: BTreeMap<SegmentId, UnsyncedWrites>,
     /// The logs whose files this thread keeps open.
     logs: BTreeMap<SegmentId, Arc<SegmentLog>>,
-    /// The last journal entry that was applied to the files, synced or not.
+    /// The last journal entry that was applied to the files, synced or not; 0 before the first.
     done_through: Lsn,
+    /// When the last sync of any segment file ended; at first, when the thread started.
     last_sync: Instant,
     /// When the loop last looked for decided segments to close.
     last_close_check: Instant,
-    /// The disk has failed. The loop discards all tasks and releases nothing.
+    /// The journal or a segment file has failed. The loop discards all tasks and releases nothing.
     failed: bool,
 }
 

@@ -1,5 +1,5 @@
 //! One replica's data: its file, a cache of its newest batches, and the bounds within which tails
-//! may read.
+//! (read streams) may read.
 
 use super::file_reader::FileReader;
 use crate::entry::{self, Content, RawEnvelope};
@@ -22,7 +22,8 @@ const INDEX_BYTES: u64 = 32 << 10;
 /// What the core has published about a segment for its readers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Published {
-    /// The segment's first offset; `None` while it is a candidate.
+    /// The segment's first offset; `None` until the segment has begun and this node has published
+    /// that.
     pub start: Option<Offset>,
     /// Readers may see the offsets below this one.
     pub committed: Offset,
@@ -31,7 +32,8 @@ pub struct Published {
     /// The trace of the roll that began this segment. The first records of a tail that opened
     /// without an offset carry it.
     pub roll_trace: Option<TraceContext>,
-    /// The primary has begun the switch, so the successor may already have committed records.
+    /// The primary has begun the switch or was fenced, so a successor may already have committed
+    /// records. Never cleared.
     pub switching: bool,
     /// This node may serve reads: it is the primary, or holds the whole decided segment.
     pub serves: bool,
@@ -118,6 +120,7 @@ impl SegmentLog {
         }
     }
 
+    /// Returns a receiver of the current bounds for readers, and of each change.
     pub fn subscribe(&self) -> watch::Receiver<Published> {
         self.published.subscribe()
     }
@@ -127,7 +130,8 @@ impl SegmentLog {
         !self.delivered.load(Ordering::Relaxed) && !self.delivered.swap(true, Ordering::Relaxed)
     }
 
-    /// Changes what readers may see, and wakes them.
+    /// Changes what readers may see, and wakes them. The first decision starts the wait of
+    /// [`Self::close_decided`].
     pub fn publish(&self, change: impl FnOnce(&mut Published)) {
         self.published.send_modify(change);
         if self.published.borrow().decision.is_some() {
@@ -194,7 +198,8 @@ impl SegmentLog {
         Ok(file)
     }
 
-    /// Makes the file's content and its name durable.
+    /// Makes the file's content and its name durable. Does nothing unless the file is open for
+    /// writing.
     pub fn sync(&self) -> io::Result<()> {
         let (file, is_name_durable) = {
             let state = self.state.lock();
@@ -222,8 +227,9 @@ impl SegmentLog {
         }
     }
 
-    /// Drops the cache and closes the file if the segment was decided at least `after` ago. Returns
-    /// true if it did both. The caller must have synced the file.
+    /// Drops the cache and closes the file if the segment was decided at least `after` ago. Batches
+    /// that the file lacks stay cached and keep it open. Returns true if the time has passed and
+    /// the file is closed. The caller must have synced the file.
     pub fn close_decided(&self, after: std::time::Duration) -> bool {
         let mut state = self.state.lock();
         if state.decided_at.is_none_or(|at| at.elapsed() < after) {
@@ -236,9 +242,9 @@ impl SegmentLog {
         state.file.is_none()
     }
 
-    /// Reads whole batches, starting with the one that contains `from` and ending at or below
-    /// `until`. Returns at least one batch, and otherwise at most `max_bytes`. Blocks on a cache
-    /// miss.
+    /// Reads whole batches, committed or not, starting with the one that contains `from` and ending
+    /// at or below `until`. Returns at least one batch, and otherwise at most `max_bytes`; fails
+    /// with `Missing` if there is none. Blocks on a cache miss.
     pub fn read(
         &self,
         from: Offset,
@@ -251,7 +257,8 @@ impl SegmentLog {
         self.read_file(from, until, max_bytes)
     }
 
-    /// Returns whether the cache reaches back to `from`, so that a read needs no disk.
+    /// Returns whether the cache reaches back to `from`, so that a read needs no disk. Does not
+    /// check that `from` exists yet. False if the cache is empty.
     pub fn is_cached(&self, from: Offset) -> bool {
         let state = self.state.lock();
         state.cache.front().is_some_and(|(base, ..)| *base <= from)

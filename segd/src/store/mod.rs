@@ -41,7 +41,7 @@ pub struct StoredReplicas {
     pub lost: BTreeSet<SegmentId>,
 }
 
-/// All data of one node, shared by the node loop and the tails.
+/// All data of one node, shared by the node loop and the tails (read streams).
 pub struct Store {
     journal: Journal,
     segments: RwLock<BTreeMap<SegmentId, Arc<SegmentLog>>>,
@@ -57,7 +57,8 @@ pub struct Store {
 }
 
 impl Store {
-    /// Opens or creates `data_dir`, locks it, and restores the replicas in it. Blocks.
+    /// Opens or creates `data_dir`, locks it, restores the replicas in it, and starts the disk's
+    /// threads. Blocks. Fails if the journal has no room or holds an unreadable entry.
     pub fn open(
         data_dir: &Path,
         limits: &SegdLimits,
@@ -107,8 +108,9 @@ impl Store {
         Arc::clone(&self.home)
     }
 
-    /// Queues `writes` for the journal and the segment file, and caches their batches. Does not
-    /// block. `completions` gets `token` when all writes have reached `durability`.
+    /// Queues `writes` for the journal and the segment file, and caches their batches. Creates the
+    /// segment's log if there is none. Does not block. `completions` gets `token` when all writes
+    /// have reached `durability`, and never if they fail.
     pub fn persist(
         &self,
         token: Token,
@@ -185,7 +187,8 @@ impl Store {
     }
 
     /// Deletes a replica: ends its tails, journals a tombstone, and removes the file once the
-    /// tombstone is durable. `log_start` is the new log start if retention is the cause.
+    /// tombstone is durable. Does not block; errors are only logged. If retention is the cause,
+    /// `log_start` is the new log start to tell the open tails.
     pub fn forget(&self, segment: SegmentId, log_start: Option<Offset>) {
         let log = self.segments.write().remove(&segment);
         if let Some(log) = log {
@@ -238,9 +241,9 @@ impl Store {
         &self.journal
     }
 
-    /// Writes and syncs all queued data, then writes the clean-stop marker. `unknown` lists the
-    /// replicas that may lack acknowledged records since an earlier crash. Blocks; errors are only
-    /// logged.
+    /// Writes and syncs all queued data, then writes the clean-stop marker unless the journal has
+    /// failed. `unknown` lists the replicas that may lack acknowledged records since an earlier
+    /// crash. Blocks; errors are only logged.
     pub fn shutdown(&self, unknown: &BTreeSet<SegmentId>) {
         self.file_writer.stop();
         if let Err(error) = self.journal.shutdown() {

@@ -39,13 +39,15 @@ struct RecoveredSegment {
     start: Option<Offset>,
     /// The producer table at `start`.
     start_table: TableSnapshot,
-    /// The offset after the last recovered record.
+    /// The offset after the last recovered record. Without records it is `start`, or 0.
     end: Offset,
     /// The producer table at `end`.
     table: ProducerTable,
+    /// The end and successor that the primary chose, if its seal entry was found.
     seal: Option<SealEntry>,
-    /// The highest epoch that the replica has promised.
+    /// The highest epoch that the replica has promised to a recovery agent; 0 if none.
     promised: Epoch,
+    /// The final end and successor, if the replica had stored them.
     decision: Option<Decision>,
     /// `None` if only the journal has data of the segment.
     file: Option<Arc<dyn DiskFile>>,
@@ -77,7 +79,8 @@ pub struct Restore {
     unreadable: Option<(Lsn, String)>,
 }
 
-/// Starts a restore by reading and syncing every segment file in `dir`.
+/// Starts a restore by reading and syncing every segment file in `dir`. Reads each file up to its
+/// first invalid envelope; only a disk error fails the call.
 pub fn read_files(dir: &Arc<dyn Disk>) -> anyhow::Result<Restore> {
     let mut restored = Restore {
         dir: Arc::clone(dir),
@@ -219,7 +222,8 @@ impl RecoveredSegment {
 }
 
 impl Restore {
-    /// Applies the next journal entry. A decoding error is kept for [`Self::check`].
+    /// Applies the next journal entry. A tombstone discards all that was found of its segment. The
+    /// first decoding error is kept for [`Self::check`].
     pub fn replay(&mut self, lsn: Lsn, bytes: Bytes) {
         if let Err(why) = self.try_replay(lsn, &bytes) {
             self.unreadable.get_or_insert((lsn, why));

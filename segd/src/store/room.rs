@@ -18,6 +18,7 @@ pub struct NoRoom {
     missing_bytes: u64,
     /// The number of those files.
     files: u64,
+    /// The size of one journal file.
     file_bytes: u64,
 }
 

@@ -10,7 +10,8 @@ use seam_wire::{Epoch, SegmentId};
 use segd_core::primary::Phase;
 use segd_core::traps::Trap;
 
-/// Appends to `out` every action that is possible in the state.
+/// Appends to `out` every action that is possible in the state. `trap`, the deliberate bug that is
+/// switched on, matters only if it lets a crashed agent resume.
 pub fn actions(config: &ModelConfig, trap: Trap, state: &ModelState, out: &mut Vec<Action>) {
     writer(config, state, out);
     journals(config, state, out);

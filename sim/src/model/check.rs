@@ -21,8 +21,10 @@ pub struct SafetyReport {
     pub seconds: f64,
     /// Whether the checker explored every reachable state without a failure.
     pub exhausted: bool,
+    /// One failure for each violated property, shortest path first.
     pub failures: Vec<Failure>,
-    /// The names of the configuration's witnesses that no state satisfied.
+    /// The names of the configuration's witnesses (situations that it must reach) that no explored
+    /// state satisfied.
     pub unseen: Vec<&'static str>,
 }
 
@@ -37,7 +39,7 @@ pub struct Failure {
 
 /// When the checker stops, if it does not run out of states first.
 pub enum Until {
-    /// At the first failure. There is no bound on states.
+    /// At the first failure. There is no bound on states. Only this mode searches depth first.
     Exhausted,
     /// At the first failure, or after generating this number of states.
     AnyFailed(usize),
@@ -45,7 +47,8 @@ pub enum Until {
     AllFailed(&'static [&'static str], usize),
 }
 
-/// Explores `config` and checks each state. Activates `trap` for the whole process.
+/// Explores `config` and checks each state. Activates `trap`, a deliberate bug, for the whole
+/// process, and leaves it active.
 pub fn check(config: ModelConfig, trap: Trap, until: Until, threads: usize) -> SafetyReport {
     traps::activate(trap);
     let began = Instant::now();
@@ -101,7 +104,7 @@ fn report(bound: usize, began: Instant, checker: &impl Checker<RollModel>) -> Sa
     }
 }
 
-/// Returns the word with which reports say whether a search was complete.
+/// Returns "exhausted" for a complete search, and otherwise "bounded".
 pub fn extent(exhausted: bool) -> &'static str {
     if exhausted { "exhausted" } else { "bounded" }
 }

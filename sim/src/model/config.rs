@@ -26,6 +26,7 @@ pub struct ModelConfig {
     pub name: &'static str,
     /// A one-line description for `sim model --list`.
     pub about: &'static str,
+    /// Which successors exist, and each segment's replica count and ack quorum.
     pub layout: Layout,
     /// Whether metad is the real state machine. Otherwise it is a compare-and-set register.
     pub real_metad: bool,
@@ -33,7 +34,8 @@ pub struct ModelConfig {
     pub records: u64,
     /// Whether the old primary may switch to a candidate.
     pub planned: bool,
-    /// The number of recoveries that metad may start. A crashed agent or a lost disk allows more.
+    /// The number of recoveries that metad may start. A crashed agent or a lost disk allows more,
+    /// up to 3 in all.
     pub epochs: u64,
     /// The most crashes among the old segment's nodes.
     pub crashes: u8,
@@ -42,11 +44,14 @@ pub struct ModelConfig {
     /// The most lost disks among the old segment's nodes.
     pub lost_disks: u8,
     /// Whether acks and seal votes arrive at once instead of through the network. This saves states
-    /// and is sound, because these messages enable steps and never disable one.
+    /// and is sound, because these messages enable steps and never disable one. Also, metad gets no
+    /// reports on a segment that it has sealed, and a successor appends as soon as it begins,
+    /// except in the middle of a chain.
     pub eager: bool,
     /// Whether the old segment's replicas receive the decision, from the primary and from metad.
     pub send_decisions: bool,
-    /// Whether each replica of the new segment stores in a step of its own. Applies to chains.
+    /// Whether each replica of the new segment stores in a step of its own, instead of an ack
+    /// quorum at once. Requires `layout.chain`.
     pub slow_successor: bool,
     /// Whether the old primary also sends two optional forms of `Replicate`: the start without
     /// records, and the last record together with the seal entry.
@@ -59,6 +64,7 @@ pub struct ModelConfig {
     pub bound: usize,
     /// Whether `bound` is enough to explore every state.
     pub small: bool,
+    /// The situations that some explored state must show, or the run fails.
     pub witnesses: &'static [Witness],
 }
 

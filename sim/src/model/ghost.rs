@@ -8,7 +8,8 @@ use std::collections::BTreeSet;
 /// A violation that shows in a step and cannot be seen in the resulting state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Breach {
-    /// A record was acknowledged while fewer disks than the ack quorum held it.
+    /// A record was acknowledged while fewer disks than the ack quorum held it. Lost disks count as
+    /// holding it.
     ShortAck,
     /// A successor committed before the previous segment was decided in its favor.
     EarlyCommit,
@@ -18,7 +19,7 @@ pub enum Breach {
     WrongBegin,
     /// A retry was answered before the original append was committed.
     EarlyRetry,
-    /// A primary switched while its own gate was closed.
+    /// A primary switched to its successor before it knew the previous segment to be decided.
     GatedSwitch,
     /// An assertion in one of the real machines failed.
     Assertion,
@@ -27,7 +28,7 @@ pub enum Breach {
 /// The observed history on the path to a state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Ghost {
-    /// (segment, offset, record name) of each acknowledged record.
+    /// (segment, offset, the byte that identifies the record) of each acknowledged record.
     pub acked: BTreeSet<(SegmentId, Offset, u8)>,
     /// Each decision that a gate, a primary, a replica or metad has acted on.
     pub decided: BTreeSet<(SegmentId, Decision)>,
@@ -55,7 +56,8 @@ impl Ghost {
         self.broken & (1 << rule as u8) != 0
     }
 
-    /// Records a failed assertion, and the invariant numbers that its message names.
+    /// Records [`Breach::Assertion`], and each invariant from 1 to 15 that `message` names, as in
+    /// `R3: `.
     pub fn assertion_failed(&mut self, message: &str) {
         self.breaks(Breach::Assertion);
         let names_it = |rule: &u16| message.contains(&format!("R{rule}: "));

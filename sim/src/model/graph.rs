@@ -11,7 +11,7 @@ const UNEXPLORED: u32 = u32::MAX;
 /// States are numbered in order of discovery. State 0 is the initial state.
 #[derive(Default)]
 pub struct Graph {
-    /// For each state, the index of its first edge in `edges`.
+    /// For each state, the index of its first edge in `edges`, or `UNEXPLORED`.
     first: Vec<u32>,
     /// For each state, the number of its edges.
     count: Vec<u16>,
@@ -23,14 +23,14 @@ pub struct Graph {
 
 /// The states of a graph, counted by whether they can reach a goal without a fault.
 pub struct Reachability {
-    /// States that can reach a goal.
+    /// States that are a goal or can reach one.
     pub live: usize,
     /// States that reach no known goal, but are unexplored or reach an unexplored state.
     pub unknown: usize,
     /// States that can never reach a goal.
     pub stuck: usize,
     /// The shortest path from state 0 to a stuck state, as the index of the edge to take in each
-    /// state. `None` if no state is stuck.
+    /// state. It may contain faults, and is empty if state 0 is stuck. `None` if no state is stuck.
     pub path_to_stuck: Option<Vec<usize>>,
 }
 
@@ -45,7 +45,8 @@ impl Graph {
         id
     }
 
-    /// Stores all edges of `state`, each as (target state, whether the step is a fault).
+    /// Stores all edges of `state`, each as (target state, whether the step is a fault). The state
+    /// then counts as explored, even without edges.
     pub fn set_edges(&mut self, state: u32, steps: &[(u32, bool)]) {
         self.first[state as usize] = u32::try_from(self.edges.len()).expect("under 2^32 edges");
         self.count[state as usize] = u16::try_from(steps.len()).expect("a state has few steps");

@@ -15,7 +15,8 @@ pub const ROOT: SegmentId = SegmentId(1);
 pub const OLD: SegmentId = SegmentId(2);
 /// The new segment: the planned successor of the old segment.
 pub const NEW: SegmentId = SegmentId(3);
-/// A second candidate after the old segment or, in a chain, the successor of the new segment.
+/// A second candidate after the old segment or, in a chain, the successor of the new segment. In a
+/// layout without a spare, the first recovery's candidate has this id.
 pub const SPARE: SegmentId = SegmentId(4);
 
 /// The first offset of the old segment.
@@ -37,7 +38,8 @@ pub fn epochs() -> impl Iterator<Item = Epoch> {
     (1..=EPOCHS as u64).map(Epoch)
 }
 
-/// Returns the index of a successor in the arrays of the model's state.
+/// Returns the index of a successor in the arrays of the model's state: 0 for [`NEW`], then in id
+/// order. Not valid for [`ROOT`] and [`OLD`].
 pub fn slot(segment: SegmentId) -> usize {
     (segment.0 - NEW.0) as usize
 }
@@ -81,6 +83,7 @@ pub struct Layout {
     /// Whether `SPARE` is a second candidate, and metad may ask for the release of the first.
     pub release: bool,
     /// Whether metad allows one candidate at a time, so that `SPARE` must wait for that release.
+    /// The first candidate's primary then answers no pings. Requires `release`.
     pub one_candidate: bool,
 }
 
@@ -100,11 +103,13 @@ impl Layout {
         }
     }
 
-    /// Returns the candidate that metad prepares for the recovery with this epoch.
+    /// Returns the candidate that metad prepares for the recovery with this epoch (from 1). These
+    /// ids follow `SPARE`, or `NEW` if there is no spare.
     pub fn candidate(&self, epoch: Epoch) -> SegmentId {
         SegmentId(NEW.0 + u64::from(self.has_spare()) + epoch.0)
     }
 
+    /// Returns whether the layout uses `SPARE`, for `chain` or for `release`.
     pub fn has_spare(&self) -> bool {
         self.chain || self.release
     }
@@ -151,7 +156,8 @@ impl Layout {
         }
     }
 
-    /// Returns the initial gate of `id`. Only the old segment's gate starts open.
+    /// Returns the initial gate of `id`, which blocks commits until the previous segment is
+    /// decided. Only the old segment's gate starts open. Panics for the root.
     pub fn gate(&self, id: SegmentId) -> Gate {
         let prior = self.spec(self.prior(id));
         let mut gate = Gate::after(id, prior.replicas, prior.ack_quorum);

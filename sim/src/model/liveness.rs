@@ -34,11 +34,13 @@ pub struct LivenessReport {
     pub exhausted: bool,
     /// How many states can and cannot make progress.
     pub reach: Reachability,
-    /// The shortest path from the initial state to a stuck state. Empty if no state is stuck.
+    /// The shortest path from the initial state to a stuck state. Empty if no state is stuck, or if
+    /// the initial state is.
     path: Vec<Action>,
 }
 
-/// Explores about `max_edges` steps at most. Activates `trap` for the whole process.
+/// Searches for states from which no successor can come to commit. Stops after about `max_edges`
+/// steps or `MAX_STATES` states. Activates `trap`, a deliberate bug, for the whole process.
 pub fn check_liveness(config: ModelConfig, trap: Trap, max_edges: usize) -> LivenessReport {
     traps::activate(trap);
     let began = Instant::now();
@@ -91,7 +93,7 @@ fn explore(model: &RollModel, graph: &mut Graph, max_edges: usize) -> bool {
 }
 
 impl LivenessReport {
-    /// Returns whether the search found no stuck state.
+    /// Returns whether the search found no stuck state, even if it stopped at its bound.
     pub fn holds(&self) -> bool {
         self.reach.stuck == 0
     }

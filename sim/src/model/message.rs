@@ -24,6 +24,7 @@ pub struct Records {
 }
 
 impl Records {
+    /// Appends a record. Panics if the list has [`MAX_RECORDS`] already.
     pub fn push(&mut self, name: u8) {
         self.names[usize::from(self.len)] = name;
         self.len += 1;

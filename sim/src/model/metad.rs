@@ -64,6 +64,7 @@ fn ready(layout: &Layout, segment: SegmentId) -> Command {
 
 impl Metad {
     /// Returns a real metad in which the old segment is open and the planned candidates are ready.
+    /// With `one_candidate`, the spare is not prepared yet.
     pub fn real(layout: &Layout) -> Self {
         let mut limits = MetaLimits::default();
         if layout.one_candidate {
@@ -120,7 +121,8 @@ impl Metad {
         applied.items.iter().filter_map(view_of).collect()
     }
 
-    /// Handles a `Sealed`, `Recovered` or `Released` report.
+    /// Handles a `Sealed`, `Recovered` or `Released` report, and panics on any other message. The
+    /// register ignores all but the first permitted decision for the old segment.
     pub fn on_report(&mut self, layout: &Layout, report: Msg) -> Vec<Msg> {
         let (segment, decision, by) = match report {
             Msg::Sealed(segment, decision) => (segment, decision, RollBy::Planned),
@@ -160,7 +162,8 @@ impl Metad {
         is_prepared
     }
 
-    /// Appoints the recovery agent of `epoch` and marks its candidate ready.
+    /// Appoints the recovery agent of `epoch` and marks its candidate ready. Panics if the real
+    /// metad refuses. The register only stores the epoch.
     pub fn appoint(&mut self, layout: &Layout, epoch: Epoch) {
         match self {
             Metad::Real(meta) => {
@@ -217,6 +220,7 @@ pub struct MetadFacts {
 }
 
 impl MetadFacts {
+    /// Returns the recorded decision of the old or the new segment; `None` for any other segment.
     pub fn decision(&self, segment: SegmentId) -> Option<Decision> {
         match segment {
             OLD => self.decided,

@@ -40,7 +40,8 @@ pub struct ModelArgs {
     /// A configuration to check; may be repeated [default: all].
     #[arg(long, value_name = "NAME")]
     config: Vec<String>,
-    /// Explore every state instead of stopping at each configuration's bound.
+    /// Explore every state instead of stopping at each configuration's bound. The safety check of a
+    /// trap keeps its bound.
     #[arg(long, conflicts_with = "max_states")]
     all: bool,
     /// Stop each configuration after generating this number of states.
@@ -49,7 +50,7 @@ pub struct ModelArgs {
     /// Switch on a known bug from `--list`. Also selects a configuration, unless one is given.
     #[arg(long, value_name = "TRAP")]
     trap: Option<String>,
-    /// The number of threads.
+    /// The number of threads. Without a trap, one checks liveness and at least one checks safety.
     #[arg(long, default_value_t = 2)]
     threads: usize,
     /// List the configurations and the traps.
@@ -57,8 +58,9 @@ pub struct ModelArgs {
     list: bool,
 }
 
-/// Checks the selected configurations and prints the results. Fails if a property is violated or a
-/// witness is not reached.
+/// Checks the selected configurations and prints the results, or only lists them with `--list`.
+/// Fails if a property is violated, even by a trap, or if a configuration never reaches a situation
+/// that it must reach.
 pub fn run(args: ModelArgs) -> anyhow::Result<()> {
     if args.list {
         list();

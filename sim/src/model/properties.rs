@@ -31,6 +31,8 @@ pub const BEGIN_RIGHT: &str = "R13: only the holder of the right begins a candid
 pub const RETRY_WAITS: &str = "R14: a retry is not answered before the original is committed";
 pub const GATED_SWITCH: &str = "R15: a primary does not switch while its gate is closed";
 const ASSERTIONS: &str = "no assertion of the machines fails";
+/// The liveness property: from every state, steps without faults can reach `head_can_commit`. It
+/// is not among `properties`.
 pub const LIVE: &str = "a successor can always become the head";
 
 /// Returns all safety properties, followed by one reachability property for each witness.

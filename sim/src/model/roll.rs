@@ -12,6 +12,8 @@ use stateright::{Model, Property};
 /// One configuration of the model, with one trap or `Trap::None`.
 pub struct RollModel {
     pub config: ModelConfig,
+    /// The deliberate bug that the model's own steps commit. The caller must also activate it for
+    /// the real machines.
     pub trap: Trap,
 }
 

@@ -13,7 +13,8 @@ use segd_core::replica::{Accept, Replica, RestoredState, Stored, WriteRequest};
 /// A journal write that is not durable yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum QueuedWrite {
-    /// Records below `to`, written in `epoch`. With `binds_start`, also the segment's start.
+    /// Records below `to`, written in `epoch`, and then `seal` if it is set. With `binds_start`,
+    /// also the segment's start.
     Records {
         epoch: Epoch,
         binds_start: bool,
@@ -35,10 +36,12 @@ pub enum Completion {
         stored: Option<Stored>,
         /// The seal entry, if the primary wrote it and no fence came first.
         valid_vote: Option<SealEntry>,
-        /// The vote that the replica actually sends. A trap can make it an invalid one.
+        /// The seal entry that the replica actually announces to the successor as its vote. A
+        /// deliberate bug (trap) can make it differ from `valid_vote`.
         vote: Option<SealEntry>,
     },
-    /// A promise is durable. Holds the answer for the agent of that epoch, if one is due.
+    /// A promise is durable. Holds the answer for the agent of that epoch, or `None` if the fence
+    /// has risen further.
     Promised(Option<(Epoch, ReplicaTail)>),
     /// The write needs no answer.
     Nothing,
@@ -46,6 +49,7 @@ pub enum Completion {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Site {
+    /// The real replica's state in memory. A restart rebuilds it from `disk`.
     pub machine: Replica,
     /// All records from `START` on, durable or still queued.
     log: Records,
@@ -71,6 +75,7 @@ fn empty_disk() -> RestoredState {
 }
 
 impl Site {
+    /// Creates an empty site. `watchers` subscribe now, and again after each restart.
     pub fn new(watchers: Vec<(NodeId, seam_wire::SegmentId)>) -> Self {
         let mut machine = Replica::new(OLD);
         for (node, segment) in &watchers {
@@ -86,7 +91,8 @@ impl Site {
         }
     }
 
-    /// Queues a write. Returns an ack only if the replica had the records already.
+    /// Queues what is new in a write. Returns an ack only if nothing is new; it covers what is
+    /// durable. Drops a write that the replica refuses or that would leave a hole.
     pub fn write(&mut self, request: WriteRequest, records: Records) -> Option<Stored> {
         match self.machine.accept(request) {
             Accept::Write {
@@ -116,7 +122,9 @@ impl Site {
         }
     }
 
-    /// Handles an agent's fence. Returns the answer if the promise is already durable.
+    /// Handles an agent's fence, and queues the promise if `epoch` is the highest so far. Returns
+    /// the answer only if that promise is already durable. Ignores a lower epoch, and every fence
+    /// after a lost disk.
     pub fn fence(&mut self, epoch: Epoch, agent: NodeId) -> Option<ReplicaTail> {
         match self.machine.fence(epoch, agent)? {
             Raise::Persist => {
@@ -189,7 +197,8 @@ impl Site {
         self.restore()
     }
 
-    /// Restarts the replica on an empty disk. Returns a vote as [`Site::restart`] does.
+    /// Restarts the replica on an empty disk; it then takes no writes and answers no fences. Always
+    /// returns `None`, because no seal entry is left to vote with.
     pub fn lose_disk(&mut self) -> Option<SealEntry> {
         self.journal.clear();
         self.log = Records::default();
@@ -229,6 +238,7 @@ impl Site {
         self.log.slice(START.until(from), START.until(to))
     }
 
+    /// Returns the offset after the last record on disk, or `START` if there is none.
     pub fn durable_end(&self) -> Offset {
         self.disk.durable_end.max(START)
     }

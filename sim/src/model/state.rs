@@ -19,6 +19,7 @@ use segd_core::replica::{Replica, WriteRequest};
 /// The primary of the old segment.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct OldPrimary {
+    /// The real primary's state: phase, offsets and acks.
     pub machine: Primary,
     /// The candidates that this primary knows.
     pub handoff: Handoff,
@@ -32,25 +33,34 @@ pub struct OldPrimary {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ModelState {
-    /// The old segment's replicas, indexed by node id minus 1.
+    /// The old segment's replicas, indexed by node id minus 1. With two replicas, the last is
+    /// unused.
     pub sites: [Shared<Site>; REPLICAS],
-    /// The old primary, or `None` after its node has crashed.
+    /// The old primary, or `None` after its node has crashed or lost its disk. Only a trap (a
+    /// deliberate bug) brings it back.
     pub writer: Option<Shared<OldPrimary>>,
     /// The primary of each successor, indexed by [`slot`]. `None` until metad prepares it.
     pub successors: [Option<Shared<Primary>>; SUCCESSORS],
-    /// Each successor's view of the log from `START` on: inherited records, then its own.
+    /// Each successor's view of the log from `START` on, indexed by [`slot`]: inherited records,
+    /// then its own. Empty until it begins.
     pub logs: Shared<[Records; SUCCESSORS]>,
-    /// The new segment's replicas. `None` unless the configuration is a chain.
+    /// The new segment's replicas. `None` unless the configuration is a chain, in which the new
+    /// segment rolls too.
     pub new_replicas: Option<Shared<Vec<Replica>>>,
-    /// The running recovery agents, indexed by epoch minus 1.
+    /// The recovery agents, indexed by epoch minus 1. `None` before the appointment and after a
+    /// crash.
     pub agents: [Option<Shared<Agent>>; EPOCHS],
-    /// Bit `n` is set if the agent of epoch `n` has crashed.
+    /// Bit `n` is set if the agent of epoch `n` has crashed and not resumed.
     pub crashed_agents: u8,
     pub metad: Shared<Metad>,
-    /// A cache of `metad.facts()`.
+    /// A cache of `metad.facts()`: the recorded decisions, the latest epoch and the fate of the new
+    /// segment.
     pub facts: MetadFacts,
+    /// The messages sent so far. Delivery removes none, so each may arrive late, repeatedly or
+    /// never.
     pub net: MessageSet,
-    /// The records that producers have sent to the old primary and may retry.
+    /// The records that producers have sent to the old primary and may retry. Stays empty if
+    /// `config.producers` is 0.
     pub sent: Records,
     /// The history that the properties check.
     pub ghost: Shared<Ghost>,
@@ -84,7 +94,8 @@ impl OldPrimary {
         writer
     }
 
-    /// Tells the primary that the candidate `segment` is ready.
+    /// Tells the primary that the candidate `segment` is open on all its replicas and answers
+    /// pings. With `one_candidate`, the new segment does not answer, so it is never chosen.
     pub fn learn_candidate(&mut self, layout: &Layout, segment: SegmentId) {
         let spec = layout.spec(segment);
         let (handoff, replicas) = (&mut self.handoff, spec.replicas.len());
@@ -181,6 +192,7 @@ impl ModelState {
         &self.sites[node.0 as usize - 1]
     }
 
+    /// Returns the agent of `epoch` if it runs. Panics for epoch 0.
     pub fn agent(&self, epoch: Epoch) -> Option<&Agent> {
         self.agents[epoch.0 as usize - 1].as_deref()
     }

@@ -1,4 +1,4 @@
-//! The traps that the model can catch, with the configuration that shows each.
+//! The traps (deliberate bugs) that the model can catch, with the configuration that shows each.
 
 use super::config::{self, ModelConfig};
 use super::properties::*;
@@ -17,7 +17,7 @@ pub struct TrapCase {
 }
 
 impl TrapCase {
-    /// Returns `None` for a trap that is left to the random campaign.
+    /// Returns `None` for `Trap::None`, and for a trap that is left to the random simulator.
     pub fn of(trap: Trap) -> Option<TrapCase> {
         let (config, breaks): (_, &[&str]) = match trap {
             Trap::AnyoneBegins => ("recovery", &[ONE_START, BEGIN_RIGHT]),

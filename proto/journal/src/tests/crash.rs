@@ -20,14 +20,18 @@ enum Step {
     Supply,
     /// Injects the fault after this number of disk operations.
     Plan(u8, Fault),
+    /// Ends the process in this way, then opens the journal again and checks the replay.
     Stop(Stop),
 }
 
 /// How the process ends before the journal is opened again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stop {
+    /// The journal is synced and closed first.
     Clean,
+    /// The process dies. Unsynced writes stay in the page cache.
     Kill,
+    /// The machine dies. A random part of the unsynced writes is lost.
     PowerCut,
 }
 
@@ -51,12 +55,16 @@ fn any_step() -> impl Strategy<Value = Step> {
 /// The model: what the journal's owner may expect to find.
 struct Owner {
     disk: SimDisk,
+    /// The content of each entry whose write was tried, except those that an open dropped.
     entries: BTreeMap<Lsn, Vec<u8>>,
     /// The number of the next entry.
     next: Lsn,
-    /// All lower entries were written successfully.
+    /// All lower entries were written successfully, and must survive a kill. A power cut lowers
+    /// this to `synced_below`.
     written_below: Lsn,
+    /// All lower entries are durable, and must survive a power cut unless they are released.
     synced_below: Lsn,
+    /// All lower entries were released, so an open need not replay them.
     released_below: Lsn,
     /// A counter that fills each entry, so that all entries differ.
     stamp: u64,

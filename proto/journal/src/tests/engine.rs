@@ -10,6 +10,7 @@ use crate::recover::OpenReport;
 use crate::sim::SimDisk;
 use crate::{Entry, Lsn, OpenError};
 
+/// The number and content of each entry that an open replayed, in order.
 pub type Replayed = Vec<(Lsn, Bytes)>;
 
 /// Returns settings with four data blocks a file, so that a few entries fill one.
@@ -24,6 +25,7 @@ pub fn small_config() -> JournalConfig {
     }
 }
 
+/// Opens or creates the journal on `disk`, and collects the replayed entries.
 pub fn open(
     disk: &SimDisk,
     config: &JournalConfig,
@@ -41,6 +43,7 @@ pub fn reopen(disk: &SimDisk) -> (Engine, OpenReport, Replayed) {
 }
 
 impl Engine {
+    /// Makes `entries` durable. Panics on an error.
     pub fn write_and_sync(&mut self, entries: &[Entry]) {
         self.writer.write(entries).unwrap();
         self.writer.sync().unwrap();

@@ -24,9 +24,12 @@ const MAX_EARLY_OPENS: usize = 1024;
 /// The unfinished work of all segments of a node.
 #[derive(Debug, Default)]
 pub(super) struct SharedQueues {
+    /// The reads and journal writes that the shell has not completed.
     pub disk: DiskQueue,
     pub timers: Timers,
+    /// The reports that metad has not confirmed.
     pub reports: Reports,
+    /// The open append streams of routers.
     pub streams: BTreeMap<StreamId, AppendStream>,
     /// Messages from this node to itself, oldest first. `settle` delivers them.
     pub loopback: VecDeque<PeerFrame>,
@@ -46,8 +49,11 @@ pub(crate) struct Context<'a> {
     /// The incarnation of this process.
     pub incarnation: Incarnation,
     pub settings: &'a NodeSettings,
+    /// The node's copy of metad's views.
     pub metadata: &'a Metadata,
+    /// Tells whether a missing replica never existed, or may have been lost with an earlier disk.
     pub disk_birth: &'a DiskBirth,
+    /// Collects the effects for the shell, in order.
     pub out: &'a mut Outbox,
     pub(super) queues: &'a mut SharedQueues,
 }
@@ -97,7 +103,8 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// Lets tails read this segment from this node, up to `committed` (exclusive).
+    /// Lets tails (read streams) read this segment from this node, up to `committed` (exclusive).
+    /// `start` is `None` until the segment begins, and `end` until its end and successor are final.
     pub fn publish(&mut self, start: Option<Offset>, committed: Offset, end: Option<Decision>) {
         self.out.push(Effect::Publish {
             segment: self.segment,
@@ -113,7 +120,8 @@ impl<'a> Context<'a> {
         self.out.push(Effect::Count(counter));
     }
 
-    /// Makes the node call `Writer::settle` on this segment when the node settles.
+    /// Makes this segment's primary check for commits, rolls and unsent records after the node has
+    /// handled the current input. Several calls cause one check.
     pub fn settle_later(&mut self) {
         self.queues.unsettled.insert(self.segment);
     }

@@ -24,7 +24,8 @@ pub(crate) struct DiskBirth {
 }
 
 impl DiskBirth {
-    /// Returns true if a missing replica of `segment` is certain never to have existed.
+    /// Returns true if a missing replica of `segment` is certain never to have existed: its id is
+    /// at or above the mark, and it is not unreadable. False while there is no mark.
     pub fn cannot_have_lost(&self, segment: SegmentId) -> bool {
         self.mark.is_some_and(|first| segment >= first) && !self.unreadable.contains(&segment)
     }
@@ -81,6 +82,7 @@ pub(super) struct DiskQueue {
     last_token: u64,
     /// Oldest first, which is also the order of completion.
     writes: VecDeque<(Token, SegmentId, PendingWrite)>,
+    /// The running reads, each with the segment that asked for it.
     pub reads: BTreeMap<Token, (SegmentId, ReadPurpose)>,
 }
 
@@ -111,9 +113,10 @@ impl Context<'_> {
         });
     }
 
-    /// Adds `write` to the node's latest journal write, so that one sync covers both. Returns false
-    /// and does nothing unless that write is still in the outbox and holds the same sender's
-    /// records for this segment.
+    /// Adds `write` to the node's latest journal write and makes that `Synced`, so that one sync
+    /// covers both. `pending` replaces that write's description. Returns false and does nothing
+    /// unless that write is still in the outbox and holds records of the same segment, sender and
+    /// epoch.
     pub fn join_last_write(&mut self, write: Write, pending: RecordsWrite) -> bool {
         let latest_write = |effect: &&mut Effect| matches!(effect, Effect::Persist { .. });
         if let Some((last, segment, PendingWrite::Records(earlier))) =

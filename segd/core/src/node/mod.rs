@@ -52,8 +52,11 @@ pub struct Node {
     segments: BTreeMap<SegmentId, Segment>,
     /// The keys of `segments` whose primary is this node. Saves a scan of all sealed segments.
     primaries: BTreeSet<SegmentId>,
+    /// The node's copy of metad's views.
     metadata: Metadata,
+    /// Tells whether a missing replica never existed, or may have been lost with an earlier disk.
     disk_birth: DiskBirth,
+    /// The timers, reports, streams, disk operations and loopback messages of all segments.
     queues: SharedQueues,
     /// Once this is set, the node ignores all inputs.
     journal_failed: bool,

@@ -23,7 +23,7 @@ pub(crate) enum ReportKind {
     Released,
     /// This node has deleted its replica.
     Reclaimed,
-    /// The segment blocks commits.
+    /// Appends or a seal entry have waited too long for this segment to commit or be decided.
     Stalled,
     /// Too few replicas can answer the recovery agent.
     Undecidable,
@@ -77,7 +77,7 @@ impl Context<'_> {
         id
     }
 
-    /// Sends the unanswered report `id` and schedules its repetition.
+    /// Sends the report `id` and schedules its repetition. Panics unless it is unanswered.
     pub fn send_report(&mut self, id: ReportId) {
         let report = self.queues.reports.unanswered[&id].clone();
         let (segment, trace) = (report.segment(), self.metadata.report_trace(&report));

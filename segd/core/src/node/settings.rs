@@ -7,15 +7,18 @@ pub struct NodeSettings {
     pub report_retry_us: u64,
     /// The delay before a report is repeated that metad answered with "not done yet".
     pub report_later_us: u64,
-    /// The interval at which a roll is announced again while there is no usable candidate.
+    /// The interval at which a roll is announced again while there is no usable candidate. If a
+    /// candidate has been ready for longer and is silent, the primary asks for another.
     pub announce_retry_us: u64,
     /// The interval at which the old primary pings its ready candidates.
     pub ping_interval_us: u64,
-    /// The interval at which `Open`, `SubscribeSeal` and a recovery's requests are repeated.
+    /// The interval at which `Open`, `SubscribeSeal` and a recovery's requests are repeated. A
+    /// segment that has not begun repeats `SubscribeSeal` eight times more slowly.
     pub ask_retry_us: u64,
     /// The interval at which `Begin` and `TableRequest` are repeated.
     pub begin_retry_us: u64,
     /// How long a follower may make no progress before the primary resends its unconfirmed records.
+    /// The wait doubles, up to eightfold, while the follower stays silent.
     pub resend_us: u64,
     /// How long a roll by age or request waits for a candidate that is open on all its replicas.
     /// After that, any ready candidate is chosen.
@@ -31,7 +34,8 @@ pub struct NodeSettings {
     /// The most bytes of batches that a primary caches for its followers, per segment. Older
     /// batches are read back from disk.
     pub recent_bytes: usize,
-    /// The most bytes of a segment that may be sent to one follower and not yet confirmed.
+    /// The primary stops sending a segment's records to a follower once this many bytes are
+    /// unconfirmed. For a silent follower, the limit is `chunk_bytes`.
     pub follower_window_bytes: usize,
     /// The most bytes of appends that a segment holds back before it begins or at its ceiling.
     /// Further appends get `Overloaded`.

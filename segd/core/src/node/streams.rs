@@ -40,7 +40,8 @@ impl Context<'_> {
         }
     }
 
-    /// Notes that this segment will answer the stream's appends up to and including `seq`.
+    /// Notes that this segment will answer the stream's appends up to and including `seq`. Ignores
+    /// a closed stream.
     pub fn accept_through(&mut self, stream: StreamId, seq: u64) {
         if let Some(open) = self.queues.streams.get_mut(&stream) {
             open.accepted_through = Some(seq);

@@ -24,6 +24,8 @@ impl Metadata {
     }
 
     /// Returns the trace of the roll or recovery that a message about `segment` is a step of.
+    /// `None` if that is not traced, and for pings, refusals, and replication without the seal
+    /// entry.
     pub(super) fn frame_trace(&self, segment: SegmentId, msg: &Peer) -> Option<TraceContext> {
         use Peer::*;
         match msg {
@@ -46,8 +48,9 @@ impl Metadata {
         }
     }
 
-    /// Copies the trace of a message about segment `id` into the old segment's view, if that view
-    /// has none yet. A peer's message can arrive before the watch brings the trace.
+    /// Copies the trace of a `Begin`, `SealHeld` or `Fence` about segment `id` into the old
+    /// segment's view, if that view has none yet. A peer's message can arrive before the watch
+    /// brings the trace.
     pub(super) fn learn_trace(&mut self, id: SegmentId, msg: &Peer, trace: Option<TraceContext>) {
         let old_segment = match msg {
             Peer::Begin { prior, .. } => *prior,

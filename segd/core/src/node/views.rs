@@ -11,7 +11,9 @@ use seam_wire::meta::{MetaItem, MetaUpdate, SegmentState};
 use std::collections::BTreeSet;
 
 impl Node {
-    /// Stores the update's views, then lets the segments act on them in id order.
+    /// Stores the update's views, then lets the segments act on them in id order. A full snapshot
+    /// also deletes the segments that it omits. When metad replaces an older incarnation of this
+    /// node with this one, all segments act again.
     pub(super) fn on_meta(&mut self, update: MetaUpdate, out: &mut Outbox) {
         let metadata = &mut self.metadata;
         let mut changed = BTreeSet::new();

@@ -25,6 +25,7 @@ use std::collections::BTreeSet;
 /// One recovery, in one epoch, with this node as the agent.
 #[derive(Debug)]
 pub(super) struct RecoveryRun {
+    /// The replicas' answers, and the end chosen from them.
     pub agent: Agent,
     /// The primary of the recovery's candidate has answered `Begun`.
     pub candidate_begun: bool,
@@ -41,11 +42,12 @@ pub(super) struct RecoveryRun {
     /// The `Recovered` report was sent.
     reported_end: bool,
     started_at: Tick,
+    /// The durations and counts for the `Recovered` report.
     stats: AgentStats,
 }
 
 impl RecoveryRun {
-    /// Starts the recovery by sending `Fence` to all replicas.
+    /// Starts the recovery: sends `Fence` to all replicas and sets the retry timer.
     pub fn start(spec: &SegmentSpec, order: &Recovery, cx: &mut Context<'_>) -> Self {
         let mut agent = Agent::new(spec, order.epoch, order.candidate, order.start);
         if order.loss_accepted {
@@ -98,14 +100,16 @@ impl RecoveryRun {
         cx.set_timer(Timer::Recovery, cx.settings.ask_retry_us);
     }
 
-    /// Notes that the replica on `from` is fenced and holds `tail`.
+    /// Notes that the replica on `from` is fenced, and that its start, end and seal entry are
+    /// `tail`. This may choose the end. Call [`RecoveryRun::advance`] next.
     pub fn on_promised(&mut self, from: NodeId, tail: ReplicaTail, cx: &mut Context<'_>) {
         if self.agent.promised(from, tail).is_some() {
             self.measure_fencing(cx);
         }
     }
 
-    /// Notes that `from` may have lost records, and tells metad if too few replicas remain.
+    /// Notes that `from` may have lost records, and tells metad once if too few replicas remain.
+    /// After an accepted loss, this may choose the end instead.
     pub fn on_cannot_answer(&mut self, from: NodeId, cx: &mut Context<'_>) {
         if self.agent.cannot_answer(from).is_some() {
             self.measure_fencing(cx);
@@ -129,7 +133,8 @@ impl RecoveryRun {
         cx.span_as_old("agent.fence", Some(self.started_at));
     }
 
-    /// Continues after more records have become durable in the local replica.
+    /// Continues after more records have become durable in the local replica. Does nothing unless
+    /// that replica has promised this epoch and no higher one.
     pub fn on_local_progress(&mut self, local: &LocalReplica, cx: &mut Context<'_>) {
         if self.agent.has_answered(cx.me) && local.state.epoch() == self.order.epoch {
             self.agent.holds(cx.me, local.state.durable_end());
@@ -205,8 +210,9 @@ impl RecoveryRun {
         }
     }
 
-    /// Writes fetched batches to the local replica and fetches more. `start` and `start_table` are
-    /// the segment's start and the producer table there, according to the source.
+    /// Writes the fetched batches below the chosen end to the local replica, and fetches more if
+    /// any were new. `start` and `start_table` are the segment's start and the producer table
+    /// there, according to the source.
     pub fn on_fetched(
         &mut self,
         start: Offset,
@@ -231,8 +237,9 @@ impl RecoveryRun {
         Some(())
     }
 
-    /// Starts reading the local replica at `from` for the replica on `node`, unless a read for that
-    /// node is running. [`RecoveryRun::send_copy`] gets the result.
+    /// Starts reading the local replica at `from` for the replica on `node`. Does nothing if no end
+    /// is chosen, `node` is this node, or a read for it is running. [`RecoveryRun::send_copy`] gets
+    /// the result.
     pub fn read_for_copy(&mut self, node: NodeId, from: Offset, cx: &mut Context<'_>) {
         if self.agent.decision().is_some() && node != cx.me && self.reading_for.insert(node) {
             cx.read(from.max(self.order.start), ReadPurpose::RecoveryCopy(node));

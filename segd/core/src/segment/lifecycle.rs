@@ -1,7 +1,8 @@
 //! How a segment follows metad's view of it: the replica is created, the node becomes primary or
 //! recovery agent, the segment is sealed, and at last the replica is deleted.
 //!
-//! A return value of `None` only means that there was nothing to do.
+//! A return value of `None` only means that a handler stopped early, with nothing more to do.
+//! Callers ignore it.
 
 use super::{LocalReplica, RecoveryRun, ReplicaRole, Segment, Writer};
 use crate::gate::Gate;
@@ -45,8 +46,8 @@ impl Segment {
         Some(())
     }
 
-    /// Creates the replica of an unsealed segment that metad placed on this node, and makes this
-    /// process the primary if it is entitled to be.
+    /// Creates the replica of an unsealed segment that metad placed on this node, unless the node
+    /// may have held and lost it. Makes this process the primary if it is entitled to be.
     pub fn open_if_assigned(&mut self, cx: &mut Context<'_>) -> Option<()> {
         let view = cx.view()?;
         if !view.state.is_unsealed() || !view.spec.replicas.contains(&cx.me) {

@@ -19,6 +19,7 @@ use seam_wire::{Epoch, NodeId, Offset, Tick, batch};
 #[derive(Clone, Debug)]
 pub struct RestoredReplica {
     pub spec: SegmentSpec,
+    /// The replica's offsets, promise, seal entry and decision.
     pub state: RestoredState,
     /// The producer table at the segment's start.
     pub start_table: TableSnapshot,
@@ -82,7 +83,8 @@ impl LocalReplica {
         }
     }
 
-    /// Creates an empty replica and starts writing its header.
+    /// Creates an empty replica and starts writing its header. An `Open` that arrived earlier is
+    /// answered when the header is durable.
     pub fn create(spec: &SegmentSpec, cx: &mut Context<'_>) -> Self {
         let header = Write::Header { spec: spec.clone() };
         cx.persist(vec![header], PendingWrite::Header, Durability::Synced);
@@ -112,8 +114,9 @@ impl LocalReplica {
     }
 
     /// Journals what is new in a write from a primary or recovery agent, which may be on this node.
-    /// Otherwise answers `Stored`, `Resend` or `Fenced`, or ignores the write. The first write must
-    /// bring `start_table`, the producer table at the segment's start.
+    /// Otherwise answers `Stored`, `Resend` or `Fenced`, or ignores the write. Logs and drops a
+    /// payload that does not match the offsets. The first write must bring `start_table`, the
+    /// producer table at the segment's start, or it gets `Resend`.
     pub fn write(
         &mut self,
         sender: NodeId,
@@ -191,7 +194,8 @@ impl LocalReplica {
     }
 
     /// Journals the seal entry of the primary on this node, if possible in the same sync as the
-    /// last batch. `start` is the segment's start.
+    /// last batch. Does nothing if the replica is fenced or has the entry. `start` is the segment's
+    /// start.
     pub fn write_own_seal(&mut self, start: Offset, seal: SealEntry, cx: &mut Context<'_>) {
         let mut request = WriteRequest::records(Epoch::PRIMARY, start, seal.end..seal.end);
         request.seal = Some(seal);
@@ -217,8 +221,8 @@ impl LocalReplica {
         cx.persist(writes, PendingWrite::Records(pending), durability);
     }
 
-    /// Sends `Stored` to the write's sender and, for a seal entry, `SealHeld` to the subscribed
-    /// candidates. Sends neither if the replica was fenced during the write.
+    /// Marks the write as durable. Sends `Stored` to its sender and, for a seal entry, `SealHeld`
+    /// to the subscribed candidates. Sends neither if the replica was fenced during the write.
     pub fn on_records_durable(&mut self, write: RecordsWrite, cx: &mut Context<'_>) {
         let stored = self.state.persisted(write.epoch, write.end, write.sealed);
         if stored.is_some() {

@@ -68,6 +68,7 @@ pub(crate) enum ReplicaRole {
 }
 
 impl ReplicaRole {
+    /// Returns the local replica of a follower or of the primary.
     pub fn replica(&self) -> Option<&LocalReplica> {
         match self {
             Self::Absent => None,
@@ -113,6 +114,7 @@ impl Segment {
         self.role.replica().is_none() && self.recovery.is_none()
     }
 
+    /// Passes a message to the replica, the primary or the recovery, by its kind and epoch.
     pub fn on_frame(&mut self, frame: PeerFrame, cx: &mut Context<'_>) -> Option<()> {
         let (from, about) = (frame.from, frame.segment);
         let (role, recovery) = (&mut self.role, self.recovery.as_deref_mut());
@@ -229,6 +231,7 @@ impl Segment {
         Some(())
     }
 
+    /// Runs the retry or check that `timer` stands for.
     pub fn on_timer(&mut self, timer: Timer, cx: &mut Context<'_>) -> Option<()> {
         let writer = self.role.writer_mut();
         match timer {
@@ -245,7 +248,8 @@ impl Segment {
         Some(())
     }
 
-    /// Sends the answers that had to wait until `write` was complete.
+    /// Sends the answers that had to wait until `write` was complete. Then lets the primary or the
+    /// recovery continue, and serves reads if a follower now holds the whole decided segment.
     pub fn on_persisted(&mut self, write: PendingWrite, cx: &mut Context<'_>) -> Option<()> {
         let replica = self.role.replica_mut()?;
         match write {
@@ -276,7 +280,9 @@ impl Segment {
         Some(())
     }
 
-    /// Accepts a router's new append stream, redirects it to the successor, or refuses it.
+    /// Answers a router's new append stream. Redirects it if the segment has a successor or was not
+    /// chosen. Otherwise the primary accepts it, and any other node sends a retryable error and
+    /// closes it.
     pub fn open_stream(&self, stream: StreamId, cx: &mut Context<'_>) {
         let (me, segment, writer) = (cx.me, cx.segment, self.role.writer());
         let switched = writer.and_then(|writer| Some(writer.primary.seal()?.decision()));

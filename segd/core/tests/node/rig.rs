@@ -38,14 +38,16 @@ pub const EPOCH: Epoch = Epoch(1);
 pub const START: Offset = Offset(10);
 /// The end of [`OLD`] in tests where it has records on disk.
 pub const END: Offset = Offset(14);
-/// The hard cap of every segment.
+/// The size at which every segment switches to its successor: the hard cap.
 pub const SEGMENT_BYTES: usize = 16 << 10;
+/// A recovery agent's request to refuse writers below [`EPOCH`].
 pub const FENCE: Peer = Peer::Fence {
     epoch: EPOCH,
     loss_accepted: false,
 };
 
-/// Returns a view of [`OLD`], with an ack quorum of 2. The first replica is the primary.
+/// Returns a view of [`OLD`], with an ack quorum of 2. The first replica is the primary. Unless the
+/// state is `Planned`, the view names [`INCARNATION`] as the primary's.
 pub fn old(replicas: [u32; 3], state: SegmentState) -> SegmentView {
     let spec = SegmentSpec {
         id: OLD,
@@ -121,7 +123,8 @@ pub fn on_disk(end: Offset, next: Option<SegmentId>) -> RestoredReplica {
     }
 }
 
-/// Returns a follower's confirmation of the records below `end`.
+/// Returns a follower's confirmation to the primary of the records below `end`, without the seal
+/// entry.
 pub fn stored(end: u64) -> Peer {
     Peer::Stored {
         epoch: Epoch::PRIMARY,
@@ -130,7 +133,7 @@ pub fn stored(end: u64) -> Peer {
     }
 }
 
-/// Returns a `Begin` with an empty producer table.
+/// Returns a `Begin` that starts the successor of `prior` at `end`, with an empty producer table.
 pub fn begin(prior: SegmentId, begin_right: BeginRight, end: Offset) -> Peer {
     Peer::Begin {
         prior,
@@ -146,10 +149,11 @@ pub fn begin(prior: SegmentId, begin_right: BeginRight, end: Offset) -> Peer {
 /// The node and its surroundings. Each method that gives the node input returns the effects.
 pub struct Rig {
     pub node: Node,
+    /// The fake clock. It starts at 0, and each input advances it by a microsecond.
     now: Tick,
-    /// The version of the latest metadata update.
+    /// The version of the latest metadata update; 0 before the first.
     version: u64,
-    /// The token of the latest journal write. Writes stay unfinished until [`Rig::sync`].
+    /// The token of the latest journal write, or 0. Writes stay unfinished until [`Rig::sync`].
     last_write: Token,
 }
 
@@ -159,7 +163,8 @@ impl Rig {
         Rig::start(NodeSettings::default(), Some(SegmentId(0)), restored)
     }
 
-    /// Starts a node. `mark` is the first segment id planned after its disk came into use.
+    /// Starts a node. `mark` is the first segment id planned after its disk came into use; the node
+    /// creates no replica below it. With `None`, the disk is new and the node creates none yet.
     pub fn start(
         settings: NodeSettings,
         mark: Option<SegmentId>,
@@ -187,6 +192,7 @@ impl Rig {
         rig
     }
 
+    /// Advances the clock by a microsecond and steps the node. Panics if an invariant breaks.
     pub fn input(&mut self, input: Input) -> Effects {
         self.now = self.now.after_us(1);
         let mut out = Vec::new();
@@ -228,6 +234,7 @@ impl Rig {
         self.receive_with(from, segment, msg, Bytes::new())
     }
 
+    /// Like [`Rig::receive`], with the batches in `payload`.
     pub fn receive_with(&mut self, from: u32, id: SegmentId, msg: Peer, payload: Bytes) -> Effects {
         self.input(Input::Peer {
             from: NodeId(from),
@@ -238,7 +245,7 @@ impl Rig {
         })
     }
 
-    /// Lets time pass, with a tick every 100 ms.
+    /// Lets fake time pass, with a tick every 100 ms. Does not sync.
     pub fn wait_seconds(&mut self, seconds: u64) -> Effects {
         let tick = |_| {
             self.now = self.now.after_us(100_000);
@@ -247,7 +254,7 @@ impl Rig {
         Effects((0..seconds * 10).flat_map(tick).collect())
     }
 
-    /// Opens an append stream to [`OLD`].
+    /// Opens the append stream `id` to [`OLD`], and discards the effects.
     pub fn open_stream(&mut self, id: u64) {
         let (stream, segment) = (StreamId(id), OLD);
         self.input(Input::StreamOpen { stream, segment });
@@ -258,6 +265,8 @@ impl Rig {
         self.append_on(StreamId(1), seq, bytes)
     }
 
+    /// Like [`Rig::append`], on `stream`. All streams use one producer, so a repeated `seq` is a
+    /// retry.
     pub fn append_on(&mut self, stream: StreamId, seq: u64, bytes: usize) -> Effects {
         let producer = (ProducerId(5), 0, i32::try_from(seq).unwrap());
         let mut builder = BatchBuilder::new(Compression::None, Some(producer));

@@ -11,7 +11,8 @@ use segd_core::recovery::Agent;
 use segd_core::traps::Trap;
 
 impl Step<'_> {
-    /// metad starts the next recovery epoch, with a new agent and a ready candidate.
+    /// metad starts the next recovery epoch, with a new agent and a ready candidate. The agent
+    /// sends its fence, which reaches its own node at once.
     pub(super) fn appoint(&mut self) {
         let (layout, epoch) = (self.layout, Epoch(self.state.facts.epoch.0 + 1));
         self.state.metad.edit(|metad| metad.appoint(layout, epoch));
@@ -20,7 +21,8 @@ impl Step<'_> {
         self.start_agent(epoch);
     }
 
-    /// metad prepares the spare candidate, if its limit on candidates allows that.
+    /// metad prepares the spare candidate and sends `SpareReady`, if its limit on candidates allows
+    /// that.
     pub(super) fn prepare(&mut self) {
         let layout = self.layout;
         if self.state.metad.edit(|metad| metad.prepare(layout, SPARE)) {
@@ -41,7 +43,8 @@ impl Step<'_> {
         self.tell_site(self.layout.node_of(epoch), Msg::Fence { epoch });
     }
 
-    /// Starts a crashed agent again under its old epoch. Only a trap allows this.
+    /// Starts a crashed agent afresh under its old epoch. Only a trap (a deliberate bug) allows
+    /// this.
     pub(super) fn agent_resumes(&mut self, epoch: Epoch) {
         self.state.crashed_agents &= !(1 << epoch.0);
         self.start_agent(epoch);
@@ -51,7 +54,8 @@ impl Step<'_> {
         self.state.agents[epoch.0 as usize - 1].as_mut()
     }
 
-    /// Delivers `msg` to the agent of `epoch`, if it runs, and lets the agent act.
+    /// Delivers `Promised` or `Stored` to the agent of `epoch`, if it runs, and lets the agent act.
+    /// The agent panics on any other message.
     pub(super) fn tell_agent(&mut self, epoch: Epoch, msg: Msg) {
         let Some(agent) = self.agent_mut(epoch) else {
             return;

@@ -11,7 +11,9 @@ use segd_core::primary::Primary;
 use segd_core::traps::Trap;
 
 impl Step<'_> {
-    /// Restarts `node`. The first `kept` writes of its journal queue survive.
+    /// Restarts `node`, and uses up one allowed crash. The first `kept` writes of its journal queue
+    /// survive. The primary and agents on it end, and the replica announces a valid seal entry
+    /// again. Only the trap `PrimaryResumes` lets the primary go on.
     pub(super) fn crash(&mut self, node: NodeId, kept: usize) {
         self.state.crashes_left -= 1;
         let vote = self.site_mut(node).edit(|site| site.restart(kept));
@@ -22,7 +24,8 @@ impl Step<'_> {
         }
     }
 
-    /// Restarts `node` with an empty disk.
+    /// Restarts `node` with an empty disk, and uses up one allowed disk loss. The primary and
+    /// agents on it end.
     pub(super) fn lose_disk(&mut self, node: NodeId) {
         self.state.disk_losses_left -= 1;
         let vote = self.site_mut(node).edit(|site| site.lose_disk());

@@ -55,7 +55,7 @@ pub enum Action {
     Begin,
     /// The write at index `nth` of the node's journal queue becomes durable.
     Synced { node: NodeId, nth: usize },
-    /// A message from the network arrives.
+    /// A message from the network arrives. It also stays there, so it may arrive again.
     Deliver { msg: Msg, to: To },
     /// This successor appends its first record.
     SuccessorWrites(SegmentId),
@@ -69,9 +69,9 @@ pub enum Action {
     Appoint,
     /// The agent of this epoch stops waiting for silent replicas.
     GiveUp(Epoch),
-    /// metad asks the old primary to release the new segment.
+    /// metad asks the old primary to release the new segment: to promise never to choose it.
     AskRelease,
-    /// metad prepares the spare candidate.
+    /// metad prepares the spare, a second candidate, if its limit on candidates allows that.
     Prepare,
     /// A node restarts, and the first `kept` writes of its journal queue survive. With `mute`, the
     /// messages that it has sent vanish from the network.
@@ -91,13 +91,15 @@ pub struct Step<'a> {
     pub config: &'a ModelConfig,
     /// The same as `config.layout`.
     pub layout: &'a Layout,
+    /// The deliberate bug that is switched on, or `Trap::None`.
     pub trap: Trap,
     /// A copy of the previous state, which the step changes.
     pub state: ModelState,
 }
 
 impl Step<'_> {
-    /// Performs `action` and returns the resulting state.
+    /// Performs `action`, which must be possible in the state, and returns the resulting state.
+    /// Panics if an assertion of a real machine fails.
     pub fn take(mut self, action: Action) -> ModelState {
         match action {
             Action::Write { producer } => self.writer_writes(producer),

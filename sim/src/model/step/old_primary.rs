@@ -18,7 +18,8 @@ impl Step<'_> {
         self.state.writer.as_mut().expect("the old primary runs")
     }
 
-    /// Appends the next record of `producer` and sends it to the replicas.
+    /// Appends the next record of `producer` and sends it to the replicas; the primary's own gets
+    /// it at once. Remembers it for retries if the configuration has any.
     pub(super) fn writer_writes(&mut self, producer: u8) {
         let (base, record) = self.writer().edit(|writer| {
             let base = writer.machine.assign(1);
@@ -35,7 +36,8 @@ impl Step<'_> {
         self.observe_writer();
     }
 
-    /// Chooses the best candidate as successor and sends the seal entry to the replicas.
+    /// Chooses the best candidate as successor and sends the seal entry to the replicas. Panics
+    /// without a usable candidate. `Begin` is a separate step.
     pub(super) fn writer_switches(&mut self) {
         let writer = self.writer();
         let next = writer.handoff.best(true).expect("a candidate is ready");
@@ -57,7 +59,8 @@ impl Step<'_> {
         self.observe_writer();
     }
 
-    /// Sends `Begin` to the chosen successor.
+    /// Sends `Begin`, with the end and the records below it, to the chosen successor. Does nothing
+    /// unless the phase is `Switched` or `Decided`.
     pub(super) fn writer_begins(&mut self) {
         let writer = self.writer();
         let (Phase::Switched(seal) | Phase::Decided(seal)) = writer.machine.phase() else {

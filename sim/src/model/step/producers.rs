@@ -35,6 +35,8 @@ pub fn sent_by(producer: u8, log: &Records) -> u8 {
 
 impl Step<'_> {
     /// Returns the records in `START..end`, from which a successor of `prior` builds its table.
+    /// They come from the new segment's log if that is `prior`, and otherwise from the old
+    /// segment's disks. A record that is on no disk appears as [`ANONYMOUS`].
     pub(super) fn log_below(&self, prior: SegmentId, end: Offset) -> Records {
         if prior == NEW {
             return self.state.logs[slot(NEW)].slice(0, START.until(end));
@@ -49,7 +51,9 @@ impl Step<'_> {
         (START.0..end.0).map(record).collect()
     }
 
-    /// Resends `record` to the successor `segment`, which appends it, acks it or ignores it.
+    /// Resends `record` to the successor `segment`. It appends the producer's next record, acks a
+    /// duplicate from the old segment once it knows that segment to be decided, and ignores all
+    /// else. Does nothing before it has begun.
     pub(super) fn retry(&mut self, record: u8, segment: SegmentId) {
         let successor = self.state.successor(segment).expect("retries go to it");
         let (Some(start), Some(claim)) = (successor.start(), claim(record)) else {

@@ -42,6 +42,7 @@ impl Step<'_> {
         }
     }
 
+    /// Returns the old segment's replica on `node`, with its journal queue and disk.
     pub(super) fn site_mut(&mut self, node: NodeId) -> &mut Shared<Site> {
         &mut self.state.sites[node.0 as usize - 1]
     }
@@ -59,7 +60,8 @@ impl Step<'_> {
         });
     }
 
-    /// Completes the write at index `nth` of the node's journal queue, and sends the answers.
+    /// Completes the write at index `nth` of the node's journal queue, and sends the answers. A
+    /// promise on the old primary's node also stops that primary.
     pub(super) fn synced(&mut self, node: NodeId, nth: usize) {
         let done = self.site_mut(node).edit(|site| site.synced(nth));
         match done {
@@ -90,7 +92,8 @@ impl Step<'_> {
         }
     }
 
-    /// Records `seal`, if present, in the ghost state as a valid vote of `node`.
+    /// If `seal` is set, records for the property checks that `node` stored it before any fence.
+    /// Sends nothing.
     pub(super) fn note_vote(&mut self, node: NodeId, seal: Option<SealEntry>) {
         if let Some(seal) = seal {
             self.ghost(|ghost| ghost.votes.insert((OLD, node, seal)));

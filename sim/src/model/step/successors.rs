@@ -1,5 +1,6 @@
-//! Steps of the successors' primaries. A successor gets its start from `Begin`, from a vote or from
-//! metad, and may write while its gate is still closed.
+//! Steps of the successors' primaries. A successor gets its start from `Begin`, from a vote (a
+//! replica's word that it holds the previous segment's seal entry) or from metad. It may write at
+//! once, but commits only when its gate opens, once that segment is decided.
 
 use super::Step;
 use super::producers::ANONYMOUS;
@@ -74,8 +75,8 @@ impl Step<'_> {
         }
     }
 
-    /// Appends `record` to a successor. An ack quorum stores it in the same step, unless the
-    /// configuration makes the successor slow.
+    /// Appends `record` to a successor, and records any acks. An ack quorum stores it in the same
+    /// step, except in the new segment of a chain with `slow_successor`.
     pub(super) fn successor_appends(&mut self, segment: SegmentId, record: u8) {
         let spec = self.layout.spec(segment);
         self.state
@@ -113,7 +114,8 @@ impl Step<'_> {
     }
 
     /// The new segment's replica at index `nth` stores all records so far and any seal entry. It
-    /// then acks and votes.
+    /// then acks, and votes if it stored the entry. Does nothing if nothing is new. Only for
+    /// chains.
     pub(super) fn store_on_replica(&mut self, nth: usize) {
         let node = self.layout.spec(NEW).replicas[nth];
         let successor = self.successor(NEW);
@@ -150,8 +152,9 @@ impl Step<'_> {
         }
     }
 
-    /// Records a successor's start, open gate and acks in the ghost state. If the successor is
-    /// itself decided, also reports that to metad.
+    /// Records a successor's start, open gate and acks for the property checks, and a violation if
+    /// it commits too early. If the successor is itself decided, also reports that to metad. Does
+    /// nothing before it has begun.
     pub(super) fn observe_successor(&mut self, segment: SegmentId) {
         let (prior, successor) = (self.layout.prior(segment), self.successor(segment));
         let Some(start) = successor.start() else {
@@ -183,8 +186,8 @@ impl Step<'_> {
         }
     }
 
-    /// Returns whether metad or an ack quorum of valid votes backs `decision`, and the same holds
-    /// for the boundary before `segment`.
+    /// Returns whether metad or an ack quorum of valid votes backs `decision` as the end of
+    /// `segment`. For the new segment, the old one must also be decided in its favor.
     pub(super) fn is_decided(&self, segment: SegmentId, decision: Decision) -> bool {
         let needed = usize::from(self.layout.spec(segment).ack_quorum);
         let voted = self.state.ghost.voters(segment, decision) >= needed;

@@ -20,7 +20,9 @@ use seam_wire::msg::FromSegd;
 use seam_wire::{Epoch, TraceContext, batch};
 
 impl Writer {
-    /// Processes the append now, holds it back, or drops it if the segment has stopped writing.
+    /// Processes the append now if it can. Holds it back while the segment has not begun, is at its
+    /// ceiling (the most it may hold without a successor), or holds earlier appends. Drops it
+    /// unanswered once the primary has switched or closed.
     pub fn on_append(&mut self, append: PendingAppend, cx: &mut Context<'_>) {
         match self.primary.phase() {
             Phase::Opening | Phase::Ready => self.window.hold(append, cx),
@@ -109,8 +111,8 @@ impl Writer {
         self.write(Chunk::new(base..ack.end, batch), append.trace, cx);
     }
 
-    /// Journals a batch that has its offsets, and queues it for the followers. `trace` is set for a
-    /// sampled append.
+    /// Journals a batch that has its offsets, queues it for the followers, and starts the stall
+    /// check. `trace` is set for a sampled append. Panics if the segment has not begun.
     pub(super) fn write(
         &mut self,
         batch: Chunk,

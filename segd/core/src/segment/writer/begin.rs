@@ -41,7 +41,8 @@ pub(super) struct PendingStart {
 }
 
 impl Writer {
-    /// Sends `Open` to the followers that have not answered it, and schedules a repetition.
+    /// Sends `Open` to the followers that have not answered it, and schedules a repetition. Does
+    /// nothing if all have answered or the primary is closed.
     pub fn ask_followers_to_open(&self, cx: &mut Context<'_>) {
         for &node in &self.spec.replicas[1..] {
             if !self.primary.is_closed() && self.primary.open_on().all(|open| open != node) {
@@ -51,8 +52,9 @@ impl Writer {
         }
     }
 
-    /// Notes that `node` has created its replica. If enough replicas exist, reports `Ready`, begins
-    /// if the start is known, and starts replicating to `node` if the segment has begun.
+    /// Notes that `node` has created its replica; ignores a repetition. If enough replicas exist,
+    /// reports `Ready`, begins if the start is known, and starts replicating to `node` if the
+    /// segment has begun.
     pub fn on_opened(&mut self, node: NodeId, cx: &mut Context<'_>) {
         if !self.spec.replicas.contains(&node) || !self.primary.opened(node) {
             return;
@@ -70,8 +72,9 @@ impl Writer {
         self.start_replicating_to(node, cx);
     }
 
-    /// Handles `msg`, a [`Peer::Begin`] from the old primary or a recovery agent. Returns `Some` if
-    /// it answered `Begun`, and `None` if it kept the message for later or ignored it.
+    /// Begins the segment by `msg`, a [`Peer::Begin`] from the old primary or a recovery agent.
+    /// Returns `Some` if it answered `Begun`, as it also does for a repetition. Keeps the message
+    /// for later while the segment is opening. Ignores a wrong sender, table hash or start.
     pub fn on_begin(&mut self, from: NodeId, msg: Peer, cx: &mut Context<'_>) -> Option<()> {
         if self.primary.phase() == Phase::Opening {
             self.pending_start.early_begin = Some((from, msg));
@@ -105,8 +108,9 @@ impl Writer {
         (self.start() == end).then(|| cx.send(from, Peer::Begun { start: end }))
     }
 
-    /// Counts a gate vote: `from` durably holds the seal entry of `prior`. The entry also names
-    /// this segment's start.
+    /// Notes that `from` durably holds the seal entry of `prior`, if that is the old segment. An
+    /// ack quorum of such votes opens the gate, so that this segment may commit. Also takes the
+    /// start from the entry, unless a recovery prepared this segment.
     pub fn on_seal_held(
         &mut self,
         from: NodeId,
@@ -123,8 +127,9 @@ impl Writer {
         }
     }
 
-    /// Acts on metad's decision on the old segment. If it chose this segment, the gate opens.
-    /// Otherwise the primary closes and redirects its streams.
+    /// Acts on metad's decision on the old segment, if there is one. If it chose this segment, the
+    /// gate opens and the segment tries to begin. Otherwise the primary closes and redirects its
+    /// streams.
     pub fn on_prior_sealed(&mut self, cx: &mut Context<'_>) {
         let prior = cx.metadata.prior(cx.segment);
         let Some(decision) = prior.and_then(|prior| prior.state.decision()) else {
@@ -146,8 +151,8 @@ impl Writer {
         cx.settle_later();
     }
 
-    /// Notes a start that did not come with `Begin`, and tries to begin. `hash` is the hash of the
-    /// producer table at `start`, if known.
+    /// Notes a start that did not come with `Begin`, and tries to begin. Does nothing once begun.
+    /// `hash` is the hash of the producer table at `start`, if known.
     pub(super) fn learn_start(&mut self, start: Offset, hash: Option<u64>, cx: &mut Context<'_>) {
         if self.primary.start().is_none() && !traps::active(Trap::BeginSentOnce) {
             self.pending_start.offset = Some(start);
@@ -250,7 +255,8 @@ impl Writer {
     }
 
     /// Asks the old segment's replicas to send `SealHeld`, and asks again for a missing producer
-    /// table. Repeats until the segment has begun and its gate is open.
+    /// table. Repeats until the segment has begun and its gate is open, or the primary closes. Does
+    /// nothing without a view of an old segment.
     pub fn subscribe_to_seal(&mut self, cx: &mut Context<'_>) {
         let (watcher, begun) = (cx.segment, self.primary.start().is_some());
         let finished = self.primary.is_closed() || (begun && self.primary.gate().is_open());

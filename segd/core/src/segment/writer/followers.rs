@@ -50,6 +50,7 @@ struct FollowerProgress {
     /// The seal entry was sent since the last rewind.
     seal_sent: bool,
     /// The follower has confirmed a write, so it has the start and the producer table there.
+    /// Cleared if it asks for a resend from the start.
     has_start: bool,
     /// The end offset and payload size of each unconfirmed message, oldest first.
     in_flight: VecDeque<(Offset, usize)>,
@@ -60,7 +61,8 @@ struct FollowerProgress {
     /// The follower's durable end, and whether it held the seal entry, at the last progress check
     /// or else at the first send. `None` until something is sent, also after a reconnect.
     last_checked: Option<(Offset, bool)>,
-    /// The number of checks in a row that found no progress, at most [`MAX_BACKOFF`].
+    /// The number of checks in a row that found no progress, at most [`MAX_BACKOFF`]. Each doubles
+    /// the resend interval. Above 0, the window shrinks to one chunk.
     backoff: u32,
 }
 
@@ -76,6 +78,7 @@ pub(super) struct BatchCache {
 }
 
 impl BatchCache {
+    /// Adds the segment's next batch, and evicts nothing. `trace` is set for a sampled append.
     pub fn push(&mut self, batch: Chunk, trace: Option<TraceContext>) {
         self.traces.extend(trace.map(|trace| (batch.next, trace)));
         self.bytes += batch.payload.len();
@@ -155,7 +158,8 @@ impl Writer {
         }
     }
 
-    /// Resends everything unconfirmed to `peer` after a reconnect, if it is a follower.
+    /// Resends everything unconfirmed to `peer` after a reconnect, and resets its backoff. Sends
+    /// nothing unless it is a follower that has opened the segment and is not fenced.
     pub fn resend_to(&mut self, peer: NodeId, cx: &mut Context<'_>) {
         if let Some(mut to) = self.replicator(peer) {
             to.follower.backoff = 0;
@@ -164,7 +168,8 @@ impl Writer {
     }
 
     /// Notes that the replica on `node`, possibly the local one, has stored all records below
-    /// `end`, and the seal entry if `sealed`. Then sends that replica more.
+    /// `end`, and the seal entry if `sealed`. Then shrinks the cache, sends that replica more, and
+    /// schedules a check for commits.
     pub fn on_stored(&mut self, node: NodeId, end: Offset, sealed: bool, cx: &mut Context<'_>) {
         self.primary.stored(node, end, sealed);
         let stored_by = |node| self.primary.quorum().held_by(node).unwrap_or_default();
@@ -313,7 +318,8 @@ impl Replicator<'_> {
     }
 
     /// Resends if the follower is behind and has confirmed nothing new since the last check.
-    /// Schedules the next check as long as the follower is behind.
+    /// Schedules the next check, with backoff, as long as the follower is behind. Does nothing if
+    /// the follower is fenced or the primary closed.
     pub fn check_progress(&mut self, cx: &mut Context<'_>) {
         let end = self.primary.quorum().held_by(self.node).unwrap_or_default();
         let sealed = self.primary.quorum().seal_held_by(self.node);

@@ -37,21 +37,24 @@ pub(crate) struct Writer {
     pending_start: begin::PendingStart,
     /// The appends that wait for an answer.
     window: window::AppendWindow,
+    /// What each follower was sent, and the batches cached for them.
     followers: followers::Followers,
     /// The segment's fill and rates, which say when to roll.
     marks: Marks,
     /// The roll that will end this segment.
     pub(super) roll: roll::OutgoingRoll,
+    /// When the segment began, first committed and first served a reader; for traces and reports.
     timings: timings::StartTimings,
-    /// The committed end and the decision that tails were last given. `None` until begun.
+    /// The committed end and the decision that tails (read streams) were last given. `None` until
+    /// begun.
     published: Option<(Offset, Option<Decision>)>,
     /// The committed end at the previous stall check, or `None` if nothing was waiting then.
     committed_at_last_check: Option<Offset>,
 }
 
 impl Writer {
-    /// Makes this process the primary of an empty replica. Asks the followers to open the segment,
-    /// and subscribes to the old segment's seal entry.
+    /// Makes this process the primary of an empty replica. Lets readers wait for its records, asks
+    /// the followers to open the segment, and subscribes to the old segment's seal entry.
     pub(super) fn open(
         spec: &SegmentSpec,
         primary: Primary,
@@ -126,7 +129,8 @@ impl Writer {
     }
 
     /// Reports `Stalled` if appends or the seal entry have waited since the previous check without
-    /// a commit. Behind a closed gate, the report names the old segment, which is the cause.
+    /// a commit. While the old segment is undecided, the report names that one, which is the cause.
+    /// Schedules the next check while anything waits and the primary is not closed.
     pub(super) fn check_for_stall(&mut self, cx: &mut Context<'_>) {
         let waiting =
             self.window.has_unacked() || matches!(self.primary.phase(), Phase::Switched(_));
@@ -143,7 +147,9 @@ impl Writer {
         }
     }
 
-    /// Takes the segment's start and any request for a roll from the segment's own view.
+    /// Takes the segment's start and any request for a roll from the segment's own view. A start
+    /// also opens the gate, or closes the primary if the view names another incarnation as the
+    /// primary.
     pub(super) fn on_view(&mut self, view: &SegmentView, cx: &mut Context<'_>) {
         if let Some(start) = view.state.retained_start() {
             let chosen = view.primary_incarnation.unwrap_or(cx.incarnation);
@@ -185,8 +191,9 @@ impl Writer {
         cx.close_streams();
     }
 
-    /// Closes the primary at once, before the promise is durable. Further appends would miss the
-    /// local replica, and so the producer table that the successor inherits (invariants R8 and R9).
+    /// Closes the primary at once, before the promise is durable, and stops answering for the
+    /// range's end. Further appends would miss the local replica, and so the producer table that
+    /// the successor inherits (invariants R8 and R9).
     pub(super) fn on_own_replica_fenced(&mut self, cx: &mut Context<'_>) {
         self.primary.end();
         cx.cancel_timer(Timer::Roll);

@@ -82,8 +82,9 @@ impl OutgoingRoll {
 }
 
 impl Writer {
-    /// Announces or switches if fill, age or a request call for it. Admits held appends if the
-    /// segment is below its ceiling again.
+    /// Announces or switches if fill, age or a request call for it, and sets the timer for the age
+    /// limit. Admits held appends if the segment is below its ceiling again. Does nothing unless
+    /// the phase is `Open`.
     pub(super) fn advance_roll(&mut self, cx: &mut Context<'_>) {
         if self.primary.phase() != Phase::Open {
             return;
@@ -140,7 +141,8 @@ impl Writer {
     }
 
     /// Acts on the changed view of `id`, a segment that was prepared to follow this one: adds,
-    /// updates or removes the candidate, and releases it if metad asks for that.
+    /// updates or removes the candidate. If metad asks, releases it (promises never to choose it)
+    /// unless it is chosen. Ignores a recovery's candidate. Panics if `id` has no view.
     pub fn on_candidate_view(&mut self, id: SegmentId, cx: &mut Context<'_>) {
         let view = &cx.metadata.views[&id];
         let (spec, handoff) = (&view.spec, &mut self.roll.handoff);
@@ -187,7 +189,7 @@ impl Writer {
     }
 
     /// Pings the primary of each ready candidate, rules out those that stay silent, and schedules
-    /// the next ping. Does nothing after the switch.
+    /// the next ping. Does nothing once the primary has switched or closed.
     pub fn ping_candidates(&mut self, cx: &mut Context<'_>) {
         let roll = &mut self.roll;
         if roll.handoff.chosen().is_some() || self.primary.is_closed() {
@@ -283,8 +285,8 @@ impl Writer {
         }
     }
 
-    /// Tells the followers, the local replica and metad that an ack quorum holds the seal entry.
-    /// Only the first call has an effect.
+    /// Tells the followers, the local replica and, after `record_delay_us`, metad that an ack
+    /// quorum holds the seal entry. Only the first call has an effect.
     pub(super) fn finish_roll(&mut self, decision: Decision, cx: &mut Context<'_>) {
         if std::mem::replace(&mut self.roll.finished, true) {
             return;

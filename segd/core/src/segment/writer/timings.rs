@@ -17,16 +17,18 @@ pub(super) struct StartTimings {
     pub gate_opened: Option<Tick>,
     /// The first append got its offsets.
     pub first_append: Option<Tick>,
+    /// The committed end first rose above the start.
     pub first_commit: Option<Tick>,
-    /// The first records were sent to a tail.
+    /// The first records were sent to a reader.
     pub first_delivery: Option<Tick>,
     /// The durations in the latest report to metad.
     reported: Option<GateStats>,
 }
 
 impl StartTimings {
-    /// Once the gate is open, emits a span for each new event and schedules a `GateOpened` report.
-    /// The first report also stops the timer that asks for the old segment's seal entry.
+    /// Emits a span for each new event and schedules a `GateOpened` report. Does nothing before
+    /// `gate_opened`, or if nothing has changed. The first report also stops the timer that asks
+    /// for the old segment's seal entry.
     pub fn report_changes(&mut self, cx: &mut Context<'_>) {
         let (Some(begun), Some(gate_opened)) = (self.begun, self.gate_opened) else {
             return;

@@ -43,6 +43,7 @@ impl PendingAck {
         }
     }
 
+    /// Sends `AppendAck` with the offset `base` on the append's stream.
     pub fn send(self, trace: Option<TraceContext>, cx: &mut Context<'_>) {
         let (seq, base_offset) = (self.seq, self.base);
         cx.reply(self.stream, FromSegd::AppendAck { seq, base_offset }, trace);
@@ -51,8 +52,8 @@ impl PendingAck {
 
 #[derive(Debug, Default)]
 pub(super) struct AppendWindow {
-    /// Appends that wait for offsets, oldest first, because the segment has not begun or is at its
-    /// ceiling.
+    /// Appends that wait for offsets, oldest first, because the segment has not begun, or is
+    /// overfull and has no successor yet.
     held: VecDeque<PendingAppend>,
     /// The total batch size of `held`.
     held_bytes: usize,
@@ -95,6 +96,7 @@ impl AppendWindow {
         self.unacked.push_back((ack, batch_bytes));
     }
 
+    /// Returns true if a written append waits for its ack. Held appends and retries do not count.
     pub fn has_unacked(&self) -> bool {
         !self.unacked.is_empty()
     }
