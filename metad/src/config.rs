@@ -17,14 +17,15 @@ use std::path::PathBuf;
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MetadConfig {
-    /// This member's number. It must appear in `[[members]]`. Never reuse an id for a member whose
-    /// data directory was wiped.
+    /// This member's number. It must appear in `[[members]]`. With the embedded log, members cannot
+    /// be added or replaced: never start one with an emptied data directory.
     pub id: u64,
     /// This member's name. It must match its certificate and its entry in `[[members]]`.
     pub name: String,
     /// The `ip:port` on which this member serves gRPC to nodes, routers, clients and other members.
     pub listen: SocketAddr,
-    /// The directory for this member's log and snapshots.
+    /// The directory for this member's log and snapshots. With `[etcd]`, it only records the key
+    /// prefix in use.
     pub data_dir: PathBuf,
     /// The `ip:port` on which this member serves `/metrics`, `/status` and `/healthz` over HTTP. If
     /// omitted, they are not served.
@@ -64,21 +65,24 @@ pub struct MemberConfig {
 #[serde(default, deny_unknown_fields)]
 pub struct TimingConfig {
     /// Milliseconds between the Raft leader's heartbeats to the other members. It must exceed the
-    /// longest round trip between members, or an idle leader loses its lease.
+    /// longest round trip between members, or an idle leader loses its lease. At least 20, and
+    /// below `election_min_ms`.
     pub heartbeat_ms: u64,
-    /// Lower bound, in milliseconds, of the random time that a member waits without a Raft
-    /// heartbeat before it starts an election.
+    /// Lower bound, in milliseconds, of the random time that a member waits before it starts an
+    /// election, after the leader's lease has ended. It must be below `election_max_ms`.
     pub election_min_ms: u64,
-    /// Upper bound, in milliseconds, of the random time before an election.
+    /// Upper bound, in milliseconds, of the random time before an election. It is also the length
+    /// of the leader's lease.
     pub election_max_ms: u64,
     /// Milliseconds between the heartbeats that the leader expects from each node. Set segd's
     /// `limits.heartbeat_ms` to the same value.
     pub node_heartbeat_ms: u64,
     /// Milliseconds without a heartbeat after which the leader declares a node dead and recovers
-    /// its segments.
+    /// its segments. While all nodes are silent, it declares none dead.
     pub node_suspect_ms: u64,
     /// Milliseconds that a node has to reconnect after its session breaks, before the leader
-    /// declares it dead. A distant node gets eight round trips if that is longer.
+    /// declares it dead. A distant node gets eight round trips if that is longer. No node gets more
+    /// than `node_suspect_ms`.
     pub session_grace_ms: u64,
     /// Milliseconds for a new segment to open on its replicas before the leader prepares another
     /// one. The time doubles with each waiting candidate, up to a factor of 8.
@@ -120,16 +124,18 @@ pub struct LimitsConfig {
     /// The member takes a snapshot when the log has grown by this many entries since the last one.
     pub snapshot_log_entries: u64,
     /// Maximum bytes of log to keep from before the snapshot, so that a member that lags a little
-    /// needs no snapshot.
+    /// needs no snapshot. Entries after the snapshot count toward this size, but always stay.
+    /// Ignored with `[etcd]`.
     pub keep_log_bytes: u64,
-    /// Maximum number of log entries to keep from before the snapshot.
+    /// Maximum number of log entries to keep from before the snapshot. Ignored with `[etcd]`.
     pub keep_log_entries: u64,
     /// Maximum number of recent updates kept for watchers. A watcher that is further behind gets
     /// the whole state.
     pub watch_updates: usize,
     /// Maximum total size, in bytes, of the recent updates kept for watchers.
     pub watch_bytes: usize,
-    /// Maximum number of watch streams that are open on this member at the same time.
+    /// Maximum number of watch streams that are open on this member at the same time. Further ones
+    /// are refused.
     pub watchers: usize,
     /// Milliseconds without an update after which a watcher gets a keep-alive message.
     pub watch_idle_ms: u64,
@@ -152,7 +158,8 @@ impl Default for LimitsConfig {
 }
 
 impl MetadConfig {
-    /// Returns the settings that the planner uses.
+    /// Returns the settings that the planner uses. The limit on concurrent recoveries keeps its
+    /// default.
     pub fn planner_timing(&self) -> PlannerTiming {
         let timing = &self.timing;
         PlannerTiming {
@@ -167,7 +174,8 @@ impl MetadConfig {
         }
     }
 
-    /// Returns the settings of the embedded Raft log.
+    /// Returns the settings of the embedded Raft log. They are not validated. The log keeps its
+    /// default proposal timeout; `propose_timeout_ms` applies only to the planner.
     pub fn log_settings(&self) -> RaftSettings {
         let member = |member: &MemberConfig| RaftMember {
             id: member.id,

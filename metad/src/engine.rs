@@ -31,21 +31,25 @@ pub struct Engine {
     pub leads: watch::Sender<bool>,
     /// A random number that marks this process's entries in the log.
     proposer: u64,
+    /// The planner's monotonic clock.
     clock: Clock,
     /// Spawns proposals, also when the log calls the engine from a thread of its own.
     runtime: Handle,
     /// Set after construction, because the log needs the engine as its state machine.
     log: OnceLock<Arc<dyn MetaLog>>,
-    /// The next result of [`Engine::unique_number`].
+    /// The next result of [`Engine::unique_number`]. Starts at 1.
     next_number: AtomicU64,
 }
 
 /// Everything that the engine's lock protects.
 struct LockedCore {
+    /// The replicated state, as far as this member has applied the log.
     meta: Meta,
+    /// The planner with its timer and its pending effects.
     runner: Runner<Planner>,
     /// The callers that wait for an answer from the planner.
     callers: BTreeMap<ReplyId, oneshot::Sender<Answer>>,
+    /// The open spans of rolls and recoveries. They end when this member stops leading.
     traces: Traces,
 }
 
@@ -68,6 +72,7 @@ impl EngineGuard<'_> {
 
 impl Engine {
     /// Creates an engine with an empty state. Call [`Engine::attach`] before serving requests.
+    /// Panics outside a Tokio runtime.
     pub fn new(timing: PlannerTiming, hub: Hub, registry: &Registry) -> Arc<Engine> {
         let clock = Clock::new();
         Arc::new(Engine {
@@ -98,7 +103,8 @@ impl Engine {
         self.log.get().expect("the log is attached at the start")
     }
 
-    /// Locks the engine for reading. The state may lag behind the log.
+    /// Locks the engine for reading. The state may lag behind the log. The lock is exclusive: no
+    /// command is applied and no input handled until the guard is dropped.
     pub fn lock(&self) -> EngineGuard<'_> {
         let (core, now) = (self.core.lock(), self.clock.now());
         EngineGuard { core, now }
@@ -109,7 +115,8 @@ impl Engine {
         self.next_number.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Gives the planner an input and carries out its effects.
+    /// Gives the planner an input and carries out its effects. Takes the engine's lock. Proposals
+    /// continue in the background.
     pub fn handle(self: &Arc<Self>, input: Input) {
         self.step(&mut self.core.lock(), input);
     }

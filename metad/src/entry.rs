@@ -18,6 +18,7 @@ pub struct LogEntry {
 }
 
 impl LogEntry {
+    /// Returns the format byte, followed by the entry in postcard.
     pub fn encode(&self) -> Bytes {
         let bytes = postcard::to_extend(self, vec![FORMAT]);
         bytes.expect("plain data in memory always encodes").into()

@@ -17,13 +17,14 @@ pub struct Hub {
     version: watch::Sender<u64>,
     /// The oldest updates are evicted when there are more than this.
     max_updates: usize,
-    /// The oldest updates are evicted when their encoded size exceeds this.
+    /// The oldest updates are evicted when their encoded size exceeds this. Even the newest is
+    /// evicted if it alone is larger.
     max_bytes: usize,
 }
 
 #[derive(Default)]
 struct Ring {
-    /// The version just before the oldest buffered update.
+    /// The version just before the oldest buffered update, or the newest if none is buffered.
     base: u64,
     /// Encoded [`MetaUpdate`]s, oldest first.
     updates: VecDeque<Bytes>,
@@ -36,6 +37,7 @@ struct Ring {
 pub enum HubRead {
     /// The next encoded updates, at most [`MAX_UPDATES_PER_READ`].
     Updates(Vec<Bytes>),
+    /// The watcher has the newest version.
     UpToDate,
     /// The next update was evicted, so the watcher needs the whole state.
     TooOld,
@@ -57,6 +59,7 @@ pub fn encode_update(version: u64, reset: bool, items: Vec<MetaItem>) -> Bytes {
 }
 
 impl Hub {
+    /// Creates an empty hub at version 0.
     pub fn new(max_updates: usize, max_bytes: usize) -> Self {
         Hub {
             ring: Mutex::default(),
@@ -66,7 +69,8 @@ impl Hub {
         }
     }
 
-    /// Adds an update and wakes the watchers. `version` must be one above the newest.
+    /// Adds an update and wakes the watchers. `version` must be one above the newest. Evicts old
+    /// updates beyond the limits.
     pub fn publish(&self, version: u64, items: Vec<MetaItem>) {
         let update = encode_update(version, false, items);
         let mut ring = self.ring.lock();
@@ -81,7 +85,8 @@ impl Hub {
         self.version.send_replace(version);
     }
 
-    /// Drops all updates, because a snapshot at `version` has replaced the state.
+    /// Drops all updates, because a snapshot at `version` has replaced the state. Wakes the
+    /// watchers.
     pub fn reset(&self, version: u64) {
         *self.ring.lock() = Ring {
             base: version,
@@ -90,7 +95,7 @@ impl Hub {
         self.version.send_replace(version);
     }
 
-    /// Returns the updates that follow `version`.
+    /// Returns the next updates after `version`, or why there are none. Does not wait.
     pub fn after(&self, version: u64) -> HubRead {
         let ring = self.ring.lock();
         let buffered = ring.updates.len() as u64;

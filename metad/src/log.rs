@@ -26,7 +26,9 @@ pub enum Log {
 }
 
 impl Log {
-    /// Starts the configured log, which applies its commands to the empty `state`.
+    /// Starts the configured log, which applies its commands to the empty `state`. Fails if the
+    /// data folder was used with the other kind of log or with another etcd prefix. `tls` is used
+    /// only between Raft members.
     pub async fn start(
         config: &MetadConfig,
         state: Box<dyn StateMachine>,
@@ -52,7 +54,8 @@ impl Log {
         }
     }
 
-    /// Returns the gRPC service that other members call. An external log has none.
+    /// Returns the gRPC service that other members call. An external log has none. `admit` checks
+    /// each caller.
     pub fn routes(&self, admit: Admit) -> Routes {
         match self {
             Log::Raft(log) => Routes::new(log.service(admit)),
@@ -60,7 +63,8 @@ impl Log {
         }
     }
 
-    /// Returns each other member's name and last measured round trip. Empty for an external log.
+    /// Returns each other member's name and last measured round trip. Empty for an external log. A
+    /// member that was not reached yet has 0.
     pub fn round_trips_us(&self) -> Vec<(String, u64)> {
         match self {
             Log::Raft(log) => log.round_trips_us(),

@@ -102,7 +102,8 @@ pub fn register(registry: &Registry, engine: Arc<Engine>, log: Log) {
     });
 }
 
-/// Returns the JSON document served at `/status`. `name` is this member's name.
+/// Returns the JSON document served at `/status`. `name` is this member's name. Locks the engine
+/// while it hashes the whole state.
 pub fn status_json(engine: &Engine, name: &str) -> String {
     let log = engine.log().status();
     let leadership = engine.log().leadership().borrow().clone();

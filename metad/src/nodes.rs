@@ -31,7 +31,8 @@ pub struct NodesService {
 }
 
 /// Refuses if `node` is registered under another name than the one in `identity`. An unknown node
-/// passes, and the planner tells it to register.
+/// passes, and the planner tells it to register. A refusal is `PermissionDenied` and counts as a
+/// bad request. Takes the engine's lock.
 pub fn check_identity(engine: &Engine, identity: &Identity, node: NodeId) -> Result<(), Status> {
     match engine.lock().meta().node(node).map(|known| &known.name) {
         Some(name) if **name != *identity.name => {

@@ -34,8 +34,10 @@ const HEALTH_EVERY: Duration = Duration::from_millis(250);
 pub enum StartError {
     #[error(transparent)]
     Tls(#[from] TlsError),
+    /// The certificate has another name than the settings, or is not a metad's.
     #[error("the settings name this member {name}, its certificate {certificate}; make them agree")]
     Name { name: String, certificate: String },
+    /// `[[members]]` has no entry with this member's id and name.
     #[error("{name} is not the name of member {id} in [[members]]; make them agree")]
     Member { id: u64, name: String },
     /// The address of a member in `[[members]]` is invalid.
@@ -43,6 +45,7 @@ pub enum StartError {
     Address(#[from] ChannelError),
     #[error(transparent)]
     Grpc(#[from] GrpcError),
+    /// The embedded Raft log could not start.
     #[error(transparent)]
     Log(#[from] LogError),
     #[cfg(feature = "etcd")]
@@ -55,12 +58,13 @@ pub enum StartError {
     Half(&'static str, &'static str),
     #[error("the password file {path}: {source}")]
     Password { path: PathBuf, source: io::Error },
-    /// The data directory cannot be read, or belongs to another kind of log.
+    /// The data directory cannot be used, or belongs to another kind of log or another etcd prefix.
     #[error("{dir}: {why}", dir = dir.display())]
     Data { dir: PathBuf, why: String },
     /// The metrics server could not start, or the gRPC address could not be read.
     #[error("{0}")]
     Metrics(io::Error),
+    /// While the member was running, its log failed for good or its gRPC server ended.
     #[error("the metadata log failed: {0}; fix the cause, then restart")]
     Failed(String),
 }
@@ -193,7 +197,7 @@ impl Metad {
         &self.registry
     }
 
-    /// Returns whether this member is the leader.
+    /// Returns whether this member is the leader and has applied all commands of earlier leaders.
     pub fn leads(&self) -> bool {
         *self.engine.leads.borrow()
     }
@@ -226,7 +230,8 @@ impl Metad {
         Err(failure)
     }
 
-    /// Hands over the leadership, waits for running calls to finish, and closes the log.
+    /// Tries to hand over the leadership, gives running calls `grpc.drain_ms` to finish, and closes
+    /// the log.
     pub async fn stop(mut self) {
         self.engine.log().transfer().await;
         drop(self.stop_serving);

@@ -17,7 +17,7 @@ pub fn name_leader(engine: &Engine, metadata: &mut MetadataMap) {
     }
 }
 
-/// Returns the status that redirects the caller to the leader.
+/// Returns `Unavailable`, which sends the caller to another member. Names the leader if known.
 pub fn not_leader(engine: &Engine) -> Status {
     let mut status = Status::unavailable("not the metadata leader; ask the leader");
     name_leader(engine, status.metadata_mut());
@@ -25,7 +25,7 @@ pub fn not_leader(engine: &Engine) -> Status {
 }
 
 /// Returns the status for a read whose barrier failed, so that this member cannot vouch for the
-/// newest state.
+/// newest state. Only `NotLeader` names the leader.
 pub fn read_failed(engine: &Engine, why: &ProposeError) -> Status {
     match why {
         ProposeError::NotLeader { .. } => not_leader(engine),
@@ -74,6 +74,8 @@ pub fn authorize<T>(
 }
 
 /// Returns the status for any answer of the planner other than the success that the caller expects.
+/// `NotLeader` redirects, `Failed` gets the code that fits its error, and anything else is
+/// `Internal`.
 pub fn rejection(engine: &Engine, answer: Answer) -> Status {
     match answer {
         Answer::NotLeader => not_leader(engine),

@@ -21,7 +21,8 @@ pub struct Traces {
 
 impl Traces {
     /// Writes a trace context into a command that starts a recovery, or that starts a roll and has
-    /// no trace yet. Does nothing if tracing is off.
+    /// no trace yet. Does nothing if tracing is off. A roll reuses its segment's open span; a
+    /// recovery ends that span and opens a new one.
     pub fn begin(&mut self, command: &mut Command) {
         if let Command::RequestRoll { segment, trace, .. }
         | Command::Prepare {

@@ -54,7 +54,8 @@ fn segment_info(meta: &Meta, id: SegmentId) -> Option<SegmentInfo> {
     })
 }
 
-/// Describes a node. Figures that this leader has not received yet become 0.
+/// Describes a node. Figures that this leader has not received yet become 0. The state is `silent`
+/// if the node's heartbeats have timed out but it is not marked dead.
 pub fn node_info(report: NodeReport) -> NodeInfo {
     let state = match report.view.state {
         NodeState::Live | NodeState::Draining if report.silent => "silent",

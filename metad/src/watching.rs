@@ -33,12 +33,14 @@ struct Watcher {
     unsent: VecDeque<Bytes>,
     /// After this time without an update, the stream sends an empty one as a keep-alive.
     idle: Duration,
-    /// Set while this member has applied less than the watcher has seen.
+    /// Since when this member has applied less than the watcher has seen, if it has. The stream
+    /// fails after [`CATCH_UP_TIMEOUT`] of that.
     behind_since: Option<Instant>,
 }
 
 /// Streams the updates after `after_version`. Starts with a snapshot if that version is 0 or too
-/// old, sends a keep-alive every `idle`, and ends after the first error.
+/// old, and sends a keep-alive after `idle` without an update. Ends with an error if the watcher
+/// falls too far behind, or stays ahead of this member for [`CATCH_UP_TIMEOUT`].
 pub fn watch(
     engine: Arc<Engine>,
     after_version: u64,

@@ -34,6 +34,7 @@ pub struct Registration {
     pub addr: String,
     /// The node's failure domain, such as its rack.
     pub domain: String,
+    /// The number of this run of the node's process. Each start raises it.
     pub incarnation: Incarnation,
 }
 
@@ -42,6 +43,8 @@ pub struct Registration {
 pub struct Appointment {
     /// The head to recover.
     pub segment: SegmentId,
+    /// The node that runs the recovery. It must hold a replica of `segment`, unless
+    /// `loss_accepted`.
     pub agent: NodeId,
     /// The appointment ends when this incarnation of the agent ends.
     pub agent_incarnation: Incarnation,
@@ -52,7 +55,8 @@ pub struct Appointment {
     /// The recovery's trace. It replaces the trace of an unfinished roll.
     pub trace: Option<TraceContext>,
     /// An operator has given up the records that no reachable replica holds. The agent then needs
-    /// no recovery quorum and no replica of its own.
+    /// no recovery quorum and no replica of its own. Once set, it must be set in all later
+    /// appointments for the segment.
     pub loss_accepted: bool,
 }
 
@@ -108,7 +112,8 @@ pub enum Command {
     /// outdated incarnation.
     RegisterNode(Registration),
     /// `Dead` marks this incarnation as dead, until the node registers again. `Draining` and `Live`
-    /// set and clear an operator's drain order, which survives restarts.
+    /// set and clear an operator's drain order, which survives restarts. They never revive a dead
+    /// node. Refused unless `incarnation` is the registered one.
     SetNodeState {
         id: NodeId,
         incarnation: Incarnation,
@@ -123,7 +128,7 @@ pub enum Command {
         placements: Vec<Vec<NodeId>>,
     },
     /// Replaces the settings `expected` with `config`. Retention changes immediately; all else
-    /// applies to segments prepared later.
+    /// applies to segments prepared later. The number of ranges cannot change.
     AlterTopic {
         topic: TopicId,
         expected: TopicConfig,
@@ -132,13 +137,14 @@ pub enum Command {
     /// Reclaims every segment of the topic and frees its name.
     DeleteTopic { topic: TopicId },
     /// Creates another candidate for a range's first segment, because no earlier one became ready.
+    /// At the candidate limit, reclaims the oldest.
     PrepareRoot {
         range: RangeId,
         attempt: u32,
         replicas: Vec<NodeId>,
     },
-    /// Creates a candidate to follow `prior`, which `prior`'s primary may begin. `trace` is used
-    /// only if the roll has no trace yet.
+    /// Creates a candidate that the primary of `prior` may switch to. `prior` must be the head or a
+    /// ready candidate. `trace` is used only if the roll has no trace yet.
     Prepare {
         prior: SegmentId,
         attempt: u32,
@@ -146,7 +152,8 @@ pub enum Command {
         trace: Option<TraceContext>,
     },
     /// Records that this `incarnation` of the candidate's primary has opened it on the replicas
-    /// `open_on`. A range's first segment becomes the head immediately.
+    /// `open_on`. A range's first segment becomes the head immediately. A later `MarkReady` can add
+    /// replicas; only the first stores the `opening` times.
     MarkReady {
         segment: SegmentId,
         open_on: Vec<NodeId>,
@@ -161,13 +168,14 @@ pub enum Command {
         node: NodeId,
         incarnation: Incarnation,
     },
-    /// Appoints a recovery agent in a new epoch and creates a candidate for it.
+    /// Appoints a recovery agent in a new epoch and creates a candidate for it. Reclaims the
+    /// previous agent's candidate.
     Recover(Appointment),
-    /// Seals the head and makes its successor the new head. The first decision for a segment is
-    /// final.
+    /// Seals the head, makes its ready successor the new head, and reclaims the other candidates.
+    /// The first decision for a segment is final.
     CommitRoll(RollDecision),
     /// Trims the segments from `first`, the range's oldest, up to but excluding the sealed segment
-    /// `keep`.
+    /// `keep`. Refused unless the newest sealed segment with records stays.
     Trim {
         range: RangeId,
         first: SegmentId,
@@ -183,7 +191,8 @@ pub enum Command {
         reason: RollReason,
         trace: Option<TraceContext>,
     },
-    /// Stores the new primary's measurements of the roll into `segment`.
+    /// Stores the measurements of `segment`'s primary: how long its commits waited for the old
+    /// segment's end to be decided.
     GateOpened { segment: SegmentId, gate: GateStats },
     /// Stores how long the log took to commit the roll into `segment`.
     RollRecorded { segment: SegmentId, record_us: u64 },
@@ -223,7 +232,7 @@ impl Command {
     }
 }
 
-/// The result of a command. A repeated command gives the same result as the first time.
+/// The result of a command. An immediately repeated command gives the same result again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// The command succeeded and has nothing to return.

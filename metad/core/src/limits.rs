@@ -6,9 +6,12 @@ use serde::{Deserialize, Serialize};
 /// start with the same values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct MetaLimits {
-    /// Maximum number of planned or ready candidates that one segment's primary can choose from.
+    /// Maximum number of planned or ready candidates that one segment's primary can choose from. It
+    /// also limits the candidates for a range's first segment. Those of recovery agents do not
+    /// count.
     pub candidates: u32,
-    /// Like `candidates`, but also counts the candidates whose files are still being deleted.
+    /// Maximum number of a primary's candidates, including those whose files are still being
+    /// deleted. At this limit, `Prepare` is refused.
     pub unreclaimed: u32,
     /// Number of recent roll records kept for each range.
     pub history: u32,
@@ -30,9 +33,11 @@ pub struct PlannerTiming {
     /// The interval at which the leader expects heartbeats. It should equal segd's
     /// `limits.heartbeat_ms`.
     pub node_heartbeat_ms: u64,
-    /// The leader declares a node dead after this time without a heartbeat.
+    /// The leader declares a node dead after this time without a heartbeat, unless all nodes are
+    /// silent.
     pub node_suspect_ms: u64,
-    /// Minimum time that a node has to replace a broken session before the leader declares it dead.
+    /// Time that a node has to replace a broken session before the leader declares it dead. A
+    /// distant node gets more, but none gets more than `node_suspect_ms`.
     pub session_grace_ms: u64,
     /// Time for a candidate to become ready before the leader prepares another. It doubles with
     /// each waiting candidate, up to a factor of 8.
@@ -40,7 +45,7 @@ pub struct PlannerTiming {
     /// Time for a recovery agent to finish before the leader appoints another. It doubles with each
     /// appointment, up to a factor of 16.
     pub recovery_patience_ms: u64,
-    /// Maximum number of concurrent recoveries.
+    /// Maximum number of concurrent recoveries. Those whose agent has run out of time do not count.
     pub recoveries: u32,
     /// The interval at which the leader rechecks every range and applies retention.
     pub sweep_ms: u64,
@@ -67,7 +72,8 @@ impl Default for PlannerTiming {
 const SESSION_ROUND_TRIPS: u64 = 8;
 
 impl PlannerTiming {
-    /// Returns the time to replace a broken session, which is longer for distant nodes.
+    /// Returns the time to replace a broken session: `session_grace_ms` or eight round trips,
+    /// whichever is longer, but at most `node_suspect_ms`.
     pub(crate) fn session_grace_us(&self, round_trip_us: u64) -> u64 {
         (self.session_grace_ms * 1000)
             .max(round_trip_us.saturating_mul(SESSION_ROUND_TRIPS))
@@ -75,12 +81,13 @@ impl PlannerTiming {
     }
 
     /// After this time without a heartbeat, a node gets no new segments or recoveries. It is not
-    /// dead yet.
+    /// dead yet. It is half of `node_suspect_ms`, but at least two heartbeat intervals.
     pub(crate) fn unresponsive_ms(&self) -> u64 {
         (self.node_suspect_ms / 2).max(self.node_heartbeat_ms * 2)
     }
 
-    /// A longer gap between two inputs means that the leader's own process was paused.
+    /// Returns four heartbeat intervals. A longer gap between two inputs means that the leader's
+    /// own process was paused.
     pub(crate) fn pause_us(&self) -> u64 {
         self.node_heartbeat_ms * 4 * 1000
     }

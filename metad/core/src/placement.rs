@@ -18,6 +18,7 @@ pub enum Fitness {
     Draining,
     /// The node has missed heartbeats or lost its session, but is not dead yet.
     Unresponsive,
+    /// The node is declared dead. It can still become a follower if no better node is left.
     Dead,
     /// The node's disk is out of service. The node never gets a replica.
     DiskFailed,
@@ -30,8 +31,11 @@ pub struct NodeLoad {
     /// The node's failure domain, such as its rack.
     pub domain: String,
     pub fitness: Fitness,
-    /// Free disk space. `None` until the node's first heartbeat to this leader.
+    /// Free disk space. `None` until the node's first heartbeat to this leader. An unknown disk
+    /// does not count as full.
     pub free_bytes: Option<u64>,
+    /// The node's recent write rate, or 0 without a heartbeat. It decides between nodes with
+    /// equally many segments.
     pub write_bytes_per_s: u64,
     /// Number of proposed, planned, ready or open segments whose primary is this node.
     pub primaries: u32,
@@ -54,7 +58,7 @@ pub struct PlacementRequest<'a> {
     config: &'a TopicConfig,
     /// The old segment's replicas, primary first. Empty for a range's first segment.
     prior: &'a [NodeId],
-    /// At least this many replicas must be on usable nodes.
+    /// At least this many replicas must be on usable nodes. Must be at least 1.
     pub min_usable: usize,
     /// The number of nodes that round-robin placement skips for a range's first segment.
     pub rotation: usize,
@@ -80,7 +84,8 @@ impl<'a> PlacementRequest<'a> {
 #[error("{0}: start more, or ask for fewer replicas")]
 pub struct TooFewNodes(String);
 
-/// Returns distinct nodes for all replicas, primary first.
+/// Returns distinct nodes for all replicas, primary first. Fails if fewer than `min_usable` nodes
+/// are usable, or if fewer nodes than replicas have a working disk.
 pub fn place(
     nodes: &[NodeLoad],
     request: &PlacementRequest<'_>,

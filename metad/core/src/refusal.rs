@@ -19,6 +19,8 @@ pub enum Refusal {
     UnknownSegment(SegmentId),
     #[error("{0} is deleted")]
     TopicDeleted(TopicId),
+    /// `given` is not the incarnation that is registered, or that opened the segment. It may be
+    /// older or newer; only a newer one is retryable.
     #[error("{node} has incarnation {current}, not {given}: register with a higher incarnation")]
     StaleIncarnation {
         node: NodeId,
@@ -27,11 +29,13 @@ pub enum Refusal {
     },
     #[error("{0} is marked dead: register again")]
     NodeDead(NodeId),
-    /// The id is registered with another name, or the name with another id.
+    /// The id is registered with another name, or the name with another id. The fields describe the
+    /// node that is registered already.
     #[error("node name {name:?} belongs to {holder}: give each node its own id and name")]
     NodeNameConflict { name: String, holder: NodeId },
     #[error("topic {name:?} exists already")]
     TopicExists { name: String },
+    /// The id is taken, or lies implausibly far above `next`.
     #[error("topic id {given} is not free, the next free one is {next}: try again")]
     StaleTopicId { given: TopicId, next: TopicId },
     /// The topic's name or settings are invalid, for this reason.
@@ -41,10 +45,13 @@ pub enum Refusal {
     StaleConfig(TopicId),
     #[error("the topic has {0} ranges, and that number cannot change")]
     RangesFixed(u32),
+    /// The replica list has the wrong size or duplicates, or its primary or too many of its nodes
+    /// are dead or have not opened the segment.
     #[error("bad replica set: {0}")]
     BadReplicas(String),
     #[error("the next attempt is {expected}, not {given}")]
     WrongAttempt { expected: u32, given: u32 },
+    /// `limit` is the one that was reached: `candidates` or `unreclaimed` of the `MetaLimits`.
     #[error("{prior} has {limit} candidates that are not reclaimed; one must be released first")]
     TooManyCandidates { prior: SegmentId, limit: u32 },
     #[error("{range} needs no first segment: its head is {head}")]
@@ -70,6 +77,7 @@ pub enum Refusal {
     EndBelowStart { start: Offset, end: Offset },
     #[error("the segment's epoch is {current}, not {given}")]
     WrongEpoch { current: Epoch, given: Epoch },
+    /// A normal recovery was requested after one that accepted a loss.
     #[error("an operator accepted the loss of records of {0}, and that cannot be undone")]
     LossAccepted(SegmentId),
     #[error("{agent} holds no replica of {segment}")]

@@ -13,7 +13,9 @@ use tokio::time::{sleep, timeout};
 /// The longest pause before the next attempt, after a lost election or an error.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Campaigns whenever no member leads. Runs until it is aborted.
+/// Campaigns whenever no member leads, and renews the lease while this member does. Revokes a
+/// leader key that this member's previous process left behind. After resigning, waits up to one
+/// lease for another member to win. Runs until it is aborted.
 pub async fn run(shared: Arc<MemberState>) {
     let name = &shared.settings.name;
     let (mut leadership, mut stores) = (shared.leadership.subscribe(), shared.store.subscribe());
@@ -55,7 +57,7 @@ pub async fn run(shared: Arc<MemberState>) {
 enum TermEnd {
     /// The member was asked to transfer leadership.
     Resigned,
-    /// The lease expired, or the leader key was deleted.
+    /// The lease expired or was not renewed in time, or the leader key was deleted.
     Lost,
 }
 

@@ -21,8 +21,10 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// Why the task stopped using an endpoint. `Restore` and `WentBack` stop the log for good.
 #[derive(Debug, Error)]
 enum SessionEnd {
+    /// A call to etcd failed, or returned unusable data.
     #[error(transparent)]
     EtcdStore(#[from] StoreError),
+    /// etcd closed or canceled the watch, for this reason.
     #[error("the watch ended: {0}")]
     Ended(String),
     #[error("the watch does not deliver changes that etcd has committed")]
@@ -36,26 +38,31 @@ enum SessionEnd {
 
 /// An applied entry whose key still exists in etcd.
 struct StoredEntry {
+    /// The entry's log index, which is the etcd revision that wrote it.
     index: u64,
     key: Vec<u8>,
     /// The size of the command.
     bytes: u64,
 }
 
+/// Applies the log in etcd to one member's state.
 pub struct LogWatcher {
     shared: Arc<MemberState>,
     state: Box<dyn StateMachine>,
     /// The last index that `state` contains, or 0.
     applied: u64,
-    /// Oldest first.
+    /// The applied entries that etcd still stores, oldest first. The leader deletes them after its
+    /// next snapshot.
     entries: VecDeque<StoredEntry>,
-    /// The number of `entries` after the newest snapshot.
+    /// The number of `entries` after the newest snapshot, or all without one. At
+    /// `snapshot_log_entries`, the leader takes a snapshot.
     uncovered: u64,
     /// The task that is writing a snapshot, if there is one.
     saving: JoinSet<()>,
 }
 
 impl LogWatcher {
+    /// Creates a watcher for the empty `state`. It reads nothing until [`LogWatcher::run`].
     pub fn new(shared: Arc<MemberState>, state: Box<dyn StateMachine>) -> Self {
         LogWatcher {
             shared,

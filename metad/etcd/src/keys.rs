@@ -21,6 +21,7 @@ pub struct Keys {
 }
 
 impl Keys {
+    /// Builds the names below `prefix`, whose trailing slashes are ignored.
     pub fn new(prefix: &str) -> Self {
         let key = |rest: &str| format!("{}/{rest}", prefix.trim_end_matches('/'));
         Keys {

@@ -36,6 +36,8 @@ const START_TIMEOUT: Duration = Duration::from_secs(20);
 pub enum StartError {
     #[error(transparent)]
     Settings(#[from] SettingsError),
+    /// The log was not read within the start timeout, or its snapshot cannot be restored. The text
+    /// gives the last error.
     #[error("the metadata log cannot be read from etcd: {0}")]
     Unreachable(String),
 }
@@ -54,7 +56,8 @@ pub struct EtcdLog {
 }
 
 impl EtcdLog {
-    /// Applies the log in etcd to the empty `state`, and then keeps following it.
+    /// Applies the log in etcd to the empty `state`, and then keeps following it. The member also
+    /// starts to campaign; this call does not wait for a leader.
     ///
     /// # Errors
     /// The settings are invalid, or the log cannot be read from any endpoint.

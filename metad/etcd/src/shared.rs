@@ -13,14 +13,18 @@ use tokio::sync::{Notify, oneshot, watch};
 #[derive(Default)]
 pub struct MemberState {
     pub settings: EtcdSettings,
-    /// The connection to the current endpoint, or `None` while the member reconnects.
+    /// The connection to the current endpoint. `None` until the log is read, while the member
+    /// reconnects, and after a fatal error.
     pub store: watch::Sender<Option<EtcdStore>>,
     /// The last etcd revision that the member has processed, or 0 before its first read.
     pub applied_revision: watch::Sender<u64>,
-    /// The revision of this process's first read.
+    /// The revision of this process's first read. A leader key up to this revision cannot be this
+    /// process's own.
     pub first_revision: OnceLock<u64>,
-    /// The highest revision of this member's proposals and barriers. The watch must reach it soon.
+    /// The highest revision of this member's proposals and barriers, or 0. If the watch does not
+    /// reach it soon, the member changes to the next endpoint.
     pub last_written: AtomicU64,
+    /// Publishes who leads, derived from `election`. While nobody leads, it keeps the last term.
     pub leadership: watch::Sender<Leadership>,
     /// Why the member cannot follow the log at the moment, if it cannot.
     pub last_error: Mutex<Option<String>>,
@@ -36,7 +40,7 @@ pub struct MemberState {
 /// What a member knows about the leader key.
 #[derive(Clone, Default)]
 pub struct Election {
-    /// The revision as of which `leader` is known.
+    /// The revision as of which `leader` is known, or 0 before the first read.
     pub revision: u64,
     /// `None` if the key does not exist.
     pub leader: Option<LeaderKey>,
@@ -63,13 +67,15 @@ impl MemberState {
     }
 
     /// Records the term that this process has won. With `None` it stops leading at once, even if
-    /// the leader key still names it.
+    /// the leader key still names it. It leads only while the known leader key has this term.
+    /// Publishes the result.
     pub fn set_own_term(&self, term: Option<u64>) {
         let mut election = self.election.lock();
         election.own_term = term;
         self.publish(&election);
     }
 
+    /// Returns a copy of what the member knows now, without asking etcd.
     pub fn election(&self) -> Election {
         self.election.lock().clone()
     }
@@ -100,7 +106,8 @@ impl MemberState {
         receiver
     }
 
-    /// Waits until the member has processed all changes up to and including `revision`.
+    /// Waits until the member has processed all changes up to and including `revision`. Has no
+    /// timeout.
     pub async fn wait_until_applied(&self, revision: u64) {
         let mut applied = self.applied_revision.subscribe();
         drop(applied.wait_for(|applied| *applied >= revision).await);

@@ -40,9 +40,10 @@ pub enum StoreError {
     /// A transaction wrote nothing because its condition was false: usually, another member leads.
     #[error("the condition of an etcd transaction was not met")]
     Rejected,
-    /// A TLS file is unreadable.
+    /// The TLS file at this path is unreadable.
     #[error("cannot read {0}: {1}")]
     File(String, #[source] io::Error),
+    /// The data of the snapshot at this log index has the wrong size or checksum.
     #[error("the snapshot at {0} in etcd is damaged or incomplete; restore etcd from its backup")]
     DamagedSnapshot(u64),
     #[error("etcd sent an unexpected response")]
@@ -90,10 +91,12 @@ pub struct SnapshotKey {
     pub index: u64,
     /// The size of the serialized state.
     pub bytes: u64,
+    /// The checksum of the serialized state.
     crc32c: u32,
 }
 
 impl SnapshotKey {
+    /// Decodes the key's value. Fails with `Malformed`.
     pub fn of(kv: &KeyValue) -> Result<SnapshotKey, StoreError> {
         postcard::from_bytes(kv.value()).map_err(|_| StoreError::Malformed)
     }
@@ -102,15 +105,19 @@ impl SnapshotKey {
 /// The whole log as of one etcd revision.
 pub struct LoadedLog {
     pub revision: u64,
+    /// `None` if no member leads.
     pub leader: Option<LeaderKey>,
+    /// The newest snapshot. `None` if none was taken yet.
     pub snapshot: Option<SnapshotKey>,
     /// The snapshot's serialized state, if it is newer than the state that the caller has.
     pub image: Option<Vec<u8>>,
-    /// The commands with their keys, in log order.
+    /// The commands with their keys, in log order. They may include commands that the snapshot
+    /// covers or that the caller has applied.
     pub entries: Vec<KeyValue>,
 }
 
-/// Converts one of etcd's revisions or durations, which are never negative.
+/// Converts one of etcd's revisions or durations, which are never negative. A negative number would
+/// become 0.
 pub fn unsigned(number: i64) -> u64 {
     u64::try_from(number).unwrap_or_default()
 }
@@ -262,12 +269,14 @@ impl EtcdStore {
         revision_of(&self.txn(txn).await?)
     }
 
-    /// Writes a key as the leader of `term`, and returns the revision of the write.
+    /// Writes a key as the leader of `term`, and returns the revision of the write. Fails with
+    /// `Rejected` if that term has ended.
     pub async fn put(&self, term: u64, key: &str, value: &[u8]) -> Result<u64, StoreError> {
         self.in_term(term, vec![TxnOp::put(key, value, None)]).await
     }
 
-    /// Creates a lease. Returns its id and its duration, which may be longer than requested.
+    /// Creates a lease. Returns its id and its duration, which may be longer than requested. Only
+    /// the whole seconds of `wanted` count.
     pub async fn grant_lease(&self, wanted: Duration) -> Result<(i64, Duration), StoreError> {
         let seconds = signed(wanted.as_secs());
         let lease = within(self.client.lease_client().grant(seconds, None)).await?;
@@ -290,7 +299,8 @@ impl EtcdStore {
         }
     }
 
-    /// Creates the leader key for member `name` if no member leads, and returns the new term.
+    /// Creates the leader key for member `name`, to expire with `lease`, and returns the new term.
+    /// Fails with `Rejected` if a member leads already.
     pub async fn claim(&self, name: &str, lease: i64) -> Result<u64, StoreError> {
         let options = PutOptions::new().with_lease(lease);
         let create = TxnOp::put(&*self.keys.leader, name, Some(options));
@@ -298,7 +308,8 @@ impl EtcdStore {
     }
 
     /// Stores `image`, the state at `index`, as the newest snapshot. Then deletes older snapshots
-    /// and the entry keys in `covered`. If this fails midway, the next snapshot cleans up.
+    /// and the entry keys in `covered`. If this fails midway, the next snapshot cleans up. Fails
+    /// with `Rejected` if `term` has ended or `image` is empty.
     pub async fn save(
         &self,
         term: u64,

@@ -52,8 +52,10 @@ impl Leadership {
 /// One member's log figures, for status pages and metrics. An index of 0 means "none".
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogStatus {
+    /// The latest election term that this member knows.
     pub term: u64,
-    /// The index of the last stored entry, committed or not.
+    /// The index of the last stored entry, committed or not. The etcd log sees only applied
+    /// entries.
     pub last_index: u64,
     /// The index of the last entry applied to this member's state.
     pub applied_index: u64,
@@ -83,6 +85,7 @@ pub enum ProposeError {
     /// The command has more `bytes` than the `limit` allows.
     #[error("a metadata command of {bytes} bytes exceeds the limit of {limit}; split it")]
     TooLarge { bytes: usize, limit: usize },
+    /// This member has its maximum number of proposals in flight.
     #[error("too many metadata proposals in flight; try again later")]
     Overloaded,
     /// This member is stopping, or its log has failed.
@@ -116,16 +119,18 @@ pub trait MetaLog: Send + Sync + 'static {
     /// commands that were committed before the call.
     fn barrier(&self) -> BoxFuture<'_, Result<(), ProposeError>>;
 
-    /// Waits until this member's state is at least as new as before its restart.
+    /// Waits until this member's state is at least as new as before its restart. Has no timeout,
+    /// and may need a leader.
     fn caught_up(&self) -> BoxFuture<'_, ()>;
 
     /// Subscribes to changes of leadership. A slow receiver sees only the latest value.
     fn leadership(&self) -> watch::Receiver<Leadership>;
 
+    /// Returns this member's own figures, without asking the others.
     fn status(&self) -> LogStatus;
 
     /// Tries to hand leadership to another member. Returns when this member no longer leads, or
-    /// after a timeout.
+    /// after a timeout. Does nothing on a member that does not lead.
     fn transfer(&self) -> BoxFuture<'_, ()>;
 
     /// Stops this member. Pending proposals fail, and nothing is applied afterwards. Idempotent.

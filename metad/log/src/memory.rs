@@ -17,11 +17,13 @@ pub struct MemoryCluster(Arc<Mutex<SharedLog>>);
 
 #[derive(Default)]
 struct SharedLog {
+    /// The name of each member, by position.
     names: Vec<String>,
     /// The leadership channel of each member, running or not.
     channels: Vec<watch::Sender<Leadership>>,
     /// The state of each running member, by position.
     running: BTreeMap<usize, Box<dyn StateMachine>>,
+    /// The number of elections that produced a leader.
     term: u64,
     /// The leader's position. `None` unless a majority is running.
     leader: Option<usize>,
@@ -29,7 +31,7 @@ struct SharedLog {
     last_index: u64,
     /// The commands after the snapshot, by index.
     commands: BTreeMap<u64, Bytes>,
-    /// The state at `snapshot_index`.
+    /// The serialized state at `snapshot_index`. Empty if there is no snapshot.
     snapshot: Vec<u8>,
     /// 0 if there is no snapshot.
     snapshot_index: u64,
@@ -99,7 +101,8 @@ impl MemoryCluster {
         })))
     }
 
-    /// Starts or restarts the member at position `at`, and brings the empty `state` up to date.
+    /// Starts or restarts the member at position `at`, and brings the empty `state` up to date. If
+    /// that completes a majority, the first running member becomes the leader.
     pub fn join(&self, at: usize, mut state: Box<dyn StateMachine>) -> Arc<MemoryLog> {
         let mut log = self.0.lock();
         if log.snapshot_index > 0 {

@@ -44,6 +44,7 @@ fn default_lease_s() -> u64 {
 #[cfg(feature = "etcd")]
 impl EtcdConfig {
     /// Reads the password file, and returns the settings of the etcd log for the member `config`.
+    /// Fails if that file is unreadable, or if a setting lacks another that it needs.
     pub(crate) async fn settings(&self, config: &MetadConfig) -> Result<EtcdSettings, StartError> {
         let user = match (self.user.clone(), self.password_file.clone()) {
             (Some(user), Some(path)) => match tokio::fs::read_to_string(&path).await {

@@ -22,15 +22,17 @@ pub const TIMEOUT: Duration = Duration::from_secs(60);
 static ADDRESSES: AtomicU8 = AtomicU8::new(0);
 
 pub struct Cluster {
+    /// Holds the certificates and the members' data directories.
     dir: TempDir,
     ca: DevCa,
     /// The address on which each member listens.
     addrs: Vec<SocketAddr>,
-    /// For a pair of members `(from, to)`: the relay through which `from` must dial `to`.
+    /// For a pair of members `(from, to)`: the relay through which `from` must dial `to`. Other
+    /// pairs connect directly. Applies to members that start from now on.
     pub detours: BTreeMap<(usize, usize), SocketAddr>,
     /// The limits for members that start from now on.
     pub limits: LimitsConfig,
-    /// The `node_suspect_ms` of members that start from now on.
+    /// The `node_suspect_ms` of members that start from now on. Initially 20 seconds.
     pub suspect_ms: u64,
     /// `None` for a member that is not running.
     pub members: Vec<Option<Metad>>,
@@ -76,11 +78,13 @@ impl Cluster {
         cluster
     }
 
+    /// Returns the address on which the member listens, ignoring `detours`.
     pub fn addr(&self, at: usize) -> SocketAddr {
         self.addrs[at]
     }
 
-    /// Returns the settings of a member. Elections are fast unless `detours` add latency.
+    /// Returns the settings of a member. Raft's timeouts are short, or the defaults if there are
+    /// any `detours`.
     pub fn settings(&self, at: usize) -> MetadConfig {
         let name = format!("metad-{}", at + 1);
         let members = (0..3).map(|other| MemberConfig {
@@ -124,7 +128,7 @@ impl Cluster {
         }
     }
 
-    /// Starts or restarts a member.
+    /// Starts a member that is not running, with its earlier data. Retries for up to [`TIMEOUT`].
     pub async fn start(&mut self, at: usize) {
         let started = Instant::now();
         // A killed member releases its port and directory a moment later.
@@ -140,12 +144,14 @@ impl Cluster {
         }
     }
 
+    /// Starts all members, none of which may be running. Does not wait for a leader.
     pub async fn start_all(&mut self) {
         for at in 0..3 {
             self.start(at).await;
         }
     }
 
+    /// Stops the member, if it runs, without handing over the leadership. Its data stays.
     pub async fn kill(&mut self, at: usize) {
         if let Some(member) = self.members[at].take() {
             member.kill().await;
@@ -162,7 +168,8 @@ impl Cluster {
         .await
     }
 
-    /// Kills the leader, runs `step`, and restarts the killed member.
+    /// Waits for a leader, kills it, runs `step`, and restarts the killed member. The others may
+    /// elect a new leader meanwhile. Returns the result of `step`.
     pub async fn without_leader<T>(&mut self, step: impl Future<Output = T>) -> T {
         let old = self.leader().await;
         self.kill(old).await;
@@ -172,6 +179,7 @@ impl Cluster {
     }
 
     /// Returns the metric `seam_metad_{name}` of a member, or 0 if the member is not running.
+    /// `name` includes any labels. Panics if there is no such metric.
     pub fn metric(&self, at: usize, name: &str) -> u64 {
         let Some(member) = &self.members[at] else {
             return 0;
@@ -204,6 +212,7 @@ impl Cluster {
         TlsMaterial::load(&self.ca.paths(name)).unwrap()
     }
 
+    /// Returns the names and direct addresses of all three members, running or not.
     pub fn member_list(&self) -> Vec<MetaMember> {
         (0..3)
             .map(|at| MetaMember {

@@ -20,7 +20,7 @@ const INCARNATION: Incarnation = Incarnation(1);
 /// What one node has received on its watch stream.
 #[derive(Default)]
 pub struct WatchRecord {
-    /// The newest view of each segment.
+    /// The newest view of each segment. A snapshot replaces them all.
     segments: BTreeMap<SegmentId, SegmentView>,
     /// The version of each update in arrival order, and whether the update was a snapshot.
     pub versions: Vec<(u64, bool)>,
@@ -36,6 +36,7 @@ pub struct FakeNodes {
     pub watched: Arc<Mutex<WatchRecord>>,
     /// The task that sends each node's heartbeats.
     beats: BTreeMap<NodeId, AbortHandle>,
+    /// All heartbeat and watch tasks. Dropping the set aborts them.
     _tasks: JoinSet<()>,
 }
 
@@ -65,18 +66,20 @@ impl FakeNodes {
         }
     }
 
-    /// Stops the node's heartbeats and breaks its session, as the death of its process would.
+    /// Stops the node's heartbeats and breaks its session, as the death of its process would. The
+    /// node keeps watching and reporting.
     pub fn kill(&self, id: NodeId) {
         self.beats[&id].abort();
     }
 
-    /// Asks the leader for each node's state, in id order.
+    /// Asks the leader for each node's state, in id order: `live`, `draining`, `silent` or `dead`.
     pub async fn states(&self) -> Vec<String> {
         let nodes = list_nodes(&self.admin).await;
         nodes.into_iter().map(|node| node.state).collect()
     }
 
-    /// Waits until node 1 has seen a matching segment, and returns it.
+    /// Waits until node 1's newest view of some segment matches, and returns the match with the
+    /// lowest id. Panics on a timeout.
     pub async fn await_segment(&self, matches: impl Fn(&&SegmentView) -> bool) -> SegmentView {
         let find = || {
             self.watched
@@ -103,7 +106,8 @@ impl FakeNodes {
         assert_eq!(why.unwrap(), "", "{report:?}");
     }
 
-    /// Has the segment's primary ask for a successor.
+    /// Has the segment's primary ask for a successor. Waits for the leader's answer, but not until
+    /// the successor is ready.
     pub async fn soft_mark(&self, segment: &SegmentView) {
         let report = Report::SoftMark {
             segment: segment.spec.id,
@@ -117,7 +121,7 @@ impl FakeNodes {
         self.report(segment.spec.primary(), &report).await;
     }
 
-    /// Waits until a candidate to follow `of` is ready.
+    /// Waits until node 1 sees a ready candidate to follow `of`, and returns it.
     pub async fn ready_successor(&self, of: &SegmentView) -> SegmentView {
         let is_ready = |view: &&SegmentView| {
             view.spec.prior == Some(of.spec.id) && matches!(view.state, SegmentState::Ready { .. })
@@ -125,7 +129,8 @@ impl FakeNodes {
         self.await_segment(is_ready).await
     }
 
-    /// Has the primary report that the open `segment` ends after this many records.
+    /// Has the primary report that the open `segment` ends after this many records. `next` is its
+    /// successor. Waits until the roll is recorded.
     pub async fn seal(&self, segment: &SegmentView, next: SegmentId, records: u64) {
         let start = segment.start().expect("the segment is open");
         let stats = RollStats {
@@ -143,7 +148,7 @@ impl FakeNodes {
         self.report(segment.spec.primary(), &report).await;
     }
 
-    /// Waits until the segment is its range's head.
+    /// Waits until node 1 sees that the segment is or was its range's head, and returns its view.
     pub async fn await_head(&self, id: SegmentId) -> SegmentView {
         let is_open = |view: &&SegmentView| view.spec.id == id && view.start().is_some();
         self.await_segment(is_open).await
@@ -158,6 +163,8 @@ impl FakeNodes {
     }
 }
 
+/// Returns the registration of incarnation 1, with a failure domain of its own and an address that
+/// nobody serves.
 pub fn registration(id: NodeId) -> RegisterRequest {
     RegisterRequest {
         node_id: id.0,
@@ -192,6 +199,7 @@ async fn beat_while_known(client: &MetaClient, id: NodeId) -> Result<(), MetaErr
     }
 }
 
+/// Returns a heartbeat of incarnation 1 with a healthy disk and fixed figures.
 pub fn heartbeat(id: NodeId) -> HeartbeatRequest {
     HeartbeatRequest {
         node_id: id.0,

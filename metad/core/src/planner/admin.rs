@@ -1,9 +1,9 @@
 //! Turns operators' requests into commands.
 
 use super::proposals::Waiter;
-use seam_wire::admin::AdminChange;
 use super::{Answer, Context, Planner, ReplyId};
 use crate::{Command, Meta, Refusal};
+use seam_wire::admin::AdminChange;
 use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::meta::{NodeState, RollReason, TopicView};
 use seam_wire::topic::validate_name;
@@ -103,7 +103,7 @@ impl Planner {
     }
 }
 
-/// Returns the command that asks the primary of `head` to roll.
+/// Returns the command that asks the primary of `head` to roll. Panics if the segment is unknown.
 pub(super) fn roll_request(meta: &Meta, head: SegmentId, reason: RollReason) -> Command {
     Command::RequestRoll {
         segment: head,

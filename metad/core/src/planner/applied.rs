@@ -8,7 +8,9 @@ use seam_wire::{SegmentId, Tick};
 use std::ops::Range;
 
 impl Planner {
-    /// Handles [`super::Input::Applied`], and marks the affected ranges as dirty.
+    /// Answers the callers that wait for proposal `token`, which is `None` for another process's
+    /// command. Updates the timers unless the command was refused. Marks the command's range for
+    /// reconciling, or all ranges if it has no single one.
     pub(super) fn on_applied(
         &mut self,
         cx: Context<'_>,

@@ -28,6 +28,8 @@ pub struct Heartbeat {
     pub free_bytes: u64,
     /// The node's recent write rate.
     pub write_bytes_per_s: u64,
+    /// The node's disk is out of service. The leader recovers or moves the node's heads and gives
+    /// it no new segments.
     pub disk_failed: bool,
     /// The session on which the heartbeat arrived.
     pub session: SessionId,
@@ -47,11 +49,10 @@ pub enum Input {
     Tick,
     /// A node asks to join the cluster, or to rejoin it.
     Register(Registration, ReplyId),
+    /// A node shows that it is alive. The planner answers immediately.
     Heartbeat(Heartbeat, ReplyId),
     /// A node's heartbeat stream ended, and the leader did not close it.
-    SessionBroken {
-        session: SessionId,
-    },
+    SessionBroken { session: SessionId },
     /// This incarnation of `node` reports on one segment.
     Report {
         node: NodeId,
@@ -59,6 +60,7 @@ pub enum Input {
         report: Report,
         reply: ReplyId,
     },
+    /// An operator asks for a change.
     Admin {
         request: AdminChange,
         reply: ReplyId,
@@ -71,9 +73,7 @@ pub enum Input {
         outcome: Outcome,
     },
     /// The log refused the proposal, or its outcome is unknown.
-    Lost {
-        token: Token,
-    },
+    Lost { token: Token },
 }
 
 /// The planner's answer to a caller.
@@ -83,6 +83,7 @@ pub enum Answer {
     NotLeader,
     /// If `known` is false, the node must register (again).
     Heartbeat { known: bool },
+    /// The node's registration is committed.
     Registered {
         /// The metadata version that contains the registration.
         version: u64,
@@ -100,7 +101,7 @@ pub enum Answer {
     Deleted,
     /// The order to drain, or to stop draining, is recorded. Segments may not have moved yet.
     Drained,
-    /// The head segments that were asked to roll.
+    /// The head segments that were asked to roll. Heads that were sealed meanwhile are left out.
     Rolling(Vec<SegmentId>),
     /// The loss is accepted. The agent of `epoch` ends the head with the replicas that answer, and
     /// `candidate` follows it, starting with a gap entry.

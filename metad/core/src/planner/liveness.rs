@@ -36,10 +36,14 @@ pub(super) struct NodeHealth {
     pub last_seen_before_restart: Option<Tick>,
     /// The latest heartbeat. `None` until the first one arrives.
     pub heartbeat: Option<Heartbeat>,
+    /// `None` before the first heartbeat, and after a broken session was forgotten because the
+    /// leader had been paused.
     pub session: Option<Session>,
-    /// This leader has declared the node dead. The log may not have recorded that yet.
+    /// This leader has declared the node dead. The log may not have recorded that yet. An accepted
+    /// heartbeat clears the flag.
     pub declared_dead: bool,
-    /// Another process that tries to register with this node's id, and the time of its first try.
+    /// The incarnation of another process that tries to register with this node's id, and the time
+    /// of its first try.
     pub rival: Option<(Incarnation, Tick)>,
 }
 
@@ -51,7 +55,7 @@ impl NodeHealth {
         }
     }
 
-    /// Returns whether the latest heartbeat reported a failed disk.
+    /// Returns whether the latest heartbeat reported a failed disk. False before the first one.
     pub fn disk_failed(&self) -> bool {
         self.heartbeat.is_some_and(|beat| beat.disk_failed)
     }
@@ -66,7 +70,8 @@ impl NodeHealth {
 #[derive(Debug, Default)]
 pub(super) struct Liveness {
     pub nodes: BTreeMap<NodeId, NodeHealth>,
-    /// No node was responsive at the last check.
+    /// No node was responsive at the last check, so the leader declares none dead. All timeouts
+    /// restart when that ends.
     isolated: bool,
     /// When this leader was elected or last resumed from a pause.
     pub observing_since: Tick,
@@ -86,7 +91,8 @@ impl Liveness {
         }
     }
 
-    /// Resets the observations of a node that has registered.
+    /// Resets the observations of a node that has registered, and starts a full timeout. Keeps only
+    /// the old `last_seen`, as `last_seen_before_restart`.
     pub fn note_registered(&mut self, now: Tick, id: NodeId) {
         let mut health = NodeHealth::new(now);
         health.last_seen_before_restart = self.nodes.get(&id).map(|old| old.last_seen);
@@ -114,8 +120,8 @@ impl Liveness {
 }
 
 impl Planner {
-    /// Returns the observations of a node. They are empty for a node that this member does not
-    /// observe.
+    /// Returns the observations of a node. A node that this member does not observe counts as seen
+    /// just now, without a heartbeat or session.
     pub(super) fn health(&self, cx: Context<'_>, id: NodeId) -> NodeHealth {
         let observed = self.liveness.nodes.get(&id).copied();
         observed.unwrap_or(NodeHealth::new(cx.now))
@@ -128,6 +134,7 @@ impl Planner {
     }
 
     /// Answers a heartbeat, and records it if the node is alive and registered in that incarnation.
+    /// Marks all ranges for reconciling if the node was unreachable or reports a failed disk.
     pub(super) fn on_heartbeat(&mut self, cx: Context<'_>, beat: Heartbeat, reply: ReplyId) {
         let known = cx.meta.check_alive(beat.node, beat.incarnation).is_ok();
         self.reply(reply, Answer::Heartbeat { known });
@@ -152,8 +159,8 @@ impl Planner {
         }
     }
 
-    /// Starts the grace period of the session's node. Ignores a session that was replaced or
-    /// predates a pause.
+    /// Starts the grace period of the session's node, unless the session was replaced or is broken
+    /// already. A session that predates a pause is only forgotten.
     pub(super) fn on_session_broken(&mut self, now: Tick, id: SessionId) {
         for NodeHealth { session, .. } in self.liveness.nodes.values_mut() {
             session.take_if(|s| s.id == id && s.predates_pause);
@@ -169,7 +176,8 @@ impl Planner {
     }
 
     /// Proposes `Dead` for every node whose timeout or grace period has ended, and schedules the
-    /// next check.
+    /// next check. Proposes nothing while no node is responsive, and restarts all timeouts when one
+    /// responds again.
     pub(super) fn detect_dead_nodes(&mut self, cx: Context<'_>) {
         let responsive = |id: &NodeId| cx.meta.is_alive(*id) && self.is_responsive(cx, *id);
         let isolated = !cx.meta.nodes.keys().any(responsive);

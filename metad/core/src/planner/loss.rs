@@ -35,8 +35,8 @@ impl Planner {
         })
     }
 
-    /// If every replica of the range's head is silent or lost, returns a message for operators that
-    /// names them.
+    /// If every replica of the range's head has timed out, is dead or has a failed disk, returns a
+    /// message for operators that names them. `None` for a range without a head.
     pub fn unserved(&self, now: Tick, meta: &Meta, range: RangeId) -> Option<String> {
         let cx = Context { now, meta };
         let replicas = &meta.record(meta.ranges.get(&range)?.head?).replicas;
@@ -48,9 +48,12 @@ impl Planner {
         })
     }
 
-    /// Appoints an agent that ends the stuck `head` without a recovery quorum, and answers `reply`
-    /// then. On an error the caller must answer. A repeated request leaves a working agent in
-    /// place, because replacing it each time would let no agent finish.
+    /// Proposes an agent that ends the stuck `head` without a recovery quorum, and answers `reply`
+    /// when that is applied. A repeated request leaves a working agent in place and is answered
+    /// immediately, because replacing it each time would let no agent finish.
+    ///
+    /// Fails if the range is not stuck and no loss was accepted before, or if no candidate can be
+    /// placed. The caller must then answer `reply`.
     pub(super) fn accept_loss(
         &mut self,
         cx: Context<'_>,

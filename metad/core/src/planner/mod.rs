@@ -59,9 +59,10 @@ pub struct Planner {
     leads: bool,
     /// Effects that the current call of `take` or `settle` has produced so far.
     out: Vec<Effect>,
-    /// A long gap after this time means that this process was paused.
+    /// When the latest input arrived. A long gap after it means that this process was paused.
     last_input_at: Tick,
     /// The latest reading of the wall clock: when it was read, and the Unix time in milliseconds.
+    /// Both are 0 until the first reading.
     wall_clock: (Tick, u64),
     liveness: Liveness,
     proposals: Proposals,
@@ -79,7 +80,7 @@ pub struct Planner {
     stalled_at: BTreeMap<SegmentId, Tick>,
     /// Why and since when each head needs a recovery.
     detections: BTreeMap<SegmentId, Detection>,
-    /// The current agent's times, by the segment under recovery.
+    /// The current recovery agent's deadline and measurements, by the segment under recovery.
     recoveries: BTreeMap<SegmentId, AgentTimes>,
     /// For each segment that an agent reported `Undecidable`: the replicas that lost their copy or
     /// do not know its end.
@@ -87,7 +88,8 @@ pub struct Planner {
     /// `CommitRoll` commands of agents that finished before their candidate was ready, by
     /// candidate. Each is proposed as soon as its candidate is ready.
     deferred_commits: BTreeMap<SegmentId, Command>,
-    /// Ranges whose recovery waits because too many other recoveries are running.
+    /// Ranges whose recovery waits because too many other recoveries are running. All of them
+    /// become dirty when any recovery ends.
     paced: BTreeSet<RangeId>,
     /// Ranges that the next `settle` reconciles.
     dirty: BTreeSet<RangeId>,
@@ -188,7 +190,7 @@ impl Planner {
         }
     }
 
-    /// Returns whether this member is the leader.
+    /// Returns whether this member leads: it got `BecameLeader`, and no `LostLeadership` since.
     pub fn leads(&self) -> bool {
         self.leads
     }

@@ -21,8 +21,10 @@ pub struct NodeReport {
     pub free_bytes: Option<u64>,
     /// The node's write rate, or 0 without a heartbeat.
     pub write_bytes_per_s: u64,
+    /// The latest heartbeat reported a failed disk. False without a heartbeat.
     pub disk_failed: bool,
-    /// Time since the latest heartbeat. `None` if this member has received none.
+    /// Time since the latest heartbeat, or since the leader restarted the node's timeout. `None` if
+    /// this member has received no heartbeat.
     pub heartbeat_age_ms: Option<u64>,
     /// The node's heartbeats have timed out, but it is not marked dead. This lasts while the leader
     /// receives no heartbeats from any node.
@@ -50,14 +52,14 @@ impl Planner {
     }
 
     /// Returns whether the node sent no heartbeat for `node_suspect_ms` while this member led and
-    /// was not paused.
+    /// was not paused. Always false on a member that does not lead.
     pub(super) fn is_silent(&self, cx: Context<'_>, id: NodeId) -> bool {
         let last_seen = self.health(cx, id).last_seen;
         !self.was_paused(cx.now) && cx.now > last_seen.after_ms(self.timing.node_suspect_ms)
     }
 
-    /// Returns whether the node sent this leader a heartbeat recently and its session is not
-    /// broken.
+    /// Returns whether the node sent this leader a heartbeat within `unresponsive_ms` and its
+    /// session is not broken.
     pub(super) fn is_responsive(&self, cx: Context<'_>, id: NodeId) -> bool {
         let health = self.health(cx, id);
         let recent = cx.now <= health.last_seen.after_ms(self.timing.unresponsive_ms());
@@ -69,7 +71,8 @@ impl Planner {
         self.is_responsive(cx, id) && !self.is_lost(cx, id)
     }
 
-    /// Returns whether the node is dead or its disk has failed.
+    /// Returns whether the node is unknown, is dead or has a failed disk. It counts as dead as soon
+    /// as this leader declares it so, even before the log records that.
     pub(super) fn is_lost(&self, cx: Context<'_>, id: NodeId) -> bool {
         matches!(self.fitness(cx, id), Fitness::Dead | Fitness::DiskFailed)
     }

@@ -28,6 +28,7 @@ pub(super) enum Subject {
     Released(SegmentId),
     CommitRoll(SegmentId),
     Trim(RangeId),
+    /// The confirmation that this node has deleted its replica of this segment.
     ConfirmReclaimed(SegmentId, NodeId),
     RequestRoll(SegmentId),
     GateOpened(SegmentId),
@@ -82,14 +83,16 @@ pub(super) struct RollCall {
 #[derive(Clone, Debug)]
 pub(super) struct Proposal {
     pub command: Command,
+    /// Empty if no caller waits, as for the planner's own proposals.
     pub waiters: Vec<Waiter>,
+    /// The proposal times out `propose_timeout_ms` after this.
     proposed_at: Tick,
 }
 
 /// The proposals in flight.
 #[derive(Debug, Default)]
 pub(super) struct Proposals {
-    /// The number of the newest token issued.
+    /// The number of the newest token issued, or 0. It keeps rising across terms.
     last_token: u64,
     /// Tokens rise over time, so the oldest proposal comes first.
     by_token: BTreeMap<Token, Proposal>,
@@ -140,8 +143,8 @@ impl Planner {
     }
 
     /// Proposes `command` and answers `waiter` when it is applied. The waiter joins an equal
-    /// command in flight. If a different command with the same subject is in flight, the waiter
-    /// must retry.
+    /// command in flight. If a different command with the same subject is in flight, the waiter is
+    /// told to retry, except that a `Waiter::Roll` counts as served.
     pub(super) fn propose_for(&mut self, cx: Context<'_>, command: Command, waiter: Waiter) {
         self.propose(cx, command.clone());
         match (self.proposals.get_mut(&Subject::of(&command)), waiter) {
@@ -187,7 +190,7 @@ impl Planner {
     }
 
     /// Removes a proposal that was lost or timed out, and tells its waiters that the outcome is
-    /// unknown.
+    /// unknown. A `RollRecorded` is kept to be proposed again. Ignores an unknown token.
     pub(super) fn abandon_proposal(&mut self, token: Token) {
         let Some(proposal) = self.proposals.remove(token) else {
             return;

@@ -33,6 +33,7 @@ pub(super) struct CandidateTimes {
 }
 
 impl CandidateTimes {
+    /// Starts the ready timeout at `planned_at`, with all measurements 0.
     pub fn new(planned_at: Tick) -> Self {
         CandidateTimes {
             planned_at,
@@ -44,7 +45,7 @@ impl CandidateTimes {
 
 /// The result of trying to provide a successor or a recovery agent.
 pub(super) enum Provision {
-    /// A suitable one exists already.
+    /// A suitable one exists already. A candidate counts even if it is still opening.
     Exists,
     /// The command that creates one is in flight.
     Proposed,
@@ -53,7 +54,8 @@ pub(super) enum Provision {
 }
 
 impl Planner {
-    /// Proposes the next steps that the range needs, if any.
+    /// Proposes what the range lacks: a first segment, a recovery, a roll off lost or draining
+    /// nodes, or requested successors. Ignores an unknown or deleted range.
     pub(super) fn reconcile(&mut self, cx: Context<'_>, range: RangeId) {
         let Ok(config) = cx.meta.live_config(range) else {
             return;
@@ -94,8 +96,9 @@ impl Planner {
         }
     }
 
-    /// Proposes a candidate to follow segment `id`, unless a viable one is ready or within its
-    /// ready timeout. At the candidate limit, asks the primary to release one first.
+    /// Proposes a candidate to follow segment `id`, unless one is in flight, or one on suitable
+    /// nodes is ready or within its ready timeout. Returns `Blocked` if placement fails, and at the
+    /// candidate limit, where it asks the primary to release one.
     pub(super) fn ensure_successor(&mut self, cx: Context<'_>, id: SegmentId) -> Provision {
         if self.proposals.contains(&Subject::CandidateAfter(id)) {
             return Provision::Proposed;

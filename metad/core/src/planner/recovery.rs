@@ -28,12 +28,15 @@ pub(super) struct Detection {
 /// The leader's timer and measurements for a segment's current recovery agent.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct AgentTimes {
+    /// The epoch in which this agent was appointed.
     epoch: Epoch,
     /// When the leader replaces the agent.
     deadline: Tick,
-    /// Number of earlier agents that this leader has seen for the segment.
+    /// Number of earlier agents that this leader has seen for the segment. It lengthens the time
+    /// that the agent gets.
     retries: u32,
-    /// When the appointment was proposed. `None` if it was committed under an earlier leader.
+    /// When the appointment was proposed, or `appointed_at` if that is unknown. `None` if it was
+    /// committed under an earlier leader.
     proposed_at: Option<Tick>,
     /// When the appointment was committed, or when this leader first saw it.
     appointed_at: Tick,
@@ -52,8 +55,9 @@ impl Planner {
         segment.recovery.is_some() || self.primary_failed(cx, segment) || stalled
     }
 
-    /// Proposes a recovery agent for head `id`, unless an agent is working on it or too many
-    /// recoveries are running.
+    /// Proposes a recovery agent for head `id`, unless one is in flight or working; for a working
+    /// one, sets a timer for its deadline. Returns `Blocked` if too many recoveries are running,
+    /// too few replicas are reachable, or no candidate can be placed.
     pub(super) fn ensure_recovery(&mut self, cx: Context<'_>, id: SegmentId) -> Provision {
         if self.proposals.contains(&Subject::CandidateAfter(id)) {
             return Provision::Proposed;
@@ -141,7 +145,7 @@ impl Planner {
     }
 
     /// Returns whether the agent has time left, and neither the agent nor its candidate's primary
-    /// has failed.
+    /// has failed. An agent for which this leader has no timer yet has time left.
     pub(super) fn agent_is_working(
         &self,
         cx: Context<'_>,
@@ -157,7 +161,8 @@ impl Planner {
     }
 
     /// Sets the deadline of a new agent for segment `id`, and clears the segment's `Stalled`
-    /// report. The time allowed doubles with each agent, at most four times.
+    /// report. The time allowed doubles with each agent, at most four times. `proposed_at` only
+    /// feeds the measurements; it is `None` for an earlier leader's agent.
     pub(super) fn start_agent_timer(
         &mut self,
         now: Tick,
@@ -178,8 +183,8 @@ impl Planner {
         self.stalled_at.remove(&id);
     }
 
-    /// Forgets the recovery of segment `id`, and marks the ranges that waited for their turn as
-    /// dirty.
+    /// Forgets the recovery of segment `id`. If it had an agent, the ranges that waited for their
+    /// turn are reconciled again.
     pub(super) fn end_recovery(&mut self, id: SegmentId) {
         self.stalled_at.remove(&id);
         self.detections.remove(&id);
@@ -213,7 +218,8 @@ impl Planner {
     }
 
     /// Returns the measurements of a recovery whose agent has reported its result. Durations that
-    /// this leader did not observe are 0. Repeated reports get the same values as the first.
+    /// this leader did not observe are 0. Stores the time of the first report, so that repeated
+    /// reports get the same durations.
     pub(super) fn recovery_stats(
         &mut self,
         now: Tick,

@@ -13,7 +13,9 @@ use seam_wire::NodeId;
 use seam_wire::error::{ErrorCode, WireError};
 
 impl Planner {
-    /// Proposes the registration, or refuses it immediately.
+    /// Proposes the registration, and answers `reply` when it is applied. Refuses immediately if id
+    /// and name conflict, the incarnation is outdated, or another process may be running with this
+    /// id. The last refusal is retryable until that process proves to be alive.
     pub(super) fn on_register(&mut self, cx: Context<'_>, node: Registration, reply: ReplyId) {
         match self.admit(cx, &node) {
             Ok(()) => self.propose_for(cx, Command::RegisterNode(node), Waiter::Request(reply)),

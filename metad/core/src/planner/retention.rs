@@ -18,14 +18,16 @@ impl Planner {
         self.wall_clock = (now, unix_ms);
     }
 
-    /// Converts `now` to Unix time in milliseconds.
+    /// Converts `now` to Unix time in milliseconds, from the latest [`Planner::set_wall_clock`].
+    /// Before the first one, tick 0 counts as time 0.
     pub(super) fn unix_ms(&self, now: Tick) -> u64 {
         let (at, unix_ms) = self.wall_clock;
         unix_ms.saturating_add(now.since(at) / 1000)
     }
 
     /// Returns the `Trim` command for the segments of `range` that exceed the retention limits, if
-    /// any do.
+    /// any do. It covers at most `MAX_SEGMENTS_PER_TRIM` segments. A retention limit of 0 means no
+    /// limit.
     pub(super) fn due_trim(&self, cx: Context<'_>, range: RangeId) -> Option<Command> {
         let config = cx.meta.live_config(range).ok()?;
         let record = &cx.meta.ranges[&range];

@@ -46,7 +46,7 @@ pub struct Meta {
     /// Number of commands applied so far, including refused ones.
     version: u64,
     pub(crate) limits: MetaLimits,
-    /// One above the highest topic id used so far.
+    /// One above the highest topic id used so far. Starts at 1, as do range and segment ids.
     pub(crate) next_topic: u64,
     /// The id of the next new range.
     next_range: u64,
@@ -58,8 +58,10 @@ pub struct Meta {
     topics: BTreeMap<TopicId, TopicRecord>,
     /// The topics that are not deleted, by name.
     names: BTreeMap<String, TopicId>,
+    /// Every range, including those of deleted topics.
     pub(crate) ranges: BTreeMap<RangeId, RangeRecord>,
-    /// Every segment that may still be on the disk of a live node.
+    /// Every segment that may still be on the disk of a live node. A segment also stays until its
+    /// candidates are removed.
     pub(crate) segments: BTreeMap<SegmentId, SegmentRecord>,
     /// An index of the reclaiming and trimmed segments, which wait for their replicas to delete
     /// them.
@@ -69,7 +71,7 @@ pub struct Meta {
     removed_chosen: u64,
     /// Number of segments removed from `segments` that had never been in a chain.
     removed_unchosen: u64,
-    /// Empty except during [`Meta::apply`].
+    /// The views that the current command has changed. Empty except during [`Meta::apply`].
     #[serde(skip)]
     changed: ChangedViews,
 }
@@ -79,7 +81,7 @@ pub struct Meta {
 pub struct Applied {
     pub outcome: Outcome,
     /// The new value of each view that changed: nodes, then topics, then segments. Empty for a
-    /// refused command.
+    /// refused command. A removed segment appears one last time, as `Reclaimed`.
     pub items: Vec<MetaItem>,
 }
 
@@ -123,7 +125,8 @@ impl Meta {
         }
     }
 
-    /// Applies the next command of the log. Every command has an outcome in every state.
+    /// Applies the next command of the log. Every command has an outcome in every state. Even a
+    /// refused one raises the version.
     ///
     /// # Panics
     /// Panics if an invariant is broken, because continuing would spread the damage.
@@ -209,7 +212,7 @@ impl Meta {
         }
     }
 
-    /// Returns the record of a segment that may not exist.
+    /// Returns the record of a segment, or `UnknownSegment` if it never existed or was removed.
     pub(crate) fn try_record(&self, id: SegmentId) -> Result<&SegmentRecord, Refusal> {
         self.segments.get(&id).ok_or(Refusal::UnknownSegment(id))
     }

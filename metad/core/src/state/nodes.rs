@@ -8,7 +8,8 @@ use seam_wire::meta::{NodeState, NodeView};
 use seam_wire::{Incarnation, NodeId};
 
 impl Meta {
-    /// Returns the incarnation in which the node last registered.
+    /// Returns the incarnation in which the node last registered, even if it is dead. `None` for an
+    /// unknown node.
     pub(crate) fn incarnation(&self, id: NodeId) -> Option<Incarnation> {
         self.node(id).map(|node| node.incarnation)
     }
@@ -18,7 +19,8 @@ impl Meta {
         self.node(id).is_some_and(|n| n.state != NodeState::Dead)
     }
 
-    /// Returns whether the segment's primary has restarted since it opened the segment.
+    /// Returns whether the segment's primary has restarted since it opened the segment. False if it
+    /// has not opened it yet.
     pub(crate) fn primary_restarted(&self, segment: &SegmentRecord) -> bool {
         let opener = segment.primary_incarnation;
         opener.is_some() && opener != self.incarnation(segment.primary())
@@ -31,8 +33,8 @@ impl Meta {
         self.is_alive(id).then_some(()).ok_or(Refusal::NodeDead(id))
     }
 
-    /// Checks that id and name conflict with no other node, and that the incarnation is not
-    /// outdated. A refusal is final.
+    /// Checks that id and name conflict with no other node, and that the incarnation is at least
+    /// the registered one. A refusal is final.
     pub(crate) fn check_registration(&self, new: &Registration) -> Result<(), Refusal> {
         // Two machines with one id would each answer for the other's replicas.
         let conflicts = |node: &&NodeView| (node.name == new.name) != (node.id == new.id);
@@ -50,7 +52,7 @@ impl Meta {
         }
     }
 
-    /// Applies [`crate::Command::RegisterNode`]. A known node keeps its load and its drain order.
+    /// Adds a node, or updates and revives a known one, which keeps its load and its drain order.
     pub(super) fn register_node(&mut self, new: &Registration) -> CommandResult {
         self.check_registration(new)?;
         let old = self.nodes.get(&new.id);
@@ -72,8 +74,11 @@ impl Meta {
         Ok(Outcome::Done)
     }
 
-    /// Applies [`crate::Command::SetNodeState`]. A dead node counts as having confirmed all
-    /// deletions, because it cleans up its disk when it returns.
+    /// Marks the node dead, or sets (`Draining`) or clears (`Live`) its drain order. Never revives
+    /// a dead node. Refuses any incarnation but the registered one.
+    ///
+    /// A dead node counts as having confirmed all deletions, because it cleans up its disk when it
+    /// returns.
     pub(super) fn set_node_state(
         &mut self,
         id: NodeId,

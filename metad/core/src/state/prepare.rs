@@ -12,7 +12,8 @@ use seam_wire::{Epoch, Incarnation, NodeId, Offset, RangeId, SegmentId, TraceCon
 
 impl Meta {
     /// Creates another candidate for the range's first segment. At the candidate limit, reclaims
-    /// the oldest.
+    /// the oldest. Refuses if the range has a head or `attempt` is not the next number. A
+    /// repetition returns the same candidate.
     pub(super) fn prepare_root(
         &mut self,
         range: RangeId,
@@ -38,7 +39,8 @@ impl Meta {
     }
 
     /// Creates a candidate that the primary of `prior` may switch to. `prior` must be ready or
-    /// open.
+    /// open. Refuses at the candidate limits, or if `attempt` is not the next number. A repetition
+    /// returns the same candidate. `trace` is stored only if `prior` has none.
     pub(super) fn prepare(
         &mut self,
         prior: SegmentId,
@@ -80,7 +82,8 @@ impl Meta {
     }
 
     /// Appoints an agent and creates its candidate. Reclaims the previous agent's candidate, so
-    /// that `CommitRoll` can no longer choose it.
+    /// that `CommitRoll` can no longer choose it. Refuses unless the segment is the head and has
+    /// the expected epoch. A repetition returns the same appointment.
     pub(super) fn recover(&mut self, new: &Appointment) -> CommandResult {
         let (id, agent) = (new.segment, new.agent);
         let segment = self.try_record(id)?;
@@ -128,7 +131,9 @@ impl Meta {
     }
 
     /// Marks a candidate ready, or adds replicas to those on which it is open. A range's first
-    /// segment becomes the head, and its competitors are reclaimed.
+    /// segment becomes the head, and its competitors are reclaimed. The candidate must be open on
+    /// its primary and a quorum. The first call fixes the primary's `incarnation` and the `opening`
+    /// times. Changes nothing for a segment that is in the chain already.
     pub(super) fn mark_ready(
         &mut self,
         id: SegmentId,

@@ -47,10 +47,12 @@ impl Meta {
         SegmentId(self.next_segment)
     }
 
+    /// Returns how many candidates were made, and what became of them.
     pub fn counters(&self) -> CandidateCounts {
         self.counters
     }
 
+    /// Returns a registered node, even a dead one.
     pub fn node(&self, id: NodeId) -> Option<&NodeView> {
         self.nodes.get(&id).map(|n| &n.view)
     }
@@ -81,6 +83,7 @@ impl Meta {
         self.names.get(name).and_then(|id| self.topic(*id))
     }
 
+    /// Returns a range, even one of a deleted topic.
     pub fn range(&self, id: RangeId) -> Option<RangeView> {
         self.ranges.get(&id).map(|r| RangeView {
             id,
@@ -100,7 +103,7 @@ impl Meta {
         })
     }
 
-    /// Returns all segments in any state, in id order.
+    /// Returns all segments that are not removed yet, in any state, in id order.
     pub fn segments(&self) -> impl Iterator<Item = SegmentView> {
         self.segments.iter().map(|(id, s)| self.view(*id, s))
     }
@@ -111,6 +114,7 @@ impl Meta {
         id.0 < self.next_segment && !self.segments.contains_key(&id)
     }
 
+    /// Returns a segment in any state. `None` if it never existed or was removed.
     pub fn segment(&self, id: SegmentId) -> Option<SegmentView> {
         self.segments.get(&id).map(|s| self.view(id, s))
     }
@@ -138,7 +142,8 @@ impl Meta {
         }
     }
 
-    /// Returns the segments of a range from its log start to its head. Empty for a deleted topic.
+    /// Returns the segments of a range from its log start to its head. Empty before the first
+    /// segment opens, and for an unknown or deleted range.
     pub fn chain(&self, range: RangeId) -> impl Iterator<Item = SegmentId> {
         let first = self.ranges.get(&range).and_then(|range| range.first);
         let first = first.filter(|id| !self.is_discarded(*id));
@@ -155,7 +160,8 @@ impl Meta {
         found
     }
 
-    /// Returns `segments` together with their candidates, recursively.
+    /// Returns `segments` together with their candidates, recursively. Panics if a segment is
+    /// unknown.
     pub(crate) fn with_descendants(&self, mut segments: Vec<SegmentId>) -> Vec<SegmentId> {
         let mut found = Vec::new();
         while let Some(id) = segments.pop() {
@@ -165,8 +171,8 @@ impl Meta {
         found
     }
 
-    /// Returns those of `ids` that are planned or ready and have the given begin right, in the same
-    /// order.
+    /// Returns those of `ids` that are planned or ready and that the party `right` may begin, in
+    /// the same order. Panics if a segment is unknown.
     pub(crate) fn waiting_candidates(
         &self,
         ids: &[SegmentId],
@@ -191,7 +197,7 @@ impl Meta {
     }
 
     /// Returns everything that a new watcher needs: all nodes, topics (deleted ones too) and
-    /// segments, and the next segment id.
+    /// segments, and the next segment id. That id is left out if no segment was ever created.
     pub fn all_items(&self) -> Vec<MetaItem> {
         let topics = self.topics.keys().filter_map(|id| self.topic(*id));
         let next_segment = self.next_segment();

@@ -16,7 +16,8 @@ impl Meta {
         self.was_removed(id) || self.try_record(id).is_ok_and(|s| s.state.is_discarded())
     }
 
-    /// Sets the flag in the candidate's view that asks the old primary to release it.
+    /// Sets the flag in the candidate's view that asks the old primary to release it. Succeeds
+    /// without effect for a discarded segment. Otherwise refuses all but a primary's candidates.
     pub(super) fn ask_release(&mut self, id: SegmentId) -> CommandResult {
         if self.is_discarded(id) {
             return Ok(Outcome::Done);
@@ -37,6 +38,8 @@ impl Meta {
     }
 
     /// Reclaims a candidate that the old primary, `node`, has released at metad's request.
+    /// `incarnation` must be the one that opened the old segment. Succeeds without effect for a
+    /// discarded segment.
     pub(super) fn released(
         &mut self,
         id: SegmentId,
@@ -62,7 +65,8 @@ impl Meta {
         Ok(Outcome::Done)
     }
 
-    /// Records that `node` has deleted its replica. Refused for a segment that is still in use.
+    /// Records that `node` has deleted its replica. Refused for a segment that is still in use. The
+    /// last confirmation can remove the segment; later ones succeed without effect.
     pub(super) fn confirm_reclaimed(&mut self, id: SegmentId, node: NodeId) -> CommandResult {
         if !self.was_removed(id) && !self.try_record(id)?.state.is_discarded() {
             return Err(self.wrong_state(id));

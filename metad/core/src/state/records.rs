@@ -13,6 +13,7 @@ use std::collections::VecDeque;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct NodeRecord {
+    /// What watchers see of the node.
     pub view: NodeView,
     /// An operator has ordered a drain. Unlike `view.state`, this stays set while the node is dead.
     pub draining: bool,
@@ -57,14 +58,15 @@ pub(crate) struct RangeRecord {
     pub topic: TopicId,
     /// The range's position in its topic, from 0.
     pub index: u32,
-    /// The oldest segment that is not trimmed. `None` until the first segment opens.
+    /// The oldest segment that is not trimmed. `None` until the first segment opens. After the
+    /// topic is deleted, it may name a removed segment.
     pub first: Option<SegmentId>,
     /// The log start, which is the start of `first`. It never decreases.
     pub start: Offset,
     /// Total size of the sealed segments in the chain.
     pub sealed_bytes: u64,
     /// The newest sealed segment that has records. Retention never trims it, because a new primary
-    /// may need its producer table.
+    /// may need its producer table. `None` if there is none, or the topic is deleted.
     pub last_filled: Option<SegmentId>,
     /// The open segment. `None` until the first segment opens, and after the topic is deleted.
     pub head: Option<SegmentId>,
@@ -84,10 +86,12 @@ pub(crate) struct SegmentRecord {
     /// The segment that this one follows, or is prepared to follow. `None` for a range's first
     /// segment.
     pub prior: Option<SegmentId>,
-    /// The segment's number among the candidates of `prior`, from 1.
+    /// The segment's number among the candidates of `prior`, or among those for the range's first
+    /// segment, from 1.
     pub attempt: u32,
     /// The primary first, then the followers.
     pub replicas: Vec<NodeId>,
+    /// The number of replicas that must hold a record before it is acknowledged.
     pub ack_quorum: u8,
     /// Who may give the segment its start offset.
     pub begin_right: BeginRight,
@@ -106,7 +110,8 @@ pub(crate) struct SegmentRecord {
     pub primary_incarnation: Option<Incarnation>,
     /// The latest recovery of this segment, running or finished.
     pub recovery: Option<Box<Recovery>>,
-    /// metad has asked the old primary to give up this candidate.
+    /// metad has asked the old primary to give up this candidate. Cleared if the candidate becomes
+    /// the head after all.
     pub release_asked: bool,
     /// Number of times that metad has asked the primary to roll.
     pub roll_requested: u32,
@@ -114,18 +119,19 @@ pub(crate) struct SegmentRecord {
     pub roll_reason: Option<RollReason>,
     /// The trace of the roll or recovery that ends this segment.
     pub trace: Option<TraceContext>,
-    /// Number of candidates ever prepared to follow this segment.
+    /// Number of candidates ever prepared to follow this segment. Those of recovery agents count
+    /// too.
     pub attempts: u32,
     /// Candidates to follow this segment that are not chosen and not yet fully deleted, oldest
     /// first.
     pub candidates: Vec<SegmentId>,
     /// While the segment is reclaiming or trimmed: the replicas that have not confirmed its
-    /// deletion.
+    /// deletion. Nodes that were marked dead are left out.
     pub unconfirmed: Vec<NodeId>,
     /// How long the segment took to open. `CommitRoll` copies this into the roll's record.
     pub opening: OpeningStats,
-    /// The primary's gate measurements, if they arrived before the roll into this segment was
-    /// recorded.
+    /// How long the segment's commits waited for the old segment's end to be decided. Set only if
+    /// the report arrived while the history had no record of the roll into this segment.
     pub gate: GateStats,
 }
 

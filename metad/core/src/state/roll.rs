@@ -21,7 +21,8 @@ impl Meta {
     }
 
     /// Seals the head, makes its successor the new head, reclaims the other candidates, and adds
-    /// the roll to the range's history.
+    /// the roll to the range's history. The successor must be a ready candidate that `roll.by` may
+    /// choose. Repeating the recorded decision succeeds; any other is refused.
     pub(super) fn commit_roll(&mut self, roll: &RollDecision) -> CommandResult {
         let (segment, end, next) = (roll.segment, roll.end, roll.next);
         let old = self.try_record(segment)?;
@@ -71,7 +72,8 @@ impl Meta {
     }
 
     /// Raises the head's count of roll requests by one, if the count is `given`. `trace` is used
-    /// only if the roll has no trace yet.
+    /// only if the roll has no trace yet. A count of `given + 1` means a repetition, which succeeds
+    /// without effect.
     pub(super) fn request_roll(
         &mut self,
         id: SegmentId,
@@ -95,8 +97,9 @@ impl Meta {
         Ok(Outcome::Done)
     }
 
-    /// Stores the gate measurements in the record of the roll into `id`, or in the segment until
-    /// that record exists.
+    /// Stores how long segment `id` waited for the old segment's end to be decided: in the record
+    /// of the roll into `id`, or in the segment if there is no such record. Refuses an unknown
+    /// segment.
     pub(super) fn gate_opened(&mut self, id: SegmentId, gate: GateStats) -> CommandResult {
         match self.roll_into(id)? {
             Some(roll) => roll.gate = gate,
@@ -106,6 +109,7 @@ impl Meta {
     }
 
     /// Stores how long the roll into `id` took to commit, if the history still has that roll.
+    /// Refuses an unknown segment.
     pub(super) fn roll_recorded(&mut self, id: SegmentId, record_us: u64) -> CommandResult {
         if let Some(roll) = self.roll_into(id)? {
             roll.record_us = record_us;

@@ -27,7 +27,8 @@ impl Meta {
     }
 
     /// Creates a topic, its ranges, and a first candidate for each range on the replicas in
-    /// `placements`.
+    /// `placements`. The name and `id` must be unused, and all replicas alive. A repetition
+    /// succeeds without effect.
     pub(super) fn create_topic(
         &mut self,
         id: TopicId,
@@ -79,7 +80,7 @@ impl Meta {
     }
 
     /// Makes `config` the topic's settings if they currently equal `expected`. The number of ranges
-    /// cannot change.
+    /// cannot change. Succeeds without effect if the settings equal `config` already.
     pub(super) fn alter_topic(
         &mut self,
         id: TopicId,
@@ -105,7 +106,8 @@ impl Meta {
         Ok(Outcome::Done)
     }
 
-    /// Marks the topic deleted, frees its name and reclaims all its segments.
+    /// Marks the topic deleted, frees its name and reclaims all its segments. Also clears its roll
+    /// history. Succeeds without effect if it is deleted already.
     pub(super) fn delete_topic(&mut self, id: TopicId) -> CommandResult {
         let topic = self.topics.get_mut(&id).ok_or(Refusal::UnknownTopic(id))?;
         if topic.deleted {

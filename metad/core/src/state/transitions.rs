@@ -12,7 +12,8 @@ use seam_wire::{NodeId, Offset, RangeId, SegmentId};
 
 impl Meta {
     /// Creates a planned segment with a new id and the topic's current settings. `prior` is `None`
-    /// for a range's first segment.
+    /// for a range's first segment. The segment gets the next attempt number, and joins the
+    /// candidates of `prior` or of the range.
     pub(super) fn create_candidate(
         &mut self,
         range: RangeId,
@@ -78,6 +79,7 @@ impl Meta {
     }
 
     /// Makes a candidate its range's head, and reclaims the candidates that competed with it.
+    /// Panics if the segment is no candidate.
     pub(super) fn make_head(&mut self, id: SegmentId, start: Offset) {
         let segment = self.change(id);
         let is_new = segment.state.is_candidate() && !segment.chosen;
@@ -95,7 +97,8 @@ impl Meta {
         self.reclaim_trees(competitors);
     }
 
-    /// Records the head's end, successor, size and seal time.
+    /// Records the head's end, successor, size and seal time. Updates the range's totals. The
+    /// caller must make the successor the head. Panics if the segment is not the head.
     pub(super) fn seal(&mut self, roll: &RollDecision) {
         let (id, end, next) = (roll.segment, roll.end, roll.next);
         self.update_loads(id, |count| *count -= 1);
@@ -111,7 +114,8 @@ impl Meta {
         }
     }
 
-    /// Starts reclaiming `segments` and, recursively, their candidates and successors.
+    /// Starts reclaiming `segments` and, recursively, their candidates and successors. Skips
+    /// segments that are discarded already.
     pub(super) fn reclaim_trees(&mut self, mut segments: Vec<SegmentId>) {
         while let Some(id) = segments.pop() {
             if self.is_discarded(id) {
@@ -128,7 +132,8 @@ impl Meta {
     }
 
     /// Sets `state`, `Reclaiming` or `Trimmed`, which tells the replicas to delete the segment.
-    /// Only live replicas must confirm; a dead node cleans up its disk when it returns.
+    /// Only live replicas must confirm; a dead node cleans up its disk when it returns. Removes the
+    /// segment immediately if it has no live replica and no candidates.
     pub(super) fn discard(&mut self, id: SegmentId, state: SegmentState) {
         let mut unconfirmed = self.record(id).replicas.clone();
         unconfirmed.retain(|node| self.is_alive(*node));

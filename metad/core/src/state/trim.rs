@@ -12,7 +12,7 @@ use seam_wire::{RangeId, SegmentId};
 
 impl Meta {
     /// Trims the segments from `first`, which must be the range's oldest, up to but excluding
-    /// `keep`.
+    /// `keep`. Succeeds without effect if `keep` is the oldest already.
     pub(super) fn trim(
         &mut self,
         range: RangeId,

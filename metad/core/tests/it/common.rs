@@ -13,6 +13,7 @@ pub fn node_ids(ids: &[u32]) -> Vec<NodeId> {
     ids.iter().copied().map(NodeId).collect()
 }
 
+/// Returns the registration of `segd-{id}`, which has a failure domain of its own.
 pub fn registration(id: u32, incarnation: u64) -> Registration {
     Registration {
         id: NodeId(id),
@@ -53,6 +54,7 @@ pub fn create(id: u64, name: &str, config: &TopicConfig, placements: &[&[u32]]) 
     }
 }
 
+/// Returns `PrepareRoot`: another candidate for the first segment of [`RANGE`].
 pub fn prepare_root(attempt: u32, replicas: &[u32]) -> Command {
     Command::PrepareRoot {
         range: RANGE,
@@ -61,6 +63,7 @@ pub fn prepare_root(attempt: u32, replicas: &[u32]) -> Command {
     }
 }
 
+/// Returns `Prepare`: a candidate to follow `prior`, on `replicas` with the primary first.
 pub fn prepare(prior: u64, attempt: u32, replicas: &[u32]) -> Command {
     Command::Prepare {
         prior: SegmentId(prior),
@@ -70,7 +73,8 @@ pub fn prepare(prior: u64, attempt: u32, replicas: &[u32]) -> Command {
     }
 }
 
-/// Returns `MarkReady`, as reported by this incarnation of the segment's primary.
+/// Returns `MarkReady`, as reported by this incarnation of the segment's primary. Its placement,
+/// commit and opening took 1, 11 and 22 microseconds.
 pub fn ready(segment: u64, open_on: &[u32], incarnation: u64) -> Command {
     Command::MarkReady {
         segment: SegmentId(segment),
@@ -97,7 +101,7 @@ pub fn recover(segment: u64, agent: u32, expected_epoch: u64, replicas: &[u32]) 
     })
 }
 
-/// Returns `CommitRoll` for a segment of 100 bytes.
+/// Returns `CommitRoll` for a segment of 100 bytes. Its `ready_us` is 33.
 pub fn roll(segment: u64, end: u64, next: u64, by: RollBy) -> Command {
     Command::CommitRoll(RollDecision {
         ready_us: 33,
@@ -116,11 +120,13 @@ pub fn by_agent(segment: u64, end: u64, next: u64, epoch: u64) -> Command {
     roll(segment, end, next, RollBy::Recovery(Epoch(epoch)))
 }
 
+/// Returns `AskRelease`, which asks the old primary to give up the candidate `segment`.
 pub fn ask_release(segment: u64) -> Command {
     let segment = SegmentId(segment);
     Command::AskRelease { segment }
 }
 
+/// Returns `Released`: the old primary, `node`, has given up the candidate `segment`.
 pub fn released(segment: u64, node: u32, incarnation: u64) -> Command {
     Command::Released {
         segment: SegmentId(segment),
@@ -138,7 +144,7 @@ pub fn trim(first: u64, keep: u64) -> Command {
     }
 }
 
-/// Returns `ConfirmReclaimed`.
+/// Returns `ConfirmReclaimed`: `node` has deleted its replica of `segment`.
 pub fn confirm(segment: u64, node: u32) -> Command {
     Command::ConfirmReclaimed {
         segment: SegmentId(segment),
@@ -146,7 +152,7 @@ pub fn confirm(segment: u64, node: u32) -> Command {
     }
 }
 
-/// Returns a state with nodes 1 to 5 and no topic.
+/// Returns a state with nodes 1 to 5, all in incarnation 1, and no topic.
 pub fn cluster(limits: MetaLimits) -> Meta {
     let mut meta = Meta::new(limits);
     for id in 1..=5 {
@@ -224,6 +230,7 @@ macro_rules! assert_refused {
 }
 pub(crate) use assert_refused;
 
+/// Asserts that the version rose by exactly one and that all else is equal.
 pub fn assert_only_version_changed(mut before: Meta, mut after: Meta) {
     assert_eq!(after.version(), before.version() + 1);
     before.forget_version();
@@ -257,11 +264,13 @@ pub fn was_removed(meta: &Meta, segment: u64) -> bool {
     meta.segment(SegmentId(segment)).is_none() && meta.was_removed(SegmentId(segment))
 }
 
+/// Returns the segment's view. Panics if the segment is unknown or removed.
 pub fn view(meta: &Meta, segment: u64) -> SegmentView {
     meta.segment(SegmentId(segment))
         .expect("the segment exists")
 }
 
+/// Returns the segment's state. Panics if the segment is unknown or removed.
 pub fn state(meta: &Meta, segment: u64) -> SegmentState {
     view(meta, segment).state
 }

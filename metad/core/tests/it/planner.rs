@@ -179,11 +179,7 @@ fn a_drain_rolls_primaries_and_followers_away() {
         let next = rig.ready_successor(head).unwrap();
         assert!(!rig.view(next).spec.replicas.contains(&node));
         rig.advance(5000);
-        assert_eq!(
-            rig.view(head).roll_requested,
-            1,
-            "metad try_register only once"
-        );
+        assert_eq!(rig.view(head).roll_requested, 1, "metad asks only once");
         assert_eq!(rig.view(head).roll_reason, Some(RollReason::Drain));
         rig.seal(head, 0..0, next);
         assert_eq!(rig.call(drain(false)), Answer::Drained);

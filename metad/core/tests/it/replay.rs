@@ -249,7 +249,8 @@ fn trace(d: u32) -> Option<TraceContext> {
 /// Merges updates as a real watcher does.
 #[derive(Default)]
 struct Watcher {
-    /// The newest view of each item, by its kind (node 0, topic 1, segment 2) and id.
+    /// The newest view of each item, by its kind (node 0, topic 1, segment 2) and id. Segments that
+    /// became `Reclaimed` are dropped.
     items: BTreeMap<(u8, u64), MetaItem>,
 }
 

@@ -16,7 +16,7 @@ const STEP_MS: u64 = 50;
 /// The size that the fake nodes report for every sealed segment.
 pub const SEGMENT_BYTES: u64 = 1000;
 
-/// Returns a `SoftMark` report that try_register for a candidate of at least this attempt.
+/// Returns a `SoftMark` report that asks for a candidate of at least this attempt.
 pub fn soft_mark_report(segment: u64, attempt: u32) -> Report {
     Report::SoftMark {
         segment: SegmentId(segment),
@@ -63,8 +63,10 @@ pub fn recovered_report(segment: u64, recovery: &Recovery, end: u64) -> Report {
 pub struct Rig {
     pub meta: Meta,
     pub planner: Planner,
+    /// The manual clock. It starts at one second.
     pub now: Tick,
-    /// The incarnation of each running node.
+    /// The incarnation of each running node. Only these nodes send heartbeats and reports by
+    /// themselves.
     pub running: BTreeMap<u32, u64>,
     /// The latest incarnation of each node that ever started.
     incarnations: BTreeMap<u32, u64>,
@@ -77,15 +79,18 @@ pub struct Rig {
     /// While set, primaries keep rolling and agents finish their recoveries without the test's
     /// help.
     pub autopilot: bool,
-    /// The time that the log takes for each command.
+    /// The time that the log takes for each command. Each commit advances the clock by this much.
+    /// Initially 0.
     pub commit_us: u64,
     /// All commands applied so far.
     pub log: Vec<Command>,
     /// Number of proposals, other than registrations, that were made while `autopilot` was set.
     pub proposals: u64,
     /// A new leader takes over when `proposals` exceeds the number. The flag says whether the old
-    /// leader's queued proposals are lost, or else committed afterwards.
+    /// leader's queued proposals are lost, or else committed afterwards. Reset to `None` after the
+    /// takeover.
     pub kill_leader_after: Option<(u64, bool)>,
+    /// The settings for each new leader's planner.
     timing: PlannerTiming,
     /// Proposals that are not committed yet, oldest first.
     queue: VecDeque<(Token, Command)>,
@@ -98,7 +103,8 @@ pub struct Rig {
 }
 
 impl Rig {
-    /// Starts a leader and nodes 1 to `nodes`, without a topic.
+    /// Starts a leader and nodes 1 to `nodes`, without a topic. On return, the nodes have
+    /// registered and sent a heartbeat.
     pub fn with_timing(nodes: u32, timing: PlannerTiming) -> Rig {
         let mut rig = Rig {
             now: Tick(1_000_000),
@@ -131,7 +137,7 @@ impl Rig {
         self.run_until(1000, |rig| rig.meta.counters().used == ranges);
     }
 
-    /// Requests a topic and returns the answer.
+    /// Requests a topic, commits all proposals, and returns the answer. Does not wait for heads.
     pub fn create(&mut self, name: &str, config: TopicConfig) -> Answer {
         let name = name.to_owned();
         self.call(AdminChange::CreateTopic { name, config })
@@ -145,7 +151,7 @@ impl Rig {
     }
 
     /// Sends a report and commits all proposals. Returns `false` if the node must repeat the
-    /// report.
+    /// report. A report that is ignored or refused for good counts as handled.
     pub fn is_handled(&mut self, node: u32, report: Report) -> bool {
         let reply = self.report(node, report);
         self.settle();
@@ -164,7 +170,8 @@ impl Rig {
         reply
     }
 
-    /// Sends a report from `node` without committing its proposals.
+    /// Sends a report from `node` without committing its proposals. A stopped node reports as
+    /// incarnation 0.
     pub fn report(&mut self, node: u32, report: Report) -> ReplyId {
         let reply = self.reply();
         let incarnation = Incarnation(self.running.get(&node).copied().unwrap_or(0));
@@ -177,7 +184,7 @@ impl Rig {
         reply
     }
 
-    /// Has the segment's primary ask for a candidate of at least this attempt.
+    /// Has the segment's primary ask for a candidate of at least this attempt. Commits nothing.
     pub fn soft_mark(&mut self, segment: u64, attempt: u32) -> ReplyId {
         self.report(self.primary(segment), soft_mark_report(segment, attempt))
     }
@@ -188,13 +195,14 @@ impl Rig {
         self.run_until(1000, |rig| rig.is_ready(segment + 1));
     }
 
-    /// Has the segment's primary report its seal. Returns `false` if the report must be repeated.
+    /// Has the segment's primary report its seal, and commits all proposals. Returns `false` if the
+    /// report must be repeated.
     pub fn seal(&mut self, segment: u64, offsets: Range<u64>, next: u64) -> bool {
         self.is_handled(self.primary(segment), sealed_report(segment, offsets, next))
     }
 
     /// Sends a heartbeat, on a new session if the node has none. Returns `false` if the node must
-    /// register.
+    /// register, as a stopped node must, or if the planner does not lead.
     pub fn heartbeat(&mut self, node: u32) -> bool {
         let reply = self.reply();
         let heartbeat = Heartbeat {
@@ -210,8 +218,8 @@ impl Rig {
         matches!(self.answer(reply), Answer::Heartbeat { known: true })
     }
 
-    /// Starts a new incarnation of the node, whether or not it is running, and sends its
-    /// registration.
+    /// Breaks the node's session, starts a new incarnation whether or not one is running, and sends
+    /// its registration without committing it.
     pub fn restart(&mut self, node: u32) {
         let incarnation = self.incarnations.get(&node).copied().unwrap_or(0) + 1;
         self.incarnations.insert(node, incarnation);
@@ -238,7 +246,7 @@ impl Rig {
         }
     }
 
-    /// Sends a registration, without changing which incarnation of the node runs.
+    /// Sends a registration, without committing it or changing which incarnation of the node runs.
     pub fn ask_to_register(&mut self, node: u32, incarnation: u64) -> ReplyId {
         let reply = self.reply();
         self.input(Input::Register(registration(node, incarnation), reply));
@@ -250,7 +258,8 @@ impl Rig {
         self.answers.get(&reply).expect("an answer").clone()
     }
 
-    /// Returns whether a report was answered as done, so that the node need not repeat it.
+    /// Returns whether a report was answered as done, so that the node need not repeat it. Panics
+    /// if there is no answer yet.
     pub fn done(&self, reply: ReplyId) -> bool {
         match self.answer(reply) {
             Answer::Report { done, .. } => done,
@@ -283,7 +292,8 @@ impl Rig {
         });
     }
 
-    /// Commits proposals until the planner makes no more.
+    /// Commits proposals until the planner makes no more. Advances the clock by `commit_us` for
+    /// each, and carries out `kill_leader_after`. The nodes do nothing meanwhile.
     pub fn settle(&mut self) {
         for _ in 0..100_000 {
             let Some((token, command)) = self.queue.pop_front() else {
@@ -312,7 +322,7 @@ impl Rig {
         panic!("the planner never stops proposing: {:?}", self.log.last());
     }
 
-    /// Advances the clock, with the nodes and the log running.
+    /// Advances the clock by `ms`, rounded up to whole steps, with the nodes and the log running.
     pub fn advance(&mut self, ms: u64) {
         for _ in 0..ms.div_ceil(STEP_MS) {
             self.now = self.now.after_ms(STEP_MS);
@@ -343,13 +353,14 @@ impl Rig {
         }
     }
 
-    /// Advances the clock in one jump, as if the leader's process had been suspended.
+    /// Advances the clock in one jump, as if the leader's process had been suspended. Then gives
+    /// the planner a tick, and commits nothing.
     pub fn pause_leader(&mut self, ms: u64) {
         self.now = self.now.after_ms(ms);
         self.input(Input::Tick);
     }
 
-    /// Advances the clock until `wanted` holds. Panics after `ms`.
+    /// Commits all proposals, then runs the cluster until `wanted` holds. Panics after `ms`.
     pub fn run_until(&mut self, ms: u64, wanted: impl Fn(&Rig) -> bool) {
         self.settle();
         for _ in 0..=ms.div_ceil(STEP_MS) {
@@ -367,7 +378,8 @@ impl Rig {
         self.input(Input::LostLeadership);
     }
 
-    /// Replaces the leader with a member that knows only the replicated state.
+    /// Replaces the leader with a member that knows only the replicated state. Queued proposals are
+    /// lost.
     pub fn new_leader(&mut self) {
         self.lose_leadership();
         self.planner = Planner::new(self.timing);
@@ -443,7 +455,7 @@ impl Rig {
     }
 
     /// Waits at most `ms` for segment 1 to have an agent of at least this epoch, and returns that
-    /// recovery.
+    /// recovery. Panics on a timeout.
     pub fn await_recovery(&mut self, ms: u64, epoch: u64) -> Recovery {
         self.run_until(ms, |rig| {
             rig.recovery().map(|r| r.epoch) >= Some(Epoch(epoch))
@@ -461,6 +473,7 @@ impl Rig {
         self.meta.segments().collect()
     }
 
+    /// Returns the segment's view. Panics if the segment is unknown or removed.
     pub fn view(&self, segment: u64) -> SegmentView {
         common::view(&self.meta, segment)
     }
@@ -488,6 +501,7 @@ impl Rig {
         self.is_ready(newest).then_some(newest)
     }
 
+    /// Returns the node's committed state. Panics if the node never registered.
     pub fn node_state(&self, node: u32) -> NodeState {
         self.meta.node(NodeId(node)).expect("registered").state
     }

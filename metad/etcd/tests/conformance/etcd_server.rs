@@ -26,7 +26,8 @@ impl EtcdServer {
         Ipv4Addr::new(127, pid[1] | 128, pid[0], 250)
     }
 
-    /// Starts etcd with its data below `dir`, without waiting until it answers.
+    /// Starts etcd with its data below `dir`, without waiting until it answers. Panics if etcd is
+    /// not installed.
     pub fn start(dir: &Path, tls: Vec<String>) -> EtcdServer {
         let mut server = EtcdServer {
             data: dir.join("etcd"),
@@ -38,12 +39,13 @@ impl EtcdServer {
         server
     }
 
+    /// Returns the client URL: `https` if the server has TLS arguments, otherwise `http`.
     pub fn endpoint(&self) -> String {
         let scheme = if self.tls.is_empty() { "http" } else { "https" };
         format!("{scheme}://{}:{}", Self::address(), self.port)
     }
 
-    /// Starts a killed server again with its old data.
+    /// Starts a killed server again with its old data. Does not wait until it answers.
     pub fn resume(&mut self) {
         let peers = format!("http://{}:{}", Self::address(), self.port + 1);
         let started = Command::new("etcd")
@@ -60,6 +62,7 @@ impl EtcdServer {
         self.child = Some(started.expect("etcd must be installed (Debian: etcd-server)"));
     }
 
+    /// Kills the process, if it runs, and waits for its exit. The data stays.
     pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
             child.kill().expect("etcd is a child of this process");

@@ -1,8 +1,7 @@
 //! Getting a first leader: in a new cluster, and after all members have restarted.
 //!
 //! The member with the lowest id forms the cluster, but only if every other member confirms that it
-//! has no log. So a member that lost its disk waits to be caught up, and never forms a second
-//! cluster.
+//! has no log. So a member that lost its disk never forms a second cluster.
 
 use super::peers::{Peers, RaftPeer};
 use super::settings::RaftSettings;
@@ -21,7 +20,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 const EARLY_ELECTIONS: u32 = 16;
 
 /// Returns once this member belongs to a cluster, and forms the cluster if that is its job. Logs an
-/// error if the cluster's members are not the configured ones.
+/// error if the cluster's members are not the configured ones. Also returns if the log stops.
 pub async fn form_cluster(raft: Raft, peers: Peers, settings: RaftSettings) {
     let configured: BTreeSet<u64> = settings.members.iter().map(|member| member.id).collect();
     for round in 1u64.. {
@@ -68,6 +67,7 @@ async fn is_unused(peer: &RaftPeer, own_id: u64) -> bool {
 
 /// Lets a restarted leader start an election every `pause` until some member leads, so that a
 /// restarted cluster need not wait for a timeout. Pre-votes keep it from disturbing a new leader.
+/// Gives up after `EARLY_ELECTIONS` tries.
 pub async fn campaign_after_restart(raft: Raft, pause: Duration) {
     for _ in 0..EARLY_ELECTIONS {
         let has_leader = raft.metrics().borrow_watched().current_leader.is_some();

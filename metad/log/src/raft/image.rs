@@ -22,21 +22,24 @@ struct StoredEntry {
 /// The result of applying all journal records in order.
 #[derive(Clone, Debug, Default)]
 pub struct LogImage {
+    /// This member's latest vote: a term and the member that it supports. `None` before the first.
     pub vote: Option<Vote>,
-    /// The last entry that was dropped because a snapshot covers it.
+    /// The last entry that was dropped because a snapshot covers it. `None` before the first purge.
     pub purged: Option<LogId>,
     /// The last entry known to be committed. It is journaled only as part of other records.
     pub committed: Option<LogId>,
-    /// Consecutive entries, oldest first.
+    /// The kept entries: consecutive, oldest first.
     entries: VecDeque<StoredEntry>,
-    /// The total size of the entries' records.
+    /// The total size of the kept entries' records.
     pub bytes: u64,
-    /// The position of the newest [`LogRecord::Base`], which the journal must keep.
+    /// The position of the newest [`LogRecord::Base`], which the journal must keep. `None` before
+    /// the first.
     base_position: Option<JournalPosition>,
 }
 
 impl LogImage {
-    /// Returns the id of the last entry, even if that entry was purged.
+    /// Returns the id of the last entry, even if that entry was purged. `None` if there is neither
+    /// a kept nor a purged entry.
     pub fn last(&self) -> Option<LogId> {
         let last = self.entries.back().map(|stored| stored.entry.log_id);
         last.or(self.purged)
@@ -63,6 +66,7 @@ impl LogImage {
     }
 
     /// Returns the last index to purge so that at most `keep_bytes` remain, or `None` if all fit.
+    /// The caller must check that a snapshot covers it.
     pub fn last_index_to_purge(&self, keep_bytes: u64) -> Option<u64> {
         let mut kept = 0u64;
         for stored in self.entries.iter().rev() {
@@ -89,14 +93,17 @@ impl LogImage {
         }
     }
 
-    /// Returns the first journal position that is still needed, or `None` if all records are.
+    /// Returns the first journal position that is still needed: that of the newest base record or
+    /// of the oldest kept entry, whichever is lower. `None` without a base, when all records are
+    /// needed.
     pub fn release_below(&self) -> Option<JournalPosition> {
         let first_entry = self.entries.front().map(|stored| stored.position);
         let base = self.base_position?;
         Some(first_entry.map_or(base, |position| position.min(base)))
     }
 
-    /// Drops the entries up to and including `upto`.
+    /// Drops the entries up to and including `upto`, which may lie beyond the last entry, and
+    /// raises `purged` to it.
     pub fn purge(&mut self, upto: LogId) {
         for stored in self.entries.drain(..self.count_below(upto.index + 1)) {
             self.bytes -= stored.bytes;
@@ -113,6 +120,7 @@ impl LogImage {
     }
 
     /// Applies a record of `bytes` bytes at `position`. Fails if an entry does not follow the last.
+    /// `bytes` counts only for entries. A log without kept or purged entries accepts any index.
     pub fn apply(
         &mut self,
         record: LogRecord,
@@ -165,7 +173,8 @@ impl LogImage {
         Ok(())
     }
 
-    /// Fails if entries are missing between the last purged entry and the first kept one.
+    /// Fails if entries are missing between the last purged entry and the first kept one. Passes if
+    /// nothing is purged or nothing is kept.
     pub fn check(&self) -> io::Result<()> {
         let first = self.entries.front();
         first.map_or(Ok(()), |first| check_follows(&first.entry, self.purged))

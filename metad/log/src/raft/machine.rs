@@ -15,14 +15,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 /// What the state machine shares with snapshot builders and with status queries.
 pub struct AppliedProgress {
-    /// The index of the last applied entry, or 0.
+    /// The last index that the state contains, from an applied entry or a restored snapshot, or 0.
     pub applied_index: AtomicU64,
     /// The last index that the newest snapshot covers, or 0.
     pub snapshot_index: AtomicU64,
-    /// The size of the newest snapshot.
+    /// The size of the newest snapshot's serialized state, or 0.
     pub snapshot_bytes: AtomicU64,
     file: SnapshotFile,
-    /// A copy of the snapshot in `file`. The lock is held while the file is written.
+    /// A copy of the snapshot in `file`, if any. The lock is held while the file is written.
     newest: Mutex<Option<Snapshot>>,
 }
 
@@ -54,7 +54,7 @@ fn last_index(snapshot: &Snapshot) -> u64 {
 /// A [`StateMachine`] with the bookkeeping that openraft needs.
 pub struct RaftMachine {
     state: Box<dyn StateMachine>,
-    /// The last applied entry.
+    /// The last entry that `state` contains, applied or restored from a snapshot. `None` at first.
     applied: Option<LogId>,
     /// The last applied set of members.
     membership: StoredMembership,
@@ -62,7 +62,8 @@ pub struct RaftMachine {
 }
 
 impl RaftMachine {
-    /// Restores the empty `state` from `file`, if a snapshot exists. Blocks on the disk.
+    /// Restores the empty `state` from `file`, if a snapshot exists. Blocks on the disk. Fails if
+    /// the snapshot is damaged.
     pub fn open(state: Box<dyn StateMachine>, file: SnapshotFile) -> io::Result<Self> {
         let on_disk = file.read()?;
         let newest = on_disk.map(|(meta, snapshot)| Snapshot { meta, snapshot });

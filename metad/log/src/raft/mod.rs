@@ -60,10 +60,13 @@ pub enum StartError {
     Settings(#[from] SettingsError),
     #[error("cannot open the metadata log: {0}")]
     Storage(#[from] io::Error),
+    /// The data folder is marked with the member id `found`, not with this member's `id`.
     #[error("member {id} cannot use the data folder of member {found}; give each member its own")]
     OtherMember { id: u64, found: String },
+    /// openraft rejects the configuration that was derived from the settings.
     #[error("raft settings: {0}")]
     Config(#[from] openraft::ConfigError),
+    /// openraft failed to start, for this reason.
     #[error("cannot start the metadata log: {0}")]
     Raft(String),
 }
@@ -78,12 +81,14 @@ pub struct RaftLog {
     store: LogStore,
     peers: Peers,
     progress: Arc<AppliedProgress>,
-    /// The index of the last entry that was on disk at startup, or 0.
+    /// The log's last index at startup, or 0. `caught_up` and barriers wait until it is applied or
+    /// truncated.
     startup_index: u64,
     leadership: watch::Receiver<Leadership>,
     /// One permit for each further proposal that may be in flight.
     in_flight: Semaphore,
-    /// `shutdown` was called.
+    /// `shutdown` was called. Proposals are refused, and the status does not show the stop as a
+    /// failure.
     stopping: AtomicBool,
     /// The background tasks. They are aborted at shutdown.
     tasks: parking_lot::Mutex<JoinSet<()>>,
@@ -117,7 +122,7 @@ fn config_of(settings: &RaftSettings) -> Result<Config, openraft::ConfigError> {
 impl RaftLog {
     /// Opens the member's data folder, restores the empty `state` from the newest snapshot, and
     /// joins the cluster. The caller must serve [`RaftLog::service`] so that other members can
-    /// reach it.
+    /// reach it. Does not wait for the other members or for a leader.
     ///
     /// # Errors
     /// The settings are invalid, or the data folder cannot be used.

@@ -39,6 +39,7 @@ pub const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
 pub struct SnapshotHead {
     /// The sending leader's vote.
     pub vote: Vote,
+    /// The last entry that the snapshot covers, and the members at that entry.
     pub meta: SnapshotMeta,
     /// The total size of the chunks.
     pub bytes: u64,

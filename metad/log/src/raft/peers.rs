@@ -29,6 +29,7 @@ pub struct RaftPeer {
     pub heartbeats: RaftClient<Channel>,
     /// For snapshots, which must not delay anything else.
     pub snapshots: RaftClient<Channel>,
+    /// The round trip of the last answered ping, or 0 before the first.
     round_trip_us: AtomicU64,
 }
 
@@ -83,7 +84,8 @@ impl RaftPeer {
 #[derive(Clone)]
 pub struct Peers {
     pub by_id: BTreeMap<u64, Arc<RaftPeer>>,
-    /// How long an append may stay unanswered before its stream is abandoned.
+    /// How long an append may stay unanswered before its stream is abandoned. Equals
+    /// `election_max_ms`.
     pub append_timeout: Duration,
 }
 
@@ -112,6 +114,7 @@ impl Peers {
         }
     }
 
+    /// Returns the other members, reachable or not, in id order.
     pub fn all(&self) -> impl Iterator<Item = &Arc<RaftPeer>> {
         self.by_id.values()
     }

@@ -22,6 +22,7 @@ type Reply<T = RaftMessage> = Result<Response<T>, Status>;
 #[derive(Clone)]
 pub struct RaftService {
     pub(super) raft: Raft,
+    /// Checks the caller of every request.
     pub(super) admit: Admit,
 }
 

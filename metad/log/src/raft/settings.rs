@@ -7,7 +7,7 @@ use thiserror::Error;
 /// One member of the Raft cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RaftMember {
-    /// Unique in the cluster. A member whose disk was wiped must not reuse its id.
+    /// Unique in the cluster. The member with the lowest id forms the cluster.
     pub id: u64,
     /// The name in the member's certificate.
     pub name: String,
@@ -20,11 +20,13 @@ pub struct RaftMember {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RaftTiming {
     /// The interval between heartbeats, and also their timeout. It must exceed the longest round
-    /// trip, or an idle leader loses its lease. The default suits round trips of up to 200 ms.
+    /// trip, or an idle leader loses its lease. The default suits round trips of up to 200 ms. At
+    /// least 20.
     pub heartbeat_ms: u64,
-    /// The lower bound of the random election timeout.
+    /// The lower bound of the random election timeout. Must exceed `heartbeat_ms`.
     pub election_min_ms: u64,
-    /// The upper bound of the random election timeout.
+    /// The upper bound of the random election timeout. Must exceed `election_min_ms`. It is also
+    /// the length of the leader's lease and the timeout of an append.
     pub election_max_ms: u64,
 }
 
@@ -45,6 +47,7 @@ pub struct RaftStorageLimits {
     /// without the snapshot.
     pub keep_log_entries: u64,
     /// After a snapshot, the entries that it covers are purged until the log fits into this size.
+    /// Newer entries always stay.
     pub keep_log_bytes: u64,
     /// The size of one journal file, a multiple of 4096.
     pub journal_file_bytes: u64,
@@ -65,9 +68,11 @@ impl Default for RaftStorageLimits {
 pub struct RaftSettings {
     /// This member's id, one of `members`.
     pub id: u64,
-    /// The folder for this member's journal and snapshot.
+    /// The folder for this member's journal and snapshot. Never start a member with an emptied one:
+    /// it would forget its votes.
     pub data_dir: PathBuf,
-    /// All members, including this one. Only the addresses may differ from member to member.
+    /// All members, including this one. Only the addresses may differ from member to member. The
+    /// set cannot change once the cluster is formed.
     pub members: Vec<RaftMember>,
     pub timing: RaftTiming,
     pub limits: LogLimits,
@@ -79,6 +84,7 @@ pub struct RaftSettings {
 pub enum SettingsError {
     #[error("id {0} is not among the configured members; add it to [[members]]")]
     NotAMember(u64),
+    /// The member with this name has the id or the name of an earlier one.
     #[error("member {0} is configured twice; ids and names must be unique")]
     Twice(String),
     #[error("heartbeat_ms < election_min_ms < election_max_ms must hold, but does not in {0:?}")]

@@ -20,6 +20,7 @@ pub struct SnapshotFile {
 }
 
 impl SnapshotFile {
+    /// Refers to the snapshot in the data folder `home`, without touching the disk.
     pub fn new(home: Arc<dyn Disk>) -> Self {
         SnapshotFile { home }
     }
@@ -49,8 +50,9 @@ impl SnapshotFile {
 }
 
 fn damaged() -> io::Error {
-    let text = "the metadata snapshot is damaged; restore the file, or empty this member's data \
-                folder and give it a new member id";
+    let text = "the metadata snapshot is damaged; restore an intact copy of the same snapshot, or \
+                leave this member stopped (metad works while a majority runs); never start it \
+                with an emptied data folder";
     io::Error::new(io::ErrorKind::InvalidData, text)
 }
 

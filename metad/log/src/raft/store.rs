@@ -28,12 +28,14 @@ const FULL_PAUSE: Duration = Duration::from_millis(1);
 #[derive(Clone)]
 pub struct LogStore {
     journal: Journal,
+    /// The vote and the kept entries in memory. An entry appears here before it is durable.
     image: Arc<RwLock<LogImage>>,
-    /// The bytes appended since `snapshot_due` was last notified.
+    /// The bytes appended since `snapshot_due` was last notified. At startup it is the size of the
+    /// replayed entries that the snapshot does not cover. Snapshots do not reset it.
     since_snapshot: Arc<AtomicU64>,
     /// The value of `since_snapshot` at which a snapshot is due.
     snapshot_log_bytes: u64,
-    /// Notified each time the log has grown by `snapshot_log_bytes`.
+    /// Notified by each append after which `since_snapshot` is at least `snapshot_log_bytes`.
     pub snapshot_due: Arc<Notify>,
 }
 
@@ -56,7 +58,10 @@ fn replay(config: JournalConfig) -> io::Result<(Journal, LogImage)> {
 }
 
 impl LogStore {
-    /// Opens and replays the member's journal. `covered` is the last index in its snapshot, or 0.
+    /// Opens or creates the member's journal, and replays all of it. Fails if the log has a hole.
+    ///
+    /// `covered` is the last index in the member's snapshot, or 0. Its only effect is that the
+    /// entries after it count toward the next snapshot; no entry is skipped or purged.
     pub async fn open(settings: &RaftSettings, covered: u64) -> io::Result<LogStore> {
         let config = JournalConfig {
             file_bytes: settings.storage.journal_file_bytes,
@@ -81,7 +86,8 @@ impl LogStore {
         self.image.read()
     }
 
-    /// Returns the index of the last entry, committed or not, or 0 if there is none.
+    /// Returns the index of the last entry, committed or not. If all entries are purged, returns
+    /// that of the last purged one. Returns 0 for a new log.
     pub fn last_index(&self) -> u64 {
         self.image().last().map_or(0, |last| last.index)
     }

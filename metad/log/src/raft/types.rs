@@ -38,13 +38,18 @@ openraft::declare_raft_types!(
 pub type Raft = openraft::Raft<Types, super::machine::RaftMachine>;
 
 pub type Entry = openraft::type_config::alias::EntryOf<Types>;
+/// An entry's index, with the term and the leader that created it.
 pub type LogId = openraft::type_config::alias::LogIdOf<Types>;
+/// A term, the member supported in it, and whether a quorum has elected that member.
 pub type Vote = openraft::type_config::alias::VoteOf<Types>;
+/// The last entry that a snapshot covers, and the members at that entry.
 pub type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<Types>;
+/// The set of members, with the id of the entry that established it.
 pub type StoredMembership = openraft::type_config::alias::StoredMembershipOf<Types>;
 /// A snapshot's metadata with the whole serialized state.
 pub type Snapshot = openraft::type_config::alias::SnapshotOf<Types, Bytes>;
 pub type AppendRequest = openraft::raft::AppendEntriesRequest<Types>;
+/// A follower's answer to one append: how far its log matches, or a conflict or a higher vote.
 pub type AppendResult = openraft::raft::StreamAppendResult<Types>;
 pub type VoteRequest = openraft::raft::VoteRequest<Types>;
 pub type VoteResponse = openraft::raft::VoteResponse<Types>;
@@ -55,7 +60,7 @@ pub fn encode(value: &impl Serialize) -> RaftMessage {
     RaftMessage { body: body.into() }
 }
 
-/// Decodes a message from another member.
+/// Decodes a message from another member. Fails with `InvalidArgument`.
 pub fn decode<T: DeserializeOwned>(message: &RaftMessage) -> Result<T, Status> {
     postcard::from_bytes(&message.body).map_err(|why| {
         let text = format!("cannot parse a Raft message: {why}; all members must run one version");

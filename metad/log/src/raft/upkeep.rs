@@ -18,7 +18,8 @@ pub async fn snapshot_by_bytes(raft: Raft, store: LogStore) {
     }
 }
 
-/// After each snapshot, purges entries that it covers until at most `keep_bytes` of log remain.
+/// At startup and after each snapshot, purges the oldest entries until at most `keep_bytes` of log
+/// remain. Never purges entries that no snapshot covers, so more may remain.
 pub async fn purge_by_bytes(raft: Raft, store: LogStore, keep_bytes: u64) {
     let mut snapshots = raft.watch_snapshot_progress();
     loop {

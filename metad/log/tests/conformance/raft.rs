@@ -30,7 +30,8 @@ pub struct Embedded {
     listen_addrs: [SocketAddr; 3],
     /// The address that the others dial: the member's own, or that of a relay to it.
     dial_addrs: [SocketAddr; 3],
-    /// The task of the member's gRPC server.
+    /// The task of the member's gRPC server. Empty before its first start, and aborted when it is
+    /// killed.
     servers: [JoinSet<()>; 3],
     timing: RaftTiming,
 }
@@ -65,7 +66,8 @@ impl Embedded {
         }
     }
 
-    /// Prepares members with the default timeouts, whose links add `delay` in each direction.
+    /// Prepares members with the default timeouts, and starts relays that add `delay` microseconds
+    /// to their links in each direction.
     pub async fn with_long_links(delay: Delay) -> Self {
         let mut members = Embedded::new();
         members.timing = RaftTiming::default();

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 pub type Delay = Arc<AtomicU64>;
 
 /// Starts a relay to `to` and returns the address that it listens on. It ends with the runtime.
+/// Each new connection first waits one round trip, like a TCP handshake.
 pub async fn relay(to: SocketAddr, delay: Delay) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap();

@@ -105,7 +105,8 @@ pub async fn hand_over(cluster: Cluster<impl Backend>) {
     cluster.commit_everywhere("after").await;
 }
 
-/// After all members restart, each has its earlier state as soon as it says so.
+/// After all members restart, the leader has its earlier state after a barrier, and each follower
+/// after `caught_up`.
 pub async fn restart_all(mut cluster: Cluster<impl Backend>) {
     for number in 0..20 {
         cluster.commit(&format!("k{number}")).await;

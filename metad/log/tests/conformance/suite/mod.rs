@@ -31,7 +31,7 @@ pub(crate) use conformance_tests;
 /// The timeout of every wait. It is long enough for any machine, so reaching it fails the test.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Returns the name of the member at position `at`.
+/// Returns the name of the member at position `at`: `metad-1` for position 0.
 pub fn name(at: usize) -> String {
     format!("metad-{}", at + 1)
 }
@@ -56,7 +56,7 @@ async fn pause(started: Instant, what: impl std::fmt::Display) {
     tokio::time::sleep(Duration::from_millis(5)).await;
 }
 
-/// Polls until `condition` is true. `what` describes the condition if that times out.
+/// Polls until `condition` is true. Panics with `what` after [`PATIENCE`].
 pub async fn until(what: &str, condition: impl Fn() -> bool) {
     let started = Instant::now();
     while !condition() {
@@ -151,7 +151,8 @@ impl<B: Backend> Cluster<B> {
         cluster
     }
 
-    /// Kills the member if it runs, and starts it with an empty state machine.
+    /// Kills the member if it runs, and starts it with its stored log and an empty state machine.
+    /// Retries until the start succeeds.
     pub async fn restart(&mut self, at: usize) {
         self.kill(at).await;
         let started = Instant::now();
@@ -174,7 +175,7 @@ impl<B: Backend> Cluster<B> {
         }
     }
 
-    /// Stops the member without handing over leadership.
+    /// Stops the member without handing over leadership. Does nothing if it is down.
     pub async fn kill(&mut self, at: usize) {
         if let Some(log) = self.logs[at].take() {
             self.backend.disconnect(at);
@@ -182,12 +183,12 @@ impl<B: Backend> Cluster<B> {
         }
     }
 
-    /// Panics if the member is down.
+    /// Returns the member's log. Panics if the member is down.
     pub fn log(&self, at: usize) -> Arc<B::Log> {
         self.logs[at].clone().expect("the member is running")
     }
 
-    /// Returns a copy of what the member has applied.
+    /// Returns a copy of what the member has applied, even if it is down now.
     pub fn state(&self, at: usize) -> Recorded {
         self.states[at].0.lock().clone()
     }
@@ -210,12 +211,14 @@ impl<B: Backend> Cluster<B> {
         }
     }
 
+    /// Waits like [`Cluster::leader`], and returns that member's log.
     pub async fn leader_log(&self) -> Arc<B::Log> {
         self.log(self.leader().await)
     }
 
     /// Proposes `command` to the leader until that succeeds, so it may be applied more than once.
-    /// Returns its index and response.
+    /// Returns its index and response. Panics if the command is too large or the leader is
+    /// stopping.
     pub async fn commit(&self, command: &str) -> (u64, Bytes) {
         let (started, command) = (Instant::now(), Bytes::from(command.to_owned()));
         loop {
