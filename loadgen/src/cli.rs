@@ -118,7 +118,7 @@ impl TopicArgs {
 /// The shape of the load of `roll` and `bench`.
 #[derive(Args)]
 pub struct LoadArgs {
-    /// The size of a record's value.
+    /// The size of a record's value; smaller sizes are raised to 32 bytes.
     #[arg(long, value_name = "SIZE", value_parser = parse_bytes, default_value = "1024")]
     pub record_bytes: u64,
     /// Producers for each topic. They share the load.

@@ -21,7 +21,7 @@ pub struct ProducerArgs {
     #[arg(long, value_name = "N", default_value_t = 8)]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=seamlog::MAX_IN_FLIGHT as i64))]
     pub in_flight: u16,
-    /// An append fails if it has no ack after this time [with faults: at least 120].
+    /// An append fails if it has no ack after this time [with --fault: at least 120].
     #[arg(long, value_name = "S", default_value_t = 30)]
     pub deadline_s: u64,
 }
@@ -31,7 +31,8 @@ pub struct ProducerArgs {
 pub struct ClusterTarget {
     pub client: seamlog::Client,
     producer: ProducerArgs,
-    /// The topics that this value and its clones have created and not yet deleted.
+    /// The topics that this value and its clones have created and not yet deleted. A topic whose
+    /// creation failed with an unknown outcome is listed too.
     created: Arc<Mutex<Vec<String>>>,
 }
 

@@ -14,6 +14,7 @@ const PROBE_BYTES: usize = 4096;
 
 #[derive(Debug, Error)]
 pub enum EnvironmentError {
+    /// The directory or the mount table cannot be read, or the sync probe failed.
     #[error("data directory {dir}: {source}")]
     Dir {
         dir: PathBuf,

@@ -20,6 +20,7 @@ impl ErrorLog {
         }
     }
 
+    /// Adds the count of `other`, and as many of its messages as fit. Logs nothing.
     pub fn merge(&mut self, other: ErrorLog) {
         self.count += other.count;
         self.messages.extend(other.messages);

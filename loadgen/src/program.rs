@@ -15,7 +15,8 @@ use std::{fs, process::ExitCode};
 use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::{filter::Targets, fmt, prelude::*};
 
-/// Runs the program. Returns 0 if all claims hold, 1 if not, and 2 if the run was not possible.
+/// Runs the program. Returns 0 if all claims hold, 1 if not (0 with `--no-fail`), and 2 if the run
+/// was not possible or was interrupted.
 pub fn main() -> ExitCode {
     match run(Cli::parse()) {
         Ok(true) => ExitCode::SUCCESS,
@@ -124,8 +125,9 @@ struct Connection {
     target: ClusterTarget,
     /// The directory of a cluster from `seam dev up`; `None` for other clusters.
     dir: Option<PathBuf>,
-    /// The file that sets such a cluster's round trip to metad.
+    /// The file that sets such a cluster's round trip to metad; `None` if it has no relay.
     rtt_file: Option<PathBuf>,
+    /// Whether the created topics outlive the command. Those of a failed `verify` always do.
     keep_topics: bool,
     /// The file to write the report to.
     json: Option<PathBuf>,

@@ -13,7 +13,8 @@ pub fn enable() {
     STARTED.get_or_init(Instant::now);
 }
 
-/// Prints the elapsed time, the estimated time left in the whole run if known, and `activity`.
+/// Prints the elapsed time, the estimated time left in the whole run if known, and `activity`. Does
+/// nothing before [`enable`].
 pub fn announce(activity: &str, left_us: Option<u64>) {
     let Some(started) = STARTED.get() else { return };
     let left = left_us.map(|us| format!(", about {} s left", us.div_ceil(1_000_000)));

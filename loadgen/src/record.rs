@@ -38,8 +38,10 @@ pub struct RecordHeader {
 /// Why a value is not an intact generated record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum RecordError {
+    /// The value starts with `SLG1`, but is shorter than the header. Holds its length.
     #[error("{0} bytes are too few for a generated record")]
     Short(usize),
+    /// The value does not start with `SLG1`.
     #[error("loadgen did not write this record; use a topic that nobody else writes to")]
     Foreign,
     #[error("the content has checksum {found:08x}, but its header states {stated:08x}")]

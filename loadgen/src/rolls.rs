@@ -10,7 +10,8 @@ use std::time::{Duration, Instant};
 /// How long metad may take to record the last phases after the load has stopped.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// One roll as the cluster recorded it. Field names are JSON keys of the report.
+/// One roll as the cluster recorded it. Field names are JSON keys of the report. A duration is 0 if
+/// its phase did not happen or was not recorded.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct Roll {
     /// The old segment's id.
@@ -54,7 +55,8 @@ pub struct Roll {
 }
 
 impl Roll {
-    /// Returns whether metad has recorded the phases that it learns last.
+    /// Returns whether metad has recorded `record_us` and `gate_us`, which it learns last. Always
+    /// `true` for a recovery.
     pub fn is_complete(&self) -> bool {
         self.by_recovery || (self.record_us > 0 && self.gate_us > 0)
     }

@@ -57,8 +57,9 @@ impl RttFile {
         lab::write_atomically(&self.path, text).map_err(RttError::File)
     }
 
-    /// Sets the round-trip time and waits until committing calls about `topic` show it. Returns
-    /// their median duration in microseconds.
+    /// Sets the round-trip time and waits until committing calls about `topic` take at least 90 %
+    /// of it, or for 0 at most 20 ms. Returns their median duration in microseconds. Fails after
+    /// five seconds.
     pub async fn set<T: Target>(
         &self,
         target: &T,

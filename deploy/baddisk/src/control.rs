@@ -25,8 +25,8 @@ heal               end all of the faults above
 power-loss [SEED]  discard unsynced data; with a seed, only a random part of it
 status             show the active faults";
 
-/// Creates `socket` and serves commands on a new thread. Changes the working directory of the
-/// process to that of the socket.
+/// Creates or replaces `socket` and serves commands on a new thread. Changes the working directory
+/// of the process to that of the socket.
 pub fn listen(disk: Arc<Disk>, socket: &Path) -> Result<()> {
     if socket.exists() {
         fs::remove_file(socket).with_context(|| format!("cannot replace {}", socket.display()))?;

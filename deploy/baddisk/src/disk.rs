@@ -19,12 +19,14 @@ use std::sync::Arc;
 struct Inode {
     /// The backing file, which always has the latest data.
     file: File,
+    /// What a power loss needs to undo the changes since the last sync.
     unsynced: Mutex<UndoLog>,
 }
 
 /// An inode with its number of open handles.
 struct TrackedFile {
     inode: Arc<Inode>,
+    /// 0 for a closed file that still has unsynced data.
     handles: usize,
 }
 
@@ -47,6 +49,7 @@ pub struct DirectoryEntry {
 
 /// A disk that can fail, stored in a backing directory.
 pub struct Disk {
+    /// Maps paths to inode numbers, and records the unsynced changes to directories.
     names: Mutex<DirectoryTree>,
     /// The files that are open or have unsynced data, by inode number.
     tracked: Mutex<BTreeMap<u64, TrackedFile>>,
@@ -167,7 +170,7 @@ impl Disk {
         Ok(())
     }
 
-    /// Closes one handle of a file.
+    /// Closes one handle of a file, without a sync. Ignores a file that is not open.
     pub fn release(&self, id: u64) {
         let mut tracked = self.tracked.lock();
         let Some(file) = tracked.get_mut(&id) else {
@@ -204,7 +207,7 @@ impl Disk {
     }
 
     /// Writes to an open file. Returns the number of bytes written, which is short if the disk
-    /// becomes full.
+    /// becomes full. Returns `ENOSPC` if the file must grow and no space is left at all.
     pub fn write(&self, id: u64, offset: u64, data: &[u8]) -> io::Result<usize> {
         self.faults.delay_or_fail()?;
         let inode = self.inode(id)?;
@@ -218,7 +221,8 @@ impl Disk {
         Ok(count)
     }
 
-    /// Truncates or extends a file to `to` bytes.
+    /// Truncates or extends a file, open or not, to `to` bytes. Returns `ENOSPC` unless all the
+    /// growth fits.
     pub fn resize(&self, id: u64, to: u64) -> io::Result<()> {
         self.faults.delay_or_fail()?;
         self.open_file(id)?;
@@ -239,8 +243,8 @@ impl Disk {
         Ok(())
     }
 
-    /// Makes an open file's data durable, unless the disk lies. After a failed sync, no later sync
-    /// of the file has an effect.
+    /// Makes an open file's data durable, unless the disk lies (is set to ignore syncs). After an
+    /// injected failure of a sync, later syncs of the file report success but have no effect.
     pub fn sync(&self, id: u64) -> io::Result<()> {
         let inode = self.inode(id)?;
         let mut unsynced = inode.unsynced.lock();
@@ -267,7 +271,8 @@ impl Disk {
         Ok(())
     }
 
-    /// Removes a file.
+    /// Removes a file and frees its space. A power loss can undo this until the directory is
+    /// synced.
     pub fn remove(&self, parent: u64, name: &Path) -> io::Result<()> {
         self.faults.delay_or_fail()?;
         let mut names = self.names.lock();

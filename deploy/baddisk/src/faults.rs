@@ -11,9 +11,9 @@ use std::time::Duration;
 pub struct ActiveFaults {
     /// Syncs report success and do nothing.
     pub lies: bool,
-    /// Writes and syncs fail with EIO.
+    /// Writes, syncs and changes to directories fail with EIO. Reads still work.
     pub fails: bool,
-    /// The delay added to each write and each sync.
+    /// The delay added to each write, sync and change to a directory.
     pub slow_ms: u64,
     /// How much the files can still grow in total. `None` sets no limit.
     pub room_bytes: Option<u64>,
@@ -35,8 +35,8 @@ impl Faults {
         Ok(active)
     }
 
-    /// Takes up to `requested` bytes of free space and returns the number granted. Returns `ENOSPC`
-    /// if no space is left.
+    /// Takes up to `requested` bytes of free space and returns the number granted: all of them if
+    /// there is no limit. Returns `ENOSPC` if no space is left, unless `requested` is 0.
     pub fn allocate(&self, requested: u64) -> io::Result<u64> {
         let mut now = self.0.lock();
         let Some(room) = now.room_bytes.as_mut().filter(|_| requested > 0) else {
@@ -50,7 +50,7 @@ impl Faults {
         Ok(granted)
     }
 
-    /// Returns the space of a truncated or removed file to the free space.
+    /// Adds the space of a truncated or removed file to `room_bytes`, if there is a limit.
     pub fn free(&self, bytes: u64) {
         if let Some(room) = &mut self.0.lock().room_bytes {
             *room += bytes;

@@ -24,6 +24,7 @@ struct RemovedFile {
 enum DirectoryChange {
     /// A file or directory was created.
     Created(PathBuf),
+    /// The file at this path was removed.
     Removed(PathBuf, RemovedFile),
     Renamed {
         from: PathBuf,
@@ -135,7 +136,7 @@ impl DirectoryTree {
         Ok(())
     }
 
-    /// Renames a file in a way that a power loss can undo.
+    /// Renames a file, replacing any file at `to`, in a way that a power loss can undo.
     pub fn rename(&mut self, from: &Path, to: &Path) -> io::Result<()> {
         let replaced = self.backing(to).exists().then(|| self.put_aside(to));
         let replaced = replaced.transpose()?;
@@ -168,8 +169,8 @@ impl DirectoryTree {
         Ok(())
     }
 
-    /// Makes the changes in `directory` durable. Returns the inode numbers of the files that are
-    /// now deleted for good.
+    /// Makes the changes in `directory` durable, but not those in its subdirectories. Returns the
+    /// inode numbers of the files that are now deleted for good.
     pub fn synced(&mut self, directory: &Path) -> io::Result<Vec<u64>> {
         let is_inside = |change: &mut DirectoryChange| change.path().parent() == Some(directory);
         let settled: Vec<_> = self.changes.extract_if(.., is_inside).collect();
@@ -181,8 +182,8 @@ impl DirectoryTree {
         Ok(gone)
     }
 
-    /// Simulates a power loss: keeps the oldest `kept` unsynced changes and undoes the rest.
-    /// Returns the number undone.
+    /// Simulates a power loss: makes the oldest `kept` unsynced changes durable and undoes the
+    /// rest. Returns the number undone.
     pub fn revert(&mut self, kept: usize) -> io::Result<usize> {
         let undone = self.changes.split_off(kept.min(self.changes.len()));
         for change in undone.iter().rev() {

@@ -38,7 +38,8 @@ impl UndoLog {
         self.before.is_empty() && bytes == self.synced_bytes
     }
 
-    /// Saves the synced contents of `count` bytes at `offset`. Call it before changing them.
+    /// Saves the synced contents of `count` bytes at `offset`. Call it before changing them. Skips
+    /// pages that are saved already, and bytes beyond the synced length.
     pub fn save(&mut self, file: &File, offset: u64, count: u64) -> io::Result<()> {
         let end = (offset + count).min(self.synced_bytes);
         if offset >= end {
@@ -62,13 +63,14 @@ impl UndoLog {
         }
     }
 
-    /// Records a failed sync.
+    /// Records a failed sync. Later syncs are ignored until the next power loss.
     pub fn sync_failed(&mut self) {
         self.failed = true;
     }
 
     /// Simulates a power loss: restores each unsynced sector for which `keeps` returns `false`.
-    /// Returns the number of bytes lost.
+    /// Lost sectors beyond the synced length are cut off, or zeroed if a later one is kept. The
+    /// file then counts as synced. Returns the number of bytes lost.
     pub fn revert(&mut self, file: &File, mut keeps: impl FnMut() -> bool) -> io::Result<u64> {
         let bytes = file.metadata()?.len();
         let mut lost = 0;
@@ -126,8 +128,15 @@ mod tests {
 
     #[derive(Clone, Debug)]
     enum Step {
-        Write { at: u64, count: usize, with: u8 },
-        Resize { to: u64 },
+        /// Writes `count` copies of the byte `with` at the position `at`.
+        Write {
+            at: u64,
+            count: usize,
+            with: u8,
+        },
+        Resize {
+            to: u64,
+        },
         Sync,
     }
 

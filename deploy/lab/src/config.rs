@@ -17,6 +17,7 @@ const LOOPBACK_MTU: u16 = 6500;
 /// role does not have is `None` and is left out.
 #[derive(Serialize)]
 struct ServiceFile {
+    /// For metad and segd, as is `data_dir`.
     id: Option<u32>,
     name: String,
     listen: SocketAddr,
@@ -27,9 +28,11 @@ struct ServiceFile {
     tls: TlsPaths,
     /// For metad: all members, itself included.
     members: Option<Vec<MetadMember>>,
+    /// For metad, if its log is in etcd.
     etcd: Option<EtcdTable>,
     /// For segd and routers: the metad members to dial.
     metad: Option<Vec<Peer>>,
+    /// For segd and routers: a larger packet size.
     quic: Option<QuicConfig>,
     /// For segd on a disk that can fail: a small journal and early syncs.
     limits: Option<toml::Table>,

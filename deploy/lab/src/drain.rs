@@ -29,7 +29,8 @@ pub fn ensure_enough_nodes(topics: &[TopicInfo], staying: usize) -> Result<()> {
     Ok(())
 }
 
-/// Fails if a segment with data has all its replicas on the nodes with the ids `leaving`.
+/// Fails if an open or a non-empty sealed segment has all its replicas on the nodes with the ids
+/// `leaving`.
 pub(crate) fn ensure_copies_stay(topics: &[TopicInfo], leaving: &[u32]) -> Result<()> {
     let lost: Vec<String> = segments(topics, leaving)
         .filter(|(.., segment)| holds_data(segment))

@@ -60,7 +60,7 @@ impl Lab {
     }
 
     /// Keeps other callers from changing the cluster until the returned file is closed. Fails at
-    /// once if the lock is taken.
+    /// once if the lock is taken or the directory does not exist.
     pub(crate) fn lock(&self) -> Result<File> {
         let path = self.root.join("lock");
         let Some(file) = if_exists(&path, "open", File::create(&path))? else {

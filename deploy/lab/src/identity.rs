@@ -49,7 +49,8 @@ impl Identity {
         })
     }
 
-    /// Reads a pid file. Returns `None` if the file does not exist.
+    /// Reads a pid file, whose process may have exited. Returns `None` if the file does not exist,
+    /// and fails if it is malformed.
     pub fn load(path: &Path) -> Result<Option<Self>> {
         let text = crate::files::if_exists(path, "read", fs::read_to_string(path))?;
         let invalid = || format!("{path:?} is not a valid pid file: remove it if nothing runs");

@@ -53,8 +53,9 @@ impl Lab {
         Ok(())
     }
 
-    /// Starts a prepared cluster, waits until it is ready, and writes `client.toml`. On failure it
-    /// stops all processes again; a caller that cancels the future must call [`Lab::stop`].
+    /// Starts a prepared cluster, waits up to `timeout` until it is ready, and writes
+    /// `client.toml`. Refuses a cluster that is running. On failure it stops all processes again; a
+    /// caller that cancels the future must call [`Lab::stop`].
     ///
     /// With network namespaces, call [`Lab::enter_network`] first.
     pub async fn start(&self, timeout: Duration, progress: &Progress) -> Result<()> {

@@ -1,5 +1,6 @@
 //! Drops packets with nftables rules on the bridge between the services' network namespaces. As
-//! with a cut cable, the sender gets no error.
+//! with a cut cable, the sender gets no error. Calls fail on a cluster made without `--netns`. A
+//! `pattern` is a process name, a role or `all`.
 
 use crate::{Lab, netns};
 use anyhow::{Context, Result};

@@ -11,7 +11,7 @@ const BLOCK_BYTES: u64 = 64 << 10;
 /// A reader of one log file. A missing file reads as empty.
 pub struct LogReader {
     pub(crate) path: PathBuf,
-    /// The byte position of the first byte that has not been returned yet.
+    /// The byte position at which [`LogReader::new_lines`] continues.
     pub(crate) position: u64,
 }
 

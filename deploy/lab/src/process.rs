@@ -135,7 +135,7 @@ impl Process {
         LogReader { path, position: 0 }
     }
 
-    /// Returns the log's path and last lines, for an error message.
+    /// Returns the log's path and last lines, for an error message. An unreadable log has no lines.
     pub fn log_tail(&self) -> String {
         let mut log = self.log();
         let lines = log.last_lines(LOG_TAIL_LINES).unwrap_or_default();
@@ -159,7 +159,8 @@ impl Process {
     }
 
     /// Starts the process as a daemon, and blocks until its pid file exists and, for a disk, until
-    /// it is mounted. Does not wait for a service to be ready.
+    /// it is mounted. Does not wait for a service to be ready. Fails if the process is already
+    /// alive, exits at once, or has a disk that is not running.
     pub(crate) fn start(&self) -> Result<()> {
         let (name, pid_file) = (&self.name, self.pid_file());
         if let Some(pid) = self.pid()? {

@@ -47,7 +47,8 @@ impl Lab {
 
 impl Probe {
     /// Remembers the incarnation of a segd node that is about to restart, because metad may still
-    /// list the old one as live afterwards. Does nothing for other roles.
+    /// list the old one as live afterwards. If metad does not answer, any incarnation will do. Does
+    /// nothing for other roles.
     pub async fn expect_restart(&mut self, process: &Process) {
         if process.role == Role::Segd {
             let nodes = self.client.admin().list_nodes().await.unwrap_or_default();

@@ -44,7 +44,9 @@ pub struct ScaleReport {
 }
 
 impl Lab {
-    /// Applies `targets` in order to the running cluster. Shrinking removes the newest services.
+    /// Applies `targets` in order to the running cluster. Shrinking removes the newest services,
+    /// and fails if a topic would have fewer nodes than replicas. A failed growth is undone, but
+    /// earlier targets stay applied.
     pub async fn scale(&self, targets: &[ScaleTarget], progress: &Progress) -> Result<ScaleReport> {
         let _lock = self.lock()?;
         let mut report = ScaleReport::default();

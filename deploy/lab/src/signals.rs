@@ -1,4 +1,4 @@
-//! Kills, pauses, resumes and restarts processes.
+//! Kills, pauses, resumes and restarts processes. A `pattern` is a process name, a role or `all`.
 
 use crate::{Lab, Process, Progress, Role, Shutdown, ready};
 use anyhow::{Context, Result, ensure};

@@ -107,6 +107,7 @@ pub struct Topology {
     pub disks: bool,
     /// `None` if the metad members replicate their log themselves.
     pub(crate) etcd: Option<EtcdTable>,
+    /// In order of creation. The relay and the disks are not services.
     #[serde(rename = "node")]
     pub services: Vec<Service>,
 }

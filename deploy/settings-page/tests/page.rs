@@ -51,6 +51,7 @@ struct Field {
     path: String,
     /// The first line of the value's `Debug` output. It ends with `{` for a nested struct.
     value: String,
+    /// The field's doc comment, as one line.
     meaning: String,
 }
 

@@ -14,6 +14,7 @@ pub struct Findings {
 }
 
 impl Findings {
+    /// Counts the violation, and keeps it unless its check already has [`KEPT_PER_CHECK`].
     pub(crate) fn add(&mut self, violation: Violation) {
         let count = &mut self.counts[violation.check() as usize];
         *count += 1;
@@ -27,6 +28,7 @@ impl Findings {
         self.counts[check as usize]
     }
 
+    /// Returns the number of violations of all checks, including those that were not kept.
     pub fn total(&self) -> u64 {
         self.counts.iter().sum()
     }

@@ -29,7 +29,8 @@ pub struct History {
 pub struct ProducerHistory {
     /// The producer's number: unique in the run, and never [`FOREIGN`].
     pub client: u32,
-    /// The time within which each append must return; `None` if there is no deadline.
+    /// The time, counted from `invoke_us`, within which each append must return; `None` if there is
+    /// no deadline.
     pub deadline_us: Option<u64>,
     /// Sorted by sequence, which is also the order of `invoke_us`.
     pub appends: Vec<Append>,
@@ -84,6 +85,7 @@ pub struct TailHistory {
 pub struct Reading {
     /// The first offset that the reader asked for.
     pub from: u64,
+    /// The time just before the reader was opened.
     pub opened_us: u64,
     pub deliveries: Vec<Delivery>,
 }
@@ -125,6 +127,7 @@ pub struct ChainSnapshot {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChainSegment {
     pub id: u64,
+    /// The offset of the first record.
     pub start: u64,
     /// The offset after the last record; `None` until the segment is decided.
     pub end: Option<u64>,

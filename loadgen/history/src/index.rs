@@ -19,13 +19,13 @@ pub struct Index<'a> {
     pub history: &'a History,
     /// The final read, sorted by offset. Of several records at one offset only the first is kept.
     pub log: Cow<'a, [Delivery]>,
-    /// First offset of the final read.
+    /// The offset at which the final read began: the log start.
     pub start: u64,
-    /// The offset after the last record of the final read.
+    /// The offset after the last record of the final read; `start` if it was empty.
     pub end: u64,
     /// The appends of each producer, by producer number.
     appends: BTreeMap<u32, &'a [Append]>,
-    /// For each entry of `appends`, the lowest offset at which the log has the record.
+    /// Parallel to `appends`: the lowest offset at which the log has each record, or [`NOWHERE`].
     offsets: BTreeMap<u32, Vec<u64>>,
     /// Sorted by `return_us`.
     pub acks: Vec<Acked>,
@@ -94,8 +94,9 @@ impl<'a> Index<'a> {
     }
 }
 
-/// Returns a function that gives, for a time, the event with the highest `value` before that time.
-/// `events` must be sorted by `time_us`, and the times passed to the function must not decrease.
+/// Returns a function that gives, for a time, the event with the highest `value` strictly before
+/// that time: the first of equals, and `None` if there is none yet. `events` must be sorted by
+/// `time_us`, and the times passed to the function must not decrease.
 pub fn running_max<'a, E: 'a>(
     events: impl IntoIterator<Item = &'a E>,
     time_us: fn(&E) -> u64,

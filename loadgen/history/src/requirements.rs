@@ -9,13 +9,14 @@ pub struct Requirements {
     pub acks_min: u64,
     pub rolls_min: u64,
     pub faults_min: u64,
-    /// The number of segment boundaries that each tail must cross.
+    /// The number of segment boundaries that each tail must cross. A run without tails has 0.
     pub crossings_min: u64,
     /// The number of offset queries that must be answered.
     pub queries_min: u64,
     /// The number of chain snapshots that the history must have.
     pub chains_min: u64,
-    /// How long after its deadline an append may return. `None` means no bound.
+    /// How long after its deadline an append may return. There is no bound if this is `None` or the
+    /// producer has no deadline.
     pub lateness_us: Option<u64>,
     /// The longest allowed time without an ack, or without a delivery, while a record waits and no
     /// fault is active. `None` means no bound.
@@ -35,6 +36,7 @@ pub struct Shortfall {
 }
 
 impl Requirements {
+    /// Returns the minimum counts that `figures` misses. Does not look at the delays.
     pub(crate) fn shortfalls(&self, figures: &Figures) -> Vec<Shortfall> {
         let crossings = figures.tails.iter().map(|tail| tail.crossings);
         let crossed = crossings.min().unwrap_or(0);

@@ -34,14 +34,14 @@ pub struct Figures {
     pub read: u64,
     /// The first offset of the final read.
     pub start: u64,
-    /// The offset after the last record of the final read.
+    /// The offset after the last record of the final read; `start` if it was empty.
     pub end: u64,
     /// Decided segments in the last chain snapshot.
     pub rolls: u64,
     pub faults: u64,
     /// Answered offset queries.
     pub queries: u64,
-    /// ChainSnapshot snapshots.
+    /// Snapshots of the chain.
     pub chains: u64,
     pub tails: Vec<TailFigures>,
     pub silences: Silences,
@@ -52,7 +52,7 @@ pub struct TailFigures {
     /// The tail's number in the run.
     pub client: u32,
     pub delivered: u64,
-    /// ChainSegment boundaries that the tail crossed.
+    /// Segment boundaries with a delivery to this tail on both sides.
     pub crossings: u64,
     /// How often the tail was opened after the first time.
     pub reopened: u64,
@@ -75,7 +75,7 @@ impl Verdict {
     }
 }
 
-/// Runs the ten checks on `history`.
+/// Runs the ten checks on `history`, and compares its counts and delays with `required`.
 pub fn check(history: &History, required: &Requirements) -> Verdict {
     let index = Index::new(history);
     let mut findings = Findings::default();

@@ -14,7 +14,7 @@ pub enum Check {
     RealTime,
     /// The records of one producer are in the order in which it sent them.
     Session,
-    /// The final read has every acked record, unchanged and at its offset.
+    /// The final read has every acked record from the log start on, unchanged and at its offset.
     Present,
     /// Every record in the log was sent, did not definitely fail, and is there once.
     Known,
@@ -100,7 +100,8 @@ pub struct Witness {
     pub hash: u32,
 }
 
-/// Something that a correct log never does. The message of each variant explains its fields.
+/// Something that a correct log never does. The message of each variant explains its fields. "The
+/// log" is the final read, and an end is the offset after the last record.
 ///
 /// Variant and field names are part of the JSON report. `r#source` keeps `thiserror` from taking
 /// that field for the cause of an error.
@@ -134,6 +135,7 @@ pub enum Violation {
         later: RecordId,
         later_offset: u64,
     },
+    /// `instead` is `None` if the offset is empty, and equals `op` if only the content differs.
     #[error("{op} was acked at offset {offset}, where the log has {}", or_none(.instead))]
     Lost {
         op: RecordId,
@@ -155,6 +157,7 @@ pub enum Violation {
         sent_hash: u32,
         read_hash: u32,
     },
+    /// `offset` is the acked copy if there is one, and otherwise the first.
     #[error("{op} is in the log twice, at offsets {offset} and {again}")]
     Twice {
         op: RecordId,
@@ -264,13 +267,15 @@ pub enum Violation {
         before: u64,
         after: Option<u64>,
     },
-    /// The first snapshot arrived at `told_us`, and the second was requested at `asked_us`.
+    /// A segment left the chain, and not by retention from the front. The first snapshot arrived at
+    /// `told_us`, and the second was requested at `asked_us`.
     #[error("segment {segment} was in the chain at {told_us} us, but not at {asked_us} us")]
     SegmentVanished {
         segment: u64,
         told_us: u64,
         asked_us: u64,
     },
+    /// `end` is `u64::MAX` if the last segment is undecided.
     #[error("{op}, acked at offset {offset}, is outside the chain from {start} to {end}")]
     OutsideChain {
         op: RecordId,

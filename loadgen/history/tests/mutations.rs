@@ -30,7 +30,7 @@ enum Mutation {
     Alter(Index, u32),
     /// A record is written again at the end.
     WriteAgain(Index),
-    /// The end of the log is cut.
+    /// The final read loses its records from the chosen one on.
     Cut(Index),
     /// A segment's end moves by one: up if `true`, else down.
     MoveBoundary(Index, bool),

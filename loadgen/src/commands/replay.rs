@@ -100,9 +100,11 @@ impl ReplayArgs {
 struct Transfer {
     bytes: u64,
     records: u64,
+    /// The checksum of all record values so far, joined.
     crc32c: u32,
     errors: ErrorLog,
-    /// The position of the first received byte that differs from the file.
+    /// The position of the first received byte that differs from the file. `None` if all match so
+    /// far, and always for the sender.
     first_difference: Option<u64>,
 }
 

@@ -26,16 +26,19 @@ struct ModeTopic<'a, T: Target> {
     target: &'a T,
     args: &'a RollArgs,
     mode: Mode,
+    /// The topic's name.
     name: String,
     topic: LoadedTopic<T>,
+    /// The rolls of all round trips so far.
     rolls: RollLog,
     /// What was recorded at the current round trip.
     data: ModeData,
     /// The offset at which the current round trip's load began.
     start: u64,
-    /// The offset at which its warm-up ended.
+    /// The offset at which its warm-up ended. Equals `start` except in the anticipatory mode, the
+    /// only one with a warm-up.
     warm_up_end: u64,
-    /// The counts of all earlier round trips.
+    /// The integrity counts of all earlier round trips, to subtract from the topic's totals.
     earlier: Integrity,
 }
 
@@ -73,7 +76,8 @@ impl<T: Target> ModeTopic<'_, T> {
 
 /// Creates the three topics and runs the comparison. `machine` becomes the report's environment.
 ///
-/// `rtt_file` sets a local cluster's metadata round trip. Its content is restored afterwards.
+/// `rtt_file` sets a local cluster's metadata round trip, and is required unless `--rtt-ms` is
+/// `as-is`. Its content is restored afterwards.
 pub async fn run(
     target: &impl Target,
     args: &RollArgs,

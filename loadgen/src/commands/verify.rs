@@ -44,7 +44,7 @@ pub struct VerifyArgs {
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1000))]
     rounds: u32,
     /// How long a paused process, a broken link or a bad disk stays that way. `verify` extends the
-    /// time until appends succeed again; `soak` draws a time up to this one.
+    /// time, up to 15 s, until appends succeed again; `soak` draws a time from 2 s up to this one.
     #[arg(long, value_name = "S", default_value_t = 30.0)]
     pause_s: f64,
     /// The seed of the faults' random choices [default: random, and written to the report].
@@ -62,7 +62,7 @@ pub struct VerifyArgs {
     /// The size at which a segment rolls [default: about 2 s of load].
     #[arg(long, value_name = "SIZE", value_parser = parse_bytes)]
     segment_bytes: Option<u64>,
-    /// The minimum length of the load. Faults can make it longer.
+    /// The minimum length of the load. Faults and the wait for --min-rolls can make it longer.
     #[arg(long, value_name = "S", default_value_t = 20.0)]
     duration_s: f64,
     /// The number of producers.
@@ -83,7 +83,7 @@ pub struct VerifyArgs {
     /// Fail if fewer records are acked [default: one second of load].
     #[arg(long)]
     min_acks: Option<u64>,
-    /// Fail if the topic rolls fewer times.
+    /// Fail if the topic rolls fewer times, or if a tail crosses fewer rolls.
     #[arg(long, default_value_t = 3)]
     min_rolls: u64,
     /// How long after its deadline an append may return.
@@ -102,7 +102,8 @@ pub struct VerifyArgs {
 }
 
 impl VerifyArgs {
-    /// Fills in the defaults. Each call draws a new topic name, and a new seed if none was given.
+    /// Fills in the defaults, repeats the faults `rounds` times, and with faults raises the append
+    /// deadline to 120 s. Each call draws a new topic name, and a new seed if none was given.
     pub fn settings(&self) -> VerifySettings {
         let whole_kib = self.rate * self.record_bytes * SEGMENT_S / 1024 * 1024;
         let default_size = whole_kib.clamp(64 << 10, 1 << 30);

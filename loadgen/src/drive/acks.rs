@@ -48,7 +48,8 @@ impl Observations {
         }
     }
 
-    /// Counts `unanswered` appends as errors, after no append has returned for `timeout`.
+    /// Counts `unanswered` errors, at least one, with a single message. `timeout` is only for that
+    /// message: the time for which no append has returned.
     pub fn give_up(&mut self, unanswered: usize, timeout: Duration) {
         let message = format!("{unanswered} appends got no answer for {timeout:?}");
         self.errors.add(message);

@@ -38,7 +38,8 @@ impl<P: Producer> Generator<P> {
     }
 
     /// Submits a record at each time of `schedule_us` and sends its pending ack to `collector`.
-    /// Blocks the calling thread until the schedule ends or the collector is dropped.
+    /// Blocks the calling thread until the schedule ends or the collector is dropped. Overdue
+    /// records are submitted at once, not skipped; the result says how late they were.
     pub fn open_loop(
         &mut self,
         schedule_us: impl Iterator<Item = u64>,
@@ -59,8 +60,8 @@ impl<P: Producer> Generator<P> {
         lateness
     }
 
-    /// Keeps `window` appends in flight until the clock reads `end_us`, then waits for the rest.
-    /// Gives up if no append returns for `timeout`.
+    /// Keeps `window` appends in flight until the clock reads `end_us`, then waits for the rest. If
+    /// no append returns for `timeout`, counts those in flight as errors and returns.
     pub async fn closed_loop(
         &mut self,
         window: usize,

@@ -12,7 +12,7 @@ use tokio::{sync::watch, task::JoinHandle};
 struct Deliveries {
     /// The intact records and all errors since the last drain.
     recent: Observations,
-    /// The offsets of all records that did not decode.
+    /// The offsets of all records that did not decode. A drain does not clear them.
     corrupt_offsets: Vec<u64>,
 }
 
@@ -21,13 +21,14 @@ pub struct TailRecorder {
     deliveries: Arc<Mutex<Deliveries>>,
     /// All intact records up to the last drain, in order of delivery.
     drained: Vec<SeenRecord>,
-    /// The offset after the highest one delivered. The channel closes when the consumer ends.
+    /// The offset after the highest one delivered, 0 at first. The channel closes when the consumer
+    /// ends.
     end: watch::Receiver<u64>,
     task: JoinHandle<()>,
 }
 
 impl TailRecorder {
-    /// Spawns a task that reads from `consumer` until it ends or fails.
+    /// Spawns a task that reads from `consumer` until it ends or fails. Both count as an error.
     pub fn start(clock: Clock, mut consumer: impl Consumer) -> Self {
         let deliveries = Arc::new(Mutex::new(Deliveries::default()));
         let (end_sender, end) = watch::channel(0);

@@ -34,6 +34,7 @@ pub struct LoadedTopic<T: Target> {
     clock: Clock,
     /// Shared with the thread that runs an open loop.
     generator: Arc<Mutex<Generator<T::Producer>>>,
+    /// One for each consumer.
     tails: Vec<TailRecorder>,
     /// The acked records of all blocks.
     acked: Vec<SeenRecord>,
@@ -41,8 +42,9 @@ pub struct LoadedTopic<T: Target> {
     lateness: Lateness,
     /// The priority of the generator's thread in the latest open loop.
     priority: Priority,
-    /// The offset after the highest one acked.
+    /// The offset after the highest one acked; 0 at first. Updated at the end of each block.
     pub end: u64,
+    /// The errors of producers, consumers and the generator, timeouts included.
     pub errors: ErrorLog,
 }
 
@@ -79,7 +81,8 @@ impl<T: Target> LoadedTopic<T> {
         })
     }
 
-    /// Runs one block of open-loop load, then waits for its acks and deliveries.
+    /// Runs one block of load on a schedule that does not wait for acks, on a thread with raised
+    /// priority. Then waits for the acks and deliveries. Failures go to `errors`.
     pub async fn open_loop(&mut self, load: OpenLoop) -> Block {
         let start_us = self.clock.now_us() + START_DELAY_US;
         let whole = Window::new(start_us, start_us + load.duration_us);

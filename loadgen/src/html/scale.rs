@@ -26,7 +26,8 @@ impl Scale {
         }
     }
 
-    /// Returns a logarithmic scale that shows all nonzero durations, with a margin.
+    /// Returns a logarithmic scale that shows all nonzero durations with a margin, and spans a
+    /// factor of at least 30. Without such a duration it shows 100 µs to 100 ms.
     pub fn around(values_us: impl IntoIterator<Item = u64>) -> Self {
         let values_us = Vec::from_iter(values_us.into_iter().filter(|us| *us > 0));
         let (Some(low), Some(high)) = (values_us.iter().min(), values_us.iter().max()) else {

@@ -66,7 +66,8 @@ impl Svg {
         }
     }
 
-    /// Fills the area between two lines that both run from left to right.
+    /// Fills the area between two lines that both run from left to right. Draws nothing if `upper`
+    /// has fewer than two points.
     pub fn band(&mut self, class: &str, upper: &[Point], lower: &[Point]) {
         if upper.len() > 1 {
             let outline = path(upper.iter().chain(lower.iter().rev()));

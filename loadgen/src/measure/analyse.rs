@@ -1,5 +1,8 @@
 //! Computes one mode's part of the `roll` report from its samples and rolls. The same data and seed
 //! give the same report.
+//!
+//! A boundary window lies around a roll, and a placebo window is equally long without one. A
+//! silence is a time without an ack (`append`) or without a delivery (`tail`).
 
 use crate::errors::ErrorLog;
 use crate::measure::integrity::Integrity;
@@ -73,9 +76,11 @@ impl ModeData {
 
 /// The figures of the acks or of the deliveries.
 struct SideFigures {
+    /// The latencies of the records due in boundary windows, and of all others.
     latency: Split,
-    /// See [`Latencies::curve`].
+    /// The percentile curve: (share of records that were slower, latency in us).
     curve: Vec<(f64, u64)>,
+    /// The statistical comparison of `boundary_us` with `placebo_us`.
     silence: Silence,
     /// The longest silence at each measured roll.
     boundary_us: Vec<u64>,

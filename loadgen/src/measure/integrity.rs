@@ -17,6 +17,7 @@ pub struct SeenRecord {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Integrity {
     pub records_acked: u64,
+    /// All deliveries, repeated and corrupt ones included.
     pub records_read: u64,
     /// Acked, but not delivered at the acked offset with the acked content.
     pub lost: u64,
@@ -26,7 +27,7 @@ pub struct Integrity {
     pub out_of_order: u64,
     /// Offsets between the first and the last delivered that never came.
     pub gaps: u64,
-    /// Delivered with content that nobody sent.
+    /// Delivered, but with a wrong checksum or not in loadgen's format.
     pub corrupt: u64,
 }
 

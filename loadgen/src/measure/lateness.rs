@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// A record that is submitted more than this long after its due time counts as late.
 pub const LATE_US: u64 = 1_000;
-/// A run with a larger share of late records fails.
+/// A run with a larger share of late records fails, unless it has `--allow-late`.
 pub const LATE_SHARE_MAX: f64 = 0.01;
 
 /// How late the generator submitted its records to the producer.
@@ -14,6 +14,7 @@ pub struct Lateness {
     pub records: u64,
     /// Records more than `LATE_US` late.
     pub late: u64,
+    /// The longest time from due to submitted, over all records.
     pub worst_us: u64,
 }
 
@@ -26,13 +27,14 @@ impl Lateness {
         self.worst_us = self.worst_us.max(late_us);
     }
 
+    /// Adds the counts of `other`, and keeps the larger `worst_us`.
     pub fn add(&mut self, other: &Lateness) {
         self.records += other.records;
         self.late += other.late;
         self.worst_us = self.worst_us.max(other.worst_us);
     }
 
-    /// Returns the share of late records, 0 to 1.
+    /// Returns the share of late records, 0 to 1; 0 without records.
     pub fn share(&self) -> f64 {
         self.late as f64 / self.records.max(1) as f64
     }

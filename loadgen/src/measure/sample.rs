@@ -6,7 +6,7 @@ use crate::measure::window::Window;
 /// One successful append or one delivery. Times are on the run's clock.
 #[derive(Clone, Copy, Debug)]
 pub struct Sample {
-    /// The time at which the record was scheduled to be sent.
+    /// The time at which the record was scheduled to be sent; in a closed loop, when it was sent.
     pub due_us: u64,
     /// The time of the ack, or of the delivery to the application.
     pub done_us: u64,
@@ -14,6 +14,7 @@ pub struct Sample {
 }
 
 impl Sample {
+    /// Returns the time from due to done, or 0 if done came first.
     pub fn latency_us(&self) -> u64 {
         self.done_us.saturating_sub(self.due_us)
     }

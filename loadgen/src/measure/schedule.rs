@@ -7,15 +7,18 @@ use crate::measure::window::Window;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-/// Returns the due times within `window`, for `rate_per_s` records a second.
+/// Returns the due times within `window`, ascending and in microseconds on the run's clock, for
+/// `rate_per_s` records a second. A rate of 0 gives none.
 ///
-/// Without a seed the times are evenly spaced. With a seed they form a Poisson process.
+/// Without a seed the times are evenly spaced, and the first is the window's start. With a seed
+/// they form a Poisson process: each follows a random gap, and the rate holds only on average.
 pub fn due_times(
     rate_per_s: u64,
     poisson_seed: Option<u64>,
     window: Window,
 ) -> impl Iterator<Item = u64> {
     let mut rng = poisson_seed.map(StdRng::seed_from_u64);
+    // The sum of the random gaps. It keeps fractions of a microsecond, so the rate does not drift.
     let mut elapsed_us = 0.0;
     (0u64..).map_while(move |index| {
         let after_us = match &mut rng {

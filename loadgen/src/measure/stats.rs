@@ -17,7 +17,8 @@ pub fn sorted(values: impl IntoIterator<Item = u64>) -> Vec<u64> {
     values
 }
 
-/// Returns the quantile `q` (0 to 1): the value of rank `ceil(q * len)`, or 0 if there is none.
+/// Returns the quantile `q` (0 to 1): the value of rank `ceil(q * len)`, counted from 1 and at
+/// least 1. Returns 0 for an empty slice.
 pub fn nearest_rank(sorted: &[u64], q: f64) -> u64 {
     let rank = (q * sorted.len() as f64 - 1e-9).ceil().max(1.0) as usize;
     sorted.get(rank - 1).copied().unwrap_or(0)
@@ -70,8 +71,8 @@ pub struct Difference {
 }
 
 impl Difference {
-    /// Computes `statistic(a) - statistic(b)`. `statistic` is given sorted values. If a sample is
-    /// empty, the value and the interval are 0.
+    /// Computes `statistic(a) - statistic(b)`, for the samples and for resamples drawn with `seed`.
+    /// `statistic` is given sorted values. If a sample is empty, the value and the interval are 0.
     pub fn new(a: &[u64], b: &[u64], statistic: fn(&[u64]) -> f64, seed: u64) -> Self {
         if a.is_empty() || b.is_empty() {
             return Difference::default();
@@ -88,7 +89,8 @@ impl Difference {
         }
     }
 
-    /// Subtracts a difference that was made with another seed. `None` if any sample was empty.
+    /// Subtracts `other`, resample by resample. It must have another seed, so that the resamples
+    /// are independent. `None` if any of the four samples was empty.
     pub fn minus(&self, other: &Difference) -> Option<Difference> {
         let pairs = self.resampled.iter().zip(&other.resampled);
         (pairs.len() > 0).then(|| Difference {

@@ -22,6 +22,7 @@ impl Window {
         self.start_us < other.end_us && other.start_us < self.end_us
     }
 
+    /// Returns 0 if the end lies before the start.
     pub fn len_us(&self) -> u64 {
         self.end_us.saturating_sub(self.start_us)
     }
@@ -52,7 +53,7 @@ pub struct WindowShape {
     /// The minimum; a backlog can extend the window.
     pub after_us: u64,
     /// The backlog counts as drained when all records due in a period of this length have an
-    /// ordinary latency.
+    /// ordinary latency: at most three times the median, or at most 1 ms above it.
     pub calm_us: u64,
 }
 
@@ -81,7 +82,8 @@ pub struct Boundary {
     pub first_due_us: u64,
     /// The latency of the new segment's first record.
     pub first_latency_us: u64,
-    /// Whether the block ended before the backlog had drained.
+    /// Whether the block of load ended before the backlog had drained. The window then reaches at
+    /// least to the block's last due time.
     pub undrained: bool,
 }
 

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 pub struct Report {
     /// The version of the format. It rises when the meaning of a key changes.
     pub schema: u32,
-    /// `roll`, `bench`, `replay` or `verify`.
+    /// `roll`, `bench`, `replay` or `verify`. `soak` reports its last round as `verify`.
     pub command: String,
     pub config: RunConfig,
     pub environment: Environment,
@@ -35,7 +35,8 @@ pub struct Report {
 
 impl Report {
     /// Starts the report of a command that loads a topic with the settings `topic`. `load` supplies
-    /// the fields of the report's `config` that do not come from the topic.
+    /// the fields of the report's `config` that do not come from the topic. `machine` becomes the
+    /// environment, with `durability` filled in.
     pub fn new(
         command: &str,
         topic: &TopicConfig,
@@ -71,7 +72,8 @@ impl Report {
         self.throughput.mib_per_s = per_s * self.config.record_bytes as f64 / f64::from(1 << 20);
     }
 
-    /// Returns whether every claim holds. An inconclusive claim does not hold.
+    /// Returns whether every claim holds; `true` without claims. An inconclusive claim does not
+    /// hold.
     pub fn all_hold(&self) -> bool {
         self.claims.iter().all(|claim| claim.holds)
     }
@@ -80,7 +82,7 @@ impl Report {
 /// The settings of the load and of its topic.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct RunConfig {
-    /// Records a second over all producers; 0 for `replay`, which has no fixed rate.
+    /// Records a second over all producers. For `bench` that of the open loop; 0 for `replay`.
     pub rate_per_s: u64,
     pub record_bytes: u64,
     pub segment_bytes: u64,
@@ -92,11 +94,13 @@ pub struct RunConfig {
     pub consumers: u32,
     /// Wall time of the whole run.
     pub duration_s: f64,
+    /// The topic's policy for choosing the nodes of a new segment.
     pub placement: String,
     /// `soft` or `at-open`. The reactive topic of `roll` has `off` instead.
     pub anticipation: String,
     /// The spacing of due times: `fixed` or `poisson`; empty for `replay`.
     pub arrivals: String,
+    /// The seed of the run's random choices; 0 for `replay`, and for `bench` without `--poisson`.
     pub seed: u64,
 }
 
@@ -105,6 +109,7 @@ pub struct RunConfig {
 pub struct Environment {
     /// The type of the data directory's file system, such as `ext4`.
     pub file_system: String,
+    /// The time to write and sync 4 KiB in the data directory, measured before the run.
     pub fdatasync_p50_us: u64,
     pub fdatasync_p99_us: u64,
     pub cores: u32,
@@ -113,6 +118,7 @@ pub struct Environment {
     pub kernel: String,
     /// The share of records, 0 to 1, that the generator submitted more than 1 ms late.
     pub generator_late_share: f64,
+    /// How late the generator submitted its records. All 0 for `replay` and `verify`.
     pub generator: Lateness,
     /// The scheduling priority that the generator's thread obtained.
     pub generator_priority: Priority,
@@ -133,7 +139,8 @@ pub struct Throughput {
     pub mib_per_s: f64,
 }
 
-/// The figures of `loadgen bench`. The report's `throughput` is that of the closed loop.
+/// The figures of `loadgen bench`. Its closed loop sends a record whenever one returns, and gives
+/// the report's `throughput`. Its open loop sends at a fixed rate. Counts cover both loops.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Bench {
     /// Appends in flight in the closed loop.
@@ -165,6 +172,7 @@ pub struct Replay {
     /// Records read back.
     pub records: u64,
     pub rolls: u64,
+    /// Whether no byte differed, and both sides have the same length and checksum.
     pub identical: bool,
     /// The position of the first byte that differs; `None` if no compared byte differs.
     pub first_difference: Option<u64>,

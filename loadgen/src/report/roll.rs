@@ -93,6 +93,7 @@ pub struct ModeReport {
     pub rolls: u64,
     /// Rolls whose segment reached the hard cap before a successor was ready.
     pub rolls_not_ready: u64,
+    /// Appends that a primary held back because no successor was ready, over all rolls.
     pub appends_waited_for_roll: u64,
     /// Bytes written past the hard cap, over all rolls.
     pub overrun_bytes: u64,
@@ -110,7 +111,8 @@ pub struct ModeReport {
     pub rolls_measured: u64,
     /// Measured rolls whose backlog had not drained when their block ended.
     pub rolls_undrained: u64,
-    /// Rolls of the warm-up, whose records count only for `integrity` and the errors.
+    /// Rolls of the warm-up, whose records count only for `integrity` and the errors. Only the
+    /// anticipatory mode has a warm-up.
     pub rolls_in_warm_up: u64,
     pub rolls_not_ready_in_warm_up: u64,
     /// Rolls for which metad had not recorded all phases.
@@ -172,6 +174,7 @@ pub struct SilenceBySide {
 
 /// Compares the longest silences of the boundary windows with those of the placebo windows. Each
 /// `diff` is boundary minus placebo, and each `ci95` is its 95 % bootstrap interval (low, high).
+/// Both are 0 if one kind of window is missing.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Silence {
     pub boundary: Summary,
@@ -230,6 +233,7 @@ pub struct Series {
     /// The highest latency of the records due in each bucket; 0 for an empty bucket.
     pub append_max_us: Vec<u64>,
     pub append_p50_us: Vec<u64>,
+    /// The due time of each new segment's first record.
     pub roll_at_ms: Vec<f64>,
     /// The end of each block.
     pub block_at_ms: Vec<f64>,

@@ -5,13 +5,15 @@
 //! 3. The silence at anticipatory rolls cannot be told from placebo (p > 0.05), or its median is
 //!    less than one router-segd round trip higher. This holds for acks and for deliveries.
 //! 4. The excess of that silence over placebo does not grow with the metadata round trip.
-//! 5. The reactive stall equals its traced phases within 10 %, and grows by at least three
-//!    metadata round trips.
+//! 5. The reactive stall equals its traced phases within 10 % or the time between two records, and
+//!    grows by at least three metadata round trips.
 //! 6. The generator submitted at most 1 % of the records more than 1 ms late.
 //!
 //! Claims 3 and 4 are inconclusive if the run could not have detected a stall: it measured too few
 //! rolls, or even its reactive rolls look like placebo. On a busy machine a failure of claim 5 is
 //! inconclusive, and so is a failure of claim 3 or 4 by no more than the placebo silence.
+//!
+//! A silence is a time without an ack or a delivery. Placebo is the silence away from rolls.
 
 use crate::measure::stats::{self, Difference};
 use crate::measure::{lateness::LATE_SHARE_MAX, sample::Side};
@@ -41,7 +43,8 @@ pub struct Judge<'a> {
 }
 
 impl Judge<'_> {
-    /// Judges every claim at every round trip.
+    /// Judges every claim at every round trip, and the generator's lateness once. The claims about
+    /// growth compare each longer round trip with the shortest, so a single run has none.
     pub fn claims(&self) -> Vec<Claim> {
         let (runs, environment) = (&self.report.runs, &self.report.environment);
         let mut claims = vec![Claim::generator_on_time(environment, self.allow_late)];

@@ -79,7 +79,8 @@ fn column(report: &Report, run: &Run, mode: Mode) -> Vec<(String, String)> {
     cells
 }
 
-/// Says in a few words how the rolls compare with placebo, for example `felt`.
+/// Says how the silences at rolls compare with those away from rolls: `not measured`, `like
+/// placebo`, `quieter than placebo`, or `felt` for any significant excess, however small.
 pub fn verdict(silence: &Silence) -> &'static str {
     match silence.p_value {
         None => "not measured",

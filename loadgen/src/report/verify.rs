@@ -35,9 +35,11 @@ pub struct Verify {
     pub errors_seen_by_application: u64,
     /// The first few of those errors.
     pub errors: Vec<String>,
+    /// Decided segments in the last snapshot of the chain, recovered ones included.
     pub rolls: u64,
     /// Rolls in which a recovery decided the old segment's end.
     pub rolls_by_recovery: u64,
+    /// Appends that a primary held back because no successor was ready, over all rolls.
     pub appends_waited_for_roll: u64,
     /// Bytes written past the hard cap, over all rolls.
     pub overrun_bytes: u64,
@@ -60,9 +62,11 @@ pub struct Verify {
 pub struct CheckRow {
     /// The check's number, 1 to 10.
     pub check: u8,
+    /// The check's stable key, such as `real_time`.
     pub name: String,
     /// The check's rule in a few words.
     pub words: String,
+    /// All violations, including those that the report does not list.
     pub violations: u64,
 }
 
@@ -73,11 +77,11 @@ pub struct FaultRow {
     pub fault: FaultKind,
     /// Counts the faults of this kind, from 1.
     pub round: u32,
-    /// The time of the injection, on the run's clock.
+    /// The time of the injection, on the run's clock; of the last attempt, if there were several.
     pub at_us: u64,
-    /// The names of the affected processes.
+    /// The names of the affected processes, or `all`.
     pub victims: Vec<String>,
-    /// The id of the head segment when the fault began.
+    /// The id of the head segment when the fault began; `None` for faults that ignore the head.
     pub segment: Option<u64>,
     /// Until the first ack of a record that was sent after the fault took effect.
     pub next_ack_us: Option<u64>,

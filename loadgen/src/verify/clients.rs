@@ -27,7 +27,8 @@ pub struct ClientContext<T> {
     pub stop_producers: watch::Sender<bool>,
     /// Becomes `true` when the offset and chain pollers must finish.
     pub stop_polling: watch::Sender<bool>,
-    /// `None` until the producers have finished and the end of the log is known.
+    /// The offset that the tails must reach before they stop, and their deadline. `None` until the
+    /// producers have finished and the end of the log is known.
     pub tail_goal: watch::Sender<Option<TailGoal>>,
 }
 

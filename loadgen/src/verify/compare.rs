@@ -11,7 +11,8 @@ const RECORD_TIMEOUT: Duration = Duration::from_secs(30);
 /// Committed offsets, keyed by group name, topic name and range index.
 pub type GroupOffsets = BTreeMap<(String, String, u32), u64>;
 
-/// Joins `group`, reads `records` records of `topic`, commits them and leaves the group.
+/// Joins `group`, reads `records` records of `topic`, commits them and leaves the group. Fails if
+/// no record comes for [`RECORD_TIMEOUT`].
 pub async fn commit_in_group(
     client: &Client,
     group: &str,
@@ -26,7 +27,7 @@ pub async fn commit_in_group(
     Ok(member.close().await?)
 }
 
-/// Fetches the committed offsets of all consumer groups.
+/// Fetches the committed offsets of all consumer groups. Ranges without a commit are left out.
 pub async fn group_offsets(client: &Client) -> anyhow::Result<GroupOffsets> {
     let mut offsets = GroupOffsets::new();
     for group in client.groups().list().await? {

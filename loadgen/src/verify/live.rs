@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 /// How often [`wait_until`] tests its condition.
 const POLL_PERIOD: Duration = Duration::from_millis(2);
 
-/// How far the producers and tails are. All values only increase.
+/// How far the producers and the tails (consumers that follow the log) are. All values start at 0
+/// and only increase.
 #[derive(Debug, Default)]
 pub struct ClientProgress {
     /// The number of acked records.
@@ -53,7 +54,7 @@ impl ClientProgress {
         self.newest_acked_us.load(Ordering::Relaxed) > us
     }
 
-    /// Returns whether every tail has reached the offset `end`.
+    /// Returns whether every tail has got the record before the offset `end`, or a later one.
     pub fn delivered(&self, end: u64) -> bool {
         self.tails.lock().iter().all(|reached| *reached >= end)
     }

@@ -48,6 +48,7 @@ pub struct VerifySettings {
     /// The append deadline of the other producers.
     pub deadline: Duration,
     pub impatient_deadline: Duration,
+    /// The number of consumers that follow the topic during the load.
     pub tails: u32,
     /// The minimum length of the load. It continues until the faults and required rolls are done.
     pub duration: Duration,
@@ -59,6 +60,8 @@ pub struct VerifySettings {
     pub seed: u64,
     /// The time limit for each wait: for a healthy cluster, for more rolls, and for readers.
     pub patience: Duration,
+    /// The minimum counts and maximum delays for passing. The run replaces `faults_min` with the
+    /// length of `faults`.
     pub required: Requirements,
     /// The file to write the whole history to, as JSON.
     pub history: Option<PathBuf>,
@@ -84,7 +87,8 @@ pub struct FaultTarget {
     pub client: seamlog::Client,
     /// Controls the cluster's processes, links and disks.
     pub lab: lab::Lab,
-    /// Whether a lasting fault stays beyond its `pause` until appends succeed again.
+    /// Whether a lasting fault stays beyond its `pause`, up to 15 s in all, until a new record is
+    /// acked. The fault then fails without such an ack.
     pub until_survived: bool,
 }
 

@@ -23,7 +23,8 @@ const DEADLINE_MARGIN: Duration = Duration::from_secs(15);
 struct AppendRecorder<'a, T> {
     run: &'a ClientContext<T>,
     history: ProducerHistory,
-    /// The sequence of the latest indeterminate append, until a later append is acked.
+    /// The highest sequence of an append that failed but may have been written. `None` at first,
+    /// and once a later append is acked.
     unsettled: Option<u64>,
 }
 
@@ -65,7 +66,9 @@ impl<T: Target> AppendRecorder<'_, T> {
     }
 }
 
-/// Sends as producer number `client` until the producers are stopped, then waits for all results.
+/// Sends as producer number `client` (from 1), at an equal share of the run's rate, until the
+/// producers are stopped. Then waits for all results, and adds an error to the run if that times
+/// out. Failed appends are errors too, unless this producer has the short deadline.
 pub async fn produce<T: Target>(
     run: Arc<ClientContext<T>>,
     client: u32,

@@ -21,7 +21,8 @@ pub struct TailGoal {
     pub deadline: Instant,
 }
 
-/// Runs the tail with the given index (from 0), from offset 0 until its [`TailGoal`] is met.
+/// Runs the tail with the given index (from 0), from offset 0 until its [`TailGoal`] is met. Its
+/// number in the history is `index + 1`. A read error fails the run; a failure to open does not.
 pub async fn tail(run: Arc<ClientContext<impl Target>>, index: u32) -> TailHistory {
     let (client, mut readings) = (index + 1, Vec::new());
     loop {

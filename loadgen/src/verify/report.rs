@@ -9,7 +9,8 @@ use crate::{report::claim::Claim, rolls::Roll};
 use seam_history::{Check, History, Violation};
 use std::collections::BTreeMap;
 
-/// Runs the ten checks on `history` and returns the whole report.
+/// Runs the ten checks on `history` and returns the whole report. A run that did not inject all its
+/// planned faults fails. `machine` becomes the report's environment.
 pub fn judge<T>(
     run: &ClientContext<T>,
     history: &History,

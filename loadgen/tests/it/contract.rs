@@ -3,7 +3,9 @@
 use loadgen::report::contract::Report;
 use serde_json::Value;
 
-/// Panics with the path of the first key of `contract` that is missing or has another type.
+/// Panics with the path of the first key of `contract`, an example report in JSON, that is missing
+/// or has another type. If an example array has an element, the report's array must not be empty,
+/// and all its elements must match that one.
 pub fn assert_keeps(contract: &str, report: &Report) {
     let contract = serde_json::from_str(contract).expect("the contract is JSON");
     holds_keys(&contract, &serde_json::json!(report), "report");

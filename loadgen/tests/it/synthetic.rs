@@ -35,8 +35,10 @@ struct Topic {
     /// The defect that is still to happen, and the offset of the record that it hits.
     defect: Option<(Defect, u64)>,
     next_offset: u64,
+    /// The bytes of the record values since the last roll.
     head_bytes: u64,
-    /// The time of the latest ack. Acks never overtake each other.
+    /// The time, possibly in the future, of the latest append's ack; `None` before the first
+    /// append. Acks never overtake each other.
     last_ack: Option<Instant>,
     /// A record, with its offset, that [`Defect::Swap`] holds back until the next append.
     held_back: Option<(u64, Bytes)>,
@@ -66,6 +68,7 @@ impl Topic {
 /// The in-memory log service.
 #[derive(Clone, Default)]
 pub struct Synthetic {
+    /// By name. Clones share them.
     topics: Arc<Mutex<BTreeMap<String, Topic>>>,
     /// A file with the metadata round trip in milliseconds. Without one the round trip is 0.
     pub rtt_file: Option<PathBuf>,

@@ -4,8 +4,8 @@
 use crate::rig::{Cluster, array, number, short_or_full};
 use serde_json::Value;
 
-/// Runs `loadgen verify` with the comma-separated `faults` and further `flags`, and asserts that it
-/// passes. Returns the `verify` part of its report.
+/// Runs `loadgen verify` with the comma-separated `faults` and further `flags`. Asserts that it
+/// passes, injects each fault and leaves no topic. Returns the `verify` part of its report.
 pub fn verify(cluster: &Cluster, faults: &str, flags: &str) -> Value {
     let line = format!("verify --fault {faults} --duration-s 4 {flags}");
     let report = cluster.loadgen(&line)["verify"].take();

@@ -8,6 +8,9 @@ use crate::index::Index;
 use crate::violation::Violation;
 use std::collections::BTreeMap;
 
+/// Checks the links in every snapshot, compares consecutive snapshots unless their calls
+/// overlapped, and compares the last one with the acks and the final read. Ignores acks below the
+/// log start.
 pub fn check(index: &Index<'_>, findings: &mut Findings) {
     let mut chains: Vec<&ChainSnapshot> = index.history.chains.iter().collect();
     chains.sort_by_key(|chain| chain.return_us);

@@ -10,7 +10,8 @@ use crate::requirements::Requirements;
 use crate::verdict::Silences;
 use crate::violation::{Source, Violation};
 
-/// Adds the violations to `findings` and returns the longest silences.
+/// Adds the violations to `findings` and returns the longest silences: times without an ack or
+/// without a delivery. A bound that `required` leaves unset is not checked.
 pub fn check(index: &Index<'_>, required: &Requirements, findings: &mut Findings) -> Silences {
     check_outcomes(index, required, findings);
     let longest = check_silences(index, required, findings);

@@ -5,9 +5,9 @@ use crate::findings::Findings;
 use crate::index::Index;
 use crate::violation::Violation;
 
+/// Ignores records below the start of the final read, which retention may have deleted.
 pub fn check(index: &Index<'_>, findings: &mut Findings) {
     for (op, append) in index.history.appends() {
-        // Retention may have deleted the records below the log start.
         if let Some(offset) = append.acked().filter(|offset| *offset >= index.start)
             && !index.contains(offset, op, append.hash)
         {

@@ -4,6 +4,7 @@ use crate::findings::Findings;
 use crate::index::{Index, running_max};
 use crate::violation::Violation;
 
+/// The later record needs no ack: its offset then comes from the final read.
 pub fn check(index: &Index<'_>, findings: &mut Findings) {
     let written = index.history.appends().filter_map(|(op, append)| {
         let offset = append.acked().or_else(|| index.offset_of(op))?;

@@ -15,11 +15,13 @@ pub const STEP_US: u64 = 1_000;
 pub const CLIENTS: u32 = 3;
 pub const SEGMENT_RECORDS: u64 = 40;
 
+/// Returns the made-up content hash that a [`good`] history gives this record.
 pub fn hash_of(op: RecordId) -> u32 {
     (op.client * 7_919) ^ (op.sequence as u32).wrapping_mul(2_654_435_761)
 }
 
 /// Returns a correct history of `records` appends, one a millisecond. Each returns after 1.5 ms.
+/// Two in 29 are not written, so the log is shorter than `records`.
 pub fn good(records: u64) -> History {
     let mut sessions: Vec<ProducerHistory> = (1..=CLIENTS)
         .map(|client| ProducerHistory {
@@ -131,7 +133,8 @@ pub fn query(during_us: std::ops::Range<u64>, latest: u64) -> OffsetQuery {
     }
 }
 
-/// Returns the chain of a log of `end` records, requested at `at_us`.
+/// Returns the chain of a log of `end` records, requested at `at_us`. Ids start at 100, and the
+/// last segment is undecided.
 pub fn chain(end: u64, at_us: u64) -> ChainSnapshot {
     let mut segments: Vec<ChainSegment> = Vec::new();
     for n in 0..=end / SEGMENT_RECORDS {
@@ -181,7 +184,7 @@ pub fn judge(history: &History) -> Verdict {
     seam_history::check(history, &limits())
 }
 
-/// Asserts that exactly the given checks found violations.
+/// Asserts that exactly `checks`, listed in the order of [`Check::ALL`], found violations.
 #[track_caller]
 pub fn assert_violated(verdict: &Verdict, checks: &[Check]) {
     let mut violated = Check::ALL.to_vec();

@@ -56,7 +56,8 @@ pub struct RollArgs {
     /// figures [default: as long as the anticipatory mode].
     #[arg(long, value_name = "S")]
     no_rolls_s: Option<f64>,
-    /// The maximum length of a block of load, after which the next mode takes its turn.
+    /// The maximum length of a block of load, after which the next mode takes its turn. It must
+    /// hold --settle-ms and two rolls.
     #[arg(long, value_name = "S", default_value_t = 7.5)]
     block_s: f64,
     /// The length of each block's first part, which is not measured.
@@ -99,6 +100,8 @@ impl RollArgs {
         self.segment_bytes.unwrap_or(default)
     }
 
+    /// Returns the topic flags as settings, but with segments of 1 GiB for the mode without rolls
+    /// and with anticipation off for the reactive mode.
     pub(super) fn topic_config(&self, mode: Mode) -> TopicConfig {
         let mut config = self.topic.config(self.segment_bytes());
         match mode {
@@ -109,7 +112,7 @@ impl RollArgs {
         config
     }
 
-    /// Returns the number of measured rolls that `mode` needs at each round trip.
+    /// Returns the number of measured rolls that `mode` needs at each round trip; 0 for `NoRolls`.
     pub(super) fn required_rolls(&self, mode: Mode) -> u64 {
         match mode {
             Mode::NoRolls => 0,
@@ -124,6 +127,7 @@ impl RollArgs {
         self.segment_bytes().saturating_mul(1_000_000) / bytes_per_s
     }
 
+    /// Returns `--warm-up-s`, or else the estimated time of three and a half rolls.
     pub(super) fn warm_up_us(&self) -> u64 {
         self.warm_up_s.map_or(self.period_us() * 7 / 2, micros)
     }
@@ -134,15 +138,17 @@ impl RollArgs {
         self.settle_ms * 1_000 + self.shape.len_us() * 3 / 2
     }
 
-    /// Returns the number of rounds in which both rolling modes should get their rolls.
+    /// Returns the number of rounds, at least 1, in which both rolling modes should get their
+    /// rolls.
     pub(super) fn planned_rounds(&self) -> u64 {
         let useful_us = micros(self.block_s).saturating_sub(self.block_overhead_us());
         let rolls = self.rolls.max(self.required_rolls(Mode::Reactive));
         (rolls * self.period_us()).div_ceil(useful_us.max(1)).max(1)
     }
 
-    /// Returns the length of the block of `mode` in `round` (from 0), when the mode already has
-    /// `measured` rolls. Returns `None` if the mode needs no more load.
+    /// Returns the length, at most `--block-s`, of the block of `mode` in `round` (from 0), when
+    /// the mode already has `measured` rolls. Returns `None` if the mode has all its rolls, or for
+    /// `NoRolls` after the planned rounds.
     pub(super) fn block_us(&self, mode: Mode, round: u64, measured: u64) -> Option<u64> {
         let planned = self.planned_rounds();
         let missing = self.required_rolls(mode).saturating_sub(measured);

@@ -16,7 +16,7 @@ pub const NEARLY_FULL: DiskFault = DiskFault::Full {
 
 impl Attempt<'_> {
     /// Kills `victim` and discards its unsynced data, or a random part of it if there is a `seed`.
-    /// Marks the attempt as missed if nothing was lost.
+    /// If nothing was lost, marks the attempt as missed, so that it is repeated.
     pub(super) fn power_loss(&mut self, victim: &str, seed: Option<u64>) -> Result<()> {
         let replies = self.hit(victim, |lab| lab.power_loss(victim, seed))?;
         let lost: u64 = replies.iter().map(DiskReply::lost_bytes).sum();
@@ -28,7 +28,8 @@ impl Attempt<'_> {
         Ok(())
     }
 
-    /// Applies [`Self::power_loss`] to the primary, and waits for the recovery.
+    /// Applies [`Self::power_loss`] to the head's primary, and waits for the recovery and a new
+    /// ack.
     pub(super) async fn primary_loses_power(&mut self, seed: Option<u64>) -> Result<()> {
         let primary = &self.aim_at_head().await?[0];
         self.power_loss(primary, seed)?;
@@ -53,8 +54,8 @@ impl Attempt<'_> {
         moved.await
     }
 
-    /// Applies `fault` to the primary's disk for the hold time. Restarts the node after a full or
-    /// failing disk, which takes it out of service.
+    /// Applies `fault` to the primary's disk for `--pause-s`, and heals it. Restarts the node after
+    /// a full or failing disk, which takes it out of service.
     pub(super) async fn bad_disk(&mut self, fault: DiskFault) -> Result<()> {
         let primary = &self.aim_at_head().await?[0];
         self.hit(primary, |lab| lab.break_disk(primary, fault))?;

@@ -36,9 +36,10 @@ pub enum FaultKind {
     DeafPrimary,
     /// Drops all packets from the primary.
     MutePrimary,
-    /// metad declares the primary dead, while followers and routers still reach it.
+    /// Cuts the primary off from metad, which declares it dead. Followers and routers still reach
+    /// it.
     CutPrimaryFromMetad,
-    /// The primary can commit nothing, while metad still sees it alive.
+    /// Cuts the primary off from its followers. It can commit nothing, but metad sees it alive.
     CutPrimaryFromFollowers,
     /// Drops all packets to and from metad's leader.
     CutMetadLeader,

@@ -1,5 +1,6 @@
-//! Network faults: cut links and lost packets. Each is healed after a while, and the victim rejoins
-//! a cluster that has continued without it.
+//! Network faults: cut links and lost packets. Each is healed after the hold time (`--pause-s`) or
+//! by the repair that follows every fault. The victim then rejoins a cluster that has continued
+//! without it. "The primary" is that of the loaded topic's head.
 
 use super::Attempt;
 use anyhow::Result;
@@ -9,7 +10,8 @@ use lab::{Direction, Lab};
 const LOSS_PERCENT: f64 = 10.0;
 
 impl Attempt<'_> {
-    /// Cuts the primary off from all peers, and expects another node to take over.
+    /// Drops all the primary's packets in `direction` for the hold time. Then `verify`, but not
+    /// `soak`, waits until its segment is sealed.
     pub(super) async fn isolate_primary(&mut self, direction: Direction) -> Result<()> {
         let primary = &self.aim_at_head().await?[0];
         self.hit(primary, |lab| lab.cut(primary, &[], direction))?;
@@ -17,8 +19,8 @@ impl Attempt<'_> {
         self.expect_takeover().await
     }
 
-    /// Cuts the primary off from some peers, both ways. `peers` gets the followers' names and
-    /// returns the patterns to cut.
+    /// Cuts the primary off from some peers, both ways, for the hold time. `peers` gets the
+    /// followers' names and returns the process names or roles to cut.
     pub(super) async fn cut_primary_from(
         &mut self,
         peers: fn(&[String]) -> Vec<String>,
@@ -29,7 +31,8 @@ impl Attempt<'_> {
         self.hold(Lab::heal).await
     }
 
-    /// Isolates metad's leader until a roll shows that there is a new one.
+    /// Isolates metad's leader, and waits for an ack and for a roll, which needs a new leader. The
+    /// cut lasts until the repair.
     pub(super) async fn cut_metad_leader(&mut self) -> Result<()> {
         let leader = self.injector.client.admin().status().await?.leader;
         self.aim_at_head().await?;
@@ -44,7 +47,8 @@ impl Attempt<'_> {
         self.hold(Lab::heal).await
     }
 
-    /// Pauses and resumes the primary while packets are lost. The loss lasts until the repair.
+    /// Pauses and resumes the primary while packets are lost, and waits for a new ack. The loss
+    /// lasts until the repair.
     pub(super) async fn pause_primary_during_loss(&mut self) -> Result<()> {
         self.lab.lose_packets("all", LOSS_PERCENT)?;
         self.pause_primary().await?;

@@ -51,12 +51,17 @@ pub struct FaultInjector {
     pub clock: Clock,
     /// The current progress of the load's producers and tails.
     pub live: Arc<ClientProgress>,
-    /// The time limit for each wait.
+    /// The time limit for each single wait for an ack, a roll, a recovery, a healthy cluster or the
+    /// tails, not for a whole fault. Exceeding it adds to the fault's `failures`.
     pub timeout: Duration,
-    /// How long a lasting fault (a pause, cut, packet loss or bad disk) stays in place.
+    /// The least time for which a lasting fault (a pause, cut, packet loss or bad disk) stays in
+    /// place. If it is [`TAKEOVER_TIMEOUT`] or more, a fault without a new ack in that time fails.
     pub hold: Duration,
-    /// Whether a lasting fault stays beyond `hold` until appends are acknowledged again. If not,
-    /// the victim may return before another node has taken over.
+    /// If `true`, a lasting fault stays beyond `hold` until a new record is acked, and fails if
+    /// that takes longer than both `hold` and [`TAKEOVER_TIMEOUT`]. A paused or isolated primary
+    /// must also be replaced by a recovery, or the fault is repeated.
+    ///
+    /// If `false`, the fault ends after `hold`, even if no other node has taken over yet.
     pub until_survived: bool,
     /// The source of all random choices, seeded so that a run can be repeated.
     pub random: Mutex<SmallRng>,
@@ -68,7 +73,11 @@ impl FaultInjector {
         self.random.lock().random()
     }
 
-    /// Injects one fault and repairs the cluster. Retries a fault that missed its moment.
+    /// Injects one fault, repairs the cluster and waits until it is healthy. Returns the outcome of
+    /// the last attempt, with any errors in its `failures`.
+    ///
+    /// An attempt is repeated if it did no harm: for example, the primary had just handed over to
+    /// its successor, or the disk had no unsynced data. Five such attempts are a failure.
     pub async fn inject(&self, kind: FaultKind) -> FaultOutcome {
         // One draw per fault, so that a seed means the same however many attempts a fault takes.
         let drawn = self.draw();

@@ -1,5 +1,8 @@
 //! Polls metad and the load to pick victims, to follow recoveries, and to see when the cluster is
-//! healthy again.
+//! healthy again. Each wait fails after the injector's `timeout`.
+//!
+//! The fault's segment is the head that the fault was aimed at. An attempt that is marked as missed
+//! did no harm, and is repeated.
 
 use super::Attempt;
 use crate::verify::live::wait_until;
@@ -31,7 +34,8 @@ impl Attempt<'_> {
         Ok(range.context("the topic has no range")?.segments)
     }
 
-    /// Polls the segments until `find` returns a value. `what` names the event in a timeout error.
+    /// Polls the segments until `find` returns a value, and ignores errors from metad. `what` names
+    /// the event in a timeout error.
     pub(super) async fn await_segments<R>(
         &self,
         what: &str,
@@ -83,7 +87,8 @@ impl Attempt<'_> {
     }
 
     /// Waits until the fault's segment is sealed, and records the times of its recovery. Returns
-    /// the deciding epoch, or `None` if no recovery was needed.
+    /// the deciding epoch. If no recovery was needed, returns `None` and marks the attempt as
+    /// missed.
     pub(super) async fn await_recovery(&mut self) -> Result<Option<u64>> {
         let (clock, mut appointed_us) = (self.injector.clock, None);
         let sealed = self.await_sealed(|segment| {
@@ -99,8 +104,8 @@ impl Attempt<'_> {
         Ok(epoch)
     }
 
-    /// With `until_survived`, waits until the fault's segment is sealed, and marks the attempt as
-    /// missed unless a recovery sealed it.
+    /// Waits until the fault's segment is sealed, and marks the attempt as missed unless a recovery
+    /// sealed it. Does nothing unless the injector's `until_survived` is set.
     pub(super) async fn expect_takeover(&mut self) -> Result<()> {
         if self.injector.until_survived {
             self.await_sealed(|_| false).await?;

@@ -25,11 +25,11 @@ pub struct FaultOutcome {
     pub victims: Vec<String>,
     /// The id of the head when the fault began. `None` for faults that do not look at the head.
     pub segment: Option<u64>,
-    /// When the first victim was hit.
+    /// When the first victim was hit; all 0 if the attempt failed before that.
     pub time: FaultTime,
     /// `time.started_us` of the first attempt.
     pub began_us: u64,
-    /// Why the attempt missed, if it did.
+    /// Why the attempt missed, if it did. [`retry_misses`] moves the reason to `notes`.
     pub(super) missed: Option<String>,
     /// When metad first showed a recovery agent for `segment`.
     pub appointed_us: Option<u64>,

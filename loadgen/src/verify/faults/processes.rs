@@ -33,6 +33,7 @@ impl Attempt<'_> {
         Ok(())
     }
 
+    /// Kills the head's primary, and waits for the recovery and a new ack.
     pub(super) async fn kill_primary(&mut self) -> Result<()> {
         let primary = &self.aim_at_head().await?[0];
         self.signal(primary, Signal::Kill)?;
@@ -40,6 +41,7 @@ impl Attempt<'_> {
         self.survive().await
     }
 
+    /// Kills the head's first follower, and waits for a new ack. Fails if there is no follower.
     pub(super) async fn kill_follower(&mut self) -> Result<()> {
         let replicas = self.aim_at_head().await?;
         let follower = replicas.get(1).context("the head has no follower")?;
@@ -47,7 +49,8 @@ impl Attempt<'_> {
         self.survive().await
     }
 
-    /// Waits for a candidate to become ready, and kills its primary before the switch.
+    /// Waits for a new candidate to become ready, kills its primary, and waits for a new ack. The
+    /// kill races with the switch; a note records the candidate's state afterwards.
     pub(super) async fn kill_ready_successor(&mut self) -> Result<()> {
         let before = self.segments().await.unwrap_or_default();
         let mut seen: BTreeSet<_> = ready_successors(&before).map(|ready| ready.id).collect();
@@ -68,7 +71,7 @@ impl Attempt<'_> {
         self.survive().await
     }
 
-    /// Waits for a roll, and kills the new primary.
+    /// Waits for a roll, kills the new primary, and waits for the recovery and a new ack.
     pub(super) async fn kill_begun_successor(&mut self) -> Result<()> {
         self.aim_at_head().await?;
         let successor = self.await_roll().await?;
@@ -79,7 +82,8 @@ impl Attempt<'_> {
     }
 
     /// Kills the primary and then the recovery agent. A recovery takes only milliseconds, so a
-    /// follower is paused to keep the agent waiting for its answer.
+    /// follower is paused to keep the agent waiting for its answer. Then brings follower and agent
+    /// back, and waits for the recovery and a new ack.
     pub(super) async fn kill_agent(&mut self) -> Result<()> {
         let replicas = self.aim_at_head().await?;
         let (primary, paused) = (&replicas[0], &replicas[replicas.len() - 1]);
@@ -115,7 +119,8 @@ impl Attempt<'_> {
         self.await_roll().await.map(drop)
     }
 
-    /// Kills and restarts one router after the other.
+    /// Kills and restarts one router after the other, with a wait for a healthy cluster after each.
+    /// Unless there is only one, a new ack must come while a router is down.
     pub(super) async fn kill_routers(&mut self) -> Result<()> {
         let routers = self.lab.select("router")?;
         for router in &routers {
@@ -130,8 +135,9 @@ impl Attempt<'_> {
         Ok(())
     }
 
-    /// Kills every process, starts the cluster, and checks that topics and committed group offsets
-    /// have survived. For `PowerLossAll` the disks lose power first, with `power_loss_seed`.
+    /// Commits offsets in a temporary group, kills every process, starts the cluster, and checks
+    /// that topics and group offsets have survived. For `PowerLossAll` the disks first lose all
+    /// unsynced data, or with `power_loss_seed` a random part.
     pub(super) async fn kill_all(&mut self, power_loss_seed: Option<u64>) -> Result<()> {
         let (client, topic) = (&self.injector.client, &self.injector.topic);
         let group = format!("{topic}-kill-all");
@@ -160,7 +166,8 @@ impl Attempt<'_> {
         Ok(())
     }
 
-    /// Freezes the primary for the hold time, and resumes it.
+    /// Freezes the head's primary for `--pause-s`, and resumes it. Then `verify`, but not `soak`,
+    /// waits until its segment is sealed.
     pub(super) async fn pause_primary(&mut self) -> Result<()> {
         let primary = &self.aim_at_head().await?[0];
         self.signal(primary, Signal::Pause)?;
@@ -168,6 +175,7 @@ impl Attempt<'_> {
         self.expect_takeover().await
     }
 
+    /// Replaces the CA and all certificates without a restart, and waits for a new ack.
     pub(super) async fn rotate_certificates(&mut self) -> Result<()> {
         let started_us = self.now_us();
         self.lab.rotate_certificates(&Progress::silent()).await?;

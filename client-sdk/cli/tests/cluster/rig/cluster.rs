@@ -20,6 +20,7 @@ const DIR_PREFIX: &str = "cluster-test-";
 static SERIAL: Mutex<()> = Mutex::new(());
 
 pub struct Cluster {
+    /// Controls the cluster's processes, links and disks.
     pub lab: Lab,
     /// Finds the cluster's processes, namespaces and mounts in the operating system.
     pub footprint: Footprint,
@@ -30,7 +31,8 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Creates only the scratch directory. Dropping removes any cluster directly inside it.
+    /// Waits until no other `Cluster` exists in this process, and creates only the scratch
+    /// directory. Dropping removes any cluster directly inside it.
     pub fn not_started() -> Self {
         let _serial = SERIAL.lock();
         remove_abandoned();
@@ -129,13 +131,14 @@ impl Cluster {
         serde_json::from_slice(&report).expect("JSON")
     }
 
-    /// Returns all rolls of the main topic from `seam roll explain`, oldest first.
+    /// Returns all rolls of the topic `events` from `seam roll explain`, oldest first.
     pub fn explained(&self) -> Vec<Value> {
         array(&self.json("roll explain events --last 0")).to_vec()
     }
 
-    /// Requests a roll of the main topic every few seconds until `look` returns a value. One
-    /// request is not enough if the primary was about to roll by itself.
+    /// Requests a roll of the topic `events` every few seconds until `look` returns a value, and
+    /// panics after [`TIMEOUT`]. One request is not enough if the primary was about to roll by
+    /// itself.
     pub async fn roll_until<T>(&self, look: impl Fn() -> Option<T>) -> T {
         let mut polls = 0;
         let ask_and_look = async || {
@@ -148,15 +151,18 @@ impl Cluster {
         find("a manual roll", ask_and_look).await
     }
 
-    /// Sends SIGKILL and waits for the exit. Returns the time of the first signal.
+    /// Sends SIGKILL and waits for the exit. Returns the time of the first signal. Panics if no
+    /// matching process is alive.
     pub fn kill(&self, pattern: &str) -> SystemTime {
         self.lab.signal(pattern, Signal::Kill).expect("killed")[0].began
     }
 
+    /// Sends SIGSTOP and waits until the processes are frozen.
     pub fn pause(&self, pattern: &str) {
         self.lab.signal(pattern, Signal::Pause).expect("paused");
     }
 
+    /// Sends SIGCONT and waits until the processes run.
     pub fn resume(&self, pattern: &str) {
         self.lab.signal(pattern, Signal::Resume).expect("resumed");
     }
@@ -200,8 +206,9 @@ impl Cluster {
         self.services(name)[0].listen.to_string()
     }
 
-    /// Sums a metric over the matching services and over the series that contain `label`; 0 if
-    /// there are none. `name` lacks the program's prefix and `_total`.
+    /// Sums a metric over the matching services and over the series that contain the text `label`
+    /// (all for ""); 0 if there are none. `name` lacks the program's prefix and `_total`. Panics if
+    /// a service does not answer.
     pub fn metric(&self, pattern: &str, name: &str, label: &str) -> f64 {
         let mut sum = 0.0;
         for service in self.services(pattern) {

@@ -22,6 +22,7 @@ const DEADLINE: Duration = Duration::from_secs(60);
 /// What the test, the producer task and the tail task share. The counters count records.
 #[derive(Default)]
 struct LoadCounters {
+    /// The records a second that the producer aims at. The test may change it at any time.
     rate_per_s: AtomicU64,
     /// Tells the producer to close.
     stopped: AtomicBool,
@@ -30,6 +31,7 @@ struct LoadCounters {
     acked: AtomicU64,
     /// Records that the tail has received and checked.
     read: AtomicU64,
+    /// The failures of the producer and of the tail. Any entry fails the test.
     errors: Mutex<Vec<String>>,
 }
 
@@ -114,7 +116,8 @@ impl Load {
         assert!(count == 0, "{count} errors at the client: {first:?}");
     }
 
-    /// Like [`eventually`], but fails at once if the load sees an error.
+    /// Polls until `condition` holds. Panics at once if the load sees an error, and with `what`
+    /// after 60 seconds.
     pub async fn until(&self, what: &str, mut condition: impl AsyncFnMut() -> bool) {
         let checked = async || {
             self.check();
@@ -145,7 +148,7 @@ impl Load {
     }
 }
 
-/// Reads and checks all records that a [`Load`] has written. Returns their number.
+/// Reads all records that a [`Load`] has written, and panics on a wrong one. Returns their number.
 pub async fn read_all(topic: &Topic) -> u64 {
     let mut consumer = topic.read_to_end(ReadFrom::Earliest).await;
     let mut expected = 0;

@@ -1,4 +1,5 @@
 //! A topic as a test sees it through the SDK. Questions about segments refer to its first range.
+//! Helpers panic on errors, and polling helpers after 60 seconds; `what` names the awaited event.
 
 use super::{Cluster, eventually, find};
 use seamlog::{Client, Consumer, Producer, RangeInfo, ReadFrom, Record, RollRecord};
@@ -39,8 +40,9 @@ impl Cluster {
         eventually("all nodes to be live", all_live).await;
     }
 
-    /// Kills the head's primary, waits for the recovery, and returns the recovered segment. The
-    /// node stays down. If the head rolled just before the kill, restarts the node and tries again.
+    /// Kills the head's primary, waits for the recovery, and returns that segment as it was before
+    /// the kill. The node stays down. If the head rolled just before the kill, restarts the node
+    /// and tries again, five times in all.
     pub async fn kill_primary(&self, topic: &Topic) -> SegmentInfo {
         for _ in 0..5 {
             let head = topic.head().await;
