@@ -7,7 +7,7 @@ use sim_shells::campaign::{self, Campaign};
 use sim_shells::plan::Plan;
 use sim_shells::run::{run, watch_panics};
 use std::process::ExitCode;
-use tracing_subscriber::EnvFilter;
+use tracing_subscriber::{filter::Targets, prelude::*};
 
 /// Runs whole clusters of the shipped programs on a simulated network, disk and clock.
 #[derive(Parser)]
@@ -60,10 +60,10 @@ fn main() -> anyhow::Result<ExitCode> {
             trap.as_deref().map_or(Ok(()), activate_trap)?;
             seam_transport::install_default();
             watch_panics();
-            tracing_subscriber::fmt()
-                .with_env_filter(EnvFilter::from_default_env())
-                .with_writer(std::io::stderr)
-                .init();
+            let levels = std::env::var("RUST_LOG").unwrap_or("error".to_owned());
+let levels: Targets = levels.parse().expect("RUST_LOG must be like info,segd=debug");
+let logs = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
+tracing_subscriber::registry().with(logs).with(levels).init();
             let outcome = run(&plan);
             println!("{}", serde_json::to_string_pretty(&outcome)?);
             outcome.violations.is_empty()
