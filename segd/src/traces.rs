@@ -90,11 +90,11 @@ impl NodeTraces {
                 }
                 *carried = *trace;
             }
-            Effect::Reply { stream, reply, .. } => {
-                if let FromSegd::AppendAck { seq, .. } | FromSegd::AppendError { seq, .. } = reply {
-                    end(&mut self.appends, &(*stream, *seq));
-                }
-            }
+            Effect::Reply {
+                stream,
+                reply: FromSegd::AppendAck { seq, .. } | FromSegd::AppendError { seq, .. },
+                ..
+            } => end(&mut self.appends, &(*stream, *seq)),
             Effect::CloseStream { stream } => self.appends.retain(|(of, _), _| of != stream),
             Effect::Send {
                 segment,

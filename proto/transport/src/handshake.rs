@@ -45,7 +45,7 @@ impl HandshakeFailures {
                 listener,
                 %peer,
                 %error,
-                "handshake failed; check that the peer's certificate is in date and signed by our CA"
+                "handshake failed; check the dates and the CA of the peer's certificate"
             );
         }
     }

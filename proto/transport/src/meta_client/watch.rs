@@ -118,7 +118,7 @@ impl WatchLoop {
                     let why = self.follow(&mut source, &mut tries).await;
                     at = source.at;
                     let member = &self.members.get(at).name;
-                    tracing::info!(%member, %why, "the metadata watch ended; trying another member");
+                    tracing::info!(%member, %why, "the watch ended; trying another member");
                 }
                 Err(why) => {
                     let member = &self.members.get(at).name;

@@ -135,12 +135,12 @@ async fn a_client_does_not_trust_any_server() {
     let server = serve(&world);
     let config = QuicConfig::default();
     let client = quic::client_endpoint(&world.member("router-1", Role::Router), &config).unwrap();
-    let wrong_name = dial(&client, &server.endpoint, "segd-2").await.unwrap_err();
+    let error = dial(&client, &server.endpoint, "segd-2").await.unwrap_err();
     assert!(
-        matches!(&wrong_name, ConnectError::Handshake { server_name, .. } if server_name == "segd-2"),
-        "{wrong_name}"
+        matches!(&error, ConnectError::Handshake { server_name: name, .. } if name == "segd-2"),
+        "{error}"
     );
-    assert!(wrong_name.to_string().contains("same CA"), "{wrong_name}");
+    assert!(error.to_string().contains("same CA"), "{error}");
 
     let foreign_ca = TlsPaths {
         ca: world.other.ca_cert(),
