@@ -35,7 +35,7 @@ pub struct MetadLink {
 
 impl MetadLink {
     /// Sends a report in the background. The core always gets `ReportAnswered`, with `done: false`
-    /// if it should repeat the report.
+    /// if it should repeat the report. A refused report counts as done.
     pub fn report(self: &Arc<Self>, id: ReportId, report: Report, trace: Option<TraceContext>) {
         let (link, node) = (Arc::clone(self), NodeId(self.config.id));
         tokio::spawn(async move {

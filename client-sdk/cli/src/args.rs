@@ -66,10 +66,10 @@ pub enum Command {
     Dev(dev::DevArgs),
     /// Print completions for a shell.
     Completion(completion::Completion),
-    /// Delay metad's links; started by `seam dev up`.
+    /// Run the proxy that delays every connection to metad; started by `seam dev up`.
     #[command(hide = true)]
     DevRelay(dev::RelayArgs),
-    /// Become a daemon of a local cluster; used by `seam dev up`.
+    /// Write a pid file and run a service of a local cluster; used by `seam dev up`.
     #[command(hide = true)]
     DevExec(dev::ExecArgs),
 }

@@ -50,7 +50,8 @@ pub struct ModelArgs {
     /// Switch on a known bug from `--list`. Also selects a configuration, unless one is given.
     #[arg(long, value_name = "TRAP")]
     trap: Option<String>,
-    /// The number of threads. Without a trap, one checks liveness and at least one checks safety.
+    /// The number of threads. One checks liveness and at least one checks safety. With a trap, only
+    /// the check that catches it runs.
     #[arg(long, default_value_t = 2)]
     threads: usize,
     /// List the configurations and the traps.

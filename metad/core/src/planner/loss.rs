@@ -10,7 +10,8 @@ use seam_wire::{NodeId, RangeId, SegmentId, Tick};
 
 impl Planner {
     /// If the range is stuck, returns a message for operators that names the missing replicas and
-    /// the remedy.
+    /// the remedy. A range is stuck if its head needs a recovery, and fewer replicas than the
+    /// recovery quorum are up with an intact copy.
     pub fn stuck(&self, now: Tick, meta: &Meta, range: RangeId) -> Option<String> {
         let cx = Context { now, meta };
         let id = meta.ranges.get(&range)?.head?;

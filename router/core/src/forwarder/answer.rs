@@ -75,12 +75,12 @@ impl RangeForwarder {
             }
             FromSegd::Error { error } => {
                 // A primary that refuses to open the stream has taken none of its batches.
-                let loss = if opening {
+                let fate = if opening {
                     error.certainty
                 } else {
                     Certainty::Indeterminate
                 };
-                self.break_stream(cx, up, loss);
+                self.break_stream(cx, up, fate);
                 self.follow_head(cx);
             }
             _unexpected => self.counters.anomalies += 1,

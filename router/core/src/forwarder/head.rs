@@ -85,8 +85,8 @@ impl RangeForwarder {
                     stream.give_up_at.get_or_insert(until);
                 }
                 StreamVerdict::End(_) if stream.sent.is_empty() => self.close_stream(cx, up),
-                StreamVerdict::End(loss) => {
-                    self.break_stream(cx, up, loss);
+                StreamVerdict::End(fate) => {
+                    self.break_stream(cx, up, fate);
                     cx.out.push(Effect::CloseUpstream { up, segment });
                 }
             }

@@ -25,7 +25,7 @@ pub(super) struct Upstream {
     pub next_seq: u64,
     /// The unanswered batches with their `seq` on this stream, oldest first.
     pub sent: VecDeque<(u64, BatchId)>,
-    /// When the forwarder stops waiting for the outstanding answers. `None` sets no limit.
+    /// When the stream counts as broken if answers are still outstanding. `None` sets no limit.
     pub give_up_at: Option<Tick>,
 }
 
@@ -110,9 +110,9 @@ impl RangeForwarder {
         }
     }
 
-    /// Forgets a broken upstream, starts its segment's backoff, and retries its batches. `loss` is
-    /// `Definite` if none of them can be in the log.
-    pub(super) fn break_stream(&mut self, cx: &mut Context<'_>, up: UpstreamId, loss: Certainty) {
+    /// Forgets the existing upstream `up` without emitting `CloseUpstream`, starts its segment's
+    /// backoff, and retries its batches. `fate` is `Definite` if none of them can be in the log.
+    pub(super) fn break_stream(&mut self, cx: &mut Context<'_>, up: UpstreamId, fate: Certainty) {
         let Upstream { segment, sent, .. } = self.streams.remove(&up).expect("the stream exists");
         self.counters.breaks += 1;
         self.delay_reopen(cx.now, segment);
@@ -121,7 +121,7 @@ impl RangeForwarder {
              whether the batch is there, or send batches with a producer id"
         );
         let mut error = WireError::retry(ErrorCode::Unavailable, detail);
-        error.certainty = loss;
+        error.certainty = fate;
         for (_, id) in sent {
             self.retry(cx, id, &error);
         }
@@ -139,7 +139,7 @@ impl RangeForwarder {
         }
     }
 
-    /// Closes an upstream that has no unanswered batches.
+    /// Forgets `up` and emits `CloseUpstream`. The stream must have no unanswered batches.
     pub(super) fn close_stream(&mut self, cx: &mut Context<'_>, up: UpstreamId) {
         if let Some(Upstream { segment, sent, .. }) = self.streams.remove(&up) {
             debug_assert!(sent.is_empty(), "{up:?} still carries {sent:?}");
