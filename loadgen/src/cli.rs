@@ -2,7 +2,7 @@
 //! are in its module. The doc comments of the arguments are the help texts.
 
 use crate::commands::{bench, replay, roll, soak, verify};
-use crate::{clock::Clock, cluster::ProducerArgs, report::contract::RunConfig};
+use crate::{clock::RunClock, cluster::ProducerArgs, report::contract::RunConfig};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Parser};
 use seam_wire::units::parse_bytes;
@@ -140,7 +140,7 @@ pub struct LoadArgs {
 
 impl LoadArgs {
     /// Describes this load for the report of a run that ends now. Leaves the topic's fields empty.
-    pub fn describe(&self, rate_per_s: u64, clock: Clock) -> RunConfig {
+    pub fn describe(&self, rate_per_s: u64, clock: RunClock) -> RunConfig {
         RunConfig {
             rate_per_s,
             record_bytes: self.record_bytes,

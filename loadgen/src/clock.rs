@@ -4,14 +4,14 @@ use std::time::{Duration, Instant};
 
 /// A monotonic clock that counts microseconds from the start of the run.
 #[derive(Clone, Copy, Debug)]
-pub struct Clock {
+pub struct RunClock {
     start: Instant,
 }
 
-impl Clock {
+impl RunClock {
     /// Returns a clock that reads 0 now.
     pub fn start() -> Self {
-        Clock {
+        RunClock {
             start: Instant::now(),
         }
     }

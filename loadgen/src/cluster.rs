@@ -2,7 +2,9 @@
 //! application would get.
 
 use crate::rolls::Roll;
-use crate::target::{AppendError, AppendResult, Consumer, Producer, Target, TargetError};
+use crate::target::{
+    AppendError, AppendResult, Target, TargetConsumer, TargetError, TargetProducer,
+};
 use bytes::Bytes;
 use futures::{FutureExt, future::Map};
 use parking_lot::Mutex;
@@ -159,7 +161,7 @@ impl Target for ClusterTarget {
     }
 }
 
-impl Producer for seamlog::Producer {
+impl TargetProducer for seamlog::Producer {
     type Ack = Map<seamlog::SendHandle, fn(Result<Ack, SendError>) -> AppendResult>;
 
     fn submit(&self, value: Bytes) -> Self::Ack {
@@ -172,7 +174,7 @@ impl Producer for seamlog::Producer {
     }
 }
 
-impl Consumer for seamlog::Consumer {
+impl TargetConsumer for seamlog::Consumer {
     async fn next(&mut self) -> Result<Option<(u64, Bytes)>, TargetError> {
         let record = seamlog::Consumer::next(self).await.transpose();
         let record = record.map_err(|error| TargetError(error.to_string()))?;

@@ -3,7 +3,7 @@
 
 use crate::cli::{Cli, ClusterArgs};
 use crate::commands::{bench, replay, roll, soak};
-use crate::report::contract::{Environment, Report};
+use crate::report::contract::{Environment, RunReport};
 use crate::report::{roll_table, verify_table};
 use crate::verify::{self, FaultTarget, faults::open_lab};
 use crate::{cluster::ClusterTarget, environment, html, progress};
@@ -161,9 +161,9 @@ impl Connection {
     /// kept. Prints the report with `render` and writes its JSON.
     async fn run(
         &self,
-        work: impl Future<Output = Result<Report, impl Into<anyhow::Error>>>,
-        render: fn(&Report) -> String,
-    ) -> Result<Report> {
+        work: impl Future<Output = Result<RunReport, impl Into<anyhow::Error>>>,
+        render: fn(&RunReport) -> String,
+    ) -> Result<RunReport> {
         let mut terminate = signal(SignalKind::terminate())?;
         let mut interrupt = signal(SignalKind::interrupt())?;
         let result = tokio::select! {

@@ -31,8 +31,8 @@ impl<T, F: Future<Output = Result<T, TargetError>> + Send> Call<T> for F {}
 
 /// A handle to a log service. Clones refer to the same service.
 pub trait Target: Clone + Send + Sync + 'static {
-    type Producer: Producer;
-    type Consumer: Consumer;
+    type Producer: TargetProducer;
+    type Consumer: TargetConsumer;
 
     /// Creates a topic. Fails if it exists.
     fn create_topic(&self, topic: &str, config: &TopicConfig) -> impl Call<()>;
@@ -63,7 +63,7 @@ pub trait Target: Clone + Send + Sync + 'static {
 }
 
 /// Appends records to one topic.
-pub trait Producer: Send + Sync + 'static {
+pub trait TargetProducer: Send + Sync + 'static {
     type Ack: Future<Output = AppendResult> + Send + 'static;
 
     /// Queues a record, in the order of the calls. It never blocks: any waiting happens in the
@@ -72,7 +72,7 @@ pub trait Producer: Send + Sync + 'static {
 }
 
 /// Reads the records of one topic in offset order.
-pub trait Consumer: Send + 'static {
+pub trait TargetConsumer: Send + 'static {
     /// Returns the next record's offset and value, or `None` when the consumer has ended.
     fn next(&mut self) -> impl Call<Option<(u64, Bytes)>>;
 }

@@ -7,7 +7,8 @@ use crate::metrics::MetadMetrics;
 use crate::traces::Traces;
 use bytes::Bytes;
 use metad_core::{
-    Answer, Command, Effect, Input, Meta, Outcome, Planner, PlannerTiming, ReplyId, RollBy, Token,
+    Answer, Command, Effect, Input, Meta, Outcome, Planner, PlannerTiming, ProposalId, ReplyId,
+    RollBy,
 };
 use metad_log::{MetaLog, ProposeError, RestoreError, StateMachine};
 use parking_lot::{Mutex, MutexGuard};
@@ -170,7 +171,7 @@ impl Engine {
 
     /// Appends the command to the log. Reports only a failure: the planner learns of success when
     /// the command is applied.
-    async fn propose(self: Arc<Self>, Token(token): Token, command: Command) {
+    async fn propose(self: Arc<Self>, ProposalId(token): ProposalId, command: Command) {
         self.metrics.proposals.inc();
         let entry = LogEntry {
             proposer: self.proposer,
@@ -183,7 +184,7 @@ impl Engine {
             Err(why) => tracing::debug!(%why, "proposal lost"),
         }
         self.metrics.proposals_lost.inc();
-        let token = Token(token);
+        let token = ProposalId(token);
         self.handle(Input::Lost { token });
     }
 }

@@ -1,7 +1,7 @@
 //! The format of an entry in the replicated log.
 
 use bytes::Bytes;
-use metad_core::{Command, Token};
+use metad_core::{Command, ProposalId};
 use serde::{Deserialize, Serialize};
 
 /// The first byte of an entry. Raise it when the layout changes.
@@ -12,7 +12,7 @@ const FORMAT: u8 = 1;
 pub struct LogEntry {
     /// The random number that the proposing process drew at its start.
     pub proposer: u64,
-    /// The number of the [`Token`] that the proposer's planner gave the command.
+    /// The number of the [`ProposalId`] that the proposer's planner gave the command.
     pub token: u64,
     pub command: Command,
 }
@@ -33,8 +33,8 @@ impl LogEntry {
     }
 
     /// Returns the entry's token if `proposer` proposed it.
-    pub fn token_of(&self, proposer: u64) -> Option<Token> {
-        (self.proposer == proposer).then_some(Token(self.token))
+    pub fn token_of(&self, proposer: u64) -> Option<ProposalId> {
+        (self.proposer == proposer).then_some(ProposalId(self.token))
     }
 }
 
@@ -52,7 +52,7 @@ mod tests {
         };
         let read = LogEntry::decode(&entry.encode()).unwrap();
         assert_eq!(read, entry);
-        assert_eq!(read.token_of(1), Some(Token(9)));
+        assert_eq!(read.token_of(1), Some(ProposalId(9)));
         assert_eq!(read.token_of(2), None);
         assert!(LogEntry::decode(&[]).is_err());
         assert!(LogEntry::decode(&[FORMAT + 1, 0, 0]).is_err());

@@ -65,7 +65,7 @@ impl Traces {
 
 /// Records a finished step as a span. `clock` must be the planner's.
 pub fn record(step: &Step, clock: Clock) {
-    let span = telemetry::Step {
+    let span = telemetry::StepSpan {
         name: step.name,
         parent: &step.trace,
         from: clock.instant(step.time.start).into_std(),

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 /// Settings of one node.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Config {
+pub struct SegdConfig {
     /// The node's number. It must be unique in the cluster.
     pub id: u32,
     /// The node's name. It must be `segd-<id>` and match the name in the node's certificate.
@@ -85,7 +85,7 @@ impl Default for SegdLimits {
     }
 }
 
-impl Config {
+impl SegdConfig {
     /// Returns the address that other processes dial.
     pub fn advertised(&self) -> String {
         self.advertise.clone().unwrap_or(self.listen.to_string())
@@ -93,7 +93,7 @@ impl Config {
 
     /// Checks that `name` matches `id` and that `metad` is not empty.
     pub fn validate(&self) -> anyhow::Result<()> {
-        let Config { name, id, .. } = self;
+        let SegdConfig { name, id, .. } = self;
         anyhow::ensure!(
             *name == format!("segd-{id}"),
             "name = {name:?} does not match id = {id}; use \"segd-{id}\", as in the certificate"

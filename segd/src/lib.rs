@@ -22,5 +22,5 @@ pub mod store;
 pub mod tails;
 pub mod traces;
 
-pub use config::Config;
+pub use config::SegdConfig;
 pub use server::Server;

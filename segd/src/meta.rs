@@ -1,6 +1,6 @@
 //! The node's dealings with metad: registration, heartbeats, reports and the watch.
 
-use crate::config::Config;
+use crate::config::SegdConfig;
 use crate::health::NodeHealth;
 use crate::node_loop::Inbox;
 use seam_grpc::{HeartbeatRequest, RegisterRequest};
@@ -22,7 +22,7 @@ const MAX_PAUSE: Duration = Duration::from_secs(1);
 /// Talks to metad for this process and passes the answers to the node loop.
 pub struct MetadLink {
     pub client: MetaClient,
-    pub config: Config,
+    pub config: SegdConfig,
     /// The number of this run of the process. Registrations, heartbeats and reports carry it.
     pub incarnation: Incarnation,
     /// Supplies the load for heartbeats, and records whether metad answers.

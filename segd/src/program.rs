@@ -1,6 +1,6 @@
 //! The command line and the `main` function of the `segd` program.
 
-use crate::{Config, Server};
+use crate::{SegdConfig, Server};
 use anyhow::Context;
 use clap::Parser;
 use seam_transport::config::load_toml;
@@ -24,7 +24,7 @@ struct Args {
 #[tokio::main]
 pub async fn main() -> anyhow::Result<()> {
     let args = Args::parse();
-    let config: Config = load_toml(&args.config)?;
+    let config: SegdConfig = load_toml(&args.config)?;
     let (telemetry, stop) = seam_transport::service::init("segd", &config.name)?;
     let name = config.name.clone();
     let mut server = Server::start(config)

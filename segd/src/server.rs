@@ -1,7 +1,7 @@
 //! Starts a node's parts from its settings, and shuts them down.
 
 use crate::completions::Completions;
-use crate::config::Config;
+use crate::config::SegdConfig;
 use crate::counters::NodeMetrics;
 use crate::health::NodeHealth;
 use crate::identity;
@@ -55,7 +55,7 @@ impl Server {
     /// Reads the data directory, stores a new incarnation, binds the sockets and starts the node's
     /// tasks. Does not wait for metad. Fails if the settings are invalid or do not match the
     /// certificate.
-    pub async fn start(config: Config) -> anyhow::Result<Server> {
+    pub async fn start(config: SegdConfig) -> anyhow::Result<Server> {
         config.validate()?;
         let data_dir = config.data_dir.clone();
         let limits = config.limits.clone();

@@ -124,7 +124,7 @@ impl NodeTraces {
 
     fn record(&self, step: &Step) {
         let at = |tick: Tick| self.clock.instant(tick).into_std();
-        let span = telemetry::Step {
+        let span = telemetry::StepSpan {
             name: step.name,
             parent: &step.trace,
             from: at(step.from),

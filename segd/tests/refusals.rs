@@ -4,7 +4,7 @@
 
 use seam_transport::Role;
 use seam_transport::pki::DevCa;
-use segd::{Config, Server};
+use segd::{SegdConfig, Server};
 
 /// Regression: the node started, and then retried forever as if metad were down.
 #[tokio::test]
@@ -23,7 +23,7 @@ async fn a_certificate_of_another_name_is_refused_at_the_start() {
         tls.cert,
         tls.key
     );
-    let config: Config = toml::from_str(&settings).unwrap();
+    let config: SegdConfig = toml::from_str(&settings).unwrap();
     let why = Server::start(config).await.err().unwrap().to_string();
     assert!(why.contains("segd-1") && why.contains("segd-9"), "{why}");
 }

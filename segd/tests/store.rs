@@ -290,7 +290,7 @@ fn a_journal_entry_that_cannot_be_read_keeps_the_store_closed() {
         let config = JournalConfig::new(dir.path().join("journal"));
         let (journal, _) = Journal::open(config, |_, _| {}).unwrap();
         let entry = vec![entry.header, entry.body];
-        let synced = seam_journal::Durability::Synced;
+        let synced = seam_journal::CompleteWhen::Synced;
         journal.append(entry, synced, Box::new(drop)).unwrap();
         journal.shutdown().unwrap();
         drop(journal);

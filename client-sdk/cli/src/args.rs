@@ -26,7 +26,7 @@ pub struct Cli {
     #[command(flatten)]
     pub global: Global,
     #[command(subcommand)]
-    pub command: Command,
+    pub command: CliCommand,
 }
 
 /// Flags that every command takes.
@@ -42,7 +42,7 @@ pub struct Global {
 }
 
 #[derive(Debug, Subcommand)]
-pub enum Command {
+pub enum CliCommand {
     /// Create, list, describe, alter or delete topics.
     #[command(subcommand)]
     Topic(topic::TopicCommand),
@@ -54,7 +54,7 @@ pub enum Command {
     #[command(subcommand)]
     Group(group::GroupCommand),
     /// Move a topic's write head to a new segment now, or explain how it moved.
-    Roll(roll::Roll),
+    Roll(roll::RollCommandArgs),
     /// Accept a loss of records so that a stuck range can continue.
     #[command(subcommand)]
     Range(range::RangeCommand),
@@ -65,7 +65,7 @@ pub enum Command {
     /// Run a cluster of real processes on this machine.
     Dev(dev::DevArgs),
     /// Print completions for a shell.
-    Completion(completion::Completion),
+    Completion(completion::ShellCompletion),
     /// Run the proxy that delays every connection to metad; started by `seam dev up`.
     #[command(hide = true)]
     DevRelay(dev::RelayArgs),

@@ -12,7 +12,7 @@ mod session;
 mod timestamp;
 
 use anyhow::Result;
-use args::{Cli, Command};
+use args::{Cli, CliCommand};
 use clap::Parser;
 use interrupt::Interrupted;
 use output::{Out, error_line, is_closed_stdout};
@@ -40,7 +40,7 @@ pub async fn main() -> ExitCode {
 async fn run_with_logs(cli: Cli) -> Result<()> {
     let is_set = |name| std::env::var_os(name).is_some();
     let asked = telemetry::has_collector() || is_set("SEAM_LOG") || is_set("RUST_LOG");
-    if !asked && !matches!(cli.command, Command::DevRelay(_)) {
+    if !asked && !matches!(cli.command, CliCommand::DevRelay(_)) {
         return run(cli).await;
     }
     let telemetry = telemetry::init("seam", "seam")?;
@@ -54,21 +54,21 @@ async fn run(cli: Cli) -> Result<()> {
     let mut out = Out::new(cli.global.json);
     let global = &cli.global;
     match cli.command {
-        Command::Status(status) => status.run(global, &mut out).await,
-        Command::Completion(completion) => completion.run(&mut out),
-        Command::Topic(topic) => {
+        CliCommand::Status(status) => status.run(global, &mut out).await,
+        CliCommand::Completion(completion) => completion.run(&mut out),
+        CliCommand::Topic(topic) => {
             topic.confirm_deletion()?;
             session::with_hint(global, topic.run(global, &mut out)).await
         }
-        Command::Produce(produce) => produce.run(global, &mut out).await,
-        Command::Consume(consume) => consume.run(global, &mut out).await,
-        Command::Group(group) => session::with_hint(global, group.run(global, &mut out)).await,
-        Command::Roll(roll) => roll.run(global, &mut out).await,
-        Command::Range(range) => session::with_hint(global, range.run(global, &mut out)).await,
-        Command::Nodes(nodes) => nodes.run(global, &mut out).await,
-        Command::Dev(dev) => dev::run(dev, &mut out).await,
-        Command::DevRelay(relay) => lab::relay::run(&relay.config).await,
-        Command::DevExec(exec) => lab::daemonize(&exec.pid_file, &exec.command),
+        CliCommand::Produce(produce) => produce.run(global, &mut out).await,
+        CliCommand::Consume(consume) => consume.run(global, &mut out).await,
+        CliCommand::Group(group) => session::with_hint(global, group.run(global, &mut out)).await,
+        CliCommand::Roll(roll) => roll.run(global, &mut out).await,
+        CliCommand::Range(range) => session::with_hint(global, range.run(global, &mut out)).await,
+        CliCommand::Nodes(nodes) => nodes.run(global, &mut out).await,
+        CliCommand::Dev(dev) => dev::run(dev, &mut out).await,
+        CliCommand::DevRelay(relay) => lab::relay::run(&relay.config).await,
+        CliCommand::DevExec(exec) => lab::daemonize(&exec.pid_file, &exec.command),
     }?;
     out.flush()
 }

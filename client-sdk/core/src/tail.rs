@@ -108,7 +108,7 @@ enum TailPhase {
     New,
     /// The tail waits for the shell to open a stream.
     Opening,
-    Open(Silence),
+    Open(SilenceCheck),
     /// The stream failed. The tail reopens it at `until`, at another router if `elsewhere`.
     Backoff {
         until: Tick,
@@ -120,7 +120,7 @@ enum TailPhase {
 
 /// The progress of finding out whether a silent stream is idle or stuck. A batch restarts it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Silence {
+enum SilenceCheck {
     /// The tail asks for the committed end `wait_us` after `since`.
     Idle { since: Tick, wait_us: u64 },
     /// The tail has asked, after waiting for `waited_us`.
@@ -201,8 +201,8 @@ impl Machine for Tail {
     fn next_deadline(&self) -> Option<Tick> {
         match self.phase {
             TailPhase::Backoff { until, .. } => Some(until),
-            TailPhase::Open(Silence::Idle { since, wait_us }) => Some(since.after_us(wait_us)),
-            TailPhase::Open(Silence::Behind { until }) => Some(until),
+            TailPhase::Open(SilenceCheck::Idle { since, wait_us }) => Some(since.after_us(wait_us)),
+            TailPhase::Open(SilenceCheck::Behind { until }) => Some(until),
             TailPhase::Open(_) | TailPhase::New | TailPhase::Opening | TailPhase::Stopped => None,
         }
     }
@@ -249,7 +249,7 @@ impl Tail {
     }
 
     fn wait_for_batch(&mut self, since: Tick, wait_us: u64) {
-        self.phase = TailPhase::Open(Silence::Idle { since, wait_us });
+        self.phase = TailPhase::Open(SilenceCheck::Idle { since, wait_us });
     }
 
     fn on_batch(&mut self, now: Tick, base: Offset, next: Offset, out: &mut Vec<TailEffect>) {
@@ -297,11 +297,11 @@ impl Tail {
     fn on_deadline(&mut self, now: Tick, out: &mut Vec<TailEffect>) {
         match self.phase {
             TailPhase::Backoff { elsewhere, .. } => self.open(elsewhere, out),
-            TailPhase::Open(Silence::Idle { wait_us, .. }) => {
-                self.phase = TailPhase::Open(Silence::Asking { waited_us: wait_us });
+            TailPhase::Open(SilenceCheck::Idle { wait_us, .. }) => {
+                self.phase = TailPhase::Open(SilenceCheck::Asking { waited_us: wait_us });
                 out.push(TailEffect::AskEnd);
             }
-            TailPhase::Open(Silence::Behind { .. }) => {
+            TailPhase::Open(SilenceCheck::Behind { .. }) => {
                 self.stuck_total += 1;
                 let detail = "the router sent nothing although records are waiting".to_owned();
                 self.take(now, TailInput::Broken { detail }, &(), out);
@@ -311,12 +311,12 @@ impl Tail {
     }
 
     fn on_end_known(&mut self, now: Tick, end: Option<Offset>) {
-        let TailPhase::Open(Silence::Asking { waited_us }) = self.phase else {
+        let TailPhase::Open(SilenceCheck::Asking { waited_us }) = self.phase else {
             return; // A batch or a failure came meanwhile.
         };
         if end > self.next {
             let until = now.after_us(self.settings.stuck_us);
-            self.phase = TailPhase::Open(Silence::Behind { until });
+            self.phase = TailPhase::Open(SilenceCheck::Behind { until });
         } else {
             self.wait_for_batch(now, backoff(waited_us, self.settings.silence_max_us, 1));
         }

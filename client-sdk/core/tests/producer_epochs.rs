@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use client_core::SendError;
 use client_core::accumulate::ClosedBatch;
-use client_core::producer::{Effect, Input, ProducerSettings, RangeProducer, StreamId};
+use client_core::producer::{Effect, Input, ProduceStreamId, ProducerSettings, RangeProducer};
 use seam_wire::batch::{BatchBuilder, BatchHeader, Compression};
 use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::{Machine, Offset, ProducerId, Tick};
@@ -17,7 +17,7 @@ struct Rig {
     /// The producer under test. Each record's waiter is the number of its batch.
     machine: RangeProducer<u64>,
     /// The stream that the machine opened last.
-    stream: StreamId,
+    stream: ProduceStreamId,
     /// The batches that were sent since the last call of `take_sent`.
     sent: Vec<Bytes>,
     /// The number of each completed batch with its base offset or error, in order of completion.
@@ -32,7 +32,7 @@ impl Rig {
         let machine = RangeProducer::new(ProducerId(7), ProducerSettings::default());
         let mut rig = Rig {
             machine,
-            stream: StreamId(0),
+            stream: ProduceStreamId(0),
             sent: Vec::new(),
             done: Vec::new(),
             next_order: 0,

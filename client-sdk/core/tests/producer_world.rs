@@ -12,7 +12,7 @@ mod producer_table;
 use bytes::Bytes;
 use client_core::SendError;
 use client_core::accumulate::ClosedBatch;
-use client_core::producer::{Effect, Input, ProducerSettings, RangeProducer, StreamId};
+use client_core::producer::{Effect, Input, ProduceStreamId, ProducerSettings, RangeProducer};
 use proptest::prelude::*;
 use seam_wire::batch::{BatchBuilder, BatchHeader, Compression, records, sequence_after};
 use seam_wire::error::{ErrorCode, WireError};
@@ -48,7 +48,7 @@ impl Segd {
 }
 
 struct Stream {
-    id: StreamId,
+    id: ProduceStreamId,
     /// The router has confirmed the stream.
     opened: bool,
     /// The client has not lost or closed the stream.
@@ -216,7 +216,7 @@ impl World {
         assert!(sent.iter().filter(is_pending).count() <= self.settings.max_in_flight);
     }
 
-    fn kill(&mut self, id: StreamId, drop_copies: bool) {
+    fn kill(&mut self, id: ProduceStreamId, drop_copies: bool) {
         if let Some(stream) = self.streams.iter_mut().find(|stream| stream.id == id) {
             stream.alive = false;
             stream.answers.clear();

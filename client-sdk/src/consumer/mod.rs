@@ -15,7 +15,7 @@ use crate::record::ConsumedRecord;
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use seam_wire::Offset;
-use seam_wire::batch::{self, Record};
+use seam_wire::batch::{self, DecodedRecord};
 use std::fmt;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -42,23 +42,23 @@ impl ConsumedBatch {
             offset: self.first,
             detail: error.to_string(),
         })?;
-        Ok(Chunk::new(self.clone(), records).collect())
+        Ok(BatchCursor::new(self.clone(), records).collect())
     }
 }
 
 /// A batch, and an iterator over those of its records that are still to be delivered.
-pub(crate) struct Chunk {
+pub(crate) struct BatchCursor {
     pub batch: ConsumedBatch,
     /// Empty from the start if the consumer does not decode batches.
-    records: std::vec::IntoIter<Record>,
+    records: std::vec::IntoIter<DecodedRecord>,
 }
 
-impl Chunk {
+impl BatchCursor {
     /// Drops the `records` below `batch.first`.
-    fn new(batch: ConsumedBatch, mut records: Vec<Record>) -> Self {
+    fn new(batch: ConsumedBatch, mut records: Vec<DecodedRecord>) -> Self {
         records.drain(..records.partition_point(|record| record.offset < batch.first));
         let records = records.into_iter();
-        Chunk { batch, records }
+        BatchCursor { batch, records }
     }
 
     /// Returns the offset of the record that the iterator yields next, or `None` if none is left.
@@ -67,7 +67,7 @@ impl Chunk {
     }
 }
 
-impl Iterator for Chunk {
+impl Iterator for BatchCursor {
     type Item = ConsumedRecord;
 
     fn next(&mut self) -> Option<ConsumedRecord> {
@@ -126,7 +126,7 @@ pub struct Consumer {
     /// Yields the decoded batches of all ranges that the consumer reads.
     reader: TopicReader,
     /// The batch whose records are being delivered. `None` while the consumer waits for a batch.
-    chunk: Option<Chunk>,
+    chunk: Option<BatchCursor>,
 }
 
 impl fmt::Debug for Consumer {
@@ -148,7 +148,7 @@ impl Stream for Consumer {
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         loop {
-            if let Some(record) = self.chunk.as_mut().and_then(Chunk::next) {
+            if let Some(record) = self.chunk.as_mut().and_then(BatchCursor::next) {
                 return Poll::Ready(Some(Ok(record)));
             }
             // Free the finished batch before waiting for the next one.

@@ -3,7 +3,7 @@
 
 use super::pausing_clock::PausingClock;
 use super::topic::TopicSource;
-use super::{Chunk, ConsumedBatch};
+use super::{BatchCursor, ConsumedBatch};
 use crate::clock::micros;
 use crate::connection::{DialNumber, RouterStream};
 use crate::query::{ATTEMPT_TIMEOUT, RangeQuery};
@@ -11,7 +11,7 @@ use bytes::Bytes;
 use client_core::tail::{Tail, TailEffect, TailFailure, TailInput, TailSettings};
 use seam_transport::runner::Runner;
 use seam_transport::telemetry::OpenSpan;
-use seam_wire::batch::{self, BatchError, BatchHeader, Record};
+use seam_wire::batch::{self, BatchError, BatchHeader, DecodedRecord};
 use seam_wire::msg::{FromRouter, TailFrom, ToRouter};
 use seam_wire::{Machine, Offset, TraceContext};
 use std::collections::VecDeque;
@@ -30,7 +30,7 @@ const MAX_SILENCE: Duration = Duration::from_secs(4);
 /// What a [`RangeReader`] found next. Reading continues after each event.
 pub(super) enum ReadEvent {
     /// The next batch, with its checksum verified.
-    Chunk(Chunk),
+    Chunk(BatchCursor),
     /// Retention deleted the unread records `from..start`.
     Trimmed { from: Offset, start: Offset },
     /// A gap entry: an operator accepted the loss of the offsets `from..next`.
@@ -57,7 +57,7 @@ pub(super) struct RangeReader {
     roll: Option<(TraceContext, Instant)>,
     /// The batch that the machine saw last, until it is delivered: its header, its bytes, and its
     /// records if they are decoded.
-    offered: Option<(BatchHeader, Bytes, Vec<Record>)>,
+    offered: Option<(BatchHeader, Bytes, Vec<DecodedRecord>)>,
     /// The connection of the last stream, which the reader avoids after a failure.
     last_connection: Option<DialNumber>,
     /// How long a router may take to open a stream or to send a frame. `None` if the consumer
@@ -208,7 +208,7 @@ impl RangeReader {
             next,
             bytes,
         };
-        ReadEvent::Chunk(Chunk::new(batch, records))
+        ReadEvent::Chunk(BatchCursor::new(batch, records))
     }
 
     /// Makes one short attempt. If it fails, the machine asks again later.

@@ -3,7 +3,7 @@
 
 use super::range::{RangeReader, ReadEvent};
 use super::topic::TopicSource;
-use super::{Chunk, ReadFrom};
+use super::{BatchCursor, ReadFrom};
 use crate::client::Offsets;
 use crate::query::RangeQuery;
 use client_core::seek::{Seek, SeekStep};
@@ -39,7 +39,7 @@ fn last(ends: Offsets, count: u64) -> Offset {
 
 /// The offsets of a batch together with the gap entries before it, its largest timestamp, and its
 /// records. Gap entries at the end of the range have the timestamp `i64::MAX` and no records.
-type ProbedBatch = (Range<Offset>, i64, Option<Chunk>);
+type ProbedBatch = (Range<Offset>, i64, Option<BatchCursor>);
 
 /// Looks offsets up in one range.
 struct Locator<'s> {

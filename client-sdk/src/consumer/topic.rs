@@ -1,7 +1,7 @@
 //! Merges the readers of a topic's ranges into one stream. Ranges can be added and removed.
 
 use super::range::{RangeReader, ReadEvent};
-use super::{Chunk, ConsumerBuilder, ReadFrom, resolve};
+use super::{BatchCursor, ConsumerBuilder, ReadFrom, resolve};
 use crate::connection::RouterConnector;
 use crate::error::{ConsumeError, Error, require};
 use crate::query;
@@ -133,7 +133,10 @@ impl TopicReader {
     /// Polls for the next batch of any range. Yields `None` while no range is being read. Reading
     /// continues after `Trimmed` and `Lost`. Any other error stops all ranges, so that nobody
     /// mistakes a part of the topic for the whole.
-    pub fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Chunk, ConsumeError>>> {
+    pub fn poll_next(
+        &mut self,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<BatchCursor, ConsumeError>>> {
         let next = ready!(self.ranges.poll_next_unpin(cx));
         Poll::Ready(next.map(|(range, event)| match event {
             Ok(ReadEvent::Chunk(chunk)) => Ok(chunk),

@@ -4,10 +4,10 @@ use super::log;
 use crate::consumer::{Consumer, ReadFrom, TopicReader, resolve};
 use crate::error::{ConsumeError, Error, GroupAdminError, require_range};
 use crate::{Client, Offsets, Record};
-use client_core::group::entry::Entry;
+use client_core::group::entry::GroupEntry;
 use client_core::group::liveness::FailureDetector;
 use client_core::group::replay::{Folded, Replay};
-use client_core::group::state::{Group, MemberInfo, Outcome, TopicShares};
+use client_core::group::state::{FoldOutcome, Group, MemberInfo, TopicShares};
 use client_core::group::{group_of, topic_of};
 use seam_wire::{ErrorCode, Offset, WireError};
 use serde::{Deserialize, Serialize};
@@ -164,7 +164,7 @@ impl Groups {
         let mut ranges = Vec::from_iter(0..subscription.ranges);
         ranges.retain(|range| only.is_empty() || only.contains(range));
         let offsets = self.resolve(topic, to.0, ranges).await?;
-        let reset = Entry::Reset {
+        let reset = GroupEntry::Reset {
             ticket: rand::random(),
             force,
             topic: subscription,
@@ -176,8 +176,8 @@ impl Groups {
             let (folded, _) = log.fold_next(deadline).await?;
             return match folded.iter().find(|(entry, _)| *entry == reset) {
                 None => continue,
-                Some((_, Outcome::Applied)) => Ok(offsets),
-                Some((_, Outcome::InUse(_))) => Err(log.in_use(Some(topic))),
+                Some((_, FoldOutcome::Applied)) => Ok(offsets),
+                Some((_, FoldOutcome::InUse(_))) => Err(log.in_use(Some(topic))),
                 Some((_, other)) => Err(log.error(format!("the reset did not apply: {other:?}"))),
             };
         }
@@ -288,7 +288,7 @@ impl<'c> GroupLog<'c> {
         }
     }
 
-    async fn append(&mut self, entry: &Entry) -> Result<(), GroupAdminError> {
+    async fn append(&mut self, entry: &GroupEntry) -> Result<(), GroupAdminError> {
         let deadline = self.client.request_timeout();
         let producer = log::writer(self.client, &topic_of(&self.group), deadline).await?;
         let written = producer.submit(Record::new(entry.encode())).await;

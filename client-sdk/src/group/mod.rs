@@ -9,7 +9,7 @@ mod ownership;
 pub use admin::{GroupInfo, GroupMember, GroupRange, GroupTopic, Groups, ResetTo};
 pub use builder::GroupConsumerBuilder;
 
-use crate::consumer::{Chunk, ReadFrom, TopicReader, resolve};
+use crate::consumer::{BatchCursor, ReadFrom, TopicReader, resolve};
 use crate::{CommitError, ConsumeError, ConsumedRecord, GroupError};
 use client_core::group::member::Claims;
 use futures::{Stream, StreamExt};
@@ -83,7 +83,7 @@ pub struct GroupConsumer {
     /// identifies one period in which the member owns the range.
     terms: BTreeMap<u32, u64>,
     /// The batch whose records are being delivered.
-    chunk: Option<Chunk>,
+    chunk: Option<BatchCursor>,
     /// The range index and term of the record that the next poll marks as processed.
     last_delivered: Option<(u32, u64)>,
     /// For each range that has delivered records since the last confirmed
@@ -188,7 +188,7 @@ impl GroupConsumer {
     fn poll_record(&mut self, cx: &mut Context<'_>) -> Poll<Result<ConsumedRecord, ConsumeError>> {
         loop {
             self.sync_readers();
-            let Some(offset) = self.chunk.as_ref().and_then(Chunk::peek_offset) else {
+            let Some(offset) = self.chunk.as_ref().and_then(BatchCursor::peek_offset) else {
                 self.chunk = None;
                 match ready!(self.reader.poll_next(cx)?) {
                     None => return Poll::Pending,

@@ -1,6 +1,6 @@
 //! The queue between the application's threads and the task of one range.
 
-use super::completion::Waiter;
+use super::completion::OutcomeReceiver;
 use client_core::accumulate::{Accumulator, BatchSettings};
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -9,13 +9,13 @@ use tokio::sync::{Notify, watch};
 /// The records that wait for the range's task.
 pub(super) struct SendQueue {
     /// The records in numbered batches, each record with the receiver of its outcome.
-    pub records: Accumulator<Waiter>,
+    pub records: Accumulator<OutcomeReceiver>,
     /// The queue accepts no more records. The task ends once all records have their outcome.
     pub closed: bool,
 }
 
 /// What the application and one range's task share.
-pub(super) struct Inbox {
+pub(super) struct RangeInbox {
     pub queue: Mutex<SendQueue>,
     /// Wakes the range's task.
     pub wake: Arc<Notify>,
@@ -23,9 +23,9 @@ pub(super) struct Inbox {
     pub completed_below: watch::Sender<u64>,
 }
 
-impl Inbox {
+impl RangeInbox {
     pub fn new(settings: BatchSettings) -> Self {
-        Inbox {
+        RangeInbox {
             queue: Mutex::new(SendQueue {
                 records: Accumulator::new(settings),
                 closed: false,

@@ -16,8 +16,8 @@ use crate::{Record, SendError, query};
 use client_core::accumulate::{BatchSettings, Pushed, cost_of};
 use client_core::partition::range_of;
 use client_core::producer::{ProducerSettings, RangeProducer};
-use completion::Waiter;
-use inbox::Inbox;
+use completion::OutcomeReceiver;
+use inbox::RangeInbox;
 use producer_loop::ProducerLoop;
 use seam_wire::batch::BatchError;
 use seam_wire::{ErrorCode, ProducerId, WireError};
@@ -54,7 +54,7 @@ pub struct Producer {
 struct ProducerShared {
     settings: ProducerBuilder,
     /// One inbox for each range, by range index.
-    inboxes: Vec<Inbox>,
+    inboxes: Vec<RangeInbox>,
     /// Has one permit for each free byte of `max_buffer_bytes`. A record that is larger than the
     /// whole buffer takes all permits, so it waits for an empty buffer and is then alone in it.
     buffer: Semaphore,
@@ -76,7 +76,7 @@ struct CloseOnDrop(Arc<ProducerShared>);
 
 impl Drop for CloseOnDrop {
     fn drop(&mut self) {
-        self.0.inboxes.iter().for_each(Inbox::close);
+        self.0.inboxes.iter().for_each(RangeInbox::close);
     }
 }
 
@@ -105,7 +105,7 @@ impl Producer {
             ..ProducerSettings::default()
         };
         let shared = Arc::new(ProducerShared {
-            inboxes: (0..ranges).map(|_| Inbox::new(batching)).collect(),
+            inboxes: (0..ranges).map(|_| RangeInbox::new(batching)).collect(),
             buffer: Semaphore::new(settings.max_buffer_bytes),
             keyless_range: AtomicUsize::new(0),
             settings,
@@ -135,7 +135,7 @@ impl Producer {
             room = waited.ok().and_then(Result::ok);
         }
         let (sender, outcome) = oneshot::channel();
-        self.push(room, record, Waiter::Handle(sender))?;
+        self.push(room, record, OutcomeReceiver::Handle(sender))?;
         Ok(SendHandle(outcome))
     }
 
@@ -144,7 +144,11 @@ impl Producer {
     /// call this, also outside a runtime.
     pub fn submit(&self, record: Record) -> SendHandle {
         let (sender, outcome) = oneshot::channel();
-        let pushed = self.push(self.try_reserve(&record), record, Waiter::Handle(sender));
+        let pushed = self.push(
+            self.try_reserve(&record),
+            record,
+            OutcomeReceiver::Handle(sender),
+        );
         pushed.map_or_else(SendHandle::failed, |()| SendHandle(outcome))
     }
 
@@ -157,19 +161,19 @@ impl Producer {
             let detail = "the producer has no callback; set one with on_complete when building it";
             return Err(SendError::refused(ErrorCode::InvalidArgument, detail));
         }
-        let waiter = Waiter::Callback { token, due };
+        let waiter = OutcomeReceiver::Callback { token, due };
         self.push(self.try_reserve(&record), record, waiter)
     }
 
     /// Sends the open batches now, and waits until every record queued so far has its outcome. Does
     /// not report failed records.
     pub async fn flush(&self) {
-        futures::future::join_all(self.shared.inboxes.iter().map(Inbox::flush)).await;
+        futures::future::join_all(self.shared.inboxes.iter().map(RangeInbox::flush)).await;
     }
 
     /// Refuses further records, on all clones, and then flushes. The streams end afterwards.
     pub async fn close(&self) {
-        self.shared.inboxes.iter().for_each(Inbox::close);
+        self.shared.inboxes.iter().for_each(RangeInbox::close);
         self.flush().await;
     }
 
@@ -201,7 +205,7 @@ impl Producer {
         &self,
         room: Option<SemaphorePermit<'_>>,
         mut record: Record,
-        waiter: Waiter,
+        waiter: OutcomeReceiver,
     ) -> Result<(), SendError> {
         let (settings, client) = (&self.shared.settings, &self.shared.settings.client.inner);
         let Some(room) = room else {

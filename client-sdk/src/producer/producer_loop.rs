@@ -1,14 +1,14 @@
 //! The task that sends the batches of one range: the shell around a [`RangeProducer`].
 
 use super::ProducerShared;
-use super::completion::{Completion, Waiter};
+use super::completion::{Completion, OutcomeReceiver};
 use super::diagnosis::Diagnosis;
-use super::traces::AppendSpans;
+use super::traces::ProduceSpans;
 use crate::connection::{DialNumber, RouterConnection, RouterStream};
 use crate::record::Ack;
 use bytes::Bytes;
 use client_core::SendError;
-use client_core::producer::{Effect, Input, RangeProducer, StreamId};
+use client_core::producer::{Effect, Input, ProduceStreamId, RangeProducer};
 use futures::future::{BoxFuture, FutureExt, OptionFuture};
 use seam_transport::runner::Runner;
 use seam_transport::stream::{self, FrameReader, FrameSender, StreamError, WriterLimits};
@@ -34,14 +34,14 @@ type ReadResult = Result<Option<Frame<FromRouter>>, StreamError>;
 /// A produce stream that the router has accepted.
 struct ProduceStream {
     /// The machine's id for the stream.
-    id: StreamId,
+    id: ProduceStreamId,
     router: Arc<RouterConnection>,
     /// The range's cluster-wide id, as the router announced it. Each append frame carries it.
     range: RangeId,
     reader: FrameReader,
     sender: FrameSender<ToRouter>,
     /// The send times and trace spans of the unanswered appends.
-    spans: AppendSpans,
+    spans: ProduceSpans,
 }
 
 pub(super) struct ProducerLoop {
@@ -49,11 +49,11 @@ pub(super) struct ProducerLoop {
     /// The index of the range in its topic.
     range: u32,
     /// The machine, which decides on sends, retries and outcomes.
-    runner: Runner<RangeProducer<Waiter>>,
+    runner: Runner<RangeProducer<OutcomeReceiver>>,
     /// The bytes of the producer's buffer that the batches in the machine take.
     pending_bytes: usize,
     /// The running attempt to open a stream. It also yields the connection that it used, if any.
-    opening: Option<BoxFuture<'static, (StreamId, OpenResult, Option<DialNumber>)>>,
+    opening: Option<BoxFuture<'static, (ProduceStreamId, OpenResult, Option<DialNumber>)>>,
     /// `None` until a router accepts a stream, and again after the stream fails.
     stream: Option<ProduceStream>,
     /// The connection of the last stream, which the loop avoids after a failure.
@@ -63,7 +63,11 @@ pub(super) struct ProducerLoop {
 }
 
 impl ProducerLoop {
-    pub fn new(shared: Arc<ProducerShared>, range: u32, machine: RangeProducer<Waiter>) -> Self {
+    pub fn new(
+        shared: Arc<ProducerShared>,
+        range: u32,
+        machine: RangeProducer<OutcomeReceiver>,
+    ) -> Self {
         ProducerLoop {
             runner: Runner::new(machine, shared.settings.client.inner.clock),
             shared,
@@ -134,7 +138,7 @@ impl ProducerLoop {
     }
 
     /// Steps the machine and carries out its effects.
-    fn step(&mut self, input: Input<Waiter>) {
+    fn step(&mut self, input: Input<OutcomeReceiver>) {
         let stalls = self.runner.machine.stalls_total;
         self.runner.step(input, &());
         if self.runner.machine.stalls_total != stalls {
@@ -158,7 +162,7 @@ impl ProducerLoop {
         }
     }
 
-    fn open(&mut self, id: StreamId, elsewhere: bool) {
+    fn open(&mut self, id: ProduceStreamId, elsewhere: bool) {
         self.stream = None;
         let avoid = self.last_connection.filter(|_| elsewhere);
         let client = self.shared.settings.client.clone();
@@ -171,7 +175,7 @@ impl ProducerLoop {
         }));
     }
 
-    fn on_opened(&mut self, id: StreamId, result: OpenResult) {
+    fn on_opened(&mut self, id: ProduceStreamId, result: OpenResult) {
         match result.and_then(|(first, stream)| self.accept(id, first, stream)) {
             Ok(()) => self.step(Input::Opened { stream: id }),
             Err(error) => {
@@ -185,7 +189,7 @@ impl ProducerLoop {
     /// Makes `new` the current stream, if its first message `msg` confirms the opening.
     fn accept(
         &mut self,
-        id: StreamId,
+        id: ProduceStreamId,
         msg: FromRouter,
         new: RouterStream,
     ) -> Result<(), WireError> {
@@ -202,7 +206,7 @@ impl ProducerLoop {
             range,
             reader: new.reader,
             sender: stream::spawn_writer_with(new.writer.into_inner(), SEND_QUEUE),
-            spans: AppendSpans::default(),
+            spans: ProduceSpans::default(),
         });
         let mut queue = self.shared.inboxes[self.range as usize].queue.lock();
         queue.records.limit_batch_bytes(max_batch_bytes as usize);
@@ -220,7 +224,12 @@ impl ProducerLoop {
     }
 
     /// Frees `cost` bytes of the buffer and reports a batch's outcome for each of its records.
-    fn complete(&self, waiters: Vec<Waiter>, cost: usize, result: Result<Offset, SendError>) {
+    fn complete(
+        &self,
+        waiters: Vec<OutcomeReceiver>,
+        cost: usize,
+        result: Result<Offset, SendError>,
+    ) {
         let (done, range, settings) = (Instant::now(), self.range, &self.shared.settings);
         self.shared.free(cost);
         let result = result.map_err(|error| self.diagnosis.explain(error, &settings.topic));
@@ -229,14 +238,18 @@ impl ProducerLoop {
             let result = offset.map(|offset| Ack { range, offset });
             match (waiter, &settings.on_complete) {
                 // The application may have dropped its handle.
-                (Waiter::Handle(handle), _) => drop(handle.send(result)),
-                (Waiter::Callback { token, due }, Some(callback)) => callback(Completion {
-                    token,
-                    due,
-                    done,
-                    result,
-                }),
-                (Waiter::Callback { .. }, None) => unreachable!("send_due requires a callback"),
+                (OutcomeReceiver::Handle(handle), _) => drop(handle.send(result)),
+                (OutcomeReceiver::Callback { token, due }, Some(callback)) => {
+                    callback(Completion {
+                        token,
+                        due,
+                        done,
+                        result,
+                    })
+                }
+                (OutcomeReceiver::Callback { .. }, None) => {
+                    unreachable!("send_due requires a callback")
+                }
             }
         }
     }

@@ -8,12 +8,12 @@ use std::time::Instant;
 
 /// The spans of one produce stream.
 #[derive(Default)]
-pub(super) struct AppendSpans {
+pub(super) struct ProduceSpans {
     /// For each unanswered append, by `seq`: when it was sent, and its span if it is sampled.
     in_flight: BTreeMap<u64, (Instant, Option<OpenSpan>)>,
 }
 
-impl AppendSpans {
+impl ProduceSpans {
     /// Notes that the append `seq` is being sent, and samples it with the probability `share`.
     /// Returns the trace context for its frame, or `None` if it is not sampled or tracing is off.
     pub fn on_send(&mut self, seq: u64, share: f64) -> Option<TraceContext> {

@@ -1,7 +1,7 @@
 //! The control socket. A client sends one command line and gets one line of JSON back: `{"error":
 //! …}`, the result of a power loss, or else the active faults.
 
-use crate::disk::Disk;
+use crate::disk::BadDisk;
 use anyhow::{Context, Result, bail};
 use serde_json::{Value, json};
 use std::fs;
@@ -27,7 +27,7 @@ status             show the active faults";
 
 /// Creates or replaces `socket` and serves commands on a new thread. Changes the working directory
 /// of the process to that of the socket.
-pub fn listen(disk: Arc<Disk>, socket: &Path) -> Result<()> {
+pub fn listen(disk: Arc<BadDisk>, socket: &Path) -> Result<()> {
     if socket.exists() {
         fs::remove_file(socket).with_context(|| format!("cannot replace {}", socket.display()))?;
     }
@@ -45,7 +45,7 @@ pub fn listen(disk: Arc<Disk>, socket: &Path) -> Result<()> {
     Ok(())
 }
 
-fn serve(disk: &Disk, mut stream: UnixStream) -> std::io::Result<()> {
+fn serve(disk: &BadDisk, mut stream: UnixStream) -> std::io::Result<()> {
     let mut line = String::new();
     BufReader::new(stream.try_clone()?).read_line(&mut line)?;
     let answer =
@@ -53,7 +53,7 @@ fn serve(disk: &Disk, mut stream: UnixStream) -> std::io::Result<()> {
     stream.write_all(format!("{answer}\n").as_bytes())
 }
 
-fn execute(disk: &Disk, line: &str) -> Result<Value> {
+fn execute(disk: &BadDisk, line: &str) -> Result<Value> {
     let faults = &disk.faults.0;
     match line.split_whitespace().collect::<Vec<_>>()[..] {
         ["lie"] => faults.lock().lies = true,
@@ -74,7 +74,7 @@ fn number(word: &str) -> Result<u64> {
     word.parse().context(format!("{word:?} is not an integer"))
 }
 
-fn lose_power(disk: &Disk, seed: Option<u64>) -> Result<Value> {
+fn lose_power(disk: &BadDisk, seed: Option<u64>) -> Result<Value> {
     let deadline = Instant::now() + CLOSE_TIMEOUT;
     while disk.open_files() > 0 && Instant::now() < deadline {
         thread::sleep(Duration::from_millis(5));

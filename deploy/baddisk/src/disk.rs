@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// A file that is open or has unsynced data.
-struct Inode {
+struct CachedFile {
     /// The backing file, which always has the latest data.
     file: File,
     /// What a power loss needs to undo the changes since the last sync.
@@ -25,7 +25,7 @@ struct Inode {
 
 /// An inode with its number of open handles.
 struct TrackedFile {
-    inode: Arc<Inode>,
+    inode: Arc<CachedFile>,
     /// 0 for a closed file that still has unsynced data.
     handles: usize,
 }
@@ -48,7 +48,7 @@ pub struct DirectoryEntry {
 }
 
 /// A disk that can fail, stored in a backing directory.
-pub struct Disk {
+pub struct BadDisk {
     /// Maps paths to inode numbers, and records the unsynced changes to directories.
     names: Mutex<DirectoryTree>,
     /// The files that are open or have unsynced data, by inode number.
@@ -58,12 +58,12 @@ pub struct Disk {
     pub files: PathBuf,
 }
 
-impl Disk {
+impl BadDisk {
     /// Opens or creates a disk stored in `dir`. Everything already there counts as synced.
     pub fn open(dir: &Path) -> io::Result<Self> {
         let files = dir.join("files");
         let names = DirectoryTree::open(files.clone(), dir.join("aside"))?;
-        Ok(Disk {
+        Ok(BadDisk {
             names: Mutex::new(names),
             tracked: Mutex::default(),
             faults: Faults::default(),
@@ -145,7 +145,7 @@ impl Disk {
         Ok((id, metadata))
     }
 
-    /// Adds an open handle to a file. [`Disk::release`] closes it.
+    /// Adds an open handle to a file. [`BadDisk::release`] closes it.
     pub fn open_file(&self, id: u64) -> io::Result<()> {
         if let Some(tracked) = self.tracked.lock().get_mut(&id) {
             tracked.handles += 1;
@@ -160,7 +160,7 @@ impl Disk {
     fn track(&self, id: u64, file: File) -> io::Result<()> {
         let bytes = file.metadata()?.len();
         let fresh = || TrackedFile {
-            inode: Arc::new(Inode {
+            inode: Arc::new(CachedFile {
                 file,
                 unsynced: Mutex::new(UndoLog::new(bytes)),
             }),
@@ -184,7 +184,7 @@ impl Disk {
         }
     }
 
-    fn inode(&self, id: u64) -> io::Result<Arc<Inode>> {
+    fn inode(&self, id: u64) -> io::Result<Arc<CachedFile>> {
         Ok(self
             .tracked
             .lock()
@@ -231,7 +231,7 @@ impl Disk {
         resized
     }
 
-    fn resize_open(&self, inode: &Inode, to: u64) -> io::Result<()> {
+    fn resize_open(&self, inode: &CachedFile, to: u64) -> io::Result<()> {
         let mut unsynced = inode.unsynced.lock();
         let bytes = inode.file.metadata()?.len();
         if to > bytes && self.faults.allocate(to - bytes)? < to - bytes {

@@ -16,7 +16,7 @@ mod unsynced;
 
 use anyhow::{Context, Result};
 use clap::Parser;
-use disk::Disk;
+use disk::BadDisk;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -40,7 +40,7 @@ struct Arguments {
 
 fn main() -> Result<()> {
     let Arguments { files, at, control } = Arguments::parse();
-    let disk = Arc::new(Disk::open(&files).context(format!("cannot use {files:?}"))?);
+    let disk = Arc::new(BadDisk::open(&files).context(format!("cannot use {files:?}"))?);
     let session = mount::mount(Arc::clone(&disk), &at).context(format!(
         "cannot mount {at:?}: that needs root and /dev/fuse"
     ))?;

@@ -1,8 +1,8 @@
-//! Serves a [`Disk`] through FUSE.
+//! Serves a [`BadDisk`] through FUSE.
 //!
 //! The kernel caches neither data nor names, so a power loss is visible at once.
 
-use crate::disk::Disk;
+use crate::disk::BadDisk;
 use fuser::{
     BsdFileFlags, Config, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags,
     Generation, INodeNo, LockOwner, MountOption, OpenFlags, Owner, RenameFlags, ReplyAttr,
@@ -24,7 +24,7 @@ const UNCACHED: Duration = Duration::ZERO;
 const O_EXCL: i32 = 0o200;
 
 /// Mounts `disk` at the directory `at` and serves it on background threads.
-pub fn mount(disk: Arc<Disk>, at: &Path) -> io::Result<fuser::BackgroundSession> {
+pub fn mount(disk: Arc<BadDisk>, at: &Path) -> io::Result<fuser::BackgroundSession> {
     let mut config = Config::default();
     config.mount_options = vec![
         MountOption::FSName("baddisk".to_owned()),
@@ -36,7 +36,7 @@ pub fn mount(disk: Arc<Disk>, at: &Path) -> io::Result<fuser::BackgroundSession>
 }
 
 /// Translates FUSE requests into calls of the disk.
-struct Mounted(Arc<Disk>);
+struct Mounted(Arc<BadDisk>);
 
 fn attributes(id: u64, metadata: &Metadata) -> io::Result<FileAttr> {
     Ok(FileAttr {

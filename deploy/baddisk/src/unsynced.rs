@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[derive(Clone, Debug)]
-    enum Step {
+    enum FileOp {
         /// Writes `count` copies of the byte `with` at the position `at`.
         Write {
             at: u64,
@@ -140,34 +140,34 @@ mod tests {
         Sync,
     }
 
-    fn steps() -> impl Strategy<Value = Vec<Step>> {
+    fn steps() -> impl Strategy<Value = Vec<FileOp>> {
         let write = (0..20_000_u64, 1..9_000_usize, 1..=255_u8);
         let step = prop_oneof![
-            6 => write.prop_map(|(at, count, with)| Step::Write { at, count, with }),
-            1 => (0..20_000_u64).prop_map(|to| Step::Resize { to }),
-            2 => Just(Step::Sync),
+            6 => write.prop_map(|(at, count, with)| FileOp::Write { at, count, with }),
+            1 => (0..20_000_u64).prop_map(|to| FileOp::Resize { to }),
+            2 => Just(FileOp::Sync),
         ];
         prop::collection::vec(step, 1..20)
     }
 
     /// Runs the steps. Returns the file, its undo log, and its contents at the last sync.
-    fn play(steps: &[Step]) -> (File, UndoLog, Vec<u8>) {
+    fn play(steps: &[FileOp]) -> (File, UndoLog, Vec<u8>) {
         let file = tempfile::tempfile().expect("a file");
         let (mut unsynced, mut synced) = (UndoLog::new(0), Vec::new());
         for step in steps {
             let bytes = file.metadata().expect("there").len();
             match *step {
-                Step::Write { at, count, with } => {
+                FileOp::Write { at, count, with } => {
                     unsynced.save(&file, at, count as u64).expect("kept");
                     file.write_all_at(&vec![with; count], at).expect("written");
                 }
-                Step::Resize { to } => {
+                FileOp::Resize { to } => {
                     unsynced
                         .save(&file, to, bytes.saturating_sub(to))
                         .expect("kept");
                     file.set_len(to).expect("cut");
                 }
-                Step::Sync => {
+                FileOp::Sync => {
                     unsynced.synced(bytes);
                     synced = contents(&file);
                 }

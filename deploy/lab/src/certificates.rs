@@ -5,9 +5,9 @@
 //! interrupted rotation leaves both CAs trusted, and running it again completes it.
 
 use crate::files::{cannot, read, write_atomically};
-use crate::{Lab, Progress, Role, Service, Topology};
+use crate::{Lab, LabRole, Progress, Service, Topology};
 use anyhow::{Context, Result, ensure};
-use seam_transport::{Role as CertRole, pki::DevCa};
+use seam_transport::{Role, pki::DevCa};
 use std::io::{self, Write};
 use std::time::{Duration, Instant};
 use std::{fs, net::TcpStream};
@@ -20,12 +20,12 @@ const CLIENT_RELOAD_TIME: Duration = Duration::from_secs(4);
 
 impl Topology {
     /// The name and role in each certificate: one for each service, and one that clients share.
-    pub(crate) fn certificate_holders(&self) -> Vec<(String, CertRole)> {
-        let mut holders = vec![("client".to_owned(), CertRole::Client)];
+    pub(crate) fn certificate_holders(&self) -> Vec<(String, Role)> {
+        let mut holders = vec![("client".to_owned(), Role::Client)];
         for (role, cert_role) in [
-            (Role::Metad, CertRole::Metad),
-            (Role::Segd, CertRole::Segd),
-            (Role::Router, CertRole::Router),
+            (LabRole::Metad, Role::Metad),
+            (LabRole::Segd, Role::Segd),
+            (LabRole::Router, Role::Router),
         ] {
             holders.extend(self.of(role).map(|service| (service.name(), cert_role)));
         }

@@ -3,7 +3,7 @@
 
 use crate::files::{cannot, write_toml};
 use crate::relay::{LinkConfig, RelayConfig};
-use crate::{Lab, Role, Service, Topology, netns, topology::EtcdTable};
+use crate::{Lab, LabRole, Service, Topology, netns, topology::EtcdTable};
 use anyhow::{Context, Result};
 use seam_transport::pki::DevCa;
 use seamlog::{ClientConfig, DevConfig, Peer, QuicConfig, TlsPaths};
@@ -64,7 +64,7 @@ impl Lab {
             write_toml(&self.config_file(&file.name), &file)?;
         }
         if topology.has_relay() {
-            let links = topology.of(Role::Metad).map(|member| LinkConfig {
+            let links = topology.of(LabRole::Metad).map(|member| LinkConfig {
                 name: member.name(),
                 listen: member.dial_addr(),
                 target: member.listen,
@@ -76,8 +76,11 @@ impl Lab {
     }
 
     fn service_file(&self, topology: &Topology, service: &Service, ca: &DevCa) -> ServiceFile {
-        let (is_metad, has_data) = (service.role == Role::Metad, service.role != Role::Router);
-        let members = topology.of(Role::Metad).map(|member| {
+        let (is_metad, has_data) = (
+            service.role == LabRole::Metad,
+            service.role != LabRole::Router,
+        );
+        let members = topology.of(LabRole::Metad).map(|member| {
             let relay = member.relay.filter(|_| member != service);
             MetadMember {
                 id: member.id,
@@ -101,9 +104,9 @@ impl Lab {
             tls: ca.paths(&service.name()),
             members: is_metad.then(|| members.collect()),
             etcd: topology.etcd.clone().filter(|_| is_metad),
-            metad: (!is_metad).then(|| peers(topology, Role::Metad)),
+            metad: (!is_metad).then(|| peers(topology, LabRole::Metad)),
             quic: (!is_metad).then(quic),
-            limits: (service.role == Role::Segd && service.disk).then_some(small_journal),
+            limits: (service.role == LabRole::Segd && service.disk).then_some(small_journal),
         }
     }
 
@@ -111,7 +114,7 @@ impl Lab {
     pub fn client_config(&self) -> Result<ClientConfig> {
         let topology = self.topology()?;
         let tls = DevCa::load(self.pki_dir())?.paths("client");
-        let routers = peers(&topology, Role::Router);
+        let routers = peers(&topology, LabRole::Router);
         Ok(ClientConfig {
             quic: quic(),
             dev: Some(DevConfig {
@@ -119,7 +122,7 @@ impl Lab {
                 metad_rtt_file: topology.has_relay().then(|| self.rtt_file()),
                 netns: topology.netns.as_deref().map(netns::hub_path),
             }),
-            ..ClientConfig::new(routers, peers(&topology, Role::Metad), tls)
+            ..ClientConfig::new(routers, peers(&topology, LabRole::Metad), tls)
         })
     }
 
@@ -136,7 +139,7 @@ fn quic() -> QuicConfig {
     }
 }
 
-fn peers(topology: &Topology, role: Role) -> Vec<Peer> {
+fn peers(topology: &Topology, role: LabRole) -> Vec<Peer> {
     let peer = |service: &Service| Peer {
         name: service.name(),
         addr: service.dial_addr().to_string(),

@@ -10,7 +10,7 @@ use std::{fs, path::Path, time::Duration};
 
 /// One process, distinct from every other process that had or will have the same pid.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Identity {
+pub struct UniqueProcess {
     pid: Pid,
     /// Start time in clock ticks since boot, from `/proc/PID/stat`.
     start_ticks: u64,
@@ -18,11 +18,11 @@ pub struct Identity {
     boot: String,
 }
 
-impl Identity {
+impl UniqueProcess {
     /// Returns the process that has `pid` now, if any.
     pub fn of(pid: u32) -> Option<Self> {
         let pid = Pid::from_raw(i32::try_from(pid).ok()?)?;
-        Some(Identity {
+        Some(UniqueProcess {
             pid,
             start_ticks: read_stat(pid)?.1,
             boot: boot_id()?,
@@ -42,7 +42,7 @@ impl Identity {
         let [pid, start_ticks, boot] = text.split_whitespace().collect::<Vec<_>>()[..] else {
             return None;
         };
-        Some(Identity {
+        Some(UniqueProcess {
             pid: Pid::from_raw(pid.parse().ok()?)?,
             start_ticks: start_ticks.parse().ok()?,
             boot: boot.to_owned(),
@@ -121,10 +121,10 @@ mod tests {
 
     #[test]
     fn a_pid_file_reads_back() {
-        let own = Identity::of(std::process::id()).expect("this process");
-        assert_eq!(Identity::decode(&own.encode()), Some(own));
+        let own = UniqueProcess::of(std::process::id()).expect("this process");
+        assert_eq!(UniqueProcess::decode(&own.encode()), Some(own));
         for text in ["", "12", "12 34", "0 34 b", "x 34 b", "12 34 b more"] {
-            assert_eq!(Identity::decode(text), None, "{text}");
+            assert_eq!(UniqueProcess::decode(text), None, "{text}");
         }
     }
 
@@ -150,7 +150,7 @@ mod tests {
     #[test]
     fn signals_reach_the_process_but_never_a_reused_pid() -> Result<()> {
         let mut child = std::process::Command::new("sleep").arg("600").spawn()?;
-        let identity = Identity::of(child.id()).expect("alive");
+        let identity = UniqueProcess::of(child.id()).expect("alive");
         let (mut earlier, mut before_reboot) = (identity.clone(), identity.clone());
         earlier.start_ticks -= 1;
         before_reboot.boot = "another".into();

@@ -47,7 +47,7 @@ pub use process::{Process, ProcessState, Shutdown, daemonize, program_dir};
 pub use progress::Progress;
 pub use scale::{ScaleReport, ScaleTarget};
 pub use signals::{ProcessEvent, Signal};
-pub use topology::{ClusterOptions, Role, Service, Topology};
+pub use topology::{ClusterOptions, LabRole, Service, Topology};
 
 use std::time::{Duration, Instant};
 

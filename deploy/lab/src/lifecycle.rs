@@ -1,7 +1,7 @@
 //! Creates, starts, stops and deletes a whole cluster.
 
 use crate::process::program;
-use crate::{ClusterOptions, Lab, Process, Progress, Role, Shutdown, Topology};
+use crate::{ClusterOptions, Lab, LabRole, Process, Progress, Shutdown, Topology};
 use crate::{files, netns, ports};
 use anyhow::{Result, bail, ensure};
 use std::time::Duration;
@@ -10,14 +10,14 @@ impl Lab {
     /// Creates the cluster's directory, topology and network, or checks that the stopped cluster in
     /// the directory fits `options`. Starts no process. Invalid options leave nothing behind.
     pub fn prepare(&self, options: &ClusterOptions) -> Result<()> {
-        for role in [Role::Metad, Role::Segd, Role::Router] {
+        for role in [LabRole::Metad, LabRole::Segd, LabRole::Router] {
             program(role)?;
         }
         if options.netns {
             netns::require_root_and(&netns::TOOLS)?;
         }
         if options.disks {
-            program(Role::Baddisk)?;
+            program(LabRole::Baddisk)?;
             netns::require_root_and(&[("nsenter", "util-linux"), ("unshare", "util-linux")])?;
         }
         let planned = Topology::plan(options)?;
@@ -45,7 +45,7 @@ impl Lab {
         for process in self.processes()? {
             let (dir, name, state) = (self.root.display(), &process.name, process.state()?);
             ensure!(
-                process.role == Role::Baddisk || !state.is_alive(),
+                process.role == LabRole::Baddisk || !state.is_alive(),
                 "a cluster runs in {dir} ({name} is {state}): use it, change its size with \
                  `seam dev scale`, stop it with `seam dev down`, or use another --dir"
             );

@@ -5,7 +5,7 @@
 //! bridge's alias is the cluster's directory, so a later cluster can remove the namespaces of one
 //! whose directory was deleted.
 
-use crate::{Lab, Role, Topology, files::if_exists, identity::Identity, links};
+use crate::{Lab, LabRole, Topology, files::if_exists, identity::UniqueProcess, links};
 use anyhow::{Context, Result, ensure};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::{fs::MetadataExt, process::CommandExt};
@@ -49,7 +49,7 @@ pub fn net_flag(path: &Path) -> String {
 }
 
 /// The address of a service in its namespace. The IP address encodes the role and the id.
-pub fn address(role: Role, id: u32, port: u16) -> SocketAddr {
+pub fn address(role: LabRole, id: u32, port: u16) -> SocketAddr {
     SocketAddr::from(([10, 83, 1 + role as u8, id as u8], port))
 }
 
@@ -159,7 +159,7 @@ pub fn remove(prefix: &str) -> Result<()> {
         let listed = ip(&format!("netns pids {namespace}"))?;
         let pids = listed.lines().filter_map(|pid| pid.trim().parse().ok());
         let victims = pids.filter(|pid| !spared.contains(pid));
-        for process in victims.filter_map(Identity::of) {
+        for process in victims.filter_map(UniqueProcess::of) {
             process.signal(rustix::process::Signal::KILL)?;
         }
         ip(&format!("netns delete {namespace}"))?;

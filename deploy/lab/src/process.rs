@@ -2,7 +2,7 @@
 //! file and `/proc`; the process itself is never asked.
 
 use crate::files::{self, cannot};
-use crate::{Lab, LogReader, Role, Service, identity::Identity, netns, wait_until};
+use crate::{Lab, LabRole, LogReader, Service, identity::UniqueProcess, netns, wait_until};
 use anyhow::{Context, Result, bail, ensure};
 use rustix::process::Signal;
 use serde::Serialize;
@@ -61,7 +61,7 @@ pub enum Shutdown {
 pub struct Process {
     /// Such as `segd-3`, `disk-segd-3` or `relay`.
     pub name: String,
-    pub role: Role,
+    pub role: LabRole,
     /// The entry in the topology. `None` for the relay and for disks.
     pub service: Option<Service>,
     lab: Lab,
@@ -73,7 +73,7 @@ impl Lab {
         let topology = self.topology()?;
         let mut all = self.processes_of(&topology.services);
         if topology.has_relay() {
-            all.push(self.process("relay".into(), Role::Relay, None));
+            all.push(self.process("relay".into(), LabRole::Relay, None));
         }
         all.sort_by_key(|process| process.role);
         Ok(all)
@@ -90,7 +90,7 @@ impl Lab {
         all
     }
 
-    fn process(&self, name: String, role: Role, service: Option<&Service>) -> Process {
+    fn process(&self, name: String, role: LabRole, service: Option<&Service>) -> Process {
         Process {
             name,
             role,
@@ -126,7 +126,7 @@ impl Process {
     pub(crate) fn disk(&self) -> Option<Process> {
         self.service.as_ref().filter(|service| service.disk)?;
         let name = format!("disk-{}", self.name);
-        Some(self.lab.process(name, Role::Baddisk, None))
+        Some(self.lab.process(name, LabRole::Baddisk, None))
     }
 
     /// Returns a reader at the start of the file that gets the process's output.
@@ -145,7 +145,7 @@ impl Process {
 
     /// Reads the current state. Fails if the pid file is unreadable.
     pub fn state(&self) -> Result<ProcessState> {
-        let identity = Identity::load(&self.pid_file())?;
+        let identity = UniqueProcess::load(&self.pid_file())?;
         Ok(identity.map_or(ProcessState::Stopped, |identity| identity.state()))
     }
 
@@ -154,8 +154,8 @@ impl Process {
         Ok(self.live()?.map(|identity| identity.pid()))
     }
 
-    fn live(&self) -> Result<Option<Identity>> {
-        Ok(Identity::load(&self.pid_file())?.filter(|identity| identity.state().is_alive()))
+    fn live(&self) -> Result<Option<UniqueProcess>> {
+        Ok(UniqueProcess::load(&self.pid_file())?.filter(|identity| identity.state().is_alive()))
     }
 
     /// Starts the process as a daemon, and blocks until its pid file exists and, for a disk, until
@@ -250,7 +250,7 @@ impl Process {
         Ok(identity.pid())
     }
 
-    fn await_state(&self, identity: &Identity, state: ProcessState) -> Result<()> {
+    fn await_state(&self, identity: &UniqueProcess, state: ProcessState) -> Result<()> {
         let (name, pid) = (&self.name, identity.pid());
         ensure!(
             identity.wait_for(state, SIGNAL_TIMEOUT),
@@ -274,7 +274,8 @@ impl Process {
 pub fn daemonize(pid_file: &Path, command: &[OsString]) -> Result<()> {
     rustix::process::setsid().context("cannot leave the terminal's session")?;
     seam_transport::descriptors::raise_limit();
-    let identity = Identity::of(std::process::id()).context("cannot read /proc: is it mounted?")?;
+    let identity =
+        UniqueProcess::of(std::process::id()).context("cannot read /proc: is it mounted?")?;
     files::write_atomically(pid_file, &identity.encode())?;
     let (program, arguments) = command.split_first().context("no program to run")?;
     Err(Command::new(program).args(arguments).exec()).context(cannot("run", program.as_ref()))

@@ -2,7 +2,7 @@
 //! router answers. Members and routers are asked directly, because the SDK would route around a
 //! process that is down.
 
-use crate::{Lab, Process, ProcessState, Progress, Role, Service};
+use crate::{Lab, LabRole, Process, ProcessState, Progress, Service};
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use seam_grpc::{StatusRequest, admin_client::AdminClient};
 use seam_transport::stream::{FrameReader, FrameWriter, open_bi};
@@ -50,7 +50,7 @@ impl Probe {
     /// list the old one as live afterwards. If metad does not answer, any incarnation will do. Does
     /// nothing for other roles.
     pub async fn expect_restart(&mut self, process: &Process) {
-        if process.role == Role::Segd {
+        if process.role == LabRole::Segd {
             let nodes = self.client.admin().list_nodes().await.unwrap_or_default();
             let node = nodes.iter().find(|node| node.name == process.name);
             self.old_incarnation = node.map_or(0, |node| node.incarnation);
@@ -75,7 +75,7 @@ impl Probe {
                     }
                 }
                 let waiting = match process.role {
-                    Role::Metad => "waiting until metad elects a leader".to_owned(),
+                    LabRole::Metad => "waiting until metad elects a leader".to_owned(),
                     _ => format!("waiting until {} is ready", process.name),
                 };
                 progress.show(&waiting);
@@ -97,8 +97,8 @@ impl Probe {
         let answer = tokio::time::timeout(REQUEST_TIMEOUT, async {
             match (&process.service, process.role) {
                 (None, _) => Ok(()),
-                (Some(member), Role::Metad) => self.check_metad(member).await,
-                (Some(node), Role::Segd) => self.check_segd(node).await,
+                (Some(member), LabRole::Metad) => self.check_metad(member).await,
+                (Some(node), LabRole::Segd) => self.check_segd(node).await,
                 (Some(router), _) => self.check_router(router).await,
             }
         });

@@ -1,7 +1,7 @@
 //! Adds and removes segd nodes and routers under load. New services are ready before `client.toml`
 //! names them. Nodes are drained before they stop, and the last copy of a segment is never removed.
 
-use crate::{Lab, Progress, Role, Service, Topology, drain, ready};
+use crate::{Lab, LabRole, Progress, Service, Topology, drain, ready};
 use crate::{files::write_toml, lifecycle::stop_all, topology::COUNT_MAX};
 use anyhow::{Context, Result, bail};
 
@@ -52,8 +52,8 @@ impl Lab {
         let mut report = ScaleReport::default();
         for target in targets {
             let (role, count) = match *target {
-                ScaleTarget::Segd(count) => (Role::Segd, count),
-                ScaleTarget::Router(count) => (Role::Router, count),
+                ScaleTarget::Segd(count) => (LabRole::Segd, count),
+                ScaleTarget::Router(count) => (LabRole::Router, count),
             };
             let old = self.topology()?;
             let mut new = old.clone();
@@ -68,7 +68,7 @@ impl Lab {
                 report.added.extend(added.iter().map(Service::name));
             } else if count < old.count(role) {
                 let surplus: Vec<_> = old.of(role).skip(count as usize).cloned().collect();
-                if role == Role::Segd {
+                if role == LabRole::Segd {
                     report.under_replicated_segments +=
                         self.drain(&surplus, count, progress).await?;
                 }
@@ -93,7 +93,7 @@ impl Lab {
         let probe = self.probe()?;
         let admin = probe.client.admin();
         // metad still lists a node as draining if an earlier node with the same id was removed.
-        for node in added.iter().filter(|service| service.role == Role::Segd) {
+        for node in added.iter().filter(|service| service.role == LabRole::Segd) {
             let known = admin.list_nodes().await?;
             if known.iter().any(|known| known.id == node.id) {
                 admin.drain_node(node.id, false).await?;

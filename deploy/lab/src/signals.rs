@@ -1,6 +1,6 @@
 //! Kills, pauses, resumes and restarts processes. A `pattern` is a process name, a role or `all`.
 
-use crate::{Lab, Process, Progress, Role, Shutdown, ready};
+use crate::{Lab, LabRole, Process, Progress, Shutdown, ready};
 use anyhow::{Context, Result, ensure};
 use std::time::SystemTime;
 
@@ -43,7 +43,7 @@ impl Lab {
     /// includes the relay but not the disks. Fails if no matching process is alive.
     pub fn signal(&self, pattern: &str, signal: Signal) -> Result<Vec<ProcessEvent>> {
         let mut chosen = self.select_with_helpers(pattern)?;
-        chosen.retain(|process| pattern != "all" || process.role != Role::Baddisk);
+        chosen.retain(|process| pattern != "all" || process.role != LabRole::Baddisk);
         let (is_single, mut events) = (chosen.len() == 1, Vec::new());
         for process in chosen {
             if is_single || process.state()?.is_alive() {

@@ -1,7 +1,7 @@
 //! Tests of a cluster's topology and files. No process is started.
 
 use crate::files::{read, read_toml, write_toml};
-use crate::{ClusterOptions, Lab, Process, Role, ScaleTarget, Topology, relay::RelayConfig};
+use crate::{ClusterOptions, Lab, LabRole, Process, ScaleTarget, Topology, relay::RelayConfig};
 use anyhow::Result;
 use clap::{Args, FromArgMatches};
 use std::{collections::BTreeSet, fs, os::unix::fs::PermissionsExt, path::Path};
@@ -53,8 +53,8 @@ fn a_name_a_role_or_all_select_processes() -> Result<()> {
 fn new_nodes_get_the_lowest_free_ids_alternating_domains_and_unused_ports() -> Result<()> {
     let mut topology = plan("")?;
     topology.services.retain(|node| node.name() != "segd-2");
-    topology.grow(Role::Segd, 6)?;
-    let nodes = || topology.of(Role::Segd);
+    topology.grow(LabRole::Segd, 6)?;
+    let nodes = || topology.of(LabRole::Segd);
     assert!(nodes().map(|node| node.id).eq([1, 3, 4, 5, 2, 6]));
     let racks = [1, 3, 1, 2, 2, 3].map(|rack| Some(format!("rack-{rack}")));
     assert!(nodes().map(|node| node.domain.clone()).eq(racks));
@@ -71,7 +71,7 @@ fn a_breakable_cluster_has_disks_and_addresses_of_its_own_and_no_relay() -> Resu
     assert_eq!(names(lab.processes()?), all);
     assert_eq!(names(lab.select("all")?), services);
     assert_eq!(names(lab.select("segd")?), "segd-1 segd-2");
-    topology.grow(Role::Segd, 3)?;
+    topology.grow(LabRole::Segd, 3)?;
     let mut hosts = BTreeSet::new();
     for service in topology.services {
         let name = service.name();
@@ -100,7 +100,7 @@ fn invalid_counts_are_refused_with_a_remedy() -> Result<()> {
 fn everybody_dials_metad_through_the_relay_and_a_member_dials_itself_directly() -> Result<()> {
     let (_dir, lab, topology) = written("")?;
     let relay: RelayConfig = read_toml(&lab.config_file("relay"))?;
-    for (index, member) in topology.of(Role::Metad).enumerate() {
+    for (index, member) in topology.of(LabRole::Metad).enumerate() {
         let link = &relay.links[index];
         assert!(link.target == member.listen && Some(link.listen) == member.relay);
         let files = topology

@@ -14,7 +14,7 @@ pub const COUNT_MAX: u32 = 64;
 /// The program that a process runs. Processes start in this order and stop in reverse.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Role {
+pub enum LabRole {
     /// Serves one service's data directory as a disk that can be made to fail.
     Baddisk,
     /// Delays the connections to metad.
@@ -24,7 +24,7 @@ pub enum Role {
     Router,
 }
 
-impl fmt::Display for Role {
+impl fmt::Display for LabRole {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.serialize(f)
     }
@@ -35,7 +35,7 @@ impl fmt::Display for Role {
 pub struct Service {
     /// Unique within the role, from 1.
     pub id: u32,
-    pub role: Role,
+    pub role: LabRole,
     /// metad only: the address that peers dial, which the relay forwards to `listen`. Equal to
     /// `listen` in a cluster without a relay.
     pub relay: Option<SocketAddr>,
@@ -157,18 +157,18 @@ impl Topology {
             }),
             services: Vec::new(),
         };
-        topology.grow(Role::Metad, members)?;
-        topology.grow(Role::Segd, count("segd", options.segd, 5)?)?;
-        topology.grow(Role::Router, count("router", options.router, 2)?)?;
+        topology.grow(LabRole::Metad, members)?;
+        topology.grow(LabRole::Segd, count("segd", options.segd, 5)?)?;
+        topology.grow(LabRole::Router, count("router", options.router, 2)?)?;
         Ok(topology)
     }
 
     /// Says how this cluster was made if that contradicts `options`, such as "with --segd 4".
     pub(crate) fn conflict_with(&self, options: &ClusterOptions) -> Option<String> {
         for (flag, option, count) in [
-            ("metad", options.metad, self.count(Role::Metad)),
-            ("segd", options.segd, self.count(Role::Segd)),
-            ("router", options.router, self.count(Role::Router)),
+            ("metad", options.metad, self.count(LabRole::Metad)),
+            ("segd", options.segd, self.count(LabRole::Segd)),
+            ("router", options.router, self.count(LabRole::Router)),
             ("domains", options.domains, self.domains),
         ] {
             if option.is_some_and(|option| option != count) {
@@ -186,7 +186,7 @@ impl Topology {
     }
 
     /// Appends services of `role`, each with the lowest free id, until the role has `total`.
-    pub(crate) fn grow(&mut self, role: Role, total: u32) -> Result<()> {
+    pub(crate) fn grow(&mut self, role: LabRole, total: u32) -> Result<()> {
         let mut taken = self.addresses();
         while self.count(role) < total {
             let id = (1..=COUNT_MAX).find(|id| self.of(role).all(|service| service.id != *id));
@@ -196,29 +196,29 @@ impl Topology {
                 Some(_) => Ok(netns::address(role, id, port)),
                 None => ports::take(&mut taken),
             };
-            let relay = (role == Role::Metad).then(|| address(netns::LISTEN_PORT));
+            let relay = (role == LabRole::Metad).then(|| address(netns::LISTEN_PORT));
             self.services.push(Service {
                 id,
                 role,
                 relay: relay.transpose()?,
-                domain: (role == Role::Segd)
+                domain: (role == LabRole::Segd)
                     .then(|| format!("rack-{}", (id - 1) % self.domains + 1)),
                 listen: address(netns::LISTEN_PORT)?,
                 metrics: address(netns::METRICS_PORT)?,
                 netns: prefix.map(|prefix| format!("{prefix}-{role}-{id}")),
-                disk: self.disks && role != Role::Router,
+                disk: self.disks && role != LabRole::Router,
             });
         }
         Ok(())
     }
 
     /// The services of one role, oldest first.
-    pub fn of(&self, role: Role) -> impl Iterator<Item = &Service> {
+    pub fn of(&self, role: LabRole) -> impl Iterator<Item = &Service> {
         self.services.iter().filter(move |one| one.role == role)
     }
 
     /// The number of services of one role.
-    pub(crate) fn count(&self, role: Role) -> u32 {
+    pub(crate) fn count(&self, role: LabRole) -> u32 {
         self.of(role).count() as u32
     }
 

@@ -155,7 +155,7 @@ fn the_settings_page_matches_the_code() {
     let client = [TLS, METAD, ROUTERS];
     let mut page = include_str!("intro.md").to_owned() + &topic_rows();
     page += &config_section::<metad::config::MetadConfig>("metad", "metad/src", &metad);
-    page += &config_section::<segd::Config>("segd", "segd/src", &segd);
+    page += &config_section::<segd::SegdConfig>("segd", "segd/src", &segd);
     page += &config_section::<router::RouterConfig>("Router", "router/src", &router);
     page += &config_section::<seamlog::ClientConfig>("Client", "client-sdk/src", &client);
     page += &roll_section();

@@ -9,7 +9,7 @@
 //! another 0.5 GB to check.
 //!
 //! A history in which too little happened proves nothing. [`Requirements`] says how much is enough,
-//! and [`Verdict::vacuous`] lists what was missing.
+//! and [`HistoryVerdict::vacuous`] lists what was missing.
 
 mod checks;
 mod findings;
@@ -25,5 +25,5 @@ pub use history::{
     OffsetQuery, ProducerHistory, Reading, RecordId, TailHistory,
 };
 pub use requirements::{Requirements, Shortfall};
-pub use verdict::{Figures, Silences, TailFigures, Verdict, check};
+pub use verdict::{Figures, HistoryVerdict, Silences, TailFigures, check};
 pub use violation::{Check, Source, Violation, Witness};

@@ -9,7 +9,7 @@ use serde::Serialize;
 
 /// The result of [`check`].
 #[derive(Clone, Debug, Serialize)]
-pub struct Verdict {
+pub struct HistoryVerdict {
     pub findings: Findings,
     /// The required minimum counts that the run missed. If there is one, the run proves nothing.
     pub vacuous: Vec<Shortfall>,
@@ -68,7 +68,7 @@ pub struct Silences {
     pub fault_delivery_us: u64,
 }
 
-impl Verdict {
+impl HistoryVerdict {
     /// Returns whether there is no violation and the run reached all required minimum counts.
     pub fn holds(&self) -> bool {
         self.findings.total() == 0 && self.vacuous.is_empty()
@@ -76,7 +76,7 @@ impl Verdict {
 }
 
 /// Runs the ten checks on `history`, and compares its counts and delays with `required`.
-pub fn check(history: &History, required: &Requirements) -> Verdict {
+pub fn check(history: &History, required: &Requirements) -> HistoryVerdict {
     let index = Index::new(history);
     let mut findings = Findings::default();
     checks::content::check(&index, &mut findings);
@@ -90,7 +90,7 @@ pub fn check(history: &History, required: &Requirements) -> Verdict {
     checks::chain::check(&index, &mut findings);
     let silences = checks::gaps::check(&index, required, &mut findings);
     let figures = figures(&index, silences);
-    Verdict {
+    HistoryVerdict {
         findings,
         vacuous: required.shortfalls(&figures),
         figures,

@@ -5,9 +5,9 @@ use super::{CommandError, micros, topic_prefix};
 use crate::cli::{ClusterArgs, LoadArgs, TopicArgs};
 use crate::drive::topic::{LoadedTopic, OpenLoop};
 use crate::measure::{latency::Summary, sample::Side};
-use crate::report::claim::{self, Claim};
-use crate::report::contract::{Bench, Environment, Report};
-use crate::{clock::Clock, progress, report::text::duration, rolls::RollLog, target::Target};
+use crate::report::claim::{self, JudgedClaim};
+use crate::report::contract::{Bench, Environment, RunReport};
+use crate::{clock::RunClock, progress, report::text::duration, rolls::RollLog, target::Target};
 use seam_wire::units::parse_bytes;
 
 /// The open loop's default rate, as a share of the closed loop's throughput. It leaves processor
@@ -54,8 +54,8 @@ pub async fn run(
     target: &impl Target,
     args: &BenchArgs,
     machine: Environment,
-) -> Result<Report, CommandError> {
-    let (clock, name) = (Clock::start(), topic_prefix() + "-bench");
+) -> Result<RunReport, CommandError> {
+    let (clock, name) = (RunClock::start(), topic_prefix() + "-bench");
     let config = args.topic.config(args.segment_bytes);
     target.create_topic(&name, &config).await?;
     let mut topic = LoadedTopic::open(target, &name, clock, &args.load).await?;
@@ -87,13 +87,13 @@ pub async fn run(
     let [append, tail] = Side::BOTH.map(|side| open.latencies(side));
     let integrity = topic.integrity();
     let load = args.load.describe(rate_per_s, clock);
-    let mut report = Report::new("bench", &config, load, machine);
+    let mut report = RunReport::new("bench", &config, load, machine);
     report.config.seed = poisson_seed.unwrap_or(0);
     report.set_throughput(acked, measured_us);
     topic.report_generator(&mut report.environment);
     report.claims = vec![
-        Claim::verified("verified", integrity, topic.errors.count),
-        Claim::generator_on_time(&report.environment, args.load.allow_late),
+        JudgedClaim::verified("verified", integrity, topic.errors.count),
+        JudgedClaim::generator_on_time(&report.environment, args.load.allow_late),
     ];
     report.bench = Some(Bench {
         window: args.window,
@@ -112,7 +112,7 @@ pub async fn run(
 }
 
 /// Formats a `bench` report for the terminal. Returns an empty text for any other report.
-pub fn render(report: &Report) -> String {
+pub fn render(report: &RunReport) -> String {
     let Some(bench) = &report.bench else {
         return String::new();
     };

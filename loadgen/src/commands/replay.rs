@@ -4,10 +4,10 @@
 
 use super::{CommandError, topic_prefix};
 use crate::cli::{ClusterArgs, TopicArgs};
-use crate::report::claim::{self, Claim};
-use crate::report::contract::{Environment, Replay, Report, RunConfig};
-use crate::target::{Consumer, Producer, Target};
-use crate::{clock::Clock, errors::ErrorLog, progress, rolls::RollLog};
+use crate::report::claim::{self, JudgedClaim};
+use crate::report::contract::{Environment, ReplayFigures, RunConfig, RunReport};
+use crate::target::{Target, TargetConsumer, TargetProducer};
+use crate::{clock::RunClock, errors::ErrorLog, progress, rolls::RollLog};
 use bytes::Bytes;
 use futures::{StreamExt, stream::FuturesUnordered};
 use seam_wire::units::{bytes_rough, parse_bytes};
@@ -119,7 +119,7 @@ impl Transfer {
     /// means that the comparison cannot continue.
     async fn receive(
         &mut self,
-        consumer: &mut impl Consumer,
+        consumer: &mut impl TargetConsumer,
         offset: u64,
         file: &mut Chunks,
     ) -> Result<(), Box<dyn std::error::Error>> {
@@ -144,8 +144,8 @@ pub async fn run(
     target: &impl Target,
     args: &ReplayArgs,
     machine: Environment,
-) -> Result<Report, CommandError> {
-    let (clock, input_bytes) = (Clock::start(), args.input_bytes()?);
+) -> Result<RunReport, CommandError> {
+    let (clock, input_bytes) = (RunClock::start(), args.input_bytes()?);
     let topic = args.topic.clone().unwrap_or(topic_prefix() + "-replay");
     let share = (input_bytes / (DEFAULT_ROLLS + 1)).clamp(64 << 10, 64 << 20);
     let config = args.new_topic.config(args.segment_bytes.unwrap_or(share));
@@ -165,7 +165,7 @@ pub async fn run(
     let took_s = started.elapsed().as_secs_f64();
     rolls.finish(target, &topic).await?;
     sent.errors.merge(received.errors);
-    let replay = Replay {
+    let replay = ReplayFigures {
         topic,
         input_bytes: sent.bytes,
         output_bytes: received.bytes,
@@ -186,7 +186,7 @@ pub async fn run(
         duration_s: clock.now_us() as f64 / 1e6,
         ..RunConfig::default()
     };
-    let mut report = Report::new("replay", &config, load, machine);
+    let mut report = RunReport::new("replay", &config, load, machine);
     report.throughput.records_per_s = received.records as f64 / took_s;
     report.throughput.mib_per_s = received.bytes as f64 / f64::from(1 << 20) / took_s;
     report.claims = claims(&replay, args.min_rolls);
@@ -195,7 +195,7 @@ pub async fn run(
 }
 
 /// Appends the whole file, with at most `window` appends in flight.
-async fn send(producer: &impl Producer, mut file: Chunks, window: usize) -> Transfer {
+async fn send(producer: &impl TargetProducer, mut file: Chunks, window: usize) -> Transfer {
     let mut sent = Transfer::default();
     let mut in_flight = FuturesUnordered::new();
     loop {
@@ -221,12 +221,12 @@ async fn send(producer: &impl Producer, mut file: Chunks, window: usize) -> Tran
 async fn read_back(
     target: &impl Target,
     topic: &str,
-    mut consumer: impl Consumer,
+    mut consumer: impl TargetConsumer,
     offsets: Range<u64>,
     mut file: Chunks,
 ) -> (Transfer, RollLog) {
     let (mut received, mut rolls) = (Transfer::default(), RollLog::default());
-    let (clock, mut polled) = (Clock::start(), Instant::now());
+    let (clock, mut polled) = (RunClock::start(), Instant::now());
     for offset in offsets.clone() {
         if let Err(error) = received.receive(&mut consumer, offset, &mut file).await {
             received.errors.add(format!("at offset {offset}: {error}"));
@@ -244,7 +244,7 @@ async fn read_back(
     (received, rolls)
 }
 
-fn claims(replay: &Replay, min_rolls: u64) -> Vec<Claim> {
+fn claims(replay: &ReplayFigures, min_rolls: u64) -> Vec<JudgedClaim> {
     let (sent, received) = (replay.input_bytes, replay.output_bytes);
     let comparison = match replay.first_difference {
         None if replay.identical => format!("{} came back unchanged", bytes_rough(received)),
@@ -253,14 +253,14 @@ fn claims(replay: &Replay, min_rolls: u64) -> Vec<Claim> {
     };
     let rolls = format!("{} rolls, {min_rolls} required", replay.rolls);
     vec![
-        Claim::new("identical", replay.identical, comparison),
-        Claim::no_errors(replay.errors_seen_by_application),
-        Claim::new("enough_rolls", replay.rolls >= min_rolls, rolls),
+        JudgedClaim::new("identical", replay.identical, comparison),
+        JudgedClaim::no_errors(replay.errors_seen_by_application),
+        JudgedClaim::new("enough_rolls", replay.rolls >= min_rolls, rolls),
     ]
 }
 
 /// Formats a `replay` report for the terminal. Returns an empty text for any other report.
-pub fn render(report: &Report) -> String {
+pub fn render(report: &RunReport) -> String {
     let Some(replay) = &report.replay else {
         return String::new();
     };

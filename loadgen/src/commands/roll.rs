@@ -9,11 +9,11 @@ use super::{CommandError, topic_prefix};
 use crate::drive::topic::{LoadedTopic, OpenLoop};
 use crate::measure::analyse::{ModeData, analyse};
 use crate::measure::{integrity::Integrity, latency::Summary, sample::Block, sample::Side};
-use crate::report::contract::{Environment, Report};
+use crate::report::contract::{Environment, RunReport};
 use crate::report::roll::{Mode, Modes, Run};
 use crate::rtt::{self, RttFile};
 use crate::target::{Target, TargetError};
-use crate::{clock::Clock, progress, report::roll_claims::Judge, rolls::RollLog};
+use crate::{clock::RunClock, progress, report::roll_claims::Judge, rolls::RollLog};
 use std::{mem::take, path::Path};
 
 /// If rolls come more slowly than estimated, a run takes up to this many times the planned rounds.
@@ -83,12 +83,12 @@ pub async fn run(
     args: &RollArgs,
     rtt_file: Option<&Path>,
     mut machine: Environment,
-) -> Result<Report, CommandError> {
+) -> Result<RunReport, CommandError> {
     args.validate()?;
     let round_trips = &args.rtt_ms.0;
     let sets_rtt = round_trips.iter().any(Option::is_some);
     let rtt_file = sets_rtt.then(|| RttFile::open(rtt_file)).transpose()?;
-    let (clock, prefix) = (Clock::start(), topic_prefix());
+    let (clock, prefix) = (RunClock::start(), topic_prefix());
     let mut topics = Vec::new();
     for mode in Mode::ALL {
         let name = format!("{prefix}-{}", mode.key());
@@ -133,7 +133,7 @@ pub async fn run(
     }
     let config = args.topic_config(Mode::Anticipatory);
     let load = args.load.describe(args.rate, clock);
-    let mut report = Report::new("roll", &config, load, machine);
+    let mut report = RunReport::new("roll", &config, load, machine);
     report.runs = runs;
     report.set_throughput(records, measured_us);
     let judge = Judge {

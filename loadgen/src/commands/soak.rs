@@ -3,8 +3,8 @@
 
 use super::verify::VerifyArgs;
 use crate::cluster::ClusterTarget;
-use crate::report::contract::{Environment, Report};
-use crate::report::{claim::Claim, text::duration, verify_table};
+use crate::report::contract::{Environment, RunReport};
+use crate::report::{claim::JudgedClaim, text::duration, verify_table};
 use crate::verify::faults::{FaultKind, open_lab};
 use crate::verify::{self, FaultTarget, VerifySettings, leaks::LeakDetector};
 use rand::{RngExt, SeedableRng, rngs::SmallRng, seq::SliceRandom};
@@ -55,7 +55,7 @@ pub async fn run(
     args: &SoakArgs,
     dir: Option<&Path>,
     machine: Environment,
-) -> anyhow::Result<Report> {
+) -> anyhow::Result<RunReport> {
     let (template, mut kinds) = (args.verify.settings(), args.verify.faults.concat());
     if kinds.is_empty() {
         kinds = FaultKind::all().to_vec();
@@ -120,13 +120,13 @@ pub async fn run(
     Ok(report)
 }
 
-fn nothing_grows(detector: &LeakDetector) -> Claim {
+fn nothing_grows(detector: &LeakDetector) -> JudgedClaim {
     let leaks = detector.leaks();
     let evidence = match &leaks[..] {
         [] => format!("{} processes were sampled repeatedly", detector.compared()),
         leaks => leaks.join("; "),
     };
-    Claim::new("nothing_grows", leaks.is_empty(), evidence)
+    JudgedClaim::new("nothing_grows", leaks.is_empty(), evidence)
 }
 
 #[cfg(test)]

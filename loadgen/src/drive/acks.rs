@@ -2,7 +2,7 @@
 
 use crate::measure::{integrity::SeenRecord, sample::Sample};
 use crate::target::AppendResult;
-use crate::{clock::Clock, errors::ErrorLog, record::RecordHeader};
+use crate::{clock::RunClock, errors::ErrorLog, record::RecordHeader};
 use futures::{StreamExt, stream::FuturesUnordered};
 use std::time::Duration;
 use tokio::sync::mpsc::UnboundedReceiver;
@@ -18,7 +18,7 @@ pub struct Observations {
 }
 
 /// An append that has returned.
-pub struct Completion {
+pub struct FinishedAppend {
     record: RecordHeader,
     /// The time at which the result arrived.
     done_us: u64,
@@ -38,7 +38,7 @@ impl Observations {
     }
 
     /// Adds an append's ack, or its error.
-    pub fn complete(&mut self, append: Completion) {
+    pub fn complete(&mut self, append: FinishedAppend) {
         let RecordHeader { producer, seq, .. } = append.record;
         match append.result {
             Ok(offset) => self.add(append.record, offset, append.done_us),
@@ -59,10 +59,10 @@ impl Observations {
 
 /// Waits for the result of a submitted record and notes the time of its arrival.
 pub async fn completion(
-    clock: Clock,
+    clock: RunClock,
     (record, ack): (RecordHeader, impl Future<Output = AppendResult>),
-) -> Completion {
-    Completion {
+) -> FinishedAppend {
+    FinishedAppend {
         record,
         result: ack.await,
         done_us: clock.now_us(),
@@ -72,7 +72,7 @@ pub async fn completion(
 /// Collects acks until `submitted` is closed and every append has returned. If nothing happens for
 /// `timeout`, it counts the appends in flight as errors and returns.
 pub async fn collect(
-    clock: Clock,
+    clock: RunClock,
     mut submitted: UnboundedReceiver<(RecordHeader, impl Future<Output = AppendResult>)>,
     timeout: Duration,
 ) -> Observations {

@@ -5,7 +5,7 @@
 
 use crate::drive::acks::{Observations, completion};
 use crate::record::{RecordHeader, RecordMaker};
-use crate::{clock::Clock, measure::lateness::Lateness, target::Producer};
+use crate::{clock::RunClock, measure::lateness::Lateness, target::TargetProducer};
 use bytes::Bytes;
 use futures::{StreamExt, stream::FuturesUnordered};
 use std::time::Duration;
@@ -13,7 +13,7 @@ use tokio::sync::mpsc::UnboundedSender;
 
 /// Makes records and gives them to the producers in turn.
 pub struct Generator<P> {
-    pub clock: Clock,
+    pub clock: RunClock,
     pub maker: RecordMaker,
     /// Never empty. A producer's index is its number in the records.
     pub producers: Vec<P>,
@@ -21,7 +21,7 @@ pub struct Generator<P> {
     pub made: u64,
 }
 
-impl<P: Producer> Generator<P> {
+impl<P: TargetProducer> Generator<P> {
     /// Makes the next record, and returns it with the producer whose turn it is.
     fn next_record(&mut self, due_us: u64) -> (RecordHeader, Bytes, &P) {
         let count = self.producers.len() as u64;

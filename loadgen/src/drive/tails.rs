@@ -1,8 +1,8 @@
 //! Runs a consumer in a task that notes the time of each delivery and verifies its checksum.
 
 use crate::measure::integrity::{self, Integrity, SeenRecord};
-use crate::{clock::Clock, drive::acks::Observations, errors::ErrorLog, record};
-use crate::{measure::sample::Sample, target::Consumer};
+use crate::{clock::RunClock, drive::acks::Observations, errors::ErrorLog, record};
+use crate::{measure::sample::Sample, target::TargetConsumer};
 use parking_lot::Mutex;
 use std::{mem::take, sync::Arc, time::Duration};
 use tokio::{sync::watch, task::JoinHandle};
@@ -29,7 +29,7 @@ pub struct TailRecorder {
 
 impl TailRecorder {
     /// Spawns a task that reads from `consumer` until it ends or fails. Both count as an error.
-    pub fn start(clock: Clock, mut consumer: impl Consumer) -> Self {
+    pub fn start(clock: RunClock, mut consumer: impl TargetConsumer) -> Self {
         let deliveries = Arc::new(Mutex::new(Deliveries::default()));
         let (end_sender, end) = watch::channel(0);
         let shared = Arc::clone(&deliveries);

@@ -8,7 +8,7 @@ use crate::measure::integrity::{Integrity, SeenRecord};
 use crate::measure::{lateness::Lateness, sample::Block, schedule::due_times, window::Window};
 use crate::target::{Target, TargetError};
 use crate::{cli::LoadArgs, report::contract::Environment};
-use crate::{clock::Clock, errors::ErrorLog, record::RecordMaker};
+use crate::{clock::RunClock, errors::ErrorLog, record::RecordMaker};
 use std::{sync::Arc, time::Duration};
 use tokio::sync::{Mutex, mpsc};
 
@@ -31,7 +31,7 @@ pub struct OpenLoop {
 
 /// One topic under load.
 pub struct LoadedTopic<T: Target> {
-    clock: Clock,
+    clock: RunClock,
     /// Shared with the thread that runs an open loop.
     generator: Arc<Mutex<Generator<T::Producer>>>,
     /// One for each consumer.
@@ -53,7 +53,7 @@ impl<T: Target> LoadedTopic<T> {
     pub async fn open(
         target: &T,
         name: &str,
-        clock: Clock,
+        clock: RunClock,
         load: &LoadArgs,
     ) -> Result<Self, TargetError> {
         let (mut producers, mut tails) = (Vec::new(), Vec::new());

@@ -3,16 +3,16 @@
 use super::figures::{close_up, growth, percentiles, silence, timeline};
 use super::svg::escape;
 use crate::measure::sample::Side;
-use crate::report::claim::{Claim, tally};
+use crate::report::claim::{JudgedClaim, tally};
 use crate::report::roll::{Mode, Run};
 use crate::report::text::{difference, duration, p_value, signed};
-use crate::report::{contract::Report, roll_claims::SIGNIFICANCE};
+use crate::report::{contract::RunReport, roll_claims::SIGNIFICANCE};
 use seam_wire::units::bytes_rough;
 
 const STYLE: &str = include_str!("style.css");
 
 /// Returns the whole page for a `roll` report.
-pub fn render(report: &Report) -> String {
+pub fn render(report: &RunReport) -> String {
     let sections = [header, pictures, tables, claims, method, environment];
     let body = sections.map(|section| section(report)).concat();
     format!(
@@ -23,8 +23,8 @@ pub fn render(report: &Report) -> String {
     )
 }
 
-fn header(report: &Report) -> String {
-    let felt = |c: &Claim| !c.holds && !c.inconclusive && c.name.ends_with("not_felt");
+fn header(report: &RunReport) -> String {
+    let felt = |c: &JudgedClaim| !c.holds && !c.inconclusive && c.name.ends_with("not_felt");
     let title = if report.runs.is_empty() || report.claims.is_empty() {
         "Nothing was judged"
     } else if report.all_hold() {
@@ -79,7 +79,7 @@ fn figure(svg: String, caption: &str) -> String {
     format!("<figure>{svg}<figcaption>{caption}</figcaption></figure>")
 }
 
-fn pictures(report: &Report) -> String {
+fn pictures(report: &RunReport) -> String {
     let runs = &report.runs;
     let for_each_run = |draw: &dyn Fn(&Run) -> String| -> String {
         let heading = |run: &Run| format!("<h3>metadata round trip {} ms</h3>", run.metad_rtt_ms);
@@ -123,7 +123,7 @@ fn pictures(report: &Report) -> String {
     )
 }
 
-fn tables(report: &Report) -> String {
+fn tables(report: &RunReport) -> String {
     let [appends, tails] = Side::BOTH.map(|side| {
         let rows = |run| Mode::ALL.map(|mode| table_row(run, mode, side));
         let rows: String = report.runs.iter().flat_map(rows).collect();
@@ -161,8 +161,8 @@ fn table_row(run: &Run, mode: Mode, side: Side) -> String {
     format!("<tr><td>{ms} ms</td><td><b class='{colour}'>{mode}</b></td>{cells}</tr>")
 }
 
-fn claims(report: &Report) -> String {
-    let row = |claim: &Claim| {
+fn claims(report: &RunReport) -> String {
+    let row = |claim: &JudgedClaim| {
         format!(
             "<tr><td class='{}'>{}</td><td>{}</td><td>{}</td><td>{}</td></tr>",
             if claim.holds { "holds" } else { "fails" },
@@ -184,7 +184,7 @@ fn claims(report: &Report) -> String {
     )
 }
 
-fn method(report: &Report) -> String {
+fn method(report: &RunReport) -> String {
     format!(
         "<h2>How the figures were taken</h2><p class='note'>The load is an open loop: records are \
          due on a schedule that never waits for the cluster. Latency runs from the due time, so a \
@@ -202,7 +202,7 @@ fn method(report: &Report) -> String {
     )
 }
 
-fn environment(report: &Report) -> String {
+fn environment(report: &RunReport) -> String {
     let (config, machine) = (&report.config, &report.environment);
     let [sync_p50, sync_p99] = [machine.fdatasync_p50_us, machine.fdatasync_p99_us].map(duration);
     let (cpu, cores) = (&machine.cpu, machine.cores);

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// One statement about a run, with the judgement and its evidence.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Claim {
+pub struct JudgedClaim {
     /// A stable identifier, such as `generator_on_time`.
     pub name: String,
     /// The metadata round trip that the claim is about; `None` for the whole run.
@@ -19,10 +19,10 @@ pub struct Claim {
     pub evidence: String,
 }
 
-impl Claim {
+impl JudgedClaim {
     /// Creates a conclusive claim about the whole run.
     pub fn new(name: &str, holds: bool, evidence: String) -> Self {
-        Claim {
+        JudgedClaim {
             name: name.to_owned(),
             metad_rtt_ms: None,
             holds,
@@ -34,7 +34,7 @@ impl Claim {
     /// Claims that the application saw no errors, given that it saw `errors`.
     pub fn no_errors(errors: u64) -> Self {
         let evidence = format!("{errors} errors seen by the application");
-        Claim::new("no_errors", errors == 0, evidence)
+        JudgedClaim::new("no_errors", errors == 0, evidence)
     }
 
     /// Claims that records were acked, all were delivered once and in order, and `errors` is 0.
@@ -45,7 +45,7 @@ impl Claim {
              {} corrupt, {errors} errors",
             found.lost, found.duplicated, found.out_of_order, found.gaps, found.corrupt
         );
-        Claim::new(name, found.is_clean() && acked > 0 && errors == 0, evidence)
+        JudgedClaim::new(name, found.is_clean() && acked > 0 && errors == 0, evidence)
     }
 
     /// Claims that at most 1 % of the records were submitted late. Always holds with `allow_late`.
@@ -59,7 +59,7 @@ impl Claim {
             if allow_late { " (allowed)" } else { "" }
         );
         let holds = allow_late || share <= LATE_SHARE_MAX;
-        Claim::new("generator_on_time", holds, evidence)
+        JudgedClaim::new("generator_on_time", holds, evidence)
     }
 
     /// Makes a claim that holds inconclusive, if there is a `reason` why it could not have failed.
@@ -91,7 +91,7 @@ impl Claim {
 }
 
 /// Formats the claims for the terminal: a heading, one line for each, and the [`tally`].
-pub fn render(claims: &[Claim]) -> String {
+pub fn render(claims: &[JudgedClaim]) -> String {
     let mut out = "Claims\n".to_owned();
     for claim in claims {
         let at = claim.metad_rtt_ms.map(|ms| format!("[{ms} ms] "));
@@ -102,7 +102,7 @@ pub fn render(claims: &[Claim]) -> String {
 }
 
 /// Says how many claims fail or are inconclusive, for example `All 5 claims hold`.
-pub fn tally(claims: &[Claim]) -> String {
+pub fn tally(claims: &[JudgedClaim]) -> String {
     let all = claims.len();
     let open = claims.iter().filter(|claim| claim.inconclusive).count();
     let failed = claims.iter().filter(|c| !c.holds && !c.inconclusive);

@@ -6,13 +6,13 @@ use crate::drive::priority::Priority;
 use crate::measure::integrity::Integrity;
 use crate::measure::latency::Summary;
 use crate::measure::lateness::Lateness;
-use crate::report::{claim::Claim, roll::Run, verify::Verify};
+use crate::report::{claim::JudgedClaim, roll::Run, verify::Verify};
 use seamlog::{AckMode, TopicConfig};
 use serde::{Deserialize, Serialize};
 
 /// The result of one command. Of `bench`, `replay` and `verify`, only the command's own is set.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Report {
+pub struct RunReport {
     /// The version of the format. It rises when the meaning of a key changes.
     pub schema: u32,
     /// `roll`, `bench`, `replay` or `verify`. `soak` reports its last round as `verify`.
@@ -24,16 +24,16 @@ pub struct Report {
     pub throughput: Throughput,
     /// The statements that decide whether the run passed.
     #[serde(default)]
-    pub claims: Vec<Claim>,
+    pub claims: Vec<JudgedClaim>,
     #[serde(skip_serializing_if = "Option::is_none", skip_deserializing)]
     pub bench: Option<Bench>,
     #[serde(skip_serializing_if = "Option::is_none", skip_deserializing)]
-    pub replay: Option<Replay>,
+    pub replay: Option<ReplayFigures>,
     #[serde(skip_serializing_if = "Option::is_none", skip_deserializing)]
     pub verify: Option<Verify>,
 }
 
-impl Report {
+impl RunReport {
     /// Starts the report of a command that loads a topic with the settings `topic`. `load` supplies
     /// the fields of the report's `config` that do not come from the topic. `machine` becomes the
     /// environment, with `durability` filled in.
@@ -48,7 +48,7 @@ impl Report {
             AckMode::Durable => format!("on disk (fdatasync) at {copies} before the ack"),
             AckMode::Replicated => format!("received by {copies} before the ack, not yet on disk"),
         };
-        Report {
+        RunReport {
             schema: 1,
             command: command.to_owned(),
             config: RunConfig {
@@ -61,7 +61,7 @@ impl Report {
                 ..load
             },
             environment: machine,
-            ..Report::default()
+            ..RunReport::default()
         }
     }
 
@@ -165,7 +165,7 @@ pub struct Bench {
 
 /// The figures of `loadgen replay`. The input is the file, and the output is what was read back.
 #[derive(Clone, Debug, Default, Serialize)]
-pub struct Replay {
+pub struct ReplayFigures {
     pub topic: String,
     pub input_bytes: u64,
     pub output_bytes: u64,

@@ -19,7 +19,7 @@ use crate::measure::stats::{self, Difference};
 use crate::measure::{lateness::LATE_SHARE_MAX, sample::Side};
 use crate::report::roll::{Mode, Run};
 use crate::report::text::{difference, duration, p_value};
-use crate::report::{claim::Claim, contract::Report};
+use crate::report::{claim::JudgedClaim, contract::RunReport};
 
 /// The significance level: two samples differ if their p-value is at most this.
 pub const SIGNIFICANCE: f64 = 0.05;
@@ -33,7 +33,7 @@ const BOOTSTRAP_SEED: u64 = 1;
 
 /// A report, and the demands of the command line that it is judged against.
 pub struct Judge<'a> {
-    pub report: &'a Report,
+    pub report: &'a RunReport,
     /// The measured anticipatory rolls required at each round trip.
     pub anticipatory_rolls: u64,
     /// The measured reactive rolls required at each round trip.
@@ -45,10 +45,10 @@ pub struct Judge<'a> {
 impl Judge<'_> {
     /// Judges every claim at every round trip, and the generator's lateness once. The claims about
     /// growth compare each longer round trip with the shortest, so a single run has none.
-    pub fn claims(&self) -> Vec<Claim> {
+    pub fn claims(&self) -> Vec<JudgedClaim> {
         let (runs, environment) = (&self.report.runs, &self.report.environment);
-        let mut claims = vec![Claim::generator_on_time(environment, self.allow_late)];
-        let mut add = |run: &Run, mut claim: Claim| {
+        let mut claims = vec![JudgedClaim::generator_on_time(environment, self.allow_late)];
+        let mut add = |run: &Run, mut claim: JudgedClaim| {
             claim.metad_rtt_ms = Some(run.metad_rtt_ms);
             claims.push(claim);
         };
@@ -56,7 +56,7 @@ impl Judge<'_> {
             for mode in Mode::ALL {
                 let (name, found) = (format!("verified_{}", mode.key()), run.modes.get(mode));
                 let errors = found.errors_seen_by_application;
-                add(run, Claim::verified(&name, found.integrity, errors));
+                add(run, JudgedClaim::verified(&name, found.integrity, errors));
             }
             self.enough_rolls(run).for_each(|claim| add(run, claim));
             add(run, always_ready(run));
@@ -98,17 +98,17 @@ impl Judge<'_> {
             .then(|| format!("this run does not detect the reactive rolls either ({p})"))
     }
 
-    fn enough_rolls(&self, run: &Run) -> impl Iterator<Item = Claim> {
+    fn enough_rolls(&self, run: &Run) -> impl Iterator<Item = JudgedClaim> {
         let required = [self.reactive_rolls, self.anticipatory_rolls];
         std::iter::zip(Mode::ROLLING, required).map(|(mode, required)| {
             let name = format!("enough_rolls_{}", mode.key());
             let measured = run.modes.get(mode).rolls_measured;
             let evidence = format!("{measured} {} measured, {required} required", mode.label());
-            Claim::new(&name, measured >= required, evidence)
+            JudgedClaim::new(&name, measured >= required, evidence)
         })
     }
 
-    fn not_felt(&self, run: &Run, side: Side) -> Claim {
+    fn not_felt(&self, run: &Run, side: Side) -> JudgedClaim {
         let silence = run.modes.anticipatory.silence(side);
         let (boundary, placebo) = (silence.boundary, silence.placebo);
         let floor_us = self.report.environment.data_round_trip_us;
@@ -127,12 +127,12 @@ impl Judge<'_> {
             duration(floor_us)
         );
         let name = format!("{}_roll_not_felt", side.name());
-        Claim::new(&name, like_placebo || small, evidence)
+        JudgedClaim::new(&name, like_placebo || small, evidence)
             .excused_by(self.busy(run).filter(|_| within_noise(run, excess_us)))
             .unless_blind(self.blindness(run, side))
     }
 
-    fn stall_explained(&self, run: &Run) -> Claim {
+    fn stall_explained(&self, run: &Run) -> JudgedClaim {
         let stall = &run.modes.reactive.stall;
         let (measured, traced) = (stall.measured.p50_us, stall.traced.p50_us);
         // The first record is due up to one spacing after the stall begins, which limits precision.
@@ -143,12 +143,12 @@ impl Judge<'_> {
         let evidence = format!(
             "stall {measured} as measured, {traced} as traced ({allowed} difference allowed)"
         );
-        Claim::new("reactive_stall_explained", holds, evidence)
+        JudgedClaim::new("reactive_stall_explained", holds, evidence)
     }
 
     /// Compares the excess over placebo and not the silence itself, because a machine that became
     /// busier between the two runs lengthens the placebo silences too.
-    fn boundary_does_not_grow(&self, base: &Run, run: &Run, busy: Option<String>) -> Claim {
+    fn boundary_does_not_grow(&self, base: &Run, run: &Run, busy: Option<String>) -> JudgedClaim {
         let excess = |run: &Run, seed| {
             let mode = &run.modes.anticipatory;
             let at_rolls = mode.roll_silences_us(Side::Append);
@@ -168,7 +168,7 @@ impl Judge<'_> {
         );
         let floor_us = self.report.environment.data_round_trip_us as i64;
         let holds = measured && (low_us <= 0 || grown_us < floor_us);
-        Claim::new("anticipatory_boundary_does_not_grow", holds, evidence)
+        JudgedClaim::new("anticipatory_boundary_does_not_grow", holds, evidence)
             .excused_by(busy.filter(|_| measured && within_noise(run, grown_us)))
             .unless_blind(self.blindness(run, Side::Append))
             .unless_blind(self.blindness(base, Side::Append))
@@ -176,17 +176,17 @@ impl Judge<'_> {
     }
 }
 
-fn always_ready(run: &Run) -> Claim {
+fn always_ready(run: &Run) -> JudgedClaim {
     let mode = &run.modes.anticipatory;
     let (not_ready, waited) = (mode.rolls_not_ready, mode.appends_waited_for_roll);
     let evidence = format!(
         "{not_ready} of {} anticipatory rolls found no successor ready, {waited} appends waited",
         mode.rolls
     );
-    Claim::new("successor_always_ready", not_ready + waited == 0, evidence)
+    JudgedClaim::new("successor_always_ready", not_ready + waited == 0, evidence)
 }
 
-fn stall_grows(base: &Run, run: &Run) -> Claim {
+fn stall_grows(base: &Run, run: &Run) -> JudgedClaim {
     let stall_us = |run: &Run| run.modes.reactive.stall.measured.p50_us;
     let grown_us = stall_us(run) as i64 - stall_us(base) as i64;
     let [before, after] =
@@ -194,7 +194,7 @@ fn stall_grows(base: &Run, run: &Run) -> Claim {
     let round_trips = grown_us as f64 / added_rtt_us(base, run) as f64;
     let evidence = format!("reactive stall {before}, {after}: {round_trips:.1} round trips more");
     let holds = grown_us >= STALL_ROUND_TRIPS * added_rtt_us(base, run);
-    Claim::new("reactive_stall_grows", holds, evidence)
+    JudgedClaim::new("reactive_stall_grows", holds, evidence)
 }
 
 /// Returns the reason why growth by one metadata round trip could have gone unnoticed, if any.

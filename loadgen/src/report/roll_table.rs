@@ -3,10 +3,10 @@
 use crate::measure::{latency::Summary, sample::Side};
 use crate::report::roll::{Mode, Run, Silence};
 use crate::report::text::{difference, duration, p_value};
-use crate::report::{claim, contract::Report, roll_claims::SIGNIFICANCE};
+use crate::report::{claim, contract::RunReport, roll_claims::SIGNIFICANCE};
 
 /// Returns the tables and the claims.
-pub fn render(report: &Report) -> String {
+pub fn render(report: &RunReport) -> String {
     let mut out = String::new();
     for run in &report.runs {
         let (ms, call) = (run.metad_rtt_ms, duration(run.metadata_call_p50_us));
@@ -36,7 +36,7 @@ fn row(label: &str, width: usize, cells: impl Iterator<Item = String>) -> String
 }
 
 /// Returns one mode's column from top to bottom, as pairs of row label and cell.
-fn column(report: &Report, run: &Run, mode: Mode) -> Vec<(String, String)> {
+fn column(report: &RunReport, run: &Run, mode: Mode) -> Vec<(String, String)> {
     let found = run.modes.get(mode);
     let mut cells = Vec::new();
     let mut add = |label: &str, cell: String| cells.push((label.to_owned(), cell));
@@ -91,7 +91,7 @@ pub fn verdict(silence: &Silence) -> &'static str {
 }
 
 /// Returns the result at the longest metadata round trip in one line; `None` if there is no run.
-pub fn headline(report: &Report) -> Option<String> {
+pub fn headline(report: &RunReport) -> Option<String> {
     let run = report.runs.iter().max_by_key(|run| run.metad_rtt_ms)?;
     Some(format!(
         "At {} ms to metad, silence at a roll: reactive {}, anticipatory {}, no roll {}.",

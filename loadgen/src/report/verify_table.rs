@@ -2,12 +2,12 @@
 
 use crate::measure::latency::Summary;
 use crate::report::text::duration;
-use crate::report::{claim, contract::Report, verify::Verify};
+use crate::report::{claim, contract::RunReport, verify::Verify};
 use crate::rolls::RecoveryTimes;
 use seam_wire::units::bytes_rough;
 
 /// Returns the whole text; an empty one for the report of another command.
-pub fn render(report: &Report) -> String {
+pub fn render(report: &RunReport) -> String {
     let Some(verify) = &report.verify else {
         return String::new();
     };

@@ -3,7 +3,7 @@
 use super::read::{self, TailGoal};
 use super::{VerifySettings, live::ClientProgress, poll, produce::produce};
 use crate::target::{Target, TargetError};
-use crate::{clock::Clock, errors::ErrorLog, record::RecordMaker};
+use crate::{clock::RunClock, errors::ErrorLog, record::RecordMaker};
 use parking_lot::Mutex;
 use seam_history::{ChainSnapshot, History, OffsetQuery, ProducerHistory, TailHistory};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ const OFFSET_POLLERS: u32 = 2;
 pub struct ClientContext<T> {
     pub target: T,
     pub settings: VerifySettings,
-    pub clock: Clock,
+    pub clock: RunClock,
     pub maker: RecordMaker,
     pub progress: Arc<ClientProgress>,
     /// Errors that fail the run.
@@ -60,7 +60,7 @@ impl<T: Target> Clients<T> {
         let context = Arc::new(ClientContext {
             target: target.clone(),
             settings: settings.clone(),
-            clock: Clock::start(),
+            clock: RunClock::start(),
             maker: RecordMaker::new(settings.record_bytes as usize),
             progress: Arc::new(ClientProgress::new(settings.tails as usize)),
             errors: Mutex::default(),

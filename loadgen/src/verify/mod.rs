@@ -13,7 +13,7 @@ mod produce;
 mod read;
 mod report;
 
-use crate::report::contract::{Environment, Report};
+use crate::report::contract::{Environment, RunReport};
 use crate::{commands::CommandError, progress, rolls::RollLog, target::Target};
 use clients::{ClientContext, Clients};
 use faults::{FaultInjector, FaultKind, FaultOutcome};
@@ -99,7 +99,7 @@ pub async fn run(
     settings: &VerifySettings,
     cluster: Option<FaultTarget>,
     machine: Environment,
-) -> Result<Report, CommandError> {
+) -> Result<RunReport, CommandError> {
     let clients = Clients::start(target, settings).await?;
     let run = Arc::clone(&clients.context);
     let load_end = Instant::now() + settings.duration;

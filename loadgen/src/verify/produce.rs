@@ -5,7 +5,7 @@
 //! sending until it ends with an ack. Otherwise the log could still grow after the final read.
 
 use super::clients::ClientContext;
-use crate::target::{AppendResult, Producer, Target};
+use crate::target::{AppendResult, Target, TargetProducer};
 use futures::{FutureExt, StreamExt, stream::FuturesUnordered};
 use seam_history::{Append, AppendOutcome, ProducerHistory};
 use seamlog::Certainty;
@@ -30,7 +30,7 @@ struct AppendRecorder<'a, T> {
 
 impl<T: Target> AppendRecorder<'_, T> {
     /// Sends the next record, and returns its sequence and its pending ack.
-    fn send<P: Producer>(&mut self, producer: &P) -> (u64, P::Ack) {
+    fn send<P: TargetProducer>(&mut self, producer: &P) -> (u64, P::Ack) {
         let (client, sequence) = (self.history.client, self.history.appends.len() as u64);
         let invoke_us = self.run.clock.now_us();
         let (value, hash) = self.run.maker.make(client, sequence, invoke_us);

@@ -3,7 +3,7 @@
 
 use super::clients::ClientContext;
 use crate::record;
-use crate::target::{Consumer, Target};
+use crate::target::{Target, TargetConsumer};
 use bytes::Bytes;
 use seam_history::{Delivery, FOREIGN, Reading, TailHistory};
 use std::{ops::Range, sync::Arc, time::Duration};
@@ -51,7 +51,7 @@ pub async fn tail(run: Arc<ClientContext<impl Target>>, index: u32) -> TailHisto
 async fn follow(
     run: &ClientContext<impl Target>,
     index: u32,
-    mut consumer: impl Consumer,
+    mut consumer: impl TargetConsumer,
     reading: &mut Reading,
 ) -> Result<(), String> {
     let reopen_at = Instant::now() + REOPEN_PERIOD * index;

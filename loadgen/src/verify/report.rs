@@ -3,9 +3,9 @@
 use super::faults::{FaultKind, FaultOutcome};
 use super::{clients::ClientContext, outage::first_ack_us};
 use crate::measure::latency::{Latencies, Summary};
-use crate::report::contract::{Environment, Report, RunConfig};
+use crate::report::contract::{Environment, RunConfig, RunReport};
 use crate::report::verify::{CheckRow, FaultRow, FaultSummary, MetadCrash, RecoveryPhases, Verify};
-use crate::{report::claim::Claim, rolls::Roll};
+use crate::{report::claim::JudgedClaim, rolls::Roll};
 use seam_history::{Check, History, Violation};
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ pub fn judge<T>(
     faults: &[FaultOutcome],
     rolls: &[Roll],
     machine: Environment,
-) -> Report {
+) -> RunReport {
     let (settings, errors) = (&run.settings, run.errors.lock());
     let mut required = settings.required;
     required.faults_min = settings.faults.len() as u64;
@@ -69,7 +69,7 @@ pub fn judge<T>(
         seed: settings.seed,
         ..RunConfig::default()
     };
-    let mut report = Report::new("verify", &settings.topic_config, load, machine);
+    let mut report = RunReport::new("verify", &settings.topic_config, load, machine);
     report.set_throughput(verify.records_acked, took_us);
     report.claims = claims(&verify, findings.total());
     report.verify = Some(verify);
@@ -158,27 +158,27 @@ fn metad_crash(faults: &[FaultRow]) -> MetadCrash {
     }
 }
 
-fn claims(verify: &Verify, violations: u64) -> Vec<Claim> {
+fn claims(verify: &Verify, violations: u64) -> Vec<JudgedClaim> {
     let (acks, records) = (verify.records_acked, verify.records_read);
     let (rolls, faults) = (verify.rolls, verify.faults.len());
     let checked = format!("{violations} violations in {acks} acks and {records} records");
     let counts = format!("{acks} acks, {rolls} rolls, {faults} faults");
     let counts = verify.vacuous.first().map_or(counts, ToString::to_string);
     let mut claims = vec![
-        Claim::new("history_is_correct", violations == 0, checked),
-        Claim::new("enough_happened", verify.vacuous.is_empty(), counts),
-        Claim::no_errors(verify.errors_seen_by_application),
+        JudgedClaim::new("history_is_correct", violations == 0, checked),
+        JudgedClaim::new("enough_happened", verify.vacuous.is_empty(), counts),
+        JudgedClaim::no_errors(verify.errors_seen_by_application),
     ];
     if faults > 0 {
         let failed = verify.faults.iter().filter(|row| !row.failures.is_empty());
         let failed = failed.count();
         let evidence = format!("{failed} of {faults} faults were not survived");
-        claims.push(Claim::new("faults_survived", failed == 0, evidence));
+        claims.push(JudgedClaim::new("faults_survived", failed == 0, evidence));
     }
     if verify.metad_crash.count > 0 {
         let waited = verify.metad_crash.appends_waited_for_roll;
         let evidence = format!("{waited} appends waited for a roll while metad's leader was down");
-        let claim = Claim::new("appends_do_not_wait_for_metad", waited == 0, evidence);
+        let claim = JudgedClaim::new("appends_do_not_wait_for_metad", waited == 0, evidence);
         claims.push(claim);
     }
     claims

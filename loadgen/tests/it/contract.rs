@@ -1,12 +1,12 @@
 //! Checks that a report has every key of the JSON contract. It may have more.
 
-use loadgen::report::contract::Report;
+use loadgen::report::contract::RunReport;
 use serde_json::Value;
 
 /// Panics with the path of the first key of `contract`, an example report in JSON, that is missing
 /// or has another type. If an example array has an element, the report's array must not be empty,
 /// and all its elements must match that one.
-pub fn assert_keeps(contract: &str, report: &Report) {
+pub fn assert_keeps(contract: &str, report: &RunReport) {
     let contract = serde_json::from_str(contract).expect("the contract is JSON");
     holds_keys(&contract, &serde_json::json!(report), "report");
 }

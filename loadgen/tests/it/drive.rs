@@ -4,7 +4,7 @@ use crate::parse;
 use crate::synthetic::{Defect, Synthetic};
 use loadgen::commands::{bench, replay, roll};
 use loadgen::measure::{sample::Side, window::WindowShape};
-use loadgen::report::contract::{Environment, Report};
+use loadgen::report::contract::{Environment, RunReport};
 use loadgen::report::roll::Mode;
 use std::time::{Duration, Instant};
 
@@ -60,7 +60,7 @@ async fn roll_refuses_segments_that_leave_no_room_for_placebo_windows() {
     assert!(result.is_err_and(|error| error.to_string().contains("raise --segment-bytes")));
 }
 
-async fn bench(target: Synthetic) -> Report {
+async fn bench(target: Synthetic) -> RunReport {
     let line = "--record-bytes 128 --window 8 --duration-s 0.2 --rate 500 --poisson --allow-late";
     let mut args: bench::BenchArgs = parse(line);
     args.settle_us = 20_000;
@@ -97,7 +97,7 @@ async fn bench_finds_each_defect() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bench_measures_both_loops() {
     let started = Instant::now();
-    let mut report = Report::default();
+    let mut report = RunReport::default();
     // A pause of the machine can cover most of the 0.2 s that are measured, so try again.
     while report.throughput.records_per_s <= 500.0 {
         assert!(started.elapsed() < Duration::from_secs(60), "too slow");
@@ -110,7 +110,7 @@ async fn bench_measures_both_loops() {
 }
 
 /// Replays a file of `bytes` bytes in records of 1,000 bytes, always to the same topic.
-async fn replay(target: &Synthetic, bytes: usize, min_rolls: u64) -> Report {
+async fn replay(target: &Synthetic, bytes: usize, min_rolls: u64) -> RunReport {
     let file = tempfile::NamedTempFile::new().expect("a file");
     let content: Vec<u8> = (0..bytes).map(|i| (i * 31 + i / 977) as u8).collect();
     std::fs::write(&file, content).expect("written");

@@ -8,7 +8,7 @@ mod simulated;
 mod synthetic;
 mod verify;
 
-use loadgen::report::claim::Claim;
+use loadgen::report::claim::JudgedClaim;
 
 /// Parses the arguments of one command from a line of flags.
 fn parse<A: clap::Args>(line: &str) -> A {
@@ -18,7 +18,7 @@ fn parse<A: clap::Args>(line: &str) -> A {
 }
 
 /// Returns the names of the claims that do not hold.
-fn failed(claims: &[Claim]) -> Vec<&str> {
+fn failed(claims: &[JudgedClaim]) -> Vec<&str> {
     let failed = claims.iter().filter(|claim| !claim.holds);
     failed.map(|claim| claim.name.as_str()).collect()
 }

@@ -3,7 +3,7 @@
 use crate::simulated::{Behaviour, judge, report};
 use crate::{contract::assert_keeps, failed};
 use loadgen::html;
-use loadgen::report::{claim::Claim, contract::Report, roll_table};
+use loadgen::report::{claim::JudgedClaim, contract::RunReport, roll_table};
 use std::sync::LazyLock;
 
 const GOOD: Behaviour = Behaviour {
@@ -12,8 +12,8 @@ const GOOD: Behaviour = Behaviour {
 };
 
 /// Returns the report of a good cluster, which is computed only once.
-fn good() -> Report {
-    static REPORT: LazyLock<Report> = LazyLock::new(|| report(GOOD));
+fn good() -> RunReport {
+    static REPORT: LazyLock<RunReport> = LazyLock::new(|| report(GOOD));
     REPORT.clone()
 }
 
@@ -28,7 +28,7 @@ fn json_keeps_the_contract() {
             assert!(modes[mode].get(key).is_some(), "{mode}.{key}");
         }
     }
-    let back: Report = serde_json::from_value(json).expect("reads what it wrote");
+    let back: RunReport = serde_json::from_value(json).expect("reads what it wrote");
     assert_eq!(back.claims, good().claims);
 }
 
@@ -45,7 +45,7 @@ fn a_good_cluster_passes_every_claim() {
 
 #[test]
 fn the_same_data_give_the_same_report() {
-    let text = |report: &Report| serde_json::to_string(report).expect("plain data");
+    let text = |report: &RunReport| serde_json::to_string(report).expect("plain data");
     assert_eq!(text(&report(GOOD)), text(&good()));
 }
 
@@ -63,13 +63,13 @@ fn a_roll_that_costs_five_milliseconds_is_caught() {
     assert!(html::render(&report).contains("<h1>A roll is felt</h1>"));
     // A stall that the run did detect fails conclusively, even with too few rolls.
     let claims = judge(&report, 1_000).claims();
-    let felt = |c: &Claim| c.name == "append_roll_not_felt" && !c.holds && !c.inconclusive;
+    let felt = |c: &JudgedClaim| c.name == "append_roll_not_felt" && !c.holds && !c.inconclusive;
     assert!(claims.iter().any(felt));
 }
 
 #[test]
 fn a_run_that_sees_no_stalls_or_too_few_rolls_is_inconclusive() {
-    let open = |found: &Report, rolls| -> Vec<(String, Option<u64>)> {
+    let open = |found: &RunReport, rolls| -> Vec<(String, Option<u64>)> {
         let claims = judge(found, rolls).claims().into_iter();
         let open = claims.filter(|claim| claim.inconclusive && !claim.holds);
         open.map(|claim| (claim.name, claim.metad_rtt_ms)).collect()
@@ -98,7 +98,7 @@ fn a_run_that_sees_no_stalls_or_too_few_rolls_is_inconclusive() {
 }
 
 /// Imitates a busier machine: multiplies all ack silences of one run, at rolls and in placebos.
-fn busier(found: &mut Report, run: usize, factor: u64) {
+fn busier(found: &mut RunReport, run: usize, factor: u64) {
     let mode = &mut found.runs[run].modes.anticipatory;
     let at_rolls = mode.per_roll.iter_mut().map(|r| &mut r.append_silence_us);
     let all = at_rolls.chain(&mut mode.placebo_append_us);
@@ -108,7 +108,7 @@ fn busier(found: &mut Report, run: usize, factor: u64) {
 }
 
 /// Judges the report again, and returns the claim `name` at the round trip `ms`.
-fn judged(found: &Report, name: &str, ms: u64) -> Claim {
+fn judged(found: &RunReport, name: &str, ms: u64) -> JudgedClaim {
     let mut claims = judge(found, 30).claims().into_iter();
     claims
         .find(|claim| claim.name == name && claim.metad_rtt_ms == Some(ms))
@@ -211,7 +211,7 @@ fn the_page_is_self_contained_and_has_every_picture() {
 
 #[test]
 fn an_empty_report_still_makes_a_page() {
-    let page = html::render(&Report::default());
+    let page = html::render(&RunReport::default());
     assert!(page.contains("Nothing was judged") && !page.contains("NaN"));
 }
 
@@ -234,5 +234,5 @@ fn the_table_and_the_headline_state_the_result() {
             && headline.contains("no roll "),
         "{headline}"
     );
-    assert_eq!(roll_table::headline(&Report::default()), None);
+    assert_eq!(roll_table::headline(&RunReport::default()), None);
 }

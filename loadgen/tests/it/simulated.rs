@@ -4,7 +4,7 @@
 use loadgen::measure::analyse::{ModeData, analyse};
 use loadgen::measure::sample::{Block, Sample};
 use loadgen::measure::window::{Window, WindowShape};
-use loadgen::report::contract::Report;
+use loadgen::report::contract::RunReport;
 use loadgen::report::roll::{Mode, Modes, Run};
 use loadgen::{report::roll_claims::Judge, rolls::Roll};
 use rand::rngs::StdRng;
@@ -102,7 +102,7 @@ fn roll(rng: &mut StdRng, mode: Mode, boundary: u64, rtt_ms: u64, behaviour: Beh
 }
 
 /// Returns a judge that requires `rolls` rolls of each rolling mode and a punctual generator.
-pub fn judge(report: &Report, rolls: u64) -> Judge<'_> {
+pub fn judge(report: &RunReport, rolls: u64) -> Judge<'_> {
     Judge {
         report,
         anticipatory_rolls: rolls,
@@ -112,8 +112,8 @@ pub fn judge(report: &Report, rolls: u64) -> Judge<'_> {
 }
 
 /// Returns a judged report with runs at 0, 20 and 60 ms.
-pub fn report(behaviour: Behaviour) -> Report {
-    let mut report = Report::default();
+pub fn report(behaviour: Behaviour) -> RunReport {
+    let mut report = RunReport::default();
     report.config.rate_per_s = 1_000_000 / SPACING_US;
     report.environment.generator_late_share = 0.0012;
     report.environment.data_round_trip_us = 240;

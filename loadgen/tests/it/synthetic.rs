@@ -4,7 +4,9 @@
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use loadgen::rolls::Roll;
-use loadgen::target::{AppendError, AppendResult, Consumer, Producer, Target, TargetError};
+use loadgen::target::{
+    AppendError, AppendResult, Target, TargetConsumer, TargetError, TargetProducer,
+};
 use parking_lot::Mutex;
 use seam_history::ChainSegment;
 use seamlog::{Anticipation, Certainty, TopicConfig};
@@ -169,7 +171,7 @@ pub struct TopicHandle {
     follow: bool,
 }
 
-impl Producer for TopicHandle {
+impl TargetProducer for TopicHandle {
     type Ack = BoxFuture<'static, AppendResult>;
 
     fn submit(&self, value: Bytes) -> Self::Ack {
@@ -209,7 +211,7 @@ impl Producer for TopicHandle {
     }
 }
 
-impl Consumer for TopicHandle {
+impl TargetConsumer for TopicHandle {
     async fn next(&mut self) -> Result<Option<(u64, Bytes)>, TargetError> {
         loop {
             let topics = &self.target.topics;

@@ -3,7 +3,7 @@
 use crate::synthetic::{Defect, Synthetic};
 use crate::{contract::assert_keeps, failed, parse};
 use loadgen::commands::verify::VerifyArgs;
-use loadgen::report::contract::{Environment, Report};
+use loadgen::report::contract::{Environment, RunReport};
 use loadgen::report::verify_table;
 use loadgen::verify::{self, VerifySettings};
 use seam_history::History;
@@ -18,7 +18,7 @@ fn settings() -> VerifySettings {
     settings
 }
 
-async fn run(target: Synthetic, settings: &VerifySettings) -> Report {
+async fn run(target: Synthetic, settings: &VerifySettings) -> RunReport {
     let report = verify::run(&target, settings, None, Environment::default()).await;
     report.expect("runs")
 }

@@ -19,4 +19,6 @@ pub use limits::{MetaLimits, PlannerTiming};
 pub use planner::*;
 pub use refusal::Refusal;
 pub use seam_wire::roll::{OpeningStats, RecoveryCause, RecoveryStats, RollRecord};
-pub use state::{Applied, CandidateCounts, Meta, RangeView, RestoreError, SealInfo, Violation};
+pub use state::{
+    Applied, BrokenInvariant, CandidateCounts, Meta, RangeView, RestoreError, SealInfo,
+};

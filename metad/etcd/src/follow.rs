@@ -37,7 +37,7 @@ enum SessionEnd {
 }
 
 /// An applied entry whose key still exists in etcd.
-struct StoredEntry {
+struct EntryInEtcd {
     /// The entry's log index, which is the etcd revision that wrote it.
     index: u64,
     key: Vec<u8>,
@@ -53,7 +53,7 @@ pub struct LogWatcher {
     applied: u64,
     /// The applied entries that etcd still stores, oldest first. The leader deletes them after its
     /// next snapshot.
-    entries: VecDeque<StoredEntry>,
+    entries: VecDeque<EntryInEtcd>,
     /// The number of `entries` after the newest snapshot, or all without one. At
     /// `snapshot_log_entries`, the leader takes a snapshot.
     uncovered: u64,
@@ -190,7 +190,7 @@ impl LogWatcher {
                 drop(proposer.send(response));
             }
         }
-        self.entries.push_back(StoredEntry { index, key, bytes });
+        self.entries.push_back(EntryInEtcd { index, key, bytes });
         self.uncovered += 1;
         let mut status = self.shared.status.lock();
         status.log_bytes += bytes;

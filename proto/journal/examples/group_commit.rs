@@ -7,7 +7,7 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use seam_journal::{Durability, Journal, JournalConfig, JournalError};
+use seam_journal::{CompleteWhen, Journal, JournalConfig, JournalError};
 
 const ENTRY_BYTES: usize = 4096;
 
@@ -53,7 +53,7 @@ fn run(journal: &Journal, writers: usize, row: Duration) -> Result<Vec<Duration>
                 let started = Instant::now();
                 let sender = sender.clone();
                 let completion = Box::new(move |outcome| drop(sender.send(outcome)));
-                journal.append(payload.clone(), Durability::Synced, completion)?;
+                journal.append(payload.clone(), CompleteWhen::Synced, completion)?;
                 let lsn = done.recv().expect("every accepted append completes")?;
                 took.push(started.elapsed());
                 journal.release(lsn);

@@ -8,7 +8,7 @@ use crate::format::{self, BLOCK_BYTES};
 
 /// When an append completes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Durability {
+pub enum CompleteWhen {
     /// After the sync that covers the entry.
     Synced,
     /// After the write; the sync follows within [`JournalConfig::lazy_sync_delay`]. Such an entry
@@ -38,8 +38,8 @@ pub struct JournalConfig {
     /// Most bytes in one group (one write and sync), so that a full queue does not cause one huge
     /// sync. A larger entry gets a group of its own. Must be above 0. Default 8 MiB.
     pub max_group_bytes: usize,
-    /// Longest wait of a [`Durability::Written`] entry for its sync when no `Synced` entry asks for
-    /// one. Default 5 ms.
+    /// Longest wait of a [`CompleteWhen::Written`] entry for its sync when no `Synced` entry asks
+    /// for one. Default 5 ms.
     pub lazy_sync_delay: Duration,
     /// Unsynced bytes of `Written` entries after which a sync starts without waiting. Default 4
     /// MiB.

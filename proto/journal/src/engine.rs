@@ -13,22 +13,22 @@ use crate::writer::GroupWriter;
 use crate::{Entry, JournalError, Lsn, OpenError};
 
 /// One open journal, driven by its caller. It must not be used after an error.
-pub struct Engine {
+pub struct JournalEngine {
     /// Writes and syncs the entries, and leads to the lists of used and free files.
     pub(crate) writer: GroupWriter,
 }
 
-impl Engine {
+impl JournalEngine {
     /// Opens the journal on `disk` and replays it, like [`crate::Journal::open_on`].
     pub fn open(
         disk: Arc<dyn Disk>,
         config: &JournalConfig,
         mut replay: impl FnMut(Lsn, Bytes),
-    ) -> Result<(Engine, OpenReport), OpenError> {
+    ) -> Result<(JournalEngine, OpenReport), OpenError> {
         config.validate()?;
         let (ledger, report) = recover(disk, config, &mut replay)?;
         let writer = GroupWriter::new(Arc::new(ledger), report.next_lsn);
-        Ok((Engine { writer }, report))
+        Ok((JournalEngine { writer }, report))
     }
 
     /// Writes entries, in order, in as few groups as the files allow. Does not sync them. Creates a
@@ -42,8 +42,8 @@ impl Engine {
         self.writer.sync()
     }
 
-    /// Declares that the entries below `before` are no longer needed. [`Engine::supply`] recycles
-    /// their files once they are synced. A lower value than before has no effect.
+    /// Declares that the entries below `before` are no longer needed. [`JournalEngine::supply`]
+    /// recycles their files once they are synced. A lower value than before has no effect.
     pub fn release(&self, before: Lsn) {
         self.writer.ledger.release(before);
     }

@@ -1,13 +1,14 @@
 //! The handle of an open journal. It owns two threads: one writes and syncs, and one maintains
 //! spare files.
 
-use crate::engine::Engine;
+use crate::engine::JournalEngine;
 use crate::ledger::Ledger;
 use crate::pool::SpareFileLoop;
 use crate::queue::Queue;
 use crate::write_loop::WriteLoop;
 use crate::{
-    Disk, Durability, Entry, JournalConfig, JournalError, JournalStats, Lsn, OpenError, OpenReport,
+    CompleteWhen, Disk, Entry, JournalConfig, JournalError, JournalStats, Lsn, OpenError,
+    OpenReport,
 };
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -56,7 +57,7 @@ impl Journal {
         config: JournalConfig,
         replay: impl FnMut(Lsn, Bytes),
     ) -> Result<(Journal, OpenReport), OpenError> {
-        let (Engine { writer }, report) = Engine::open(disk, &config, replay)?;
+        let (JournalEngine { writer }, report) = JournalEngine::open(disk, &config, replay)?;
         let pool = writer.ledger.pool.clone();
         let queue = Arc::new(Queue::new(config, report.next_lsn));
         // A failure in either thread closes the queue before any append completes with the error.
@@ -91,7 +92,7 @@ impl Journal {
     pub fn append(
         &self,
         entry: impl Into<Entry>,
-        durability: Durability,
+        durability: CompleteWhen,
         done: Completion,
     ) -> Result<Lsn, JournalError> {
         self.append_all(vec![entry.into()], durability, done)
@@ -105,7 +106,7 @@ impl Journal {
     pub fn append_all(
         &self,
         entries: Vec<Entry>,
-        durability: Durability,
+        durability: CompleteWhen,
         done: Completion,
     ) -> Result<Lsn, JournalError> {
         self.inner.queue.push_all(entries, durability, done)

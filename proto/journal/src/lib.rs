@@ -38,7 +38,7 @@ mod writer;
 #[cfg(test)]
 mod tests;
 
-pub use config::{Durability, JournalConfig};
+pub use config::{CompleteWhen, JournalConfig};
 pub use disk::{Disk, DiskFile, open_dir, open_shared_dir};
 pub use entry::Entry;
 pub use error::{JournalError, OpenError};

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use parking_lot::Mutex;
 use seam_work::Bell;
 
-use crate::{Completion, Durability, Entry, JournalConfig, JournalError, JournalStats, Lsn};
+use crate::{CompleteWhen, Completion, Entry, JournalConfig, JournalError, JournalStats, Lsn};
 
 /// Returns the bytes that an entry counts against the queue's limit. The fixed overhead bounds the
 /// number of empty entries.
@@ -18,7 +18,7 @@ pub(crate) fn cost(entry_bytes: usize) -> usize {
 pub(crate) struct QueuedAppend {
     pub lsn: Lsn,
     pub entry: Entry,
-    pub durability: Durability,
+    pub durability: CompleteWhen,
     /// Called when the entry reaches `durability` or fails. Does nothing for all but the last entry
     /// of one `push_all`.
     pub done: Completion,
@@ -72,7 +72,7 @@ impl Queue {
     pub fn push_all(
         &self,
         entries: Vec<Entry>,
-        durability: Durability,
+        durability: CompleteWhen,
         done: Completion,
     ) -> Result<Lsn, JournalError> {
         let sizes = || entries.iter().map(|entry| entry.len);

@@ -63,7 +63,7 @@ struct Listing {
 }
 
 /// The progress of reading the live files.
-struct Replay<'a> {
+struct FileScan<'a> {
     /// The totals so far. Its `next_lsn` is the entry that must come next.
     report: OpenReport,
     /// The highest `synced_through` in any header so far. Entries up to it must be intact.
@@ -86,7 +86,7 @@ pub(crate) fn recover(
     let floor = floor.unwrap_or(Lsn::FIRST);
     let open_count = OpenCount::after(headers().map(|header| header.generation));
     let known_synced = headers().map(|header| header.synced_through).max();
-    let mut replay = Replay {
+    let mut replay = FileScan {
         report: OpenReport::default(),
         known_synced: known_synced.unwrap_or_default(),
         deliver,
@@ -197,7 +197,7 @@ fn list_files(disk: &dyn Disk) -> Result<Listing, OpenError> {
     Ok(listing)
 }
 
-impl Replay<'_> {
+impl FileScan<'_> {
     /// Replays the live files for as long as their entries are consecutive, and checks that no
     /// synced entry is missing. Returns the replayed files, and the files before and after them.
     fn read_files(

@@ -4,7 +4,7 @@
 use crate::health::FailureFlag;
 use crate::queue::{Queue, QueuedAppend, cost};
 use crate::writer::GroupWriter;
-use crate::{Completion, Durability, JournalError, Lsn};
+use crate::{CompleteWhen, Completion, JournalError, Lsn};
 use seam_work::{Next, Work};
 use std::sync::Arc;
 use std::time::Instant;
@@ -70,7 +70,7 @@ impl WriteLoop {
         self.sync_due.get_or_insert_with(|| Instant::now() + delay);
         for append in batch {
             // After an error, `drop` completes all appends with that error, in order.
-            if append.durability == Durability::Written && written.is_ok() {
+            if append.durability == CompleteWhen::Written && written.is_ok() {
                 (append.done)(Ok(append.lsn));
             } else {
                 self.unsynced.push((append.lsn, append.done));

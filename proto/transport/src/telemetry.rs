@@ -21,4 +21,4 @@ pub use context::{
     to_traceparent,
 };
 pub use init::{TelemetryError, TelemetryGuard, abort_on_panic, has_collector, init, init_with};
-pub use spans::{OpenSpan, Step};
+pub use spans::{OpenSpan, StepSpan};

@@ -20,7 +20,7 @@ use crate::entry::{self, RawEnvelope};
 use file_writer::{FileTask, FileWrite, FileWriter};
 use parking_lot::RwLock;
 use seam_journal::{
-    Disk, Durability, Journal, JournalConfig, JournalError, open_dir, open_shared_dir,
+    CompleteWhen, Disk, Journal, JournalConfig, JournalError, open_dir, open_shared_dir,
 };
 use seam_wire::{Offset, RangeId, SegmentId};
 use segd_core::io::{self, Token, Write};
@@ -126,8 +126,8 @@ impl Store {
             .collect();
         log.cache(&envelopes, self.cache_bytes);
         let durability = match durability {
-            io::Durability::Synced => Durability::Synced,
-            io::Durability::Received => Durability::Written,
+            io::Durability::Synced => CompleteWhen::Synced,
+            io::Durability::Received => CompleteWhen::Written,
         };
         completions.issue(token);
         let completions = Arc::clone(completions);
@@ -201,7 +201,7 @@ impl Store {
             }
         });
         let entry = vec![envelope.header, envelope.body];
-        match self.journal.append(entry, Durability::Synced, done) {
+        match self.journal.append(entry, CompleteWhen::Synced, done) {
             Ok(lsn) => self.file_writer.send(FileTask::Forget { lsn, segment }),
             Err(error) => tracing::error!(%error, %segment, "cannot write a tombstone"),
         }

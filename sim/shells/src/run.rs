@@ -5,7 +5,7 @@ use crate::libc_hooks;
 use crate::plan::{Fault, LOAD, Plan, TimedFault};
 use crate::process::{ALL, CLIENT, Pki, Process};
 use loadgen::cluster::{ClusterTarget, ProducerArgs};
-use loadgen::report::contract::{Environment, Report};
+use loadgen::report::contract::{Environment, RunReport};
 use loadgen::verify::{self, VerifySettings};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -231,7 +231,7 @@ fn settings(plan: &Plan) -> VerifySettings {
     }
 }
 
-async fn load(pki: &Pki, settings: &VerifySettings) -> anyhow::Result<Report> {
+async fn load(pki: &Pki, settings: &VerifySettings) -> anyhow::Result<RunReport> {
     let client = seamlog::Client::connect(pki.client())?;
     let producer = ProducerArgs {
         linger_ms: 1,
@@ -246,7 +246,7 @@ async fn load(pki: &Pki, settings: &VerifySettings) -> anyhow::Result<Report> {
 
 fn judge(
     plan: Plan,
-    report: Option<Report>,
+    report: Option<RunReport>,
     mut violations: Vec<String>,
     simulated_ms: u64,
 ) -> Outcome {

@@ -11,7 +11,7 @@ use super::trace::trace;
 use bytes::Bytes;
 use client_core::SendError;
 use client_core::accumulate::ClosedBatch;
-use client_core::producer::{Effect, Input, ProducerSettings, RangeProducer, StreamId};
+use client_core::producer::{Effect, Input, ProduceStreamId, ProducerSettings, RangeProducer};
 use metad_core::Answer;
 use seam_wire::admin::AdminChange;
 use seam_wire::batch::{BatchBuilder, Compression};
@@ -42,7 +42,7 @@ pub struct Producer {
     /// The index of the router in use.
     router: u8,
     /// The open stream to the router, with the core's id for it.
-    pipe: Option<(PipeId, StreamId)>,
+    pipe: Option<(PipeId, ProduceStreamId)>,
     /// The id of the pending request that creates the topic.
     admin: Option<u64>,
 }

@@ -10,7 +10,8 @@ use super::event::{Ask, Caller, Proc, What};
 use super::net::PipeId;
 use super::sometimes::Sometimes;
 use metad_core::{
-    Command, Effect, Input, Meta, MetaLimits, Planner, PlannerTiming, ReplyId, SessionId, Token,
+    Command, Effect, Input, Meta, MetaLimits, Planner, PlannerTiming, ProposalId, ReplyId,
+    SessionId,
 };
 use seam_wire::meta::MetaItem;
 use seam_wire::report::Report;
@@ -55,7 +56,7 @@ pub struct Metad {
     /// Rises each time a leader is lost.
     pub term: u64,
     /// The leader's proposals that are not committed yet, oldest first.
-    inflight: VecDeque<(Token, Command)>,
+    inflight: VecDeque<(ProposalId, Command)>,
     /// The lost leader's proposals that will commit when the next leader is elected.
     in_doubt: Vec<Command>,
     /// The time of the latest scheduled commit. Later proposals commit after it.

@@ -6,7 +6,7 @@
 use super::disk::Entry;
 use super::rng::Rng;
 use seam_journal::disk::Disk as _;
-use seam_journal::engine::Engine;
+use seam_journal::engine::JournalEngine;
 use seam_journal::sim::{Fault, SimDisk};
 use seam_journal::{JournalConfig, Lsn, OpenError};
 use std::sync::Arc;
@@ -19,7 +19,7 @@ pub struct Sectors {
     disk: SimDisk,
     config: JournalConfig,
     /// The open journal, or `None` after it has failed.
-    engine: Option<Engine>,
+    engine: Option<JournalEngine>,
     rng: Rng,
     /// The number of entries handed to the journal.
     written: usize,
@@ -62,7 +62,7 @@ impl Sectors {
             fill_pause: std::time::Duration::ZERO,
             ..JournalConfig::new("simulated")
         };
-        let opened = Engine::open(Arc::new(disk.clone()), &config, |_, _| {
+        let opened = JournalEngine::open(Arc::new(disk.clone()), &config, |_, _| {
             panic!("R2: an empty disk has no entry")
         });
         let (engine, _) = opened.expect("R1: an empty disk opens");
@@ -97,7 +97,7 @@ impl Sectors {
         Ok(())
     }
 
-    fn engine(&mut self) -> Result<&mut Engine, Failed> {
+    fn engine(&mut self) -> Result<&mut JournalEngine, Failed> {
         self.engine.as_mut().ok_or(Failed)
     }
 
@@ -201,10 +201,11 @@ impl Sectors {
     }
 
     /// Returns the engine, the number of entries that it has dropped, and the entries after those.
-    fn open(&self) -> Result<(Engine, usize, Vec<bytes::Bytes>), OpenError> {
+    fn open(&self) -> Result<(JournalEngine, usize, Vec<bytes::Bytes>), OpenError> {
         let mut replayed = Vec::new();
         let disk = Arc::new(self.disk.clone());
-        let (engine, report) = Engine::open(disk, &self.config, |_, bytes| replayed.push(bytes))?;
+        let (engine, report) =
+            JournalEngine::open(disk, &self.config, |_, bytes| replayed.push(bytes))?;
         let first = usize::try_from(report.first_lsn.0 - 1).expect("few entries");
         Ok((engine, first, replayed))
     }

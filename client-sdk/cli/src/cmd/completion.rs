@@ -13,11 +13,11 @@ Examples:
   seam completion bash > ~/.local/share/bash-completion/completions/seam
   seam completion zsh > \"${fpath[1]}/_seam\"
   seam completion fish > ~/.config/fish/completions/seam.fish")]
-pub struct Completion {
+pub struct ShellCompletion {
     shell: Shell,
 }
 
-impl Completion {
+impl ShellCompletion {
     pub fn run(self, out: &mut Out) -> Result<()> {
         let mut script = Vec::new();
         generate(self.shell, &mut Cli::command(), "seam", &mut script);

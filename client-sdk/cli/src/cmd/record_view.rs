@@ -28,28 +28,28 @@ struct RecordJson<'a> {
     range: u32,
     offset: u64,
     timestamp_ms: i64,
-    key: Option<Content<'a>>,
-    value: Option<Content<'a>>,
+    key: Option<JsonBytes<'a>>,
+    value: Option<JsonBytes<'a>>,
     headers: Vec<HeaderJson<'a>>,
 }
 
 #[derive(Serialize)]
 struct HeaderJson<'a> {
     name: &'a str,
-    value: Content<'a>,
+    value: JsonBytes<'a>,
 }
 
 /// Bytes in JSON: a string if they are valid UTF-8, otherwise `{"hex": "..."}`.
 #[derive(Serialize)]
 #[serde(untagged)]
-enum Content<'a> {
+enum JsonBytes<'a> {
     Text(&'a str),
     Bytes { hex: String },
 }
 
-fn content(bytes: &Bytes) -> Content<'_> {
+fn content(bytes: &Bytes) -> JsonBytes<'_> {
     let hex = || bytes.iter().map(|byte| format!("{byte:02x}")).collect();
-    std::str::from_utf8(bytes).map_or_else(|_| Content::Bytes { hex: hex() }, Content::Text)
+    std::str::from_utf8(bytes).map_or_else(|_| JsonBytes::Bytes { hex: hex() }, JsonBytes::Text)
 }
 
 fn to_json(record: &ConsumedRecord) -> RecordJson<'_> {

@@ -80,7 +80,7 @@ pub enum Action {
 
 /// One record of a group's log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Entry {
+pub enum GroupEntry {
     /// An action of `member`. `seq` numbers the entries of its session, so that the member can
     /// match them when it reads them back.
     Member {
@@ -107,7 +107,7 @@ pub enum Entry {
 
 /// Why a record's value cannot be decoded as an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-pub enum EntryError {
+pub enum GroupEntryError {
     /// A newer version wrote the entry, with this format byte. The reader must stop.
     #[error("the entry has format {0}, but this client reads formats up to {FORMAT}; update it")]
     Newer(u8),
@@ -116,16 +116,18 @@ pub enum EntryError {
     Foreign,
 }
 
-impl Entry {
+impl GroupEntry {
     pub fn encode(&self) -> Vec<u8> {
         postcard::to_extend(self, vec![FORMAT]).expect("postcard can encode every entry")
     }
 
-    pub fn decode(value: &[u8]) -> Result<Entry, EntryError> {
+    pub fn decode(value: &[u8]) -> Result<GroupEntry, GroupEntryError> {
         match value.split_first() {
-            Some((&FORMAT, body)) => postcard::from_bytes(body).map_err(|_| EntryError::Foreign),
-            Some((&newer, _)) if newer > FORMAT => Err(EntryError::Newer(newer)),
-            Some(_) | None => Err(EntryError::Foreign),
+            Some((&FORMAT, body)) => {
+                postcard::from_bytes(body).map_err(|_| GroupEntryError::Foreign)
+            }
+            Some((&newer, _)) if newer > FORMAT => Err(GroupEntryError::Newer(newer)),
+            Some(_) | None => Err(GroupEntryError::Foreign),
         }
     }
 }
@@ -147,25 +149,25 @@ mod tests {
             offset: Some(Offset(9)),
         };
         for entry in [
-            Entry::Member {
+            GroupEntry::Member {
                 member,
                 seq: 4,
                 act: release,
             },
-            Entry::Evict {
+            GroupEntry::Evict {
                 member,
                 last_seen: Offset(5),
             },
-            Entry::Snapshot {
+            GroupEntry::Snapshot {
                 at: Offset(8),
                 group: Group::default(),
             },
         ] {
-            assert_eq!(Entry::decode(&entry.encode()), Ok(entry));
+            assert_eq!(GroupEntry::decode(&entry.encode()), Ok(entry));
         }
-        assert_eq!(Entry::decode(b""), Err(EntryError::Foreign));
-        assert_eq!(Entry::decode(&[0, 1]), Err(EntryError::Foreign));
-        assert_eq!(Entry::decode(&[1, 200]), Err(EntryError::Foreign));
-        assert_eq!(Entry::decode(&[2, 0]), Err(EntryError::Newer(2)));
+        assert_eq!(GroupEntry::decode(b""), Err(GroupEntryError::Foreign));
+        assert_eq!(GroupEntry::decode(&[0, 1]), Err(GroupEntryError::Foreign));
+        assert_eq!(GroupEntry::decode(&[1, 200]), Err(GroupEntryError::Foreign));
+        assert_eq!(GroupEntry::decode(&[2, 0]), Err(GroupEntryError::Newer(2)));
     }
 }

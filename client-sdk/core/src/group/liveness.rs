@@ -4,7 +4,7 @@
 //! The silence may be the observer's fault. It therefore restarts all timers after it was paused or
 //! could not read the end of the log.
 
-use super::entry::{Entry, MemberId};
+use super::entry::{GroupEntry, MemberId};
 use super::state::Group;
 use seam_wire::{Offset, Tick};
 use std::collections::BTreeMap;
@@ -40,12 +40,12 @@ impl FailureDetector {
     /// Returns an `Evict` entry for each member that was silent for its session timeout plus the
     /// observer's `STAGGER` wait, and restarts those timers. `me` is the observer, who is never
     /// suspected, or `None` if the observer is not a member and so has no extra wait.
-    pub fn evictions(&mut self, now: Tick, group: &Group, me: Option<MemberId>) -> Vec<Entry> {
+    pub fn evictions(&mut self, now: Tick, group: &Group, me: Option<MemberId>) -> Vec<GroupEntry> {
         let mut evictions = Vec::new();
         for (&member, &mut (last_seen, ref mut since)) in &mut self.timers {
             if timeout_us(group, member, me).is_some_and(|us| now >= since.after_us(us)) {
                 *since = now;
-                evictions.push(Entry::Evict { member, last_seen });
+                evictions.push(GroupEntry::Evict { member, last_seen });
             }
         }
         evictions

@@ -2,8 +2,8 @@
 //! the first snapshot that was taken at or above the log start. It then folds the entries that were
 //! appended between the taking of the snapshot and the snapshot's own record.
 
-use super::entry::{Entry, EntryError};
-use super::state::{Group, Outcome};
+use super::entry::{GroupEntry, GroupEntryError};
+use super::state::{FoldOutcome, Group};
 use seam_wire::Offset;
 use thiserror::Error;
 
@@ -15,7 +15,10 @@ const MAX_BUFFERED: usize = 1_000_000;
 pub enum ReplayError {
     /// The record at `offset` has a newer format than this client reads.
     #[error("offset {offset} of the group's log: {error}")]
-    Unreadable { offset: Offset, error: EntryError },
+    Unreadable {
+        offset: Offset,
+        error: GroupEntryError,
+    },
     /// The log starts at `start`, above 0, and has no usable snapshot before its end or within
     /// `MAX_BUFFERED` records.
     #[error("the group's log was trimmed to offset {start}, and no usable snapshot follows")]
@@ -23,7 +26,7 @@ pub enum ReplayError {
 }
 
 /// An entry and the outcome of folding it, which means applying it to the group's state.
-pub type Folded = (Entry, Outcome);
+pub type Folded = (GroupEntry, FoldOutcome);
 
 /// A record of the log that is not folded yet.
 #[derive(Clone, Debug)]
@@ -32,7 +35,7 @@ struct BufferedRecord {
     /// The length of the record's value.
     bytes: usize,
     /// `None` if the value is not an entry.
-    entry: Option<Entry>,
+    entry: Option<GroupEntry>,
 }
 
 /// Folds the records of a group's log, from the log start on.
@@ -80,9 +83,9 @@ impl Replay {
     /// one afterwards. Once the state is known, panics if `at` is not the next offset.
     pub fn take(&mut self, at: Offset, value: Option<&[u8]>) -> Result<Vec<Folded>, ReplayError> {
         let value = value.unwrap_or_default();
-        let entry = match Entry::decode(value) {
+        let entry = match GroupEntry::decode(value) {
             Ok(entry) => Some(entry),
-            Err(EntryError::Foreign) => None,
+            Err(GroupEntryError::Foreign) => None,
             Err(error) => return Err(ReplayError::Unreadable { offset: at, error }),
         };
         let start = self.buffered.first().map_or(at, |first| first.offset);
@@ -90,7 +93,7 @@ impl Replay {
         if is_starting {
             self.group = match &entry {
                 // A snapshot from below the log start would need entries that are trimmed.
-                Some(Entry::Snapshot { at: taken, group }) if start > Offset(0) => {
+                Some(GroupEntry::Snapshot { at: taken, group }) if start > Offset(0) => {
                     (group.next() == *taken && (start..=at).contains(taken)).then(|| group.clone())
                 }
                 _ => (start == Offset(0)).then(Group::default),

@@ -7,7 +7,7 @@
 //! - Committed offsets only rise, unless an operator resets them.
 
 use super::assign::{assign, assigned_count};
-use super::entry::{Action, Entry, MemberId, RangeOffset, Subscription};
+use super::entry::{Action, GroupEntry, MemberId, RangeOffset, Subscription};
 use seam_wire::{Offset, RangeId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -64,7 +64,7 @@ pub struct TopicShares {
 
 /// The result of folding one record, which means applying it to the group's state.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum FoldOutcome {
     Applied,
     /// Ignored, because the author is not a member.
     NotAMember,
@@ -144,33 +144,38 @@ impl Group {
     /// Applies the record at `offset`, and advances [`Group::next`] whatever the outcome. `bytes`
     /// is the length of the record's value, and `entry` is `None` if the value is not an entry.
     /// Panics unless `offset` is the next one.
-    pub fn fold(&mut self, offset: Offset, bytes: usize, entry: Option<&Entry>) -> Outcome {
+    pub fn fold(
+        &mut self,
+        offset: Offset,
+        bytes: usize,
+        entry: Option<&GroupEntry>,
+    ) -> FoldOutcome {
         assert_eq!(offset, self.next, "records must be folded in order");
         self.next = offset.plus(1);
         self.records_since_snapshot += 1;
         self.bytes_since_snapshot += bytes as u64;
         match entry {
-            Some(Entry::Member { member, act, .. }) => self.apply(offset, *member, act),
-            Some(Entry::Evict { member, last_seen }) => match self.members.get(member) {
+            Some(GroupEntry::Member { member, act, .. }) => self.apply(offset, *member, act),
+            Some(GroupEntry::Evict { member, last_seen }) => match self.members.get(member) {
                 Some(suspect) if suspect.last_seen == *last_seen => self.remove(*member),
-                Some(_) | None => Outcome::Stale,
+                Some(_) | None => FoldOutcome::Stale,
             },
-            Some(Entry::Reset {
+            Some(GroupEntry::Reset {
                 ticket: _,
                 force,
                 topic,
                 offsets,
             }) => self.reset(*force, topic, offsets),
-            Some(Entry::Snapshot { .. }) => {
+            Some(GroupEntry::Snapshot { .. }) => {
                 self.records_since_snapshot = 0;
                 self.bytes_since_snapshot = 0;
-                Outcome::Applied
+                FoldOutcome::Applied
             }
-            None => Outcome::Stale,
+            None => FoldOutcome::Stale,
         }
     }
 
-    fn apply(&mut self, at: Offset, id: MemberId, action: &Action) -> Outcome {
+    fn apply(&mut self, at: Offset, id: MemberId, action: &Action) -> FoldOutcome {
         let is_member = self.members.contains_key(&id);
         self.members.entry(id).and_modify(|it| it.last_seen = at);
         match action {
@@ -187,8 +192,8 @@ impl Group {
                 };
                 self.join(id, member, topics)
             }
-            _ if !is_member => Outcome::NotAMember,
-            Action::Join { .. } | Action::Heartbeat => Outcome::Applied,
+            _ if !is_member => FoldOutcome::NotAMember,
+            Action::Join { .. } | Action::Heartbeat => FoldOutcome::Applied,
             Action::Leave => self.remove(id),
             Action::Commit {
                 generation,
@@ -210,29 +215,29 @@ impl Group {
                 {
                     share.committed = share.committed.max(*offset);
                     share.pass_to(next_owner, current);
-                    return Outcome::Applied;
+                    return FoldOutcome::Applied;
                 }
-                Outcome::Stale
+                FoldOutcome::Stale
             }
         }
     }
 
-    fn join(&mut self, id: MemberId, member: MemberInfo, topics: &[Subscription]) -> Outcome {
+    fn join(&mut self, id: MemberId, member: MemberInfo, topics: &[Subscription]) -> FoldOutcome {
         let is_new = |it: &&Subscription| !self.topics.contains_key(&it.topic);
         if self.members.len() >= MAX_MEMBERS {
-            return Outcome::Full("members");
+            return FoldOutcome::Full("members");
         }
         if self.topics.len() + topics.iter().filter(is_new).count() > MAX_TOPICS {
-            return Outcome::Full("topics");
+            return FoldOutcome::Full("topics");
         }
         let fits = |topic: &Subscription| (1..=MAX_RANGES).contains(&topic.ranges);
         if member.label.len() > MAX_LABEL_BYTES || !topics.iter().all(fits) {
-            return Outcome::Full("ranges of a topic, or bytes of a label");
+            return FoldOutcome::Full("ranges of a topic, or bytes of a label");
         }
         self.members.insert(id, member);
         self.generation += 1;
         topics.iter().for_each(|topic| self.add_topic(topic));
-        Outcome::Applied
+        FoldOutcome::Applied
     }
 
     /// Adds the topic if it is new, and rebalances it. A re-created topic starts without offsets.
@@ -248,14 +253,14 @@ impl Group {
         self.rebalance(&found.topic);
     }
 
-    fn remove(&mut self, id: MemberId) -> Outcome {
+    fn remove(&mut self, id: MemberId) -> FoldOutcome {
         let member = self.members.remove(&id).expect("the caller found it");
         self.generation += 1;
         member.topics.iter().for_each(|topic| self.rebalance(topic));
-        Outcome::Applied
+        FoldOutcome::Applied
     }
 
-    fn commit(&mut self, id: MemberId, generation: u64, offsets: &[RangeOffset]) -> Outcome {
+    fn commit(&mut self, id: MemberId, generation: u64, offsets: &[RangeOffset]) -> FoldOutcome {
         let mut fenced = Vec::new();
         for commit in offsets {
             let share = self.share_mut(&commit.topic, commit.range);
@@ -265,25 +270,30 @@ impl Group {
             }
         }
         if fenced.is_empty() {
-            return Outcome::Applied;
+            return FoldOutcome::Applied;
         }
-        Outcome::Fenced(fenced)
+        FoldOutcome::Fenced(fenced)
     }
 
     fn share_mut(&mut self, topic: &str, range: u32) -> Option<&mut Share> {
         self.topics.get_mut(topic)?.shares.get_mut(range as usize)
     }
 
-    fn reset(&mut self, force: bool, topic: &Subscription, offsets: &[(u32, Offset)]) -> Outcome {
+    fn reset(
+        &mut self,
+        force: bool,
+        topic: &Subscription,
+        offsets: &[(u32, Offset)],
+    ) -> FoldOutcome {
         let subscribers = self.subscribers(&topic.topic).len();
         if subscribers > 0 && !force {
-            return Outcome::InUse(subscribers);
+            return FoldOutcome::InUse(subscribers);
         }
         if self.topics.len() >= MAX_TOPICS && !self.topics.contains_key(&topic.topic) {
-            return Outcome::Full("topics");
+            return FoldOutcome::Full("topics");
         }
         if topic.ranges == 0 || topic.ranges > MAX_RANGES {
-            return Outcome::Full("ranges of a topic");
+            return FoldOutcome::Full("ranges of a topic");
         }
         self.generation += 1;
         self.add_topic(topic);
@@ -296,7 +306,7 @@ impl Group {
                 share.handover_generation = generation;
             }
         }
-        Outcome::Applied
+        FoldOutcome::Applied
     }
 
     /// Distributes the ranges of the topic `name` among its subscribers.

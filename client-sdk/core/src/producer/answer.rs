@@ -1,7 +1,7 @@
 //! Handles the router's answer to an append, for the batch itself and for those behind it.
 
 use super::link::Link;
-use super::{Effect, RangeProducer, StreamId};
+use super::{Effect, ProduceStreamId, RangeProducer};
 use seam_wire::error::{Certainty, ErrorCode, WireError};
 use seam_wire::{Offset, Tick};
 
@@ -12,7 +12,7 @@ impl<T> RangeProducer<T> {
     pub(super) fn on_answer(
         &mut self,
         now: Tick,
-        stream: StreamId,
+        stream: ProduceStreamId,
         seq: u64,
         answer: Result<Offset, WireError>,
         out: &mut Vec<Effect<T>>,

@@ -7,7 +7,7 @@ use seam_wire::error::WireError;
 
 /// Identifies a produce stream. Ids are never reused, so late events of an old stream are ignored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct StreamId(pub u64);
+pub struct ProduceStreamId(pub u64);
 
 /// The window and the timeouts of a range's producer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,23 +56,29 @@ pub enum Input<T> {
     /// [`room`](super::RangeProducer::room) for it.
     Batch(ClosedBatch<T>),
     /// The stream is open and takes appends.
-    Opened { stream: StreamId },
+    Opened { stream: ProduceStreamId },
     /// The router ended the stream with an error, or the shell could not open the stream. A final
     /// error fails all batches; otherwise the producer opens another stream.
-    Refused { stream: StreamId, error: WireError },
+    Refused {
+        stream: ProduceStreamId,
+        error: WireError,
+    },
     /// The stream or its connection broke. The producer resends the unanswered batches on a new
     /// one.
-    Broken { stream: StreamId, detail: String },
+    Broken {
+        stream: ProduceStreamId,
+        detail: String,
+    },
     /// The append number `seq` is committed, with its first record at `base_offset`.
     Ack {
-        stream: StreamId,
+        stream: ProduceStreamId,
         seq: u64,
         base_offset: Offset,
     },
     /// The append number `seq` failed. The stream stays open, and the producer resends the batch if
     /// that can help.
     Failed {
-        stream: StreamId,
+        stream: ProduceStreamId,
         seq: u64,
         error: WireError,
     },
@@ -84,15 +90,18 @@ pub enum Input<T> {
 #[derive(Debug)]
 pub enum Effect<T> {
     /// Open a stream. If `elsewhere` is true, avoid the router of the last stream.
-    Open { stream: StreamId, elsewhere: bool },
+    Open {
+        stream: ProduceStreamId,
+        elsewhere: bool,
+    },
     /// Send the encoded batch `payload`. `seq` counts the appends of the stream from 0.
     Send {
-        stream: StreamId,
+        stream: ProduceStreamId,
         seq: u64,
         payload: bytes::Bytes,
     },
     /// Drop the stream, or cancel its opening.
-    Close { stream: StreamId },
+    Close { stream: ProduceStreamId },
     /// Report a batch's outcome to `waiters`, one for each record, and free `cost` bytes of the
     /// buffer. `Ok` holds the offset of the first record.
     Done {

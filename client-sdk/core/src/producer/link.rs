@@ -1,6 +1,6 @@
 //! The produce stream of a range: opens it, detects a stall, and reopens it at another router.
 
-use super::{Effect, RangeProducer, StreamId};
+use super::{Effect, ProduceStreamId, RangeProducer};
 use seam_wire::traps::{self, Trap};
 use seam_wire::{Tick, WireError};
 
@@ -11,7 +11,7 @@ pub(super) enum Link {
     Idle,
     /// The shell is opening `stream`. The attempt times out at `until`.
     Opening {
-        stream: StreamId,
+        stream: ProduceStreamId,
         until: Tick,
     },
     Open(OpenLink),
@@ -23,7 +23,7 @@ pub(super) enum Link {
 
 #[derive(Debug)]
 pub(super) struct OpenLink {
-    pub stream: StreamId,
+    pub stream: ProduceStreamId,
     /// The number of the next append on this stream, from 0.
     pub next_seq: u64,
     /// Time of the last answer from the router, or of the oldest unanswered append if that is
@@ -36,7 +36,7 @@ pub(super) struct OpenLink {
 
 impl Link {
     /// Returns the stream that is open or being opened.
-    pub fn stream(&self) -> Option<StreamId> {
+    pub fn stream(&self) -> Option<ProduceStreamId> {
         match self {
             Link::Opening { stream, .. } | Link::Open(OpenLink { stream, .. }) => Some(*stream),
             Link::Idle | Link::Backoff { .. } => None,
@@ -48,7 +48,7 @@ impl<T> RangeProducer<T> {
     /// Asks the shell for a new stream, at another router if the last stream failed.
     pub(super) fn open_link(&mut self, now: Tick, out: &mut Vec<Effect<T>>) {
         let elsewhere = matches!(self.link, Link::Backoff { .. });
-        let stream = StreamId(self.next_stream);
+        let stream = ProduceStreamId(self.next_stream);
         self.next_stream += 1;
         let until = now.after_us(self.settings.open_us);
         self.link = Link::Opening { stream, until };
@@ -56,7 +56,7 @@ impl<T> RangeProducer<T> {
     }
 
     /// Marks the link as open if `stream` is the one being opened.
-    pub(super) fn on_opened(&mut self, now: Tick, stream: StreamId) {
+    pub(super) fn on_opened(&mut self, now: Tick, stream: ProduceStreamId) {
         if matches!(self.link, Link::Opening { stream: opening, .. } if opening == stream) {
             self.unknown_since = None;
             self.link = Link::Open(OpenLink {

@@ -21,7 +21,7 @@ mod invariants;
 mod io;
 mod link;
 
-pub use io::{Effect, Input, ProducerSettings, StreamId};
+pub use io::{Effect, Input, ProduceStreamId, ProducerSettings};
 
 use crate::error::SendError;
 use batch::PendingBatch;

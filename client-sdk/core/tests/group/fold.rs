@@ -1,9 +1,9 @@
 //! The fold keeps its rules whatever is appended: any entry from any member, repeated, late, or
 //! with an old generation.
 
-use client_core::group::entry::{Action, Entry, MemberId, RangeOffset, Subscription};
+use client_core::group::entry::{Action, GroupEntry, MemberId, RangeOffset, Subscription};
 use client_core::group::replay::Replay;
-use client_core::group::state::{Group, Outcome, Share};
+use client_core::group::state::{FoldOutcome, Group, Share};
 use proptest::prelude::*;
 use seam_wire::{Offset, RangeId};
 
@@ -64,12 +64,12 @@ fn subscription(topic: &str) -> Subscription {
     }
 }
 
-fn action(session: u64, act: Action) -> Entry {
+fn action(session: u64, act: Action) -> GroupEntry {
     let (member, seq) = (id(session), 0);
-    Entry::Member { member, seq, act }
+    GroupEntry::Member { member, seq, act }
 }
 
-fn join(session: u64, topics: Vec<Subscription>) -> Entry {
+fn join(session: u64, topics: Vec<Subscription>) -> GroupEntry {
     let join = Action::Join {
         label: "m".to_owned(),
         session_timeout_ms: 1_000,
@@ -79,7 +79,7 @@ fn join(session: u64, topics: Vec<Subscription>) -> Entry {
 }
 
 /// Builds the entry as an author who sees `group` would.
-fn entry(write: Write, group: &Group) -> Option<Entry> {
+fn entry(write: Write, group: &Group) -> Option<GroupEntry> {
     let generation = |lag: u64| group.generation().saturating_sub(lag);
     let topic = "t".to_owned();
     Some(match write {
@@ -91,7 +91,7 @@ fn entry(write: Write, group: &Group) -> Option<Entry> {
             let member = id(session);
             let info = group.members().get(&member).filter(|_| latest);
             let last_seen = info.map_or(Offset(0), |it| it.last_seen);
-            Entry::Evict { member, last_seen }
+            GroupEntry::Evict { member, last_seen }
         }
         Write::Commit(member, lag, range, offset) => {
             let commit = Action::Commit {
@@ -113,13 +113,13 @@ fn entry(write: Write, group: &Group) -> Option<Entry> {
             };
             action(member, release)
         }
-        Write::Reset(force, range, offset) => Entry::Reset {
+        Write::Reset(force, range, offset) => GroupEntry::Reset {
             ticket: 0,
             force,
             topic: subscription("t"),
             offsets: vec![(range, Offset(offset))],
         },
-        Write::Snapshot => Entry::Snapshot {
+        Write::Snapshot => GroupEntry::Snapshot {
             at: group.next(),
             group: group.clone(),
         },
@@ -127,12 +127,12 @@ fn entry(write: Write, group: &Group) -> Option<Entry> {
     })
 }
 
-fn fold(group: &mut Group, entry: Option<Entry>) -> Outcome {
+fn fold(group: &mut Group, entry: Option<GroupEntry>) -> FoldOutcome {
     group.fold(group.next(), 1, entry.as_ref())
 }
 
 /// Builds the entry and folds it at once.
-fn apply(group: &mut Group, write: Write) -> Outcome {
+fn apply(group: &mut Group, write: Write) -> FoldOutcome {
     fold(group, entry(write, group))
 }
 
@@ -144,12 +144,12 @@ fn group_of_one() -> Group {
 }
 
 /// Checks that only an owner commits, that offsets rise, and that a live owner releases first.
-fn check_step(before: &Group, after: &Group, entry: Option<&Entry>, outcome: &Outcome) {
+fn check_step(before: &Group, after: &Group, entry: Option<&GroupEntry>, outcome: &FoldOutcome) {
     let author = match entry {
-        Some(Entry::Member { member, act, .. }) => Some((*member, act)),
+        Some(GroupEntry::Member { member, act, .. }) => Some((*member, act)),
         _ => None,
     };
-    let reset = matches!(entry, Some(Entry::Reset { .. })) && *outcome == Outcome::Applied;
+    let reset = matches!(entry, Some(GroupEntry::Reset { .. })) && *outcome == FoldOutcome::Applied;
     for (was, is) in before.shares("t").iter().zip(after.shares("t")) {
         if was.committed != is.committed && !reset {
             let (member, act) = author.expect("only members and resets commit");
@@ -198,14 +198,14 @@ proptest! {
         let mut late: Option<Vec<u8>> = None;
         for (n, write) in (0u64..).zip(&writes) {
             let junk = || b"\x01\xffnonsense".to_vec();
-            let mut value = entry(*write, &group).as_ref().map_or_else(junk, Entry::encode);
+            let mut value = entry(*write, &group).as_ref().map_or_else(junk, GroupEntry::encode);
             // A snapshot lands later than it was taken.
             if let Write::Snapshot = write {
                 late = Some(value.clone());
             } else if let Some(snapshot) = late.take_if(|_| n % 3 == 0) {
                 value = snapshot;
             }
-            group.fold(Offset(n), value.len(), Entry::decode(&value).ok().as_ref());
+            group.fold(Offset(n), value.len(), GroupEntry::decode(&value).ok().as_ref());
             log.push(value);
         }
         for trim in trims.into_iter().filter(|trim| *trim < log.len()) {
@@ -213,8 +213,8 @@ proptest! {
             for (n, value) in log.iter().enumerate().skip(trim) {
                 replay.take(Offset(n as u64), Some(value)).unwrap();
             }
-            let usable = |(n, value): (usize, &Vec<u8>)| match Entry::decode(value) {
-                Ok(Entry::Snapshot { at, .. }) => n >= trim && at.0 >= trim as u64,
+            let usable = |(n, value): (usize, &Vec<u8>)| match GroupEntry::decode(value) {
+                Ok(GroupEntry::Snapshot { at, .. }) => n >= trim && at.0 >= trim as u64,
                 _ => false,
             };
             if trim == 0 || log.iter().enumerate().any(usable) {
@@ -231,10 +231,13 @@ fn a_heartbeat_prevents_an_eviction_and_an_evicted_member_cannot_commit() {
     let mut group = group_of_one();
     let overtaken = entry(Write::Evict(0, true), &group);
     apply(&mut group, Write::Heartbeat(0));
-    assert_eq!(fold(&mut group, overtaken), Outcome::Stale);
-    assert_eq!(apply(&mut group, Write::Evict(0, true)), Outcome::Applied);
+    assert_eq!(fold(&mut group, overtaken), FoldOutcome::Stale);
+    assert_eq!(
+        apply(&mut group, Write::Evict(0, true)),
+        FoldOutcome::Applied
+    );
     let late = Write::Commit(0, 0, 0, 7);
-    assert_eq!(apply(&mut group, late), Outcome::NotAMember);
+    assert_eq!(apply(&mut group, late), FoldOutcome::NotAMember);
     assert_eq!(group.shares("t")[0].committed, None);
 }
 
@@ -249,7 +252,7 @@ fn the_release_of_a_cancelled_hand_over_moves_nothing() {
     apply(&mut group, Write::Leave(1));
     apply(&mut group, Write::Join(2, false));
     assert_eq!(group.shares("t")[moving].next_owner, Some(id(2)));
-    assert_eq!(fold(&mut group, late), Outcome::Stale);
+    assert_eq!(fold(&mut group, late), FoldOutcome::Stale);
     assert_eq!(group.shares("t")[moving].owner, Some(id(0)));
 }
 
@@ -257,10 +260,10 @@ fn the_release_of_a_cancelled_hand_over_moves_nothing() {
 fn a_reset_needs_an_idle_group_or_force_and_fences_older_commits() {
     let mut group = group_of_one();
     let reset = |force| Write::Reset(force, 0, 5);
-    assert_eq!(apply(&mut group, reset(false)), Outcome::InUse(1));
+    assert_eq!(apply(&mut group, reset(false)), FoldOutcome::InUse(1));
     let in_flight = entry(Write::Commit(0, 0, 0, 90), &group);
-    assert_eq!(apply(&mut group, reset(true)), Outcome::Applied);
-    assert_eq!(fold(&mut group, in_flight), Outcome::Fenced(vec![0]));
+    assert_eq!(apply(&mut group, reset(true)), FoldOutcome::Applied);
+    assert_eq!(fold(&mut group, in_flight), FoldOutcome::Fenced(vec![0]));
     assert_eq!(group.shares("t")[0].committed, Some(Offset(5)));
 }
 

@@ -4,7 +4,7 @@
 
 use crate::process::{Process, RANGES};
 use crate::random::Random;
-use client_core::group::entry::Entry;
+use client_core::group::entry::GroupEntry;
 use client_core::group::member::Input;
 use client_core::group::state::Group;
 use proptest::prelude::*;
@@ -72,8 +72,11 @@ impl World {
 
     fn append(&mut self, value: Vec<u8>) {
         let offset = Offset(self.log.len() as u64);
-        self.truth
-            .fold(offset, value.len(), Entry::decode(&value).ok().as_ref());
+        self.truth.fold(
+            offset,
+            value.len(),
+            GroupEntry::decode(&value).ok().as_ref(),
+        );
         self.truth.assert_invariants();
         self.log.push(value);
         for range in 0..RANGES {
@@ -151,8 +154,8 @@ impl World {
 
     /// Moves the log start up to the last snapshot, but not past any reader.
     fn trim(&mut self) {
-        let base = |value: &Vec<u8>| match Entry::decode(value) {
-            Ok(Entry::Snapshot { at, .. }) => Some(at.0),
+        let base = |value: &Vec<u8>| match GroupEntry::decode(value) {
+            Ok(GroupEntry::Snapshot { at, .. }) => Some(at.0),
             _ => None,
         };
         let snapshot = self.log.iter().rev().find_map(base).unwrap_or_default();

@@ -6,7 +6,8 @@
 
 use seam_history::{
     Append, AppendOutcome, ChainSegment, ChainSnapshot, Check, Delivery, FaultPeriod, History,
-    OffsetQuery, ProducerHistory, Reading, RecordId, Requirements, TailHistory, Verdict, Violation,
+    HistoryVerdict, OffsetQuery, ProducerHistory, Reading, RecordId, Requirements, TailHistory,
+    Violation,
 };
 
 /// The time between two appends.
@@ -180,13 +181,13 @@ pub fn untimed_limits() -> Requirements {
 }
 
 /// Checks `history` against [`limits`].
-pub fn judge(history: &History) -> Verdict {
+pub fn judge(history: &History) -> HistoryVerdict {
     seam_history::check(history, &limits())
 }
 
 /// Asserts that exactly `checks`, listed in the order of [`Check::ALL`], found violations.
 #[track_caller]
-pub fn assert_violated(verdict: &Verdict, checks: &[Check]) {
+pub fn assert_violated(verdict: &HistoryVerdict, checks: &[Check]) {
     let mut violated = Check::ALL.to_vec();
     violated.retain(|check| verdict.findings.count(*check) > 0);
     assert_eq!(violated, checks, "{verdict:?}");
@@ -194,7 +195,7 @@ pub fn assert_violated(verdict: &Verdict, checks: &[Check]) {
 
 /// Damages a good history with `spoil`, and asserts that exactly `checks` find violations.
 #[track_caller]
-pub fn spoiled(checks: &[Check], spoil: impl FnOnce(&mut History)) -> Verdict {
+pub fn spoiled(checks: &[Check], spoil: impl FnOnce(&mut History)) -> HistoryVerdict {
     let mut history = good(310);
     spoil(&mut history);
     let verdict = judge(&history);
@@ -204,7 +205,7 @@ pub fn spoiled(checks: &[Check], spoil: impl FnOnce(&mut History)) -> Verdict {
 
 /// Asserts that the whole message of some violation matches `pattern`, where `*` is any text.
 #[track_caller]
-pub fn reports(verdict: &Verdict, pattern: &str) {
+pub fn reports(verdict: &HistoryVerdict, pattern: &str) {
     let messages = Vec::from_iter(verdict.findings.kept().iter().map(Violation::to_string));
     let found = messages.iter().any(|text| matches(pattern, text));
     assert!(found, "no {pattern:?} in {messages:#?}");

@@ -12,10 +12,10 @@ mod processes;
 pub use kind::{FaultKind, parse_kinds};
 pub use outcome::{FaultOutcome, FaultTime};
 
-use crate::clock::Clock;
+use crate::clock::RunClock;
 use crate::verify::live::ClientProgress;
 use anyhow::{Context, Result, bail, ensure};
-use lab::{Direction, DiskFault, Lab, ProcessState, Role, Signal};
+use lab::{Direction, DiskFault, Lab, LabRole, ProcessState, Signal};
 use parking_lot::Mutex;
 use rand::{RngExt, rngs::SmallRng};
 use std::{path::Path, sync::Arc, time::Duration};
@@ -48,7 +48,7 @@ pub struct FaultInjector {
     pub lab: Lab,
     /// The topic under load. Victims are chosen from its first range.
     pub topic: String,
-    pub clock: Clock,
+    pub clock: RunClock,
     /// The current progress of the load's producers and tails.
     pub live: Arc<ClientProgress>,
     /// The time limit for each single wait for an ack, a roll, a recovery, a healthy cluster or the
@@ -205,7 +205,7 @@ impl Attempt<'_> {
     /// Heals links and disks, resumes paused processes and restarts those that are down.
     async fn repair(&self) -> Result<()> {
         let processes = self.lab.processes()?;
-        for disk in processes.iter().filter(|one| one.role == Role::Baddisk) {
+        for disk in processes.iter().filter(|one| one.role == LabRole::Baddisk) {
             if disk.state()? != ProcessState::Running {
                 self.lab.restart(&disk.name).await?;
             }

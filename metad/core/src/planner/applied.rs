@@ -2,7 +2,7 @@
 //! measurements, and reports the finished steps of traced rolls and recoveries.
 
 use super::range::CandidateTimes;
-use super::{Context, Effect, Planner, Step, Token};
+use super::{Context, Effect, Planner, ProposalId, Step};
 use crate::{Appointment, Command, Outcome, RollDecision};
 use seam_wire::{SegmentId, Tick};
 use std::ops::Range;
@@ -14,7 +14,7 @@ impl Planner {
     pub(super) fn on_applied(
         &mut self,
         cx: Context<'_>,
-        token: Option<Token>,
+        token: Option<ProposalId>,
         command: &Command,
         outcome: &Outcome,
     ) {

@@ -13,7 +13,7 @@ pub struct ReplyId(pub u64);
 
 /// Identifies a proposal. The shell passes it back in `Applied` or `Lost`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Token(pub u64);
+pub struct ProposalId(pub u64);
 
 /// Identifies one heartbeat stream from a node to this leader. A newer session has a higher number.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -68,12 +68,12 @@ pub enum Input {
     /// The shell applied the next command of the log to `Meta`. The leader's planner must get every
     /// command, in order. `token` is set if this process proposed the command.
     Applied {
-        token: Option<Token>,
+        token: Option<ProposalId>,
         command: Command,
         outcome: Outcome,
     },
     /// The log refused the proposal, or its outcome is unknown.
-    Lost { token: Token },
+    Lost { token: ProposalId },
 }
 
 /// The planner's answer to a caller.
@@ -121,7 +121,7 @@ impl Answer {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
     /// Append the command to the log, and report the result with `Applied` or `Lost`.
-    Propose { token: Token, command: Command },
+    Propose { token: ProposalId, command: Command },
     /// Send the answer to the waiting caller.
     Reply { id: ReplyId, answer: Answer },
     /// Record a tracing span.

@@ -28,7 +28,7 @@ pub(super) struct Session {
 
 /// What this leader has observed of one node since the node last registered.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct NodeHealth {
+pub(super) struct NodeLiveness {
     /// Time of the last heartbeat or registration, or the time at which the leader restarted the
     /// timeout.
     pub last_seen: Tick,
@@ -47,11 +47,11 @@ pub(super) struct NodeHealth {
     pub rival: Option<(Incarnation, Tick)>,
 }
 
-impl NodeHealth {
+impl NodeLiveness {
     fn new(last_seen: Tick) -> Self {
-        NodeHealth {
+        NodeLiveness {
             last_seen,
-            ..NodeHealth::default()
+            ..NodeLiveness::default()
         }
     }
 
@@ -69,7 +69,7 @@ impl NodeHealth {
 /// The state of the failure detector.
 #[derive(Debug, Default)]
 pub(super) struct Liveness {
-    pub nodes: BTreeMap<NodeId, NodeHealth>,
+    pub nodes: BTreeMap<NodeId, NodeLiveness>,
     /// No node was responsive at the last check, so the leader declares none dead. All timeouts
     /// restart when that ends.
     isolated: bool,
@@ -84,7 +84,7 @@ impl Liveness {
     pub fn new(cx: Context<'_>) -> Self {
         let ids = cx.meta.nodes.keys();
         Liveness {
-            nodes: ids.map(|id| (*id, NodeHealth::new(cx.now))).collect(),
+            nodes: ids.map(|id| (*id, NodeLiveness::new(cx.now))).collect(),
             isolated: false,
             observing_since: cx.now,
             next_check: cx.now,
@@ -94,7 +94,7 @@ impl Liveness {
     /// Resets the observations of a node that has registered, and starts a full timeout. Keeps only
     /// the old `last_seen`, as `last_seen_before_restart`.
     pub fn note_registered(&mut self, now: Tick, id: NodeId) {
-        let mut health = NodeHealth::new(now);
+        let mut health = NodeLiveness::new(now);
         health.last_seen_before_restart = self.nodes.get(&id).map(|old| old.last_seen);
         self.nodes.insert(id, health);
     }
@@ -104,7 +104,7 @@ impl Liveness {
     pub fn resume_after_pause(&mut self, now: Tick) {
         self.restart_timeouts(now);
         self.observing_since = now;
-        for NodeHealth { session, .. } in self.nodes.values_mut() {
+        for NodeLiveness { session, .. } in self.nodes.values_mut() {
             session.take_if(|s| s.grace_ends_at.is_some());
             session.iter_mut().for_each(|s| s.predates_pause = true);
         }
@@ -122,9 +122,9 @@ impl Liveness {
 impl Planner {
     /// Returns the observations of a node. A node that this member does not observe counts as seen
     /// just now, without a heartbeat or session.
-    pub(super) fn health(&self, cx: Context<'_>, id: NodeId) -> NodeHealth {
+    pub(super) fn health(&self, cx: Context<'_>, id: NodeId) -> NodeLiveness {
         let observed = self.liveness.nodes.get(&id).copied();
-        observed.unwrap_or(NodeHealth::new(cx.now))
+        observed.unwrap_or(NodeLiveness::new(cx.now))
     }
 
     /// Returns whether so much time has passed since the last input that this process must have
@@ -162,7 +162,7 @@ impl Planner {
     /// Starts the grace period of the session's node, unless the session was replaced or is broken
     /// already. A session that predates a pause is only forgotten.
     pub(super) fn on_session_broken(&mut self, now: Tick, id: SessionId) {
-        for NodeHealth { session, .. } in self.liveness.nodes.values_mut() {
+        for NodeLiveness { session, .. } in self.liveness.nodes.values_mut() {
             session.take_if(|s| s.id == id && s.predates_pause);
             if let Some(session) = session
                 && session.id == id
@@ -187,7 +187,7 @@ impl Planner {
         self.liveness.next_check = cx.now.after_ms(self.timing.node_heartbeat_ms);
         for node in cx.meta.nodes() {
             let health = self.liveness.nodes.entry(node.id);
-            let health = health.or_insert(NodeHealth::new(cx.now));
+            let health = health.or_insert(NodeLiveness::new(cx.now));
             let mut timed_out = cx.now > health.last_seen.after_ms(self.timing.node_suspect_ms);
             match health.session.and_then(|session| session.grace_ends_at) {
                 Some(end) if end <= cx.now => timed_out = true,

@@ -4,7 +4,7 @@
 //! At most one proposal per subject is in flight, so reconciling the same state twice proposes only
 //! once. Forgetting a proposal is safe, because every command is a compare-and-set.
 
-use super::{Answer, Context, Effect, Planner, ReplyId, Token};
+use super::{Answer, Context, Effect, Planner, ProposalId, ReplyId};
 use crate::{Command, Outcome};
 use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::{NodeId, RangeId, SegmentId, Tick, TopicId};
@@ -95,9 +95,9 @@ pub(super) struct Proposals {
     /// The number of the newest token issued, or 0. It keeps rising across terms.
     last_token: u64,
     /// Tokens rise over time, so the oldest proposal comes first.
-    by_token: BTreeMap<Token, Proposal>,
+    by_token: BTreeMap<ProposalId, Proposal>,
     /// An index into `by_token`.
-    by_subject: BTreeMap<Subject, Token>,
+    by_subject: BTreeMap<Subject, ProposalId>,
 }
 
 impl Proposals {
@@ -116,7 +116,7 @@ impl Proposals {
         self.by_token.values().map(|proposal| &proposal.command)
     }
 
-    fn remove(&mut self, token: Token) -> Option<Proposal> {
+    fn remove(&mut self, token: ProposalId) -> Option<Proposal> {
         let proposal = self.by_token.remove(&token)?;
         self.by_subject.remove(&Subject::of(&proposal.command));
         Some(proposal)
@@ -131,7 +131,7 @@ impl Planner {
             return;
         }
         self.proposals.last_token += 1;
-        let token = Token(self.proposals.last_token);
+        let token = ProposalId(self.proposals.last_token);
         let proposal = Proposal {
             command: command.clone(),
             waiters: Vec::new(),
@@ -159,7 +159,7 @@ impl Planner {
     }
 
     /// Returns the time at which the oldest proposal times out, and its token.
-    pub(super) fn next_proposal_timeout(&self) -> Option<(Tick, Token)> {
+    pub(super) fn next_proposal_timeout(&self) -> Option<(Tick, ProposalId)> {
         let (token, oldest) = self.proposals.by_token.first_key_value()?;
         let timeout = oldest.proposed_at.after_ms(self.timing.propose_timeout_ms);
         Some((timeout, *token))
@@ -170,7 +170,7 @@ impl Planner {
     pub(super) fn finish_proposal(
         &mut self,
         cx: Context<'_>,
-        token: Token,
+        token: ProposalId,
         outcome: &Outcome,
     ) -> Option<Tick> {
         let proposal = self.proposals.remove(token)?;
@@ -191,7 +191,7 @@ impl Planner {
 
     /// Removes a proposal that was lost or timed out, and tells its waiters that the outcome is
     /// unknown. A `RollRecorded` is kept to be proposed again. Ignores an unknown token.
-    pub(super) fn abandon_proposal(&mut self, token: Token) {
+    pub(super) fn abandon_proposal(&mut self, token: ProposalId) {
         let Some(proposal) = self.proposals.remove(token) else {
             return;
         };

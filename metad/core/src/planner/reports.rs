@@ -10,7 +10,7 @@ use seam_wire::report::Report;
 use seam_wire::{Incarnation, NodeId, SegmentId};
 
 /// What the planner does about a report.
-enum Verdict {
+enum ReportAction {
     /// Answer that the report is handled.
     Done,
     /// Answer that the report is invalid or obsolete, for this reason. The node does not repeat it.
@@ -23,13 +23,13 @@ enum Verdict {
     Join(Subject),
 }
 
-impl Verdict {
+impl ReportAction {
     /// Returns the verdict for a report that asked for a successor or an agent for segment `id`.
-    fn of(provision: Provision, id: SegmentId) -> Verdict {
+    fn of(provision: Provision, id: SegmentId) -> ReportAction {
         match provision {
-            Provision::Exists => Verdict::Done,
-            Provision::Proposed => Verdict::Join(Subject::CandidateAfter(id)),
-            Provision::Blocked(why) => Verdict::Retry(why),
+            Provision::Exists => ReportAction::Done,
+            Provision::Proposed => ReportAction::Join(Subject::CandidateAfter(id)),
+            Provision::Blocked(why) => ReportAction::Retry(why),
         }
     }
 }
@@ -45,11 +45,11 @@ impl Planner {
     ) {
         let waiter = Waiter::Report(reply);
         let answer = match self.judge(cx, sender, report) {
-            Verdict::Done => Answer::report(true, String::new()),
-            Verdict::Ignore(why) => Answer::report(true, why),
-            Verdict::Retry(why) => Answer::report(false, why),
-            Verdict::Propose(command) => return self.propose_for(cx, command, waiter),
-            Verdict::Join(subject) => match self.proposals.get_mut(&subject) {
+            ReportAction::Done => Answer::report(true, String::new()),
+            ReportAction::Ignore(why) => Answer::report(true, why),
+            ReportAction::Retry(why) => Answer::report(false, why),
+            ReportAction::Propose(command) => return self.propose_for(cx, command, waiter),
+            ReportAction::Join(subject) => match self.proposals.get_mut(&subject) {
                 Some(proposal) => return proposal.waiters.push(waiter),
                 None => Answer::report(false, "try again".to_owned()),
             },
@@ -57,16 +57,24 @@ impl Planner {
         self.reply(reply, answer);
     }
 
-    fn judge(&mut self, cx: Context<'_>, sender: (NodeId, Incarnation), report: Report) -> Verdict {
+    fn judge(
+        &mut self,
+        cx: Context<'_>,
+        sender: (NodeId, Incarnation),
+        report: Report,
+    ) -> ReportAction {
         let ((node, incarnation), id) = (sender, report.segment());
         let segment = match cx.meta.segments.get(&id) {
             Some(segment) => segment,
-            None if cx.meta.was_removed(id) => return Verdict::Ignore(format!("{id} was deleted")),
+            None if cx.meta.was_removed(id) => {
+                return ReportAction::Ignore(format!("{id} was deleted"));
+            }
             // Nodes learn only committed ids, so this member is a deposed leader that lags. The
             // node must keep the report for the real leader.
-            None => return Verdict::Retry(format!("this member does not know {id} yet")),
+            None => return ReportAction::Retry(format!("this member does not know {id} yet")),
         };
-        let is_not = |role| Verdict::Ignore(format!("{node} ({incarnation}) is no {role} of {id}"));
+        let is_not =
+            |role| ReportAction::Ignore(format!("{node} ({incarnation}) is no {role} of {id}"));
         let from_primary = segment.primary() == node;
         let opened_by = segment.primary_incarnation;
         let agent_in = |epoch| {
@@ -101,13 +109,13 @@ impl Planner {
                     state => state.start().is_some(),
                 };
                 if nothing_new && opened_by == Some(incarnation) {
-                    return Verdict::Done;
+                    return ReportAction::Done;
                 }
                 let opening = self.candidate_times.get(&id).map(|times| OpeningStats {
                     open_us: cx.now.since(times.planned_at),
                     ..times.opening
                 });
-                Verdict::Propose(Command::MarkReady {
+                ReportAction::Propose(Command::MarkReady {
                     segment: id,
                     open_on,
                     incarnation,
@@ -118,7 +126,7 @@ impl Planner {
                 if let Some(record_us) = self.commit_durations_us.remove(&segment) {
                     self.propose(cx, Command::RollRecorded { segment, record_us });
                 }
-                Verdict::Propose(Command::GateOpened { segment, gate })
+                ReportAction::Propose(Command::GateOpened { segment, gate })
             }
             Report::SoftMark { .. } | Report::Ready { .. } | Report::GateOpened { .. } => {
                 is_not("primary")
@@ -134,7 +142,9 @@ impl Planner {
                     return is_not("replica");
                 }
                 if let Some(known) = segment.open_start().filter(|known| *known != start) {
-                    return Verdict::Ignore(format!("R3: {id} starts at {known}, not at {start}"));
+                    return ReportAction::Ignore(format!(
+                        "R3: {id} starts at {known}, not at {start}"
+                    ));
                 }
                 let mut roll = RollDecision::new(id, end, next, RollBy::Planned);
                 roll.bytes = stats.bytes;
@@ -156,20 +166,20 @@ impl Planner {
                 roll.recovery = Some(self.recovery_stats(cx.now, id, (epoch, node), stats).into());
                 self.on_decision(cx, roll)
             }
-            Report::Released { .. } if segment.state.is_discarded() => Verdict::Done,
-            Report::Released { segment } => Verdict::Propose(Command::Released {
+            Report::Released { .. } if segment.state.is_discarded() => ReportAction::Done,
+            Report::Released { segment } => ReportAction::Propose(Command::Released {
                 segment,
                 node,
                 incarnation,
             }),
             Report::Reclaimed { node: other, .. } if other != node => {
-                Verdict::Ignore(format!("{node} cannot confirm a deletion for {other}"))
+                ReportAction::Ignore(format!("{node} cannot confirm a deletion for {other}"))
             }
             Report::Reclaimed { .. } => {
                 if segment.state.is_discarded() && !segment.unconfirmed.contains(&node) {
-                    return Verdict::Done;
+                    return ReportAction::Done;
                 }
-                Verdict::Propose(Command::ConfirmReclaimed { segment: id, node })
+                ReportAction::Propose(Command::ConfirmReclaimed { segment: id, node })
             }
             Report::Stalled { .. } => {
                 let mut involved = segment.candidates.iter().chain([&id]);
@@ -182,23 +192,23 @@ impl Planner {
                 if agent_in(epoch) == Some(node) {
                     self.damaged_replicas.insert(id, damaged);
                 }
-                Verdict::Done
+                ReportAction::Done
             }
         }
     }
 
     /// Handles the end and successor that a primary or an agent reported.
-    fn on_decision(&mut self, cx: Context<'_>, mut roll: RollDecision) -> Verdict {
+    fn on_decision(&mut self, cx: Context<'_>, mut roll: RollDecision) -> ReportAction {
         let (subject, next) = (Subject::CommitRoll(roll.segment), roll.next);
         // A repeated report would get a later `sealed_at_ms`, so compare only the decision.
         if let Some(Command::CommitRoll(first)) =
             self.proposals.get_mut(&subject).map(|p| &p.command)
             && (first.decision(), first.by) == (roll.decision(), roll.by)
         {
-            return Verdict::Join(subject);
+            return ReportAction::Join(subject);
         }
         if cx.meta.record(roll.segment).state.decision() == Some(roll.decision()) {
-            return Verdict::Done;
+            return ReportAction::Done;
         }
         roll.ready_us = self.candidate_times.get(&next).map_or(0, |t| t.ready_us);
         roll.sealed_at_ms = self.unix_ms(cx.now);
@@ -206,18 +216,23 @@ impl Planner {
         if roll.by != RollBy::Planned && next_state == Some(&SegmentState::Planned) {
             self.deferred_commits
                 .insert(next, Command::CommitRoll(roll));
-            return Verdict::Retry(format!("{next} is not ready yet"));
+            return ReportAction::Retry(format!("{next} is not ready yet"));
         }
-        Verdict::Propose(Command::CommitRoll(roll))
+        ReportAction::Propose(Command::CommitRoll(roll))
     }
 
-    fn on_soft_mark(&mut self, cx: Context<'_>, id: SegmentId, new: SuccessorRequest) -> Verdict {
+    fn on_soft_mark(
+        &mut self,
+        cx: Context<'_>,
+        id: SegmentId,
+        new: SuccessorRequest,
+    ) -> ReportAction {
         let segment = cx.meta.record(id);
         if segment.state == SegmentState::Planned {
-            return Verdict::Retry(format!("{id} is not ready yet"));
+            return ReportAction::Retry(format!("{id} is not ready yet"));
         }
         if !segment.state.is_unsealed() {
-            return Verdict::Ignore(format!("{id} is {}", segment.state.name()));
+            return ReportAction::Ignore(format!("{id} is {}", segment.state.name()));
         }
         let request = self.successor_requests.entry(id).or_insert(new);
         if new.min_attempt > request.min_attempt {
@@ -225,24 +240,24 @@ impl Planner {
         }
         if segment.open_start().is_some() && self.needs_recovery(cx, id) {
             self.dirty.insert(segment.range);
-            return Verdict::Retry(format!("{id} is being recovered"));
+            return ReportAction::Retry(format!("{id} is being recovered"));
         }
-        Verdict::of(self.ensure_successor(cx, id), id)
+        ReportAction::of(self.ensure_successor(cx, id), id)
     }
 
     /// Starts a recovery of the stalled head. A stalled candidate waits for the head's end, so the
     /// head is recovered in that case too.
-    fn on_stalled(&mut self, cx: Context<'_>, id: SegmentId) -> Verdict {
+    fn on_stalled(&mut self, cx: Context<'_>, id: SegmentId) -> ReportAction {
         let segment = cx.meta.record(id);
         if let Some(prior) = segment.prior.filter(|_| segment.state.is_candidate()) {
             return self.on_stalled(cx, prior);
         }
         if segment.open_start().is_none() {
-            return Verdict::Ignore(format!("{id} is {}", segment.state.name()));
+            return ReportAction::Ignore(format!("{id} is {}", segment.state.name()));
         }
         if segment.recovery.is_none() {
             self.stalled_at.insert(id, cx.now);
         }
-        Verdict::of(self.ensure_recovery(cx, id), id)
+        ReportAction::of(self.ensure_recovery(cx, id), id)
     }
 }

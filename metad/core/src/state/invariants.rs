@@ -18,18 +18,18 @@ const FULL_CHECK_MAX_SEGMENTS: usize = 256;
 /// it.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("{0}")]
-pub struct Violation(String);
+pub struct BrokenInvariant(String);
 
 /// Returns a function that fails with `evidence` if its condition is false. Its second argument is
 /// the rule, which may start with an invariant's number and a colon.
-fn checker(evidence: impl Debug) -> impl Fn(bool, &str) -> Result<(), Violation> {
+fn checker(evidence: impl Debug) -> impl Fn(bool, &str) -> Result<(), BrokenInvariant> {
     move |holds, rule| {
         if holds {
             return Ok(());
         }
         let (number, text) = rule.split_once(": ").unwrap_or(("state", rule));
         let message = format!("{number} is broken: {text} ({evidence:?})");
-        Err(Violation(message))
+        Err(BrokenInvariant(message))
     }
 }
 
@@ -45,7 +45,7 @@ impl Meta {
     pub(super) fn check_after_change<'a>(
         &self,
         changed: impl Iterator<Item = &'a SegmentId>,
-    ) -> Result<(), Violation> {
+    ) -> Result<(), BrokenInvariant> {
         let counts = self.counters;
         let add_up = counts.made == counts.used + counts.reclaimed + counts.open;
         checker(counts)(add_up, "R10: candidates made = used + reclaimed + open")?;
@@ -59,7 +59,7 @@ impl Meta {
     }
 
     /// Checks the whole state, and returns the first broken invariant.
-    pub(super) fn check_invariants(&self) -> Result<(), Violation> {
+    pub(super) fn check_invariants(&self) -> Result<(), BrokenInvariant> {
         self.check_references()?;
         for (id, segment) in &self.segments {
             self.check_segment(*id, segment)?;
@@ -71,7 +71,7 @@ impl Meta {
     }
 
     /// Checks the ids in all records. This runs first, so that the other checks can follow them.
-    fn check_references(&self) -> Result<(), Violation> {
+    fn check_references(&self) -> Result<(), BrokenInvariant> {
         const RULE: &str = "every id was allocated, and names a record that exists or may be gone";
         let exists = |id: &SegmentId| self.segments.contains_key(id);
         let resolves = |id, may_be_gone| exists(&id) || (may_be_gone && self.was_removed(id));
@@ -105,7 +105,7 @@ impl Meta {
         Ok(())
     }
 
-    fn check_segment(&self, id: SegmentId, s: &SegmentRecord) -> Result<(), Violation> {
+    fn check_segment(&self, id: SegmentId, s: &SegmentRecord) -> Result<(), BrokenInvariant> {
         let check = checker((id, s));
         let (replicas, ack_quorum) = (s.replicas.len(), usize::from(s.ack_quorum));
         let distinct = BTreeSet::from_iter(&s.replicas).len() == replicas;
@@ -176,7 +176,7 @@ impl Meta {
     }
 
     /// Checks that the chain runs from the log start to the head without a hole.
-    fn check_chain(&self, id: RangeId) -> Result<(), Violation> {
+    fn check_chain(&self, id: RangeId) -> Result<(), BrokenInvariant> {
         let range = &self.ranges[&id];
         let (mut offset, mut last) = (range.start, None);
         let (mut sealed_bytes, mut last_filled) = (0, None);
@@ -198,7 +198,7 @@ impl Meta {
     }
 
     /// Recomputes the counts and indexes from the records, and compares them with the stored ones.
-    fn check_totals(&self) -> Result<(), Violation> {
+    fn check_totals(&self) -> Result<(), BrokenInvariant> {
         let mut loads: BTreeMap<NodeId, (u32, u32)> = BTreeMap::new();
         let mut discarded = BTreeSet::new();
         let mut counts = CandidateCounts {

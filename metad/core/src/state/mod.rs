@@ -16,7 +16,7 @@ mod topics;
 mod transitions;
 mod trim;
 
-pub use invariants::Violation;
+pub use invariants::BrokenInvariant;
 pub use read::{RangeView, SealInfo};
 pub use snapshot::RestoreError;
 

@@ -1,6 +1,6 @@
 //! Encodes the state as a snapshot and restores it. Equal states give equal bytes on every member.
 
-use super::{Meta, Violation};
+use super::{BrokenInvariant, Meta};
 use seam_wire::mix::Fnv;
 use thiserror::Error;
 
@@ -18,7 +18,7 @@ pub enum RestoreError {
     #[error("snapshot has {0} extra bytes after its end")]
     Trailing(usize),
     #[error("snapshot breaks an invariant: {0}")]
-    Invalid(#[from] Violation),
+    Invalid(#[from] BrokenInvariant),
 }
 
 impl Meta {

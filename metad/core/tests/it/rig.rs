@@ -93,7 +93,7 @@ pub struct Rig {
     /// The settings for each new leader's planner.
     timing: PlannerTiming,
     /// Proposals that are not committed yet, oldest first.
-    queue: VecDeque<(Token, Command)>,
+    queue: VecDeque<(ProposalId, Command)>,
     /// Every answer that the planner has given.
     answers: BTreeMap<ReplyId, Answer>,
     /// The number of the latest reply id.
@@ -282,7 +282,7 @@ impl Rig {
         }
     }
 
-    fn commit(&mut self, token: Option<Token>, command: Command) {
+    fn commit(&mut self, token: Option<ProposalId>, command: Command) {
         let applied = self.meta.apply(&command);
         self.log.push(command.clone());
         self.input(Input::Applied {

@@ -50,7 +50,7 @@ use thiserror::Error;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
-use types::{Command, Raft, Types};
+use types::{EncodedCommand, Raft, Types};
 use upkeep::{publish_leadership, purge_by_bytes, snapshot_by_bytes};
 
 /// Why a member cannot start.
@@ -217,7 +217,7 @@ impl MetaLog for RaftLog {
             if self.stopping.load(Ordering::Acquire) {
                 return Err(ProposeError::ShuttingDown);
             }
-            let write = self.raft.client_write(Command(command));
+            let write = self.raft.client_write(EncodedCommand(command));
             match self.settings.limits.in_time(write).await? {
                 Ok(done) => Ok((done.log_id.index, done.data)),
                 Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward))) => {

@@ -46,7 +46,7 @@ impl LogRecord {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::types::{Command, Types};
+    use crate::raft::types::{EncodedCommand, Types};
     use openraft::EntryPayload;
     use openraft::testing::log_id;
 
@@ -55,7 +55,7 @@ mod tests {
         let id = log_id::<Types>(3, 1, 7);
         let entry = Entry {
             log_id: id,
-            payload: EntryPayload::Normal(Command(Bytes::from_static(b"set"))),
+            payload: EntryPayload::Normal(EncodedCommand(Bytes::from_static(b"set"))),
         };
         let records = [
             LogRecord::Entry {

@@ -10,7 +10,7 @@ use super::types::{Entry, LogId, Types, Vote};
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{LogState, OptionalSend, RaftLogReader};
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
-use seam_journal::{Durability, Journal, JournalConfig, JournalError, Lsn};
+use seam_journal::{CompleteWhen, Journal, JournalConfig, JournalError, Lsn};
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds};
@@ -128,7 +128,7 @@ impl LogStore {
             });
             match self
                 .journal
-                .append(bytes.clone(), Durability::Synced, notify)
+                .append(bytes.clone(), CompleteWhen::Synced, notify)
             {
                 Ok(lsn) => return Ok((lsn, bytes.len() as u64)),
                 Err(JournalError::Overloaded { .. }) => tokio::time::sleep(FULL_PAUSE).await,

@@ -11,15 +11,15 @@ use tonic::Status;
 /// A command for the state machine. Logs show only its size.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Command(pub Bytes);
+pub struct EncodedCommand(pub Bytes);
 
-impl fmt::Debug for Command {
+impl fmt::Debug for EncodedCommand {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "command of {} bytes", self.0.len())
     }
 }
 
-impl fmt::Display for Command {
+impl fmt::Display for EncodedCommand {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Debug::fmt(self, f)
     }
@@ -28,7 +28,7 @@ impl fmt::Display for Command {
 openraft::declare_raft_types!(
     /// The log stores only the members' ids. Their addresses come from the local settings.
     pub Types:
-        D = Command,
+        D = EncodedCommand,
         R = Bytes,
         NodeId = u64,
         Node = openraft::EmptyNode,

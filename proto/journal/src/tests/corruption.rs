@@ -1,7 +1,7 @@
 //! An open never mistakes damage to synced entries for a torn tail, or the reverse. Also tests the
 //! recycling of files.
 
-use super::engine::{Engine, open, reopen, small_config};
+use super::engine::{JournalEngine, open, reopen, small_config};
 use crate::format::{BLOCK_BYTES, HEADER_BYTES};
 use crate::pool::file_name;
 use crate::sim::SimDisk;
@@ -130,7 +130,7 @@ fn released_files_are_reused_in_place_and_the_append_path_makes_none() {
     let disk = SimDisk::new(1);
     let config = small_config();
     let (mut engine, ..) = open(&disk, &config).unwrap();
-    let supply = |engine: &Engine| while engine.supply().unwrap() {};
+    let supply = |engine: &JournalEngine| while engine.supply().unwrap() {};
     supply(&engine);
     for round in 0..200u64 {
         engine.write_and_sync(&[entry(round as u8, 9000)]);

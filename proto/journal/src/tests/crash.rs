@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 
-use super::engine::{Engine, Replayed, open, small_config};
+use super::engine::{JournalEngine, Replayed, open, small_config};
 use crate::sim::{Fault, SimDisk};
 use crate::{Entry, Lsn, OpenError};
 
@@ -83,7 +83,7 @@ impl Owner {
         }
     }
 
-    fn write(&mut self, engine: &mut Engine, sizes: &[u16]) -> std::io::Result<()> {
+    fn write(&mut self, engine: &mut JournalEngine, sizes: &[u16]) -> std::io::Result<()> {
         let mut batch: Vec<Entry> = Vec::new();
         for size in sizes {
             self.stamp += 1;
@@ -99,7 +99,7 @@ impl Owner {
     }
 
     /// Does one step; false if the journal has to be opened again.
-    fn run(&mut self, engine: &mut Engine, step: &Step) -> bool {
+    fn run(&mut self, engine: &mut JournalEngine, step: &Step) -> bool {
         match step {
             Step::Write(sizes) => self.write(engine, sizes).is_ok(),
             Step::Sync => {
@@ -123,7 +123,7 @@ impl Owner {
         }
     }
 
-    fn stop(&mut self, mut engine: Engine, stop: Stop) {
+    fn stop(&mut self, mut engine: JournalEngine, stop: Stop) {
         if stop == Stop::Clean && engine.writer.close().is_ok() {
             self.synced_below = self.written_below;
         }
@@ -139,7 +139,7 @@ impl Owner {
 
     /// Opens the journal and checks the replay. With `crash_after`, a first attempt loses power
     /// after that number of disk operations.
-    fn reopen(&mut self, crash_after: Option<u8>) -> Result<Engine, TestCaseError> {
+    fn reopen(&mut self, crash_after: Option<u8>) -> Result<JournalEngine, TestCaseError> {
         if let Some(after) = crash_after {
             self.disk.fault_after(u64::from(after), Fault::Crash);
             match open(&self.disk, &small_config()) {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::config::JournalConfig;
-pub use crate::engine::Engine;
+pub use crate::engine::JournalEngine;
 use crate::recover::OpenReport;
 use crate::sim::SimDisk;
 use crate::{Entry, Lsn, OpenError};
@@ -29,20 +29,20 @@ pub fn small_config() -> JournalConfig {
 pub fn open(
     disk: &SimDisk,
     config: &JournalConfig,
-) -> Result<(Engine, OpenReport, Replayed), OpenError> {
+) -> Result<(JournalEngine, OpenReport, Replayed), OpenError> {
     let mut replayed = Vec::new();
-    let (engine, report) = Engine::open(Arc::new(disk.clone()), config, |lsn, bytes| {
+    let (engine, report) = JournalEngine::open(Arc::new(disk.clone()), config, |lsn, bytes| {
         replayed.push((lsn, bytes))
     })?;
     Ok((engine, report, replayed))
 }
 
 /// Opens the journal with [`small_config`]. Panics on an error.
-pub fn reopen(disk: &SimDisk) -> (Engine, OpenReport, Replayed) {
+pub fn reopen(disk: &SimDisk) -> (JournalEngine, OpenReport, Replayed) {
     open(disk, &small_config()).unwrap()
 }
 
-impl Engine {
+impl JournalEngine {
     /// Makes `entries` durable. Panics on an error.
     pub fn write_and_sync(&mut self, entries: &[Entry]) {
         self.writer.write(entries).unwrap();

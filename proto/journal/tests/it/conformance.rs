@@ -9,7 +9,7 @@ use crate::{open, small, write};
 use bytes::Bytes;
 use seam_journal::sim::SimDisk;
 use seam_journal::{
-    Disk, Durability, Journal, JournalConfig, JournalError, Lsn, OpenError, RealDisk,
+    CompleteWhen, Disk, Journal, JournalConfig, JournalError, Lsn, OpenError, RealDisk,
 };
 
 fn error_kind<T>(outcome: std::io::Result<T>) -> ErrorKind {
@@ -106,9 +106,9 @@ fn entries_complete_in_order_and_come_back() {
                 Bytes::from(vec![n as u8; (n as usize * 37) % 3000]),
             ];
             let durability = if n % 3 == 0 {
-                Durability::Written
+                CompleteWhen::Written
             } else {
-                Durability::Synced
+                CompleteWhen::Synced
             };
             loop {
                 let sender = sender.clone();
@@ -138,7 +138,7 @@ fn entries_complete_in_order_and_come_back() {
         );
         journal.shutdown().unwrap();
         assert_eq!(journal.synced_through(), Lsn(500));
-        let late = journal.append(vec![1], Durability::Synced, Box::new(|_| unreachable!()));
+        let late = journal.append(vec![1], CompleteWhen::Synced, Box::new(|_| unreachable!()));
         assert_eq!(late, Err(JournalError::Closed));
         drop(journal);
 
@@ -159,7 +159,7 @@ fn releasing_recycles_files_and_numbering_continues() {
         let disk = disk();
         let (journal, _) = open(disk.clone());
         for n in 1..=200u64 {
-            let written = write(&journal, vec![n as u8; 20_000], Durability::Synced);
+            let written = write(&journal, vec![n as u8; 20_000], CompleteWhen::Synced);
             assert_eq!(written, Ok(Lsn(n)));
             journal.release(Lsn(n));
         }
@@ -177,7 +177,7 @@ fn releasing_recycles_files_and_numbering_continues() {
         assert_eq!(report.next_lsn, Lsn(201));
         journal.release(Lsn(201));
         assert_eq!(journal.stats().pinned_bytes, 0);
-        assert_eq!(write(&journal, vec![], Durability::Written), Ok(Lsn(201)));
+        assert_eq!(write(&journal, vec![], CompleteWhen::Written), Ok(Lsn(201)));
     });
 }
 
@@ -189,13 +189,15 @@ fn limits_are_errors_with_a_remedy() {
         ..small()
     };
     let (journal, _) = Journal::open_on(disk, config, |_, _| unreachable!()).unwrap();
-    let append = |bytes| journal.append(vec![0; bytes], Durability::Synced, Box::new(drop));
+    let append = |bytes| journal.append(vec![0; bytes], CompleteWhen::Synced, Box::new(drop));
     let too_large = append((32 << 10) + 1);
     assert!(matches!(too_large, Err(JournalError::TooLarge { .. })));
     // A completion that does not return holds the writer thread, so the queue must fill.
     let (open, gate) = mpsc::channel::<()>();
     let block = Box::new(move |_| gate.recv().unwrap());
-    journal.append(vec![0], Durability::Written, block).unwrap();
+    journal
+        .append(vec![0], CompleteWhen::Written, block)
+        .unwrap();
     let refused = (0..100).find_map(|_| append(1000).err());
     assert!(matches!(refused, Some(JournalError::Overloaded { .. })));
     assert_eq!(journal.stats().overloaded, 1);

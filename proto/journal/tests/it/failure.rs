@@ -7,7 +7,7 @@ use std::sync::mpsc;
 
 use crate::{small, write};
 use seam_journal::sim::{Fault, SimDisk};
-use seam_journal::{Disk, Durability, Journal, JournalError, Lsn};
+use seam_journal::{CompleteWhen, Disk, Journal, JournalError, Lsn};
 
 fn open(disk: &SimDisk) -> Journal {
     crate::open(Arc::new(disk.clone())).0
@@ -31,15 +31,17 @@ fn one_failed_sync_fails_every_append_for_ever() {
             entered.send(()).unwrap();
             wait.recv().unwrap();
         });
-        journal.append(vec![0], Durability::Written, hold).unwrap();
+        journal
+            .append(vec![0], CompleteWhen::Written, hold)
+            .unwrap();
         is_held.recv().unwrap();
         let (sender, outcomes) = mpsc::channel();
         for n in 2..=20u64 {
             let sender = sender.clone();
             let durability = if n % 2 == 0 {
-                Durability::Written
+                CompleteWhen::Written
             } else {
-                Durability::Synced
+                CompleteWhen::Synced
             };
             let done = Box::new(move |outcome| sender.send((n, outcome)).unwrap());
             assert_eq!(
@@ -60,7 +62,7 @@ fn one_failed_sync_fails_every_append_for_ever() {
         assert!(is_failed(&Err(failures.recv().unwrap())));
         assert!(failures.recv().is_err(), "the listener is called once");
         // The disk works again, but the journal stays failed.
-        let later = journal.append(vec![1], Durability::Written, Box::new(|_| unreachable!()));
+        let later = journal.append(vec![1], CompleteWhen::Written, Box::new(|_| unreachable!()));
         assert!(is_failed(&later), "{later:?}");
         assert!(journal.failed().is_some() && journal.shutdown().is_err());
     }
@@ -70,7 +72,7 @@ fn one_failed_sync_fails_every_append_for_ever() {
 fn a_panicking_completion_fails_the_journal_rather_than_hang_it() {
     let journal = open(&SimDisk::new(1));
     let done = Box::new(|_| panic!("a bug in the owner"));
-    journal.append(vec![0], Durability::Synced, done).unwrap();
+    journal.append(vec![0], CompleteWhen::Synced, done).unwrap();
     while journal.failed().is_none() {
         std::thread::yield_now();
     }
@@ -88,7 +90,7 @@ fn the_last_handle_may_be_dropped_by_a_completion() {
         sender.send(outcome).unwrap();
     });
     journal
-        .append(vec![1], Durability::Synced, completion)
+        .append(vec![1], CompleteWhen::Synced, completion)
         .unwrap();
     drop(journal);
     assert_eq!(done.recv().unwrap(), Ok(Lsn(1)));
@@ -99,7 +101,7 @@ fn no_space_for_spares_is_no_failure_until_the_writer_needs_a_file() {
     let disk = SimDisk::new(1);
     disk.set_capacity(2 * (64 << 10) + 1000);
     let journal = open(&disk);
-    let fails = |n: &u8| write(&journal, vec![*n; 20_000], Durability::Synced).is_err();
+    let fails = |n: &u8| write(&journal, vec![*n; 20_000], CompleteWhen::Synced).is_err();
     let first_failure = (1..=30).find(fails).expect("two files cannot hold all");
     assert!(first_failure > 3, "the existing files can be filled");
 }
@@ -128,7 +130,7 @@ fn completed_entries_survive_power_cuts_under_load() {
                     scope.spawn(move || {
                         loop {
                             let bytes = vec![writer + 1; 700 * (usize::from(writer) + 1)];
-                            match write(journal, bytes, Durability::Synced) {
+                            match write(journal, bytes, CompleteWhen::Synced) {
                                 Ok(lsn) => durable.fetch_max(lsn.0, SeqCst),
                                 Err(JournalError::Failed { .. }) => return,
                                 Err(other) => panic!("{other}"),

@@ -5,7 +5,7 @@
 mod conformance;
 mod failure;
 
-use seam_journal::{Disk, Durability, Journal, JournalConfig, JournalError, Lsn, OpenReport};
+use seam_journal::{CompleteWhen, Disk, Journal, JournalConfig, JournalError, Lsn, OpenReport};
 use std::sync::{Arc, mpsc};
 
 /// Returns settings with 64 KiB files.
@@ -24,7 +24,7 @@ fn open(disk: Arc<dyn Disk>) -> (Journal, OpenReport) {
 }
 
 /// Appends an entry and waits for its completion.
-fn write(journal: &Journal, entry: Vec<u8>, durability: Durability) -> Result<Lsn, JournalError> {
+fn write(journal: &Journal, entry: Vec<u8>, durability: CompleteWhen) -> Result<Lsn, JournalError> {
     let (sender, outcome) = mpsc::channel();
     let done = Box::new(move |outcome| sender.send(outcome).unwrap());
     journal.append(entry, durability, done)?;

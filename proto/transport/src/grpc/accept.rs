@@ -26,7 +26,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 pub(super) async fn accept_loop(
     server: GrpcServer,
     killed: watch::Receiver<()>,
-    sender: mpsc::Sender<io::Result<PeerStream>>,
+    sender: mpsc::Sender<io::Result<VerifiedConnection>>,
 ) {
     let slots = Arc::new(Semaphore::new(MAX_HANDSHAKES));
     loop {
@@ -61,13 +61,13 @@ async fn handshake(
     addr: SocketAddr,
     tls: &TlsMaterial,
     mut killed: watch::Receiver<()>,
-) -> io::Result<PeerStream> {
+) -> io::Result<VerifiedConnection> {
     tcp.set_nodelay(true)?;
     let stream = TlsAcceptor::from(tls.grpc_server()).accept(tcp).await?;
     let identity =
         Identity::from_chain(stream.get_ref().1.peer_certificates()).map_err(io::Error::other)?;
     let cut = Box::pin(async move { drop(killed.changed().await) });
-    Ok(PeerStream {
+    Ok(VerifiedConnection {
         stream,
         peer: Peer { identity, addr },
         cut,
@@ -75,14 +75,14 @@ async fn handshake(
 }
 
 /// A TLS connection with its verified peer.
-pub(super) struct PeerStream {
+pub(super) struct VerifiedConnection {
     stream: TlsStream<TcpStream>,
     peer: Peer,
     /// Completes when the server stops. Reads fail from then on.
     cut: Pin<Box<dyn Future<Output = ()> + Send>>,
 }
 
-impl Connected for PeerStream {
+impl Connected for VerifiedConnection {
     type ConnectInfo = Peer;
 
     fn connect_info(&self) -> Peer {
@@ -90,7 +90,7 @@ impl Connected for PeerStream {
     }
 }
 
-impl AsyncRead for PeerStream {
+impl AsyncRead for VerifiedConnection {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -106,7 +106,7 @@ impl AsyncRead for PeerStream {
     }
 }
 
-impl AsyncWrite for PeerStream {
+impl AsyncWrite for VerifiedConnection {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,

@@ -58,14 +58,14 @@ impl OpenSpan {
 }
 
 /// A finished step that ran from `from` to `to`, to be recorded as a child span of `parent`.
-pub struct Step<'a> {
+pub struct StepSpan<'a> {
     pub name: &'static str,
     pub parent: &'a TraceContext,
     pub from: Instant,
     pub to: Instant,
 }
 
-impl Step<'_> {
+impl StepSpan<'_> {
     /// Records the span with the given attributes. Returns its context if it is sampled.
     pub fn record(&self, attributes: &[(&'static str, &dyn ToString)]) -> Option<TraceContext> {
         let mut span = OpenSpan::child(self.name, self.parent, self.from)?;

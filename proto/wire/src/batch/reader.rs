@@ -11,7 +11,7 @@ use std::borrow::Cow;
 
 /// A record as a consumer sees it. Key, value and header contents share the batch's memory.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Record {
+pub struct DecodedRecord {
     pub offset: Offset,
     /// The producer's timestamp, in milliseconds since 1970.
     pub timestamp_ms: i64,
@@ -48,7 +48,7 @@ pub fn verify_with(batch: &[u8], limits: &BatchLimits) -> Result<BatchHeader, Ba
 /// Verifies and decodes exactly one batch, and rejects a gap entry. Applies the default limits,
 /// except those on the size of the batch and of a record: stored batches must stay readable when
 /// these are lowered.
-pub fn records(batch: &Bytes) -> Result<Vec<Record>, BatchError> {
+pub fn records(batch: &Bytes) -> Result<Vec<DecodedRecord>, BatchError> {
     let limits = BatchLimits {
         max_batch_bytes: usize::MAX,
         max_record_bytes: usize::MAX,
@@ -66,7 +66,7 @@ pub fn records(batch: &Bytes) -> Result<Vec<Record>, BatchError> {
     // A record takes at least 7 bytes. That bounds the allocation if the count is wrong.
     let mut out = Vec::with_capacity((header.record_count as usize).min(section.len() / 7));
     walk(&section, &header, &limits, |raw, headers| {
-        out.push(Record {
+        out.push(DecodedRecord {
             offset: header.base_offset.plus(u64::from(raw.offset_delta)),
             timestamp_ms: raw.timestamp_ms,
             key: raw.key.map(|key| section.slice_ref(key)),

@@ -35,14 +35,15 @@ impl BatchSpec {
     }
 
     /// Returns the records that the batch holds once it is stamped with `base_offset`.
-    pub fn expected(&self) -> Vec<Record> {
-        let record = |(i, (timestamp_ms, key, value, headers)): (usize, &RecordSpec)| Record {
-            offset: self.base_offset.plus(i as u64),
-            timestamp_ms: *timestamp_ms,
-            key: key.clone().map(Bytes::from),
-            value: value.clone().map(Bytes::from),
-            headers: headers.clone(),
-        };
+    pub fn expected(&self) -> Vec<DecodedRecord> {
+        let record =
+            |(i, (timestamp_ms, key, value, headers)): (usize, &RecordSpec)| DecodedRecord {
+                offset: self.base_offset.plus(i as u64),
+                timestamp_ms: *timestamp_ms,
+                key: key.clone().map(Bytes::from),
+                value: value.clone().map(Bytes::from),
+                headers: headers.clone(),
+            };
         self.records.iter().enumerate().map(record).collect()
     }
 }

@@ -9,7 +9,7 @@ use seam_wire::{ErrorCode, WireError};
 /// The forwarder also refuses the batches that the client had already sent behind it, because segd
 /// would reject them as out of sequence. This ends when the client starts to resend.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Refusal {
+pub(super) struct RefusedBatch {
     /// The batch that found the range full.
     first: ProducerSeq,
     /// The base sequence of the newest refused batch.
@@ -60,7 +60,7 @@ impl RangeForwarder {
             return self.inflight.push(append);
         };
         if let Some((first, this)) = first.zip(append.producer) {
-            let refusal = Refusal {
+            let refusal = RefusedBatch {
                 first,
                 last_sequence: this.base_sequence,
             };

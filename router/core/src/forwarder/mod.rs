@@ -18,7 +18,7 @@ mod stream;
 pub use io::*;
 
 use crate::Chains;
-use admit::Refusal;
+use admit::RefusedBatch;
 use inflight::{BatchId, Inflight};
 use seam_wire::traps::{self, Trap};
 use seam_wire::{Certainty, ErrorCode, Machine, RangeId, SegmentId, Tick, WireError};
@@ -47,7 +47,7 @@ pub struct RangeForwarder {
     reopen_at: Option<Tick>,
     /// The clients that had a batch with a producer id refused as `Overloaded`, until one of their
     /// batches is admitted or they leave.
-    refused: BTreeMap<ClientStream, Refusal>,
+    refused: BTreeMap<ClientStream, RefusedBatch>,
     /// The segment that gets appends: metad's head, or a later one that `Moved` named. `None`
     /// before the first input and while the range has no segment.
     head: Option<SegmentId>,

@@ -23,7 +23,7 @@ type Context<'a> = crate::Context<'a, Effect>;
 
 /// The replica that the relay reads now.
 #[derive(Clone, Copy, Debug)]
-struct Source {
+struct SourceReplica {
     segment: SegmentId,
     node: NodeId,
     stream: TailStream,
@@ -40,7 +40,7 @@ enum RelayState {
         /// The end of the backoff, if one runs.
         retry_at: Option<Tick>,
     },
-    Reading(Source),
+    Reading(SourceReplica),
     /// The tail has finished or failed.
     Closed,
 }
@@ -182,7 +182,7 @@ impl TailRelay {
         self.counters
     }
 
-    fn source(&self) -> Option<Source> {
+    fn source(&self) -> Option<SourceReplica> {
         match self.state {
             RelayState::Reading(source) => Some(source),
             RelayState::Searching { .. } | RelayState::Closed => None,
@@ -191,7 +191,7 @@ impl TailRelay {
 
     /// Closes the stream that the relay reads, if any, and enters `state`.
     fn stop_reading(&mut self, cx: &mut Context<'_>, state: RelayState) {
-        if let Some(Source { stream, .. }) = self.source() {
+        if let Some(SourceReplica { stream, .. }) = self.source() {
             cx.out.push(Effect::Close { stream });
         }
         self.state = state;

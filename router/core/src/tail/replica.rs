@@ -1,6 +1,6 @@
 //! Chooses the replica that a tail reads, and leaves a replica that fails.
 
-use super::{Context, Effect, RelayState, SilenceTimer, Source, TailRelay, TailStream};
+use super::{Context, Effect, RelayState, SilenceTimer, SourceReplica, TailRelay, TailStream};
 use crate::chain::{Chains, topic_deleted};
 use seam_wire::{Certainty, ErrorCode, NodeId, Offset, SegmentId, WireError};
 
@@ -44,7 +44,7 @@ impl TailRelay {
         if let RelayState::Reading(source) = &mut self.state
             && cx.chains.decision(source.segment).is_some()
         {
-            let Source { node, stream, .. } = *source;
+            let SourceReplica { node, stream, .. } = *source;
             if !cx.chains.is_alive(node) {
                 let error = WireError::retry(ErrorCode::Unavailable, format!("{node} is dead"));
                 self.on_broken(cx, stream, Some(error));
@@ -116,7 +116,7 @@ impl TailRelay {
         segment: SegmentId,
         node: NodeId,
         from: Option<Offset>,
-    ) -> Source {
+    ) -> SourceReplica {
         let stream = TailStream(self.next_stream);
         self.next_stream += 1;
         cx.out.push(Effect::Open {
@@ -125,7 +125,7 @@ impl TailRelay {
             node,
             from,
         });
-        Source {
+        SourceReplica {
             segment,
             node,
             stream,

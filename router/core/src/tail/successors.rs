@@ -1,6 +1,6 @@
 //! Holds a stream open on each ready candidate, and moves the tail to one of them at a roll.
 
-use super::{Context, Effect, RelaySettings, RelayState, Source, TailRelay, TailStream};
+use super::{Context, Effect, RelaySettings, RelayState, SourceReplica, TailRelay, TailStream};
 use bytes::Bytes;
 use seam_wire::msg::FromSegd;
 use seam_wire::{SegmentId, Tick};
@@ -9,7 +9,7 @@ use seam_wire::{SegmentId, Tick};
 #[derive(Clone, Debug, Default)]
 pub(super) struct Successor {
     /// The stream. `None` before it is first opened, and after a failure until `backoff_until`.
-    source: Option<Source>,
+    source: Option<SourceReplica>,
     /// True once the candidate's primary has answered on the stream.
     confirmed: bool,
     /// The messages, with their payloads, that arrived before the old segment ended.
@@ -80,7 +80,7 @@ impl TailRelay {
         pick: impl Fn(SegmentId) -> bool,
     ) {
         for (_, next) in self.successors.extract_if(.., |id, _| pick(*id)) {
-            if let Some(Source { stream, .. }) = next.source {
+            if let Some(SourceReplica { stream, .. }) = next.source {
                 cx.out.push(Effect::Close { stream });
             }
         }

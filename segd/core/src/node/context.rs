@@ -7,7 +7,7 @@
 use super::disk::{DiskBirth, DiskQueue};
 use super::metadata::Metadata;
 use super::reports::Reports;
-use super::streams::AppendStream;
+use super::streams::StreamProgress;
 use super::timers::Timers;
 use super::{NodeSettings, Outbox};
 use crate::io::{Counter, Effect, StreamId};
@@ -30,7 +30,7 @@ pub(super) struct SharedQueues {
     /// The reports that metad has not confirmed.
     pub reports: Reports,
     /// The open append streams of routers.
-    pub streams: BTreeMap<StreamId, AppendStream>,
+    pub streams: BTreeMap<StreamId, StreamProgress>,
     /// Messages from this node to itself, oldest first. `settle` delivers them.
     pub loopback: VecDeque<PeerFrame>,
     /// The segments whose primary has to check for commits, rolls and unsent records in `settle`.

@@ -6,7 +6,7 @@ use seam_wire::msg::{Decision, FromSegd};
 use seam_wire::{SegmentId, TraceContext};
 
 #[derive(Debug)]
-pub(super) struct AppendStream {
+pub(super) struct StreamProgress {
     pub segment: SegmentId,
     /// The stream sequence of the last append that this segment has answered or will answer; `None`
     /// if there is none. After `Moved`, the router resends all later appends to the successor.
@@ -28,7 +28,7 @@ impl Context<'_> {
     /// Registers a new stream for this segment and answers `AppendOpened`. If `moved` is set, also
     /// redirects the stream to that decision's successor.
     pub fn accept_stream(&mut self, stream: StreamId, moved: Option<Decision>) {
-        let open = AppendStream {
+        let open = StreamProgress {
             segment: self.segment,
             accepted_through: None,
             moved: moved.is_some(),
@@ -78,7 +78,7 @@ impl Context<'_> {
         }
     }
 
-    fn own_streams(&mut self) -> impl Iterator<Item = (&StreamId, &mut AppendStream)> {
+    fn own_streams(&mut self) -> impl Iterator<Item = (&StreamId, &mut StreamProgress)> {
         let (segment, streams) = (self.segment, self.queues.streams.iter_mut());
         streams.filter(move |(_, open)| open.segment == segment)
     }

@@ -5,12 +5,12 @@ use crate::world::event::{Act, Proc};
 use crate::world::net::Frame;
 use crate::world::sometimes::Sometimes;
 use crate::world::trace::trace;
-use metad_core::{Command, Input, Meta, Token};
+use metad_core::{Command, Input, Meta, ProposalId};
 use seam_wire::meta::{MetaItem, MetaUpdate};
 
 impl World {
     /// Schedules the commit of member `n`'s proposal, or drops it if the member does not lead.
-    pub(super) fn propose(&mut self, n: u8, token: Token, command: Command) {
+    pub(super) fn propose(&mut self, n: u8, token: ProposalId, command: Command) {
         if self.metad.leader != Some(n) {
             self.stats.reached.hit(Sometimes::DeposedProposes);
             return;
@@ -40,7 +40,7 @@ impl World {
 
     /// Appends `command` to the log, informs the oracle and has each member apply it. `by` names
     /// the leader and its proposal, or is `None` for a proposal of a lost leader.
-    pub(super) fn commit(&mut self, command: Command, by: Option<(u8, Token)>) {
+    pub(super) fn commit(&mut self, command: Command, by: Option<(u8, ProposalId)>) {
         let applied = self.metad.meta.apply(&command);
         let version = self.metad.meta.version();
         trace!(self, "v{version} {command:?} -> {:?}", applied.outcome);

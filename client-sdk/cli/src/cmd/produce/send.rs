@@ -92,13 +92,13 @@ impl Produce {
 
 #[cfg(test)]
 mod tests {
-    use crate::args::{Cli, Command};
+    use crate::args::{Cli, CliCommand};
     use clap::Parser;
 
     #[test]
     fn the_first_separator_splits_key_and_value() {
         let line = ["seam", "produce", "events", "--key-separator", "\\t"];
-        let Command::Produce(produce) = Cli::parse_from(line).command else {
+        let CliCommand::Produce(produce) = Cli::parse_from(line).command else {
             panic!("expected produce")
         };
         let record = produce.record("user-7\thello\tyou".into()).expect("a key");

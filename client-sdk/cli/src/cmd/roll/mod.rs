@@ -20,7 +20,7 @@ Examples:
   seam roll events --range 0 --no-wait
   seam roll explain events
   seam roll -- explain                 roll a topic that is named `explain`")]
-pub struct Roll {
+pub struct RollCommandArgs {
     /// `None` rolls `topic` now.
     #[command(subcommand)]
     command: Option<RollCommand>,
@@ -40,7 +40,7 @@ pub enum RollCommand {
     Explain(explain::Explain),
 }
 
-impl Roll {
+impl RollCommandArgs {
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
         match self.command {
             Some(RollCommand::Explain(explain)) => explain.run(global, out).await,
@@ -51,12 +51,12 @@ impl Roll {
 
 #[cfg(test)]
 mod tests {
-    use crate::args::{Cli, Command};
+    use crate::args::{Cli, CliCommand};
     use clap::Parser;
 
-    fn parse(line: &str) -> super::Roll {
+    fn parse(line: &str) -> super::RollCommandArgs {
         match Cli::try_parse_from(line.split(' ')).expect(line).command {
-            Command::Roll(roll) => roll,
+            CliCommand::Roll(roll) => roll,
             other => panic!("{line} became {other:?}"),
         }
     }

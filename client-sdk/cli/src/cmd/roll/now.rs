@@ -1,7 +1,7 @@
 //! `seam roll TOPIC`: asks for a roll and waits until metad has recorded it, so that `seam roll
 //! explain` shows it at once.
 
-use super::Roll;
+use super::RollCommandArgs;
 use super::timeline::{Timeline, range_index};
 use crate::args::Global;
 use crate::output::{Out, or_dash, spaced};
@@ -17,7 +17,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How many recent rolls of each range to search. Under load, more rolls may follow at once.
 const HISTORY_DEPTH: u32 = 16;
 
-impl Roll {
+impl RollCommandArgs {
     /// Requests the rolls. With `--no-wait` it prints the segments asked to roll. Otherwise it
     /// waits up to `TIMEOUT`, prints the completed rolls, and fails if any is missing.
     pub(super) async fn roll_now(self, global: &Global, out: &mut Out) -> Result<()> {

@@ -15,7 +15,7 @@ pub const STANDBY: &str = "slack";
 
 /// One phase. Its start and end count microseconds from the start of the timeline.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Phase {
+pub struct TimelinePhase {
     /// The phase's name, such as `seal`.
     pub phase: &'static str,
     /// The process whose clock measured the phase.
@@ -64,7 +64,7 @@ fn about(phase: &str) -> &'static str {
 #[derive(Clone, Debug, Default)]
 pub struct Timeline {
     /// Sorted by start.
-    pub phases: Vec<Phase>,
+    pub phases: Vec<TimelinePhase>,
     /// The length of the critical path: from the announcement, or from a failed primary's last
     /// heartbeat, until the new segment serves appends. Includes the standby time.
     pub total_us: u64,
@@ -95,7 +95,7 @@ impl Timeline {
 
     /// Adds a phase off the critical path and returns its end.
     fn add(&mut self, phase: &'static str, process: &str, start_us: u64, took_us: u64) -> u64 {
-        self.phases.push(Phase {
+        self.phases.push(TimelinePhase {
             phase,
             process: process.to_owned(),
             start_us,

@@ -1,6 +1,6 @@
 //! Draws a timeline as text, with one line and one bar for each phase.
 
-use super::timeline::{Phase, STANDBY, Timeline};
+use super::timeline::{STANDBY, Timeline, TimelinePhase};
 use super::why::as_millis;
 use crate::output::Out;
 use anyhow::Result;
@@ -30,7 +30,7 @@ pub fn draw(line: &Timeline, out: &mut Out) -> Result<()> {
     out.line(summary)
 }
 
-fn symbol(phase: &Phase) -> &'static str {
+fn symbol(phase: &TimelinePhase) -> &'static str {
     match (phase.critical, phase.phase) {
         (true, STANDBY) => "~",
         (true, _) => "*",
@@ -42,7 +42,8 @@ fn symbol(phase: &Phase) -> &'static str {
 /// shrunk, so that the other phases stay visible.
 fn column(line: &Timeline, at_us: u64) -> u64 {
     let end_us = line.phases.iter().fold(1, |end, it| end.max(it.end_us));
-    let is_long_standby = |phase: &&Phase| phase.phase == STANDBY && phase.took_us > end_us / 2;
+    let is_long_standby =
+        |phase: &&TimelinePhase| phase.phase == STANDBY && phase.took_us > end_us / 2;
     let Some(standby) = line.phases.iter().find(is_long_standby) else {
         return at_us * WIDTH / end_us;
     };
@@ -51,7 +52,7 @@ fn column(line: &Timeline, at_us: u64) -> u64 {
         + shrunk_us * SHRUNK_WIDTH / standby.took_us
 }
 
-fn bar(line: &Timeline, phase: &Phase) -> String {
+fn bar(line: &Timeline, phase: &TimelinePhase) -> String {
     let [from, to] = [phase.start_us, phase.end_us].map(|us| column(line, us) as usize);
     " ".repeat(from) + &symbol(phase).repeat((to - from).max(1))
 }

@@ -5,7 +5,7 @@
 //! role or `all`.
 
 use super::{TIMEOUT, array, assert_contains, find, footprint::Footprint};
-use lab::{Lab, Process, ProcessState, Progress, Role, Signal};
+use lab::{Lab, LabRole, Process, ProcessState, Progress, Signal};
 use parking_lot::{Mutex, MutexGuard};
 use seamlog::{Client, ClientConfig};
 use serde_json::Value;
@@ -213,7 +213,7 @@ impl Cluster {
         let mut sum = 0.0;
         for service in self.services(pattern) {
             let name = match service.role {
-                Role::Metad => format!("seam_metad_{name}"),
+                LabRole::Metad => format!("seam_metad_{name}"),
                 role => format!("{role}_{name}"),
             };
             let page = service.scrape_metrics(TIMEOUT).expect("metrics");

@@ -3,7 +3,7 @@
 use super::{Claims, Effect, Member, Positions};
 use crate::group::CommitError;
 use crate::group::entry::{Action, RangeOffset};
-use crate::group::state::Outcome;
+use crate::group::state::FoldOutcome;
 use seam_wire::{Offset, Tick};
 use std::collections::BTreeMap;
 
@@ -41,11 +41,11 @@ impl Commits {
         &mut self,
         seq: u64,
         offsets: &[RangeOffset],
-        outcome: &Outcome,
+        outcome: &FoldOutcome,
     ) -> Option<Effect> {
         let fenced = match outcome {
-            Outcome::Applied => Vec::new(),
-            Outcome::Fenced(ranges) => ranges.clone(),
+            FoldOutcome::Applied => Vec::new(),
+            FoldOutcome::Fenced(ranges) => ranges.clone(),
             _ => offsets.iter().map(|offset| offset.range).collect(),
         };
         if self.final_seq == Some(seq) {

@@ -12,10 +12,10 @@ mod ranges;
 pub use io::{Claims, Effect, Input, MemberSettings, Position, Positions};
 
 use super::GroupError;
-use super::entry::{Action, Entry, MemberId};
+use super::entry::{Action, GroupEntry, MemberId};
 use super::liveness::FailureDetector;
 use super::replay::{Folded, Replay};
-use super::state::{Group, Outcome, Share};
+use super::state::{FoldOutcome, Group, Share};
 use commit::Commits;
 use ranges::OwnedRange;
 use seam_wire::{Machine, Offset, Tick};
@@ -206,7 +206,9 @@ impl Member {
         self.last_sent = now;
         let (member, seq) = (self.id, self.seq);
         self.unconfirmed.insert(seq, now);
-        out.push(Effect::Append(Entry::Member { member, seq, act }.encode()));
+        out.push(Effect::Append(
+            GroupEntry::Member { member, seq, act }.encode(),
+        ));
     }
 
     fn join(&mut self, now: Tick, out: &mut Vec<Effect>) {
@@ -233,7 +235,8 @@ impl Member {
     fn on_record(&mut self, now: Tick, at: Offset, value: Option<&[u8]>, out: &mut Vec<Effect>) {
         let mut folded = self.replay.take(at, value);
         if self.replay.group().is_none()
-            && let Ok(Entry::Member { member, act, .. }) = Entry::decode(value.unwrap_or_default())
+            && let Ok(GroupEntry::Member { member, act, .. }) =
+                GroupEntry::decode(value.unwrap_or_default())
             && matches!(act, Action::Join { .. } if member == self.id)
         {
             // The member's own join marks the end of the log, so no snapshot will come.
@@ -253,7 +256,7 @@ impl Member {
 
     /// Reacts to an entry of this session that has come back from the log.
     fn on_folded(&mut self, now: Tick, (entry, outcome): &Folded, out: &mut Vec<Effect>) {
-        let Entry::Member { member, seq, act } = entry else {
+        let GroupEntry::Member { member, seq, act } = entry else {
             return;
         };
         if member.session != self.id.session {
@@ -270,7 +273,7 @@ impl Member {
         // Earlier entries that have not come back are lost.
         self.unconfirmed.retain(|sent, _| sent > seq);
         match (act, outcome) {
-            (Action::Join { .. }, Outcome::Full(what)) => {
+            (Action::Join { .. }, FoldOutcome::Full(what)) => {
                 let group = self.settings.group.clone();
                 self.stop(Effect::Failed(GroupError::Full { group, what }), out);
             }
@@ -300,7 +303,7 @@ impl Member {
         if is_due && !self.snapshot_at.is_some_and(is_recent) {
             let (at, group) = (group.next(), group.clone());
             self.snapshot_at = Some(at);
-            entries.push(Entry::Snapshot { at, group });
+            entries.push(GroupEntry::Snapshot { at, group });
         }
         out.extend(entries.iter().map(|entry| Effect::Append(entry.encode())));
     }
