@@ -60,9 +60,11 @@ pub struct PlacementRequest<'a> {
     prior: &'a [NodeId],
     /// At least this many replicas must be on usable nodes. Must be at least 1.
     pub min_usable: usize,
-    /// The number of nodes that round-robin placement skips for a range's first segment.
+    /// The number of nodes that round-robin placement skips for a range's first segment. Leave it 0
+    /// unless `prior` is empty.
     pub rotation: usize,
-    /// Nodes to choose last, because they have just failed to open a candidate.
+    /// Nodes to choose last, because they have just failed to open a candidate. They still come
+    /// before any unusable node.
     pub avoid: Vec<NodeId>,
 }
 
@@ -85,7 +87,8 @@ impl<'a> PlacementRequest<'a> {
 pub struct TooFewNodes(String);
 
 /// Returns distinct nodes for all replicas, primary first. Fails if fewer than `min_usable` nodes
-/// are usable, or if fewer nodes than replicas have a working disk.
+/// are usable, or if fewer nodes than replicas have a working disk. Round-robin, and the primary
+/// that sticky keeps, ignore full disks.
 pub fn place(
     nodes: &[NodeLoad],
     request: &PlacementRequest<'_>,

@@ -43,7 +43,8 @@ impl TlsMaterial {
         TlsMaterial::of(Credentials::parse(paths, PemFiles::read(paths)?)?.trusted(paths)?)
     }
 
-    /// Like `load`, but accepts a certificate that has expired or that another CA has signed.
+    /// Like `load`, but accepts a certificate that has expired or that another CA has signed. Peers
+    /// are verified as usual.
     pub fn load_untrusted(paths: &TlsPaths) -> Result<TlsMaterial, TlsError> {
         TlsMaterial::of(Credentials::parse(paths, PemFiles::read(paths)?)?)
     }

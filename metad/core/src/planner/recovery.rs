@@ -40,7 +40,7 @@ pub(super) struct AgentTimes {
     proposed_at: Option<Tick>,
     /// When the appointment was committed, or when this leader first saw it.
     appointed_at: Tick,
-    /// When the agent's first `Recovered` report arrived.
+    /// When the agent's first `Recovered` report arrived. Recorded only if `proposed_at` is set.
     reported_at: Option<Tick>,
 }
 
@@ -90,7 +90,8 @@ impl Planner {
 
     /// Returns the `Recover` command with the next agent for head `id` and its candidate, or the
     /// reason why none is possible now. With `loss_accepted`, no recovery quorum has to be
-    /// reachable.
+    /// reachable. `loss_accepted` enters the command and cannot be undone; the agent then need not
+    /// hold a replica.
     pub(super) fn next_appointment(
         &self,
         cx: Context<'_>,

@@ -52,6 +52,7 @@ pub(crate) struct LocalReplica {
 #[derive(Debug, Default)]
 struct WriteStarts {
     header: Option<Tick>,
+    /// Not set for the primary's own seal entry.
     seal: Option<Tick>,
     promise: Option<Tick>,
 }
