@@ -6,9 +6,10 @@
 use crate::config::{ClientConfig, Peer};
 use crate::error::Error;
 use parking_lot::Mutex;
-use quinn::{Connection, ConnectionError, Endpoint};
+use quinn::ConnectionError;
 use seam_transport::TlsMaterial;
 use seam_transport::quic::{self, ConnectError, code};
+use seam_transport::quic::{Connection, Endpoint};
 use seam_transport::stream::{self, FrameReader, FrameWriter, StreamError};
 use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::frame::Frame;

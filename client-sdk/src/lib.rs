@@ -37,6 +37,9 @@ pub use group::{
     GroupTopic, Groups, ResetTo,
 };
 pub use producer::{Completion, MAX_IN_FLIGHT, Producer, ProducerBuilder, SendHandle};
+/// The core of a producer's range. Public only so that the simulator can check its invariants.
+#[doc(hidden)]
+pub type ProducerCore = client_core::producer::RangeProducer<producer::OutcomeReceiver>;
 pub use record::{Ack, ConsumedRecord};
 pub use seam_transport::TlsPaths;
 pub use seam_transport::quic::QuicConfig;

@@ -7,7 +7,6 @@ use crate::hub::Hub;
 use crate::log::Log;
 use crate::nodes::NodesService;
 use crate::{leadership, metrics};
-use metad_core::PlannerTiming;
 use metad_log::raft::{Admit, StartError as LogError};
 use metad_log::{MetaLog, StateMachine};
 use seam_grpc::admin_server::AdminServer;
@@ -118,25 +117,23 @@ impl Metad {
     /// Fails if the settings, certificates, addresses or data directory cannot be used.
     pub async fn start(config: MetadConfig) -> Result<Metad, StartError> {
         let open_log = async |state, tls| Log::start(&config, state, &tls).await;
-        Metad::start_with(&config, config.planner_timing(), open_log).await
+        Metad::start_with(&config, open_log).await
     }
 
     /// Like [`Metad::start`], for the simulator: the member uses the log that `join` returns for
-    /// its state machine, and runs at most this many `recoveries` at a time.
+    /// its state machine.
     pub async fn start_on(
         config: MetadConfig,
-        recoveries: u32,
+
         join: impl FnOnce(Box<dyn StateMachine>) -> Arc<dyn MetaLog>,
     ) -> Result<Metad, StartError> {
-        let mut timing = config.planner_timing();
-        timing.recoveries = recoveries;
         let open_log = async |state, _| Ok(Log::External(join(state)));
-        Metad::start_with(&config, timing, open_log).await
+        Metad::start_with(&config, open_log).await
     }
 
     async fn start_with(
         config: &MetadConfig,
-        timing: PlannerTiming,
+
         open_log: impl AsyncFnOnce(Box<dyn StateMachine>, TlsMaterial) -> Result<Log, StartError>,
     ) -> Result<Metad, StartError> {
         let tls = TlsMaterial::load(&config.tls)?;
@@ -152,7 +149,7 @@ impl Metad {
         let limits = &config.limits;
         let hub = Hub::new(limits.watch_updates, limits.watch_bytes);
         let registry = Registry::new("seam_metad");
-        let engine = Engine::new(timing, hub, &registry);
+        let engine = Engine::new(config.planner_timing(), hub, &registry);
         let log = open_log(Box::new(Applier(engine.clone())), tls.clone()).await?;
         engine.attach(log.meta());
 

@@ -2,9 +2,8 @@
 
 use crate::router::Router;
 use crate::{offsets, produce, tail};
-use quinn::{RecvStream, SendStream};
 use seam_transport::Role;
-use seam_transport::quic::{self, Acceptor, code};
+use seam_transport::quic::{self, Acceptor, RecvStream, SendStream, code};
 use seam_transport::stream::{FrameReader, FrameWriter, StreamError};
 use seam_wire::frame::Frame;
 use seam_wire::msg::{FromRouter, ToRouter};

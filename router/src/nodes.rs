@@ -6,8 +6,8 @@
 use crate::RouterConfig;
 use crate::router::{Router, unavailable};
 use parking_lot::Mutex;
-use quinn::{Connection, Endpoint, SendStream};
 use seam_transport::quic;
+use seam_transport::quic::{Connection, Endpoint, SendStream};
 use seam_transport::stream::{FrameReader, FrameWriter, open_bi};
 use seam_wire::frame::Frame;
 use seam_wire::meta::NodeView;

@@ -4,9 +4,8 @@
 use crate::listen::count_read_error;
 use crate::range::{ActiveRange, ProducingClient};
 use crate::router::Router;
-use quinn::SendStream;
 use router_core::forwarder::{ClientAppend, ClientStream, Input, ProducerSeq};
-use seam_transport::quic::code;
+use seam_transport::quic::{SendStream, code};
 use seam_transport::stream::{FrameReader, FrameSender, spawn_writer};
 use seam_wire::frame::Frame;
 use seam_wire::msg::{FromRouter, ToRouter};

@@ -24,7 +24,7 @@ use tokio_stream::{Stream, StreamExt};
 pub struct Server {
     router: Arc<Router>,
     /// The QUIC endpoint that clients connect to.
-    endpoint: quinn::Endpoint,
+    endpoint: quic::Endpoint,
     /// The tasks that watch metad, accept clients and close idle ranges.
     tasks: JoinSet<()>,
     /// Serves `/metrics`, `/healthz` and `/status` until it is dropped.

@@ -3,8 +3,7 @@
 
 use crate::listen::StreamContext;
 use crate::node_loop::{AppendStream, NodeEvent};
-use quinn::SendStream;
-use seam_transport::quic::code;
+use seam_transport::quic::{SendStream, code};
 use seam_transport::stream::{FrameReader, WriterLimits, spawn_writer_with};
 use seam_wire::SegmentId;
 use seam_wire::batch;

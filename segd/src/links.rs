@@ -5,8 +5,7 @@
 //! `PeerUp` when a connection is back.
 
 use crate::node_loop::{Inbox, NodeEvent};
-use quinn::{Connection, Endpoint};
-use seam_transport::quic::{self, connect};
+use seam_transport::quic::{self, Connection, Endpoint, connect};
 use seam_transport::stream::{FrameSender, WriterLimits, spawn_writer_with};
 use seam_wire::frame::Frame;
 use seam_wire::meta::NodeView;

@@ -46,7 +46,7 @@ pub struct Server {
     tasks: JoinSet<()>,
     store: Arc<Store>,
     /// The QUIC socket of all incoming and outgoing connections.
-    endpoint: quinn::Endpoint,
+    endpoint: quic::Endpoint,
     /// Keeps the HTTP server for `/metrics`, `/status` and `/healthz` running.
     _metrics: MetricsServer,
 }
@@ -56,6 +56,11 @@ impl Server {
     /// tasks. Does not wait for metad. Fails if the settings are invalid or do not match the
     /// certificate.
     pub async fn start(config: SegdConfig) -> anyhow::Result<Server> {
+        Server::start_with(config, NodeSettings::default()).await
+    }
+
+    /// Like [`Server::start`], with other timeouts and buffer sizes for the core.
+    pub async fn start_with(config: SegdConfig, settings: NodeSettings) -> anyhow::Result<Server> {
         config.validate()?;
         let data_dir = config.data_dir.clone();
         let limits = config.limits.clone();
@@ -92,7 +97,7 @@ impl Server {
         let (replicas, lost) = (stored.replicas, stored.lost);
         tracing::info!(replicas = replicas.len(), lost = lost.len(), %incarnation, "starting");
         let clock = Clock::new();
-        let mut core = Node::new(node, incarnation, NodeSettings::default(), birth, replicas);
+        let mut core = Node::new(node, incarnation, settings, birth, replicas);
         core.set_unreadable(lost);
         let handshake_timeout = config.quic.handshake_timeout();
         let metad = Arc::new(MetadLink {

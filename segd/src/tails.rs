@@ -4,7 +4,7 @@
 use crate::listen::StreamContext;
 use crate::store::{Published, ReadError, SegmentLog};
 use bytes::Bytes;
-use quinn::SendStream;
+use seam_transport::quic::SendStream;
 use seam_transport::stream::{
     FrameReader, FrameSender, FrameWriter, WriterLimits, spawn_writer_with,
 };

@@ -70,11 +70,12 @@ fn plan(seed: u64, setting: RunSetup) -> Plan {
     plan.topic.retention_bytes = 0;
     plan.topic.retention_ms = 0;
     plan.load.batches = 600;
+    plan.load.probe_batches = 0;
     // The interval is no multiple of another delay, so batches meet the switch in every phase. It
     // is also long enough that the producer's window never fills.
-    plan.load.gap_us = 997 + hop_us / 4 + seed * 37 % 200;
+    plan.load.gap_us = 997 + hop_us * 10 / seamlog::MAX_IN_FLIGHT as u64 + seed * 37 % 200;
     plan.load.max_records = 1;
-    plan.load.in_flight = 64;
+    plan.load.in_flight = seamlog::MAX_IN_FLIGHT;
     plan.load.deadline_us = 30_000_000;
     plan.load.rolls_by_hand = 0;
     plan.load.tail_step_us = 0;
@@ -83,7 +84,6 @@ fn plan(seed: u64, setting: RunSetup) -> Plan {
     plan.net.base_min_us = hop_us;
     plan.net.base_max_us = hop_us;
     plan.net.jitter_us = 0;
-    plan.disk.sectors = false;
     plan.disk.sync_min_us = SYNC_US;
     plan.disk.sync_max_us = SYNC_US;
     plan.metad.commit_min_us = 2_000;

@@ -1,10 +1,10 @@
 //! Runs many seeds on several threads and collects their counters and failures.
 
+use crate::world::coverage::{Coverage, Situation};
 use crate::world::plan::{FaultMode, Plan};
-use crate::world::sometimes::{Reached, Sometimes};
 use crate::world::stats::Stats;
 use crate::world::trace::TraceMode;
-use crate::world::{Outcome, World};
+use crate::world::{self, Outcome};
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 use std::sync::Mutex;
@@ -21,7 +21,8 @@ pub struct Violation {
 /// Runs a plan to its end or to the first violation.
 pub fn run_plan(plan: Plan, trace: TraceMode) -> Result<Outcome, Violation> {
     let seed = plan.seed;
-    crate::panics::catch(|| World::new(plan, trace).run()).map_err(|what| Violation { seed, what })
+    let outcome = crate::host::run(&plan, || world::run(plan.clone(), trace));
+    outcome.map_err(|what| Violation { seed, what })
 }
 
 /// The totals of a campaign.
@@ -32,7 +33,7 @@ pub struct Summary {
     /// The summed counters of the seeds that passed.
     pub stats: Stats,
     /// For each situation, the number of seeds that reached it.
-    pub in_seeds: Reached,
+    pub in_seeds: Coverage,
     pub violations: Vec<Violation>,
 }
 
@@ -79,7 +80,7 @@ impl Campaign {
                 match outcome {
                     Ok(outcome) => {
                         summary.stats.add(&outcome.stats);
-                        summary.in_seeds.add(&outcome.stats.reached.once());
+                        summary.in_seeds.add(&outcome.stats.reached.capped_at_one());
                     }
                     Err(violation) => summary.violations.push(violation),
                 }
@@ -106,7 +107,7 @@ impl Summary {
     }
 
     /// Names the events and situations that a campaign in `mode` must cover and this one did not.
-    pub fn never_seen(&self, mode: FaultMode) -> Vec<&'static str> {
+    pub fn missing_coverage(&self, mode: FaultMode) -> Vec<&'static str> {
         let stats = &self.stats;
         let mut required = vec![
             ("acks", stats.acks),
@@ -131,7 +132,7 @@ impl Summary {
             ]);
         }
         required.retain(|(_, count)| *count == 0);
-        let situations = stats.reached.never(mode).map(Sometimes::words);
+        let situations = stats.reached.missing(mode).map(Situation::description);
         let events = required.into_iter().map(|(name, _)| name);
         events.chain(situations).collect()
     }

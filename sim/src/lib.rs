@@ -1,8 +1,11 @@
-//! Checks the real cores in two ways: [`world`] simulates whole clusters with random faults, and
+//! Checks Seamlog in two ways: [`world`] simulates whole clusters with random faults, and
 //! [`model`] explores every order of the roll protocol's steps. See `docs/testing.md`.
+
+#![cfg(feature = "simulated")]
 
 pub mod boundary;
 pub mod campaign;
+pub mod host;
 pub mod model;
 mod panics;
 pub mod report;

@@ -10,7 +10,7 @@ use sim::world::trace::TraceMode;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// Simulates whole clusters of the real cores. Each seed is one repeatable run.
+/// Simulates whole clusters of the shipped programs. Each seed is one repeatable run.
 #[derive(Parser)]
 #[command(name = "sim")]
 enum Command {
@@ -36,7 +36,7 @@ enum Command {
         #[arg(long)]
         out: PathBuf,
     },
-    /// Switch on each known bug in turn. Fails if both the campaign and the model miss one.
+    /// Switch on each known bug in turn. Fails if no check catches one.
     Traps(sim::traps::TrapArgs),
     /// Check the roll protocol in every order of its steps.
     Model(sim::model::ModelArgs),

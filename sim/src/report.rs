@@ -2,8 +2,8 @@
 //! campaign that ran in parts.
 
 use crate::campaign::Summary;
+use crate::world::coverage::Situation;
 use crate::world::plan::FaultMode;
-use crate::world::sometimes::Sometimes;
 use anyhow::{Context, Result, bail, ensure};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -14,15 +14,7 @@ use std::process::Command;
 pub const COVERAGE_MIN_SEEDS: u64 = 1_000;
 
 /// The folders whose code determines a campaign's result.
-const SOURCES: &[&str] = &[
-    "sim",
-    "proto/wire",
-    "metad/core",
-    "segd/core",
-    "proto/journal",
-    "router/core",
-    "client-sdk/core",
-];
+const SOURCES: &[&str] = &["sim", "proto", "metad", "segd", "router", "client-sdk"];
 
 /// The result of a campaign, or of one part of a campaign.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -44,9 +36,9 @@ impl CampaignReport {
         let summary = &self.summary;
         let (failed, seeds) = (summary.violations.len(), summary.seeds);
         ensure!(failed == 0, "{failed} of {seeds} seeds violated a rule");
-        let never = summary.never_seen(self.faults);
-        if summary.seeds >= COVERAGE_MIN_SEEDS && !never.is_empty() {
-            bail!("the campaign never saw: {}", never.join("; "));
+        let missing = summary.missing_coverage(self.faults);
+        if summary.seeds >= COVERAGE_MIN_SEEDS && !missing.is_empty() {
+            bail!("the campaign never saw: {}", missing.join("; "));
         }
         Ok(())
     }
@@ -77,7 +69,7 @@ impl CampaignReport {
     }
 }
 
-/// Returns the last commit that changed the cores or the simulator, followed by `+` if they have
+/// Returns the last commit that changed the services or the simulator, followed by `+` if they have
 /// uncommitted changes. Returns `unknown` if git cannot read the source tree.
 pub fn commit() -> String {
     let git = |args: &[&str]| {
@@ -100,9 +92,9 @@ impl fmt::Display for CampaignReport {
         let summary = &self.summary;
         let (seeds, stats, in_seeds) = (summary.seeds, &summary.stats, &summary.in_seeds);
         writeln!(f, "{:<58} {:>14} {:>10}", "state", "times", "in seeds")?;
-        for state in Sometimes::ALL {
+        for state in Situation::ALL {
             let (times, in_seeds) = (stats.reached.count(*state), in_seeds.count(*state));
-            writeln!(f, "{:<58} {times:>14} {in_seeds:>10}", state.words())?;
+            writeln!(f, "{:<58} {times:>14} {in_seeds:>10}", state.description())?;
         }
         let counts = serde_json::to_value(stats).map_err(|_| fmt::Error)?;
         let fields = counts.as_object().into_iter().flatten();
@@ -134,7 +126,7 @@ mod tests {
             ..Summary::default()
         };
         summary.stats.acks = 7;
-        summary.stats.reached.hit(Sometimes::Straggler);
+        summary.stats.reached.hit(Situation::Straggler);
         CampaignReport {
             commit: commit.to_owned(),
             faults: FaultMode::All,
@@ -165,7 +157,7 @@ mod tests {
             (all.summary.seeds, all.summary.stats.acks, all.from),
             (20, 14, vec![0, 10])
         );
-        assert_eq!(all.summary.stats.reached.count(Sometimes::Straggler), 2);
+        assert_eq!(all.summary.stats.reached.count(Situation::Straggler), 2);
     }
 
     #[test]

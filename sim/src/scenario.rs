@@ -6,6 +6,11 @@ use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::path::Path;
 
+/// The labels of the rules that have no invariant number. `docs/testing.md` explains them.
+const NAMED_RULES: &[&str] = &[
+    "liveness", "promise", "order", "outcome", "copies", "traffic",
+];
+
 /// A plan that once violated a rule.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Scenario {
@@ -34,14 +39,14 @@ pub(crate) fn read_json<T: DeserializeOwned>(file: &Path) -> Result<T> {
     serde_json::from_slice(&bytes).with_context(|| format!("cannot parse {}", file.display()))
 }
 
-/// Returns the first rule label in the panic message `what`: an invariant's number, or `liveness`.
-/// If there is none, returns the first line, which holds the location of the panic.
+/// Returns the first rule label in the panic message `what`: an invariant's number, or a name such
+/// as `liveness`. If there is none, returns the first line, which holds the location of the panic.
 pub fn rule_of(what: &str) -> String {
     let is_name = |name: &str| {
         let numbered = name
-            .strip_prefix(['R', 'I'])
+            .strip_prefix('R')
             .is_some_and(|number| number.parse::<u8>().is_ok());
-        numbered || name == "liveness"
+        numbered || NAMED_RULES.contains(&name)
     };
     // metad writes " is broken:" after the label.
     let text = what.replace(" is broken:", ":");

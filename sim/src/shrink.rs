@@ -5,9 +5,9 @@
 
 use crate::campaign::run_plan;
 use crate::scenario::rule_of;
-use crate::world::event::Proc;
 use crate::world::fault::Fault;
 use crate::world::plan::Plan;
+use crate::world::process::Proc;
 use crate::world::trace::TraceMode;
 use std::mem::discriminant;
 
@@ -109,8 +109,6 @@ fn calmer(plan: &Plan) -> Vec<Plan> {
     add(|plan| plan.net.slow_ppm = 0);
     add(|plan| plan.net.jitter_us = 0);
     add(|plan| plan.disk.slow_ppm = 0);
-    add(|plan| plan.disk.sectors = false);
-    add(|plan| plan.metad.coalesce = false);
     add(|plan| plan.metad.retained = 4096);
     add(|plan| plan.candidates = 4);
     add(|plan| plan.load.tail_step_us = 0);

@@ -1,15 +1,17 @@
 //! `sim traps`: switches on each known bug in turn and requires that the checks catch it.
 //!
-//! An ordinary campaign runs first, until a seed fails or the seeds run out. The model checker gets
-//! the bugs that the campaign misses. A bug that both miss shows a hole in the checks.
+//! The cheapest check goes first: a scenario saved for the trap in `sim/bugbase`, then the model
+//! checker, then an ordinary campaign. A bug that all three miss shows a hole in the checks.
 
-use crate::campaign::Campaign;
+use crate::campaign::{Campaign, run_plan};
 use crate::model::{self, LIVE, TRAP_BOUND, TrapCase, Until};
-use crate::scenario::rule_of;
+use crate::scenario::{Scenario, rule_of};
 use crate::world::plan::FaultMode;
+use crate::world::trace::TraceMode;
 use anyhow::{Context, Result, ensure};
 use seam_wire::traps::{self, Trap};
 use serde::Serialize;
+use std::path::Path;
 use std::time::Instant;
 
 /// The options of `sim traps`.
@@ -27,7 +29,7 @@ pub struct TrapArgs {
     /// The number of threads.
     #[arg(long, default_value_t = 2)]
     jobs: usize,
-    /// Do not run the model checker on the traps that the campaign misses.
+    /// Use only random seeds, without saved scenarios or the model checker.
     #[arg(long)]
     campaign_only: bool,
     /// Print JSON instead of a Markdown table.
@@ -42,6 +44,8 @@ pub struct TrapArgs {
 #[derive(Serialize)]
 #[serde(rename_all = "lowercase", tag = "by")]
 enum CaughtBy {
+    /// The scenario saved for this trap failed.
+    Scenario,
     /// `seed` was the lowest seed to fail. `seeds` counts the seeds up to and including it.
     Campaign { seeds: u64, seed: u64 },
     /// The model failed in configuration `config` after generating `states` states.
@@ -69,6 +73,7 @@ struct TrapResult {
 impl TrapResult {
     fn table_row(&self) -> String {
         let check = match &self.caught {
+            CaughtBy::Scenario => "saved scenario".to_owned(),
             CaughtBy::Campaign { seeds: 1, .. } => "campaign, 1 seed".to_owned(),
             CaughtBy::Campaign { seeds, .. } => format!("campaign, {seeds} seeds"),
             CaughtBy::Model { config, states } => format!("model ({config}), {states} states"),
@@ -131,13 +136,12 @@ fn try_to_catch(trap: Trap, args: &TrapArgs) -> TrapResult {
         message,
         seconds: began.elapsed().as_secs_f64(),
     };
-    let mut campaign = Campaign::new(args.from..args.from + args.seeds, FaultMode::All);
-    campaign.jobs = args.jobs;
-    let summary = campaign.run(|_, _| ());
-    if let Some(violation) = summary.violations.first() {
-        let (seeds, seed) = (violation.seed - args.from + 1, violation.seed);
-        let caught = CaughtBy::Campaign { seeds, seed };
-        return result(caught, rule_of(&violation.what), violation.what.clone());
+    let bugbase = Path::new(env!("CARGO_MANIFEST_DIR")).join("bugbase");
+    if !args.campaign_only
+        && let Ok(saved) = Scenario::read(&bugbase.join(format!("trap-{}.json", trap.name())))
+        && let Err(violation) = run_plan(saved.plan, TraceMode::Off)
+    {
+        return result(CaughtBy::Scenario, rule_of(&violation.what), violation.what);
     }
     if let Some(case) = TrapCase::of(trap).filter(|_| !args.campaign_only) {
         let config = case.config.name;
@@ -155,6 +159,14 @@ fn try_to_catch(trap: Trap, args: &TrapArgs) -> TrapResult {
                 return result(caught(report.states), breaks, message.unwrap_or_default());
             }
         }
+    }
+    let mut campaign = Campaign::new(args.from..args.from + args.seeds, FaultMode::All);
+    campaign.jobs = args.jobs;
+    let summary = campaign.run(|_, _| ());
+    if let Some(violation) = summary.violations.first() {
+        let (seeds, seed) = (violation.seed - args.from + 1, violation.seed);
+        let caught = CaughtBy::Campaign { seeds, seed };
+        return result(caught, rule_of(&violation.what), violation.what.clone());
     }
     let seeds = summary.seeds;
     result(CaughtBy::Nobody { seeds }, String::new(), String::new())

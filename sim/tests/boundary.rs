@@ -1,6 +1,8 @@
 //! A roll costs at most one round trip. Compares runs with and without rolls, with the same seed
 //! and load, at fixed network delays from 0.1 to 20 ms.
 
+#![cfg(feature = "simulated")]
+
 use seam_wire::topic::{Anticipation, Placement};
 use sim::boundary::{HOPS_US, RunSetup, SYNC_US, measure};
 

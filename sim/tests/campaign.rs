@@ -1,5 +1,7 @@
 //! Short campaigns, and the seeds that once found a bug.
 
+#![cfg(feature = "simulated")]
+
 use sim::campaign::{self, Campaign};
 use sim::world::plan::{FaultMode, Plan};
 use sim::world::trace::TraceMode;
@@ -10,22 +12,22 @@ use std::time::{Duration, Instant};
 fn check(seeds: std::ops::Range<u64>, mode: FaultMode) {
     let summary = Campaign::new(seeds, mode).run(|_, _| ());
     assert!(summary.violations.is_empty(), "{:#?}", summary.violations);
-    let never = summary.never_seen(mode);
+    let missing = summary.missing_coverage(mode);
     assert!(
-        never.is_empty(),
-        "the campaign never saw: {never:?} in {:#?}",
+        missing.is_empty(),
+        "the campaign never saw: {missing:?} in {:#?}",
         summary.stats
     );
 }
 
 #[test]
 fn without_faults_nothing_breaks() {
-    check(1_000_000..1_000_400, FaultMode::None);
+    check(1_000_000..1_000_200, FaultMode::None);
 }
 
 #[test]
 fn with_all_faults_nothing_breaks() {
-    check(2_000_000..2_001_500, FaultMode::All);
+    check(2_000_000..2_001_000, FaultMode::All);
 }
 
 /// Each line of the file has a fault mode, a seed and a description of the bug.

@@ -1,5 +1,7 @@
 //! A seed gives the same trace in every process, byte for byte.
 
+#![cfg(feature = "simulated")]
+
 use std::process::{Command, Output};
 
 fn sim(args: &[&str]) -> Output {

@@ -2,6 +2,8 @@
 //!
 //! Each configuration has its own test so that they can run in parallel.
 
+#![cfg(feature = "simulated")]
+
 use segd_core::traps::Trap;
 use sim::model::{ALL, Until, check, check_liveness, named};
 

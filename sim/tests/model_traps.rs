@@ -2,6 +2,8 @@
 //!
 //! A trap applies to a whole process, so each test runs itself again in a child process.
 
+#![cfg(feature = "simulated")]
+
 use seam_wire::traps::Trap;
 use sim::model::{TRAP_BOUND, TrapCase, Until, check, check_liveness};
 use std::env;

@@ -1,5 +1,7 @@
 //! The saved scenarios in `sim/bugbase`, and the steps from a failing seed to such a file.
 
+#![cfg(feature = "simulated")]
+
 use sim::scenario::Scenario;
 use sim::world::plan::{FaultMode, Plan};
 use sim::world::trace::TraceMode;
@@ -56,8 +58,8 @@ fn kept_scenarios_fail_with_their_trap() {
 
 #[test]
 fn a_failing_seed_is_found_shrunk_and_replayed_from_its_file() {
-    // About one seed in thirty catches this trap.
-    let trap = "early-duplicate";
+    // Nearly every seed catches this trap early, which keeps the shrinking short.
+    let trap = "short-quorum";
     let found = sim(&["run", "--seeds", "200", "--jobs", "1", "--trap", trap]);
     assert!(!found.status.success(), "200 seeds with a broken build");
     let printed = String::from_utf8_lossy(&found.stderr);

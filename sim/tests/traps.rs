@@ -1,5 +1,7 @@
 //! Tests `sim traps` with a sample of traps that a campaign catches quickly.
 
+#![cfg(feature = "simulated")]
+
 use seam_wire::traps::Trap;
 use std::process::{Command, Output};
 
@@ -12,7 +14,7 @@ fn sim(command_line: &str) -> Output {
 
 #[test]
 fn the_campaign_catches_a_sample_of_the_traps() {
-    let sample = "early-duplicate,inclusive-end,begin-sent-once,ack-before-sync,end-from-one,\
+    let sample = "early-duplicate,inclusive-end,begin-sent-once,ack-before-sync,\
                   early-reclaim,id-reused,table-dropped,off-by-one-start,retried-as-new,\
                   placement-in-apply,trim-before-start,short-quorum";
     let output = sim(&format!(

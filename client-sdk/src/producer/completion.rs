@@ -23,7 +23,7 @@ pub struct Completion {
 
 /// The receiver of one record's outcome.
 #[derive(Debug)]
-pub(super) enum OutcomeReceiver {
+pub enum OutcomeReceiver {
     /// The other end of a [`SendHandle`].
     Handle(oneshot::Sender<Result<Ack, SendError>>),
     /// The `on_complete` callback, which gets these values in its [`Completion`].

@@ -16,7 +16,7 @@ use crate::{Record, SendError, query};
 use client_core::accumulate::{BatchSettings, Pushed, cost_of};
 use client_core::partition::range_of;
 use client_core::producer::{ProducerSettings, RangeProducer};
-use completion::OutcomeReceiver;
+pub use completion::OutcomeReceiver;
 use inbox::RangeInbox;
 use producer_loop::ProducerLoop;
 use seam_wire::batch::BatchError;

@@ -48,8 +48,8 @@ struct Inode {
     current: Vec<u8>,
     /// The bytes on the disk itself.
     durable: Vec<u8>,
-    /// By sector index: every version written since the last sync, oldest first.
-    pending: BTreeMap<usize, Vec<Vec<u8>>>,
+    /// The writes since the last sync, oldest first, widened to whole sectors: position and bytes.
+    unsynced: Vec<(usize, Vec<u8>)>,
 }
 
 struct SimDirectory {
@@ -201,7 +201,7 @@ impl SimDirectory {
     /// Keeps a random version of each unsynced sector.
     fn settle_sectors(&mut self) {
         for (id, mut inode) in std::mem::take(&mut self.inodes) {
-            for (sector, versions) in std::mem::take(&mut inode.pending) {
+            for (sector, versions) in inode.take_dirty_sectors() {
                 let choice = self.below(versions.len() + 1);
                 if let Some(kept) = choice.checked_sub(1).and_then(|index| versions.get(index)) {
                     put(&mut inode.durable, sector * SECTOR, kept);
@@ -243,7 +243,8 @@ impl SimDirectory {
 
     fn write(&mut self, id: u64, data: &[u8], offset: usize) -> io::Result<()> {
         let grown = (offset + data.len()).saturating_sub(self.inode(id).current.len());
-        if self.used_bytes() + grown as u64 > self.capacity_bytes {
+        let is_limited = self.capacity_bytes < u64::MAX;
+        if is_limited && self.used_bytes() + grown as u64 > self.capacity_bytes {
             return Err(Fault::NoSpace.error());
         }
         self.inode(id).write(data, offset);
@@ -272,11 +273,21 @@ impl Inode {
             return;
         }
         put(&mut self.current, offset, data);
-        for sector in offset / SECTOR..=(offset + data.len() - 1) / SECTOR {
-            let end = self.current.len().min((sector + 1) * SECTOR);
-            let version = self.current[sector * SECTOR..end].to_vec();
-            self.pending.entry(sector).or_default().push(version);
+        let start = offset / SECTOR * SECTOR;
+        let end = (offset + data.len()).next_multiple_of(SECTOR);
+        let sectors = &self.current[start..end.min(self.current.len())];
+        self.unsynced.push((start, sectors.to_vec()));
+    }
+
+    /// Removes the unsynced writes. Returns the versions of each sector by its index, oldest first.
+    fn take_dirty_sectors(&mut self) -> BTreeMap<usize, Vec<Vec<u8>>> {
+        let mut dirty = BTreeMap::<_, Vec<_>>::new();
+        for (start, bytes) in self.unsynced.drain(..) {
+            for (sector, version) in (start / SECTOR..).zip(bytes.chunks(SECTOR)) {
+                dirty.entry(sector).or_default().push(version.to_vec());
+            }
         }
+        dirty
     }
 }
 
@@ -377,16 +388,22 @@ impl DiskFile for SimFile {
 
     fn sync_data(&self) -> io::Result<()> {
         let mut sim = self.running()?;
-        let fault = sim.count_operation(false);
+        let Some(fault) = sim.count_operation(false) else {
+            let inode = sim.inode(self.id);
+            for (start, bytes) in inode.unsynced.drain(..) {
+                put(&mut inode.durable, start, &bytes);
+            }
+            return Ok(());
+        };
         // After a crash the sectors stay dirty, and the power cut decides which of them survive.
-        if fault != Some(Fault::Crash) {
-            for (sector, versions) in std::mem::take(&mut sim.inode(self.id).pending) {
+        if fault != Fault::Crash {
+            for (sector, versions) in sim.inode(self.id).take_dirty_sectors() {
                 let newest = versions.last().expect("a dirty sector has a version");
-                if fault.is_none() || sim.below(2) == 0 {
+                if sim.below(2) == 0 {
                     put(&mut sim.inode(self.id).durable, sector * SECTOR, newest);
                 }
             }
         }
-        fault.map_or(Ok(()), |fault| Err(fault.error()))
+        Err(fault.error())
     }
 }

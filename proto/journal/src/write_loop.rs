@@ -17,6 +17,8 @@ pub(crate) struct WriteLoop {
     unsynced: Vec<(Lsn, Completion)>,
     /// When the oldest unsynced write must be synced at the latest; `None` if all are synced.
     sync_due: Option<Instant>,
+    /// The next turn syncs. It is a separate turn so that a simulation can crash before it.
+    syncs_next: bool,
 }
 
 impl Work for WriteLoop {
@@ -24,9 +26,12 @@ impl Work for WriteLoop {
         if self.health().is_failed() {
             return Next::End;
         }
-        let outcome = match self.queue.take() {
-            Some(batch) if !batch.is_empty() => self.write(batch),
-            Some(_) if self.is_sync_due() => self.sync(),
+        if std::mem::take(&mut self.syncs_next) {
+            return self.sync().map_or(Next::End, |()| Next::Again);
+        }
+        let next = match self.queue.take() {
+            Some(batch) if !batch.is_empty() => self.write(batch).unwrap_or(Next::End),
+            Some(_) if self.is_sync_due() => Next::Sync,
             Some(_) => return Next::Wait(self.sync_due),
             None => {
                 if !self.health().is_failed()
@@ -37,7 +42,8 @@ impl Work for WriteLoop {
                 return Next::End;
             }
         };
-        outcome.map_or(Next::End, |()| Next::Again)
+        self.syncs_next = next == Next::Sync;
+        next
     }
 }
 
@@ -48,6 +54,7 @@ impl WriteLoop {
             writer,
             unsynced: Vec::new(),
             sync_due: None,
+            syncs_next: false,
         }
     }
 
@@ -59,7 +66,7 @@ impl WriteLoop {
         self.sync_due.is_some_and(|due| due <= Instant::now())
     }
 
-    fn write(&mut self, mut batch: Vec<QueuedAppend>) -> Result<(), JournalError> {
+    fn write(&mut self, mut batch: Vec<QueuedAppend>) -> Result<Next, JournalError> {
         let take_entry = |append: &mut QueuedAppend| std::mem::take(&mut append.entry);
         let entries: Vec<_> = batch.iter_mut().map(take_entry).collect();
         let written = self.writer.write(&entries);
@@ -79,9 +86,9 @@ impl WriteLoop {
         written?;
         let is_full = self.writer.unsynced_bytes >= self.queue.config.lazy_sync_bytes;
         if !self.unsynced.is_empty() || self.is_sync_due() || is_full {
-            self.sync()?;
+            return Ok(Next::Sync);
         }
-        Ok(())
+        Ok(Next::Again)
     }
 
     fn sync(&mut self) -> Result<(), JournalError> {

@@ -4,13 +4,22 @@
 //! Generated clients and servers decode at most 4 MiB by default. Set
 //! `.max_decoding_message_size(MAX_MESSAGE_BYTES)` on both sides.
 
+#[cfg(not(feature = "in-memory"))]
 mod accept;
+#[cfg(not(feature = "in-memory"))]
 mod client;
 mod config;
+mod error;
+#[cfg(feature = "in-memory")]
+mod memory;
 mod peer;
+#[cfg(not(feature = "in-memory"))]
 mod server;
 
-pub use client::{ChannelError, NoConnection, channel, root_cause};
 pub use config::{GrpcConfig, MAX_MESSAGE_BYTES};
+pub use error::{ChannelError, GrpcError, NoConnection, root_cause};
+#[cfg(feature = "in-memory")]
+pub use memory::{Channel, GrpcServer, channel};
 pub use peer::{Peer, peer, require_role};
-pub use server::{GrpcError, GrpcServer};
+#[cfg(not(feature = "in-memory"))]
+pub use {client::channel, server::GrpcServer, tonic::transport::Channel};

@@ -7,6 +7,7 @@
 //! | `tls`, `identity`, `crypto`, `handshake` | certificates, and who a peer is |
 //! | `pki` | a certificate authority for development and tests |
 //! | `net` | real or simulated sockets |
+//! | `memory` | QUIC and TLS replaced by queues, for the simulator |
 //! | `runner`, `clock` | the loop around a pure core, and its time |
 //! | `service`, `config`, `descriptors` | the start of a service |
 //! | `metrics`, `telemetry` | `/metrics` and `/status`, logs and traces |
@@ -20,6 +21,8 @@ pub mod descriptors;
 pub mod grpc;
 pub mod handshake;
 pub mod identity;
+#[cfg(feature = "in-memory")]
+pub mod memory;
 pub mod meta_client;
 pub mod metrics;
 pub mod net;
@@ -29,6 +32,7 @@ pub mod runner;
 pub mod service;
 pub mod stream;
 pub mod telemetry;
+#[cfg_attr(feature = "in-memory", path = "memory/tls.rs")]
 pub mod tls;
 
 pub use crypto::{install_default, provider};

@@ -17,6 +17,7 @@ pub use members::LEADER_KEY;
 pub use session::MetaSession;
 pub use watch::MetaWatch;
 
+use crate::grpc::Channel;
 use crate::grpc::{ChannelError, GrpcConfig, MAX_MESSAGE_BYTES};
 use crate::telemetry::{inject, inject_context};
 use crate::tls::TlsMaterial;
@@ -30,7 +31,6 @@ use seam_wire::topic::TopicConfig;
 use seam_wire::{Incarnation, NodeId, TraceContext};
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
-use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 
 /// A client of the metadata cluster. Clones share the connections and the known leader.

@@ -4,18 +4,27 @@
 //! endpoint each. Keep and share connections: a handshake costs a millisecond, a stream nothing.
 
 mod accept;
+#[cfg_attr(feature = "in-memory", expect(dead_code))]
 mod config;
 mod connect;
+#[cfg(not(feature = "in-memory"))]
 mod endpoint;
 
+#[cfg(feature = "in-memory")]
+pub use crate::memory::{
+    Connection, Endpoint, EndpointError, Incoming, RecvStream, SendStream, client_endpoint,
+    endpoint,
+};
 pub use accept::{Accepted, Acceptor};
 pub use config::{QuicConfig, QuicConfigError};
 pub use connect::{ConnectError, connect};
+#[cfg(not(feature = "in-memory"))]
 pub use endpoint::{EndpointError, client_endpoint, endpoint};
+#[cfg(not(feature = "in-memory"))]
+pub use quinn::{Connection, Endpoint, Incoming, RecvStream, SendStream};
 
 use crate::identity::{Identity, IdentityError};
 use quinn::VarInt;
-use rustls_pki_types::CertificateDer;
 
 /// The QUIC application error codes that say why a connection or a stream was closed.
 pub mod code {
@@ -33,8 +42,16 @@ pub mod code {
     pub const CANCELLED: VarInt = VarInt::from_u32(4);
 }
 
+/// Returns the identity of the peer that dialed an accepted connection.
+#[cfg(feature = "in-memory")]
+pub fn peer_identity(connection: &Connection) -> Result<Identity, IdentityError> {
+    Ok(connection.dialer())
+}
+
 /// Returns the peer's identity from its verified certificate.
-pub fn peer_identity(connection: &quinn::Connection) -> Result<Identity, IdentityError> {
+#[cfg(not(feature = "in-memory"))]
+pub fn peer_identity(connection: &Connection) -> Result<Identity, IdentityError> {
+    use rustls_pki_types::CertificateDer;
     let chain = connection
         .peer_identity()
         .and_then(|any| any.downcast::<Vec<CertificateDer<'static>>>().ok());
@@ -42,6 +59,6 @@ pub fn peer_identity(connection: &quinn::Connection) -> Result<Identity, Identit
 }
 
 /// Closes the connection with a readable reason. Data that has not arrived yet is dropped.
-pub fn close(connection: &quinn::Connection, code: VarInt, reason: &str) {
+pub fn close(connection: &Connection, code: VarInt, reason: &str) {
     connection.close(code, reason.as_bytes());
 }

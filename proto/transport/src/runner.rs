@@ -12,6 +12,8 @@
 //! on a clone of the alarm.
 
 use crate::clock::Clock;
+#[cfg(feature = "in-memory")]
+use crate::memory::{Seen, probe};
 use parking_lot::Mutex;
 use seam_wire::{Machine, Tick};
 use std::collections::VecDeque;
@@ -32,7 +34,7 @@ pub struct Runner<M: Machine> {
     effects: VecDeque<M::Effect>,
 }
 
-impl<M: Machine> Runner<M> {
+impl<M: Machine + 'static> Runner<M> {
     /// Wraps `machine`, which gets its time from `clock`, and sets the alarm to its first deadline.
     /// Panics outside a tokio runtime.
     pub fn new(machine: M, clock: Clock) -> Self {
@@ -57,12 +59,20 @@ impl<M: Machine> Runner<M> {
     pub fn step_at(&mut self, now: Tick, input: M::Input, shared: &M::Shared) {
         // Both conversions keep the allocation.
         let mut out = Vec::from(std::mem::take(&mut self.effects));
+        #[cfg(feature = "in-memory")]
+        probe(&self.machine, Seen::Input(&input));
         self.machine.step(now, input, shared, &mut out);
+        #[cfg(feature = "in-memory")]
+        probe(&self.machine, Seen::Stepped);
         self.effects = out.into();
     }
 
     /// Removes and returns the oldest effect that the shell has not yet carried out.
     pub fn next_effect(&mut self) -> Option<M::Effect> {
+        #[cfg(feature = "in-memory")]
+        if !probe(&self.machine, Seen::Effect(self.effects.front()?)) {
+            self.effects.clear();
+        }
         self.effects.pop_front()
     }
 }

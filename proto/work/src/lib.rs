@@ -22,6 +22,8 @@ use std::time::Instant;
 pub enum Next {
     /// At once: there is more to do.
     Again,
+    /// At once, and that turn will wait for a disk sync. A simulation lets time pass first.
+    Sync,
     /// When the loop's [`Bell`] rings, or at the deadline if there is one.
     Wait(Option<Instant>),
     /// Never: the loop has finished and is dropped.

@@ -1,17 +1,19 @@
-//! Runs loops as tasks, for simulations. Each turn and each blocking call first sleeps for a
-//! simulated disk latency, so work piles up as it does behind a busy thread.
+//! Runs loops as tasks, for simulations. The simulator may delay each turn and blocking call, so
+//! that work piles up as it does behind a busy thread.
 
 use crate::{Next, Panicked, Work};
 use parking_lot::Mutex;
 use std::cell::{Cell, RefCell};
 use std::io;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use tokio::task::JoinHandle;
 
+/// The time that a piece of work takes, as a future to await; `None` for no time.
+pub type Delay = Option<std::pin::Pin<Box<dyn Future<Output = ()> + Send>>>;
+
 thread_local! {
-    static LATENCY: RefCell<Box<dyn FnMut() -> Duration>> =
-        RefCell::new(Box::new(|| Duration::ZERO));
+    static DELAY: RefCell<Box<dyn FnMut(bool) -> Delay>> = RefCell::new(Box::new(|_| None));
     static IS_CRASHING: Cell<bool> = const { Cell::new(false) };
 }
 
@@ -33,10 +35,10 @@ impl Bell {
     }
 }
 
-/// Sets the function that draws the latency of each turn and blocking call on this thread. Until
-/// then the latency is zero.
-pub fn set_latency(draw: impl FnMut() -> Duration + 'static) {
-    LATENCY.with_borrow_mut(|latency| *latency = Box::new(draw));
+/// Sets the function that delays each turn and blocking call on this thread. Its argument is true
+/// for blocking calls and for turns after [`Next::Sync`].
+pub fn set_delay(draw: impl FnMut(bool) -> Delay + 'static) {
+    DELAY.set(Box::new(draw));
 }
 
 /// Runs `crash`, which drops the tasks of a simulated process. Meanwhile [`Worker::join`] does
@@ -48,10 +50,9 @@ pub fn crash<T>(crash: impl FnOnce() -> T) -> T {
     done
 }
 
-async fn busy() {
-    let latency = LATENCY.with_borrow_mut(|draw| draw());
-    if !latency.is_zero() {
-        tokio::time::sleep(latency).await;
+async fn busy(blocks: bool) {
+    if let Some(delay) = DELAY.with_borrow_mut(|draw| draw(blocks)) {
+        delay.await;
     }
 }
 
@@ -83,10 +84,12 @@ impl Worker {
         let work: Shared = Arc::new(Mutex::new(Some(Box::new(work))));
         let running = Arc::clone(&work);
         tokio::spawn(async move {
+            let mut next = Next::Again;
             loop {
-                busy().await;
-                match turn(&running) {
-                    Next::Again => {}
+                busy(next == Next::Sync).await;
+                next = turn(&running);
+                match next {
+                    Next::Again | Next::Sync => {}
                     Next::Wait(until) => bell.wait(until).await,
                     Next::End => return,
                 }
@@ -104,7 +107,7 @@ impl Worker {
         }
         loop {
             match turn(&self.work) {
-                Next::Again => {}
+                Next::Again | Next::Sync => {}
                 Next::Wait(_) => panic!("joined a loop that was not told to end"),
                 Next::End => return Ok(()),
             }
@@ -115,7 +118,7 @@ impl Worker {
 /// Runs `call` as a task, after a simulated disk latency.
 pub fn blocking<T: Send + 'static>(call: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
     tokio::spawn(async move {
-        busy().await;
+        busy(true).await;
         call()
     })
 }

@@ -44,7 +44,7 @@ impl Worker {
         let run = move || {
             loop {
                 match work.turn() {
-                    Next::Again => {}
+                    Next::Again | Next::Sync => {}
                     Next::Wait(until) => bell.wait(until),
                     Next::End => return,
                 }

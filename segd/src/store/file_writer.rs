@@ -74,6 +74,7 @@ impl FileWriter {
             journal,
             dirty: BTreeMap::new(),
             logs: BTreeMap::new(),
+            undeleted: Vec::new(),
             done_through: Lsn(0),
             last_sync: Instant::now(),
             last_close_check: Instant::now(),
@@ -149,6 +150,8 @@ struct FileWriteLoop {
     dirty: BTreeMap<SegmentId, UnsyncedWrites>,
     /// The logs whose files this thread keeps open.
     logs: BTreeMap<SegmentId, Arc<SegmentLog>>,
+    /// The segments whose file could not be deleted. The loop keeps trying.
+    undeleted: Vec<SegmentId>,
     /// The last journal entry that was applied to the files, synced or not; 0 before the first.
     done_through: Lsn,
     /// When the last sync of any segment file ended; at first, when the thread started.
@@ -224,6 +227,7 @@ impl FileWriteLoop {
         match task {
             FileTask::Write(log, write) => {
                 let (segment, lsn) = (log.id, write.lsn);
+                self.undeleted.retain(|other| *other != segment);
                 let (envelope, position) = (write.envelope, write.position);
                 if let Err(error) = log.write_behind(&envelope, position, self.limits.cache_bytes) {
                     return self.fail(segment, "write", &error);
@@ -242,6 +246,7 @@ impl FileWriteLoop {
                 self.logs.remove(&segment);
                 if let Err(error) = whole::remove(&*self.dir, &file_name(segment)) {
                     tracing::error!(%error, %segment, "cannot delete a segment's file");
+                    self.undeleted.push(segment);
                 }
                 self.done_through = lsn;
             }
@@ -286,12 +291,15 @@ impl FileWriteLoop {
             .release(oldest_dirty.unwrap_or(self.done_through.next()));
     }
 
-    /// Frees the caches and file descriptors of segments that are decided and synced.
+    /// Frees the caches and file descriptors of segments that are decided and synced, and retries
+    /// failed deletions.
     fn close_decided(&mut self) {
         if self.last_close_check.elapsed() < CLOSE_EVERY {
             return;
         }
         self.last_close_check = Instant::now();
+        let remove = |segment| whole::remove(&*self.dir, &file_name(segment));
+        self.undeleted.retain(|segment| remove(*segment).is_err());
         let dirty = &self.dirty;
         self.logs
             .retain(|segment, log| dirty.contains_key(segment) || !log.close_decided(CLOSE_AFTER));

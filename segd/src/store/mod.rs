@@ -12,7 +12,7 @@ mod log;
 mod restore;
 mod room;
 
-pub use log::{Batches, Published, ReadError, SegmentLog};
+pub use log::{Batches, Published, ReadError, SegmentLog, file_name, segment_of};
 
 use crate::completions::Completions;
 use crate::config::SegdLimits;

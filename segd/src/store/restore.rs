@@ -178,7 +178,7 @@ impl RecoveredSegment {
         let Some(from) = self.overlap_start else {
             return Ok(());
         };
-        let mut chunk = vec![0; CHUNK_BYTES];
+        let mut chunk = vec![0; CHUNK_BYTES.min(self.valid_bytes as usize)];
         let mut position = from;
         while position < self.valid_bytes {
             let chunk = &mut chunk[..CHUNK_BYTES.min((self.valid_bytes - position) as usize)];

@@ -196,8 +196,9 @@ fn seed_network_and_disks(plan: &Plan) {
         _ => Luck::Sent,
     });
     let mut rng = StdRng::seed_from_u64(plan.seed ^ 2);
-    seam_work::simulated::set_latency(move || {
-        Duration::from_micros(rng.random_range(0..=disk_max))
+    seam_work::simulated::set_delay(move |_| {
+        let latency = Duration::from_micros(rng.random_range(0..=disk_max));
+        (!latency.is_zero()).then(|| Box::pin(tokio::time::sleep(latency)) as _)
     });
 }
 

@@ -1,13 +1,12 @@
 //! Draws a seed's faults into its plan. The order of the draws defines what each seed means, so a
 //! new kind of fault gets a function and a random generator of its own.
 
-use super::event::Proc;
-use super::fault::{Fault, Moment, Then};
+use super::MS;
+use super::fault::{Fault, Moment, Triggered};
 use super::plan::{Drift, Plan};
+use super::process::Proc;
 use super::rng::Rng;
 use seam_wire::topic::AckMode;
-
-const MS: u64 = 1_000;
 
 /// Adds crashes, pauses, partitions, slowdowns, broken connections and an unreliable network. Each
 /// kind is present in only some seeds.
@@ -111,7 +110,7 @@ pub fn draw(plan: &mut Plan, rng: &mut Rng) {
 }
 
 /// May add drains, cuts between single pairs of servers, and a partition that one server bridges.
-pub fn draw_ways(plan: &mut Plan, rng: &mut Rng) {
+pub fn draw_drains_and_cuts(plan: &mut Plan, rng: &mut Rng) {
     let until = plan.heal_at_us.saturating_sub(100 * MS).max(301 * MS);
     let servers = plan.sizes.servers();
     if rng.percent(15) {
@@ -174,7 +173,9 @@ pub fn draw_replicated(plan: &mut Plan, rng: &mut Rng) {
         }
         | Fault::DiskError { node, .. } => may_end(*node),
         Fault::PowerLoss { .. } => false,
-        Fault::At { then, .. } => matches!(then, Then::Pause { .. } | Then::Leaderless { .. }),
+        Fault::At { then, .. } => {
+            matches!(then, Triggered::Pause { .. } | Triggered::Leaderless { .. })
+        }
         other => other.destroyed_disk().is_none_or(&mut may_end),
     });
 }
@@ -198,10 +199,10 @@ pub fn draw_moments(plan: &mut Plan, rng: &mut Rng) {
         ]);
         let us = rng.pick(&[5 * MS, 100 * MS, 700 * MS]);
         let then = match rng.below(5) {
-            0 | 1 => Then::Crash { down_us: us },
-            2 => Then::Pause { for_us: 2 * us },
-            3 => Then::PowerLoss { down_us: us },
-            _ => Then::Leaderless { for_us: us },
+            0 | 1 => Triggered::Crash { down_us: us },
+            2 => Triggered::Pause { for_us: 2 * us },
+            3 => Triggered::PowerLoss { down_us: us },
+            _ => Triggered::Leaderless { for_us: us },
         };
         let fault = Fault::At {
             moment,
@@ -226,7 +227,7 @@ pub fn draw_drift(plan: &mut Plan, rng: &mut Rng) {
 pub fn draw_damage(plan: &mut Plan, rng: &mut Rng) {
     let until = plan.heal_at_us.max(301 * MS);
     let mut faults = Vec::new();
-    if plan.disk.sectors && rng.percent(50) {
+    if rng.percent(15) {
         for _ in 0..rng.between(1, 3) {
             let node = u8::try_from(rng.below(u64::from(plan.sizes.segds))).expect("small");
             let after_operations = rng.below(20);
@@ -252,7 +253,7 @@ pub fn draw_damage(plan: &mut Plan, rng: &mut Rng) {
             let node = nodes.swap_remove(rng.index(nodes.len()));
             for _ in 0..rng.between(1, 2) {
                 let down_us = rng.pick(&[5 * MS, 100 * MS, 700 * MS]);
-                let fault = match rng.below(if plan.disk.sectors { 8 } else { 4 }) {
+                let fault = match rng.below(8) {
                     0 | 1 => Fault::FailDisk { node },
                     2 | 3 => Fault::LoseDisk { node, down_us },
                     4 | 5 => Fault::Rot {
@@ -292,5 +293,28 @@ fn cut(rng: &mut Rng, plan: &Plan) -> Fault {
         to,
         one_way: rng.percent(35),
         for_us: rng.between(20 * MS, 1_500 * MS),
+    }
+}
+
+/// May add an operator to the plan, usually with a `Fault::Ruin`. Removes all other disk losses
+/// then, because together they could destroy a sealed segment.
+pub fn draw_losses(plan: &mut Plan, rng: &mut Rng) {
+    if plan.topic.ack != AckMode::Durable || !rng.percent(8) {
+        return;
+    }
+    plan.operator_us = Some(rng.pick(&[50 * MS, 300 * MS, 1_500 * MS]));
+    plan.faults
+        .retain(|(_, fault)| fault.destroyed_disk().is_none());
+    if rng.percent(80) {
+        for _ in 0..rng.between(1, 2) {
+            let range = u32::try_from(rng.below(u64::from(plan.topic.ranges))).expect("small");
+            let ruin = Fault::Ruin {
+                range,
+                down_us: rng.pick(&[5 * MS, 100 * MS, 700 * MS]),
+            };
+            plan.faults
+                .push((rng.between(300 * MS, plan.heal_at_us.max(301 * MS)), ruin));
+        }
+        plan.faults.sort_by_key(|(at, _)| *at);
     }
 }

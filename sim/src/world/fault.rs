@@ -3,7 +3,7 @@
 //! `node` is the index of a segd process, from 0. `down_us` is the time until a stopped process
 //! restarts, and `for_us` is the duration of a fault.
 
-use super::event::Proc;
+use super::process::Proc;
 use serde::{Deserialize, Serialize};
 
 /// A step of a roll or a recovery that can trigger a fault.
@@ -22,7 +22,7 @@ pub enum Fault {
     At {
         moment: Moment,
         after_us: u64,
-        then: Then,
+        then: Triggered,
     },
     /// The process crashes. With `after_effects`, a segd process first carries out that number of
     /// further effects, so it can crash in the middle of a step.
@@ -49,19 +49,19 @@ pub enum Fault {
     /// An ack quorum of the head's disks is lost in the range with this index, so no recovery can
     /// find the end. Does nothing if another segment would be lost too.
     Ruin { range: u32, down_us: u64 },
-    /// The disk stops completing writes. An empty disk replaces it when the faults end.
+    /// The disk's next write fails. An empty disk replaces the disk when the faults end.
     FailDisk { node: u8 },
-    /// After `after_operations` disk operations, one fails: with ENOSPC if `full`, else with EIO.
-    /// The journal stops until the process restarts. Needs simulated sectors.
+    /// If the node is serving, each of its directories fails after `after_operations` operations:
+    /// with ENOSPC if `full`, else with EIO. The journal stops until the process restarts.
     DiskError {
         node: u8,
         after_operations: u64,
         full: bool,
     },
-    /// Flips `bits` random bits in the journal and crashes the node. Needs simulated sectors.
+    /// Flips `bits` random bits in the journal and crashes the node.
     Rot { node: u8, bits: u8, down_us: u64 },
     /// After `after_operations` disk operations, a write goes to the wrong position. The node
-    /// crashes a little later. Needs simulated sectors.
+    /// crashes a little later.
     Misdirect {
         node: u8,
         after_operations: u64,
@@ -78,9 +78,9 @@ pub enum Fault {
     },
     /// Each commit in metad's log takes `by_us` longer.
     SlowMetad { by_us: u64, for_us: u64 },
-    /// The link from node `a` to node `b` breaks and reconnects.
+    /// The connections between nodes `a` and `b` break.
     BreakLink { a: u8, b: u8 },
-    /// Each pipe of the process breaks with a chance of `percent`.
+    /// Each connection of the process breaks with a chance of `percent`.
     BreakPipes { who: Proc, percent: u32 },
 }
 
@@ -110,7 +110,7 @@ impl Fault {
 
 /// The fault that a [`Fault::At`] applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Then {
+pub enum Triggered {
     /// The node that reached the moment crashes.
     Crash { down_us: u64 },
     /// The node that reached the moment freezes.

@@ -1,53 +1,40 @@
 //! Detects the situations that `coverage` counts. These functions change nothing but counters. `n`
-//! is the index of a node or a router.
+//! is the index of a node.
 
 use super::World;
-use super::event::Proc;
-use super::sometimes::Sometimes;
+use super::coverage::Situation;
+use super::process::Proc;
 use metad_core::{Command, Outcome, RollBy};
 use seam_wire::meta::{BeginRight, MetaItem, NodeState, SegmentState, SegmentView};
 use seam_wire::msg::Peer;
 use seam_wire::topic::AckMode;
 use seam_wire::{NodeId, Offset, SegmentId};
-use segd_core::io::Counter;
 use segd_core::primary::Phase;
 
 impl World {
     /// Counts one occurrence of the situation if `holds` is `true`.
-    pub(super) fn reached(&mut self, state: Sometimes, holds: bool) {
-        self.stats.reached.hit_if(state, holds);
+    pub(super) fn reached(&mut self, state: Situation, holds: bool) {
+        self.stats.reached.hit_times(state, holds.into());
     }
 
-    /// Observes an event that a node has counted.
-    pub(super) fn see_counter(&mut self, counter: Counter) {
-        let leaderless = counter == Counter::Switched && self.metad.leader.is_none();
-        self.reached(Sometimes::SwitchLeaderless, leaderless);
-    }
-
-    /// Observes a peer message just before node `n` handles it.
-    pub(super) fn see_peer(&mut self, n: u8, segment: SegmentId, msg: &Peer) {
-        let node = self.segds[usize::from(n)].node.as_ref();
-        let is_begun = || node.and_then(|it| it.primary(segment)?.start()).is_some();
+    /// Observes a peer message just before `node` handles it.
+    pub(super) fn see_peer(
+        &mut self,
+        node: &segd_core::node::Node,
+        segment: SegmentId,
+        msg: &Peer,
+    ) {
+        let is_begun = || node.primary(segment).and_then(|it| it.start()).is_some();
         match msg {
-            Peer::Fenced { .. } => self.reached(Sometimes::ZombieRefused, is_begun()),
-            Peer::Opened => self.reached(Sometimes::Straggler, is_begun()),
+            Peer::Fenced { .. } => self.reached(Situation::ZombieRefused, is_begun()),
+            Peer::Opened => self.reached(Situation::Straggler, is_begun()),
             Peer::Begin { begin_right, .. } if *begin_right == BeginRight::Primary => {
-                let view = self.metad.meta.segment(segment);
+                let view = self.meta.segment(segment);
                 let asked = view.is_some_and(|view| view.release_asked);
-                self.reached(Sometimes::ReleaseLost, asked);
+                self.reached(Situation::ReleaseLost, asked);
             }
             _ => {}
         }
-    }
-
-    /// Observes that node `n` acks `offset` on an append stream to `segment`.
-    pub(super) fn see_ack(&mut self, n: u8, segment: SegmentId, offset: Offset) {
-        let node = self.segds[usize::from(n)].node.as_ref();
-        let start = node.and_then(|node| node.primary(segment)?.start());
-        self.reached(
-            Sometimes::DuplicateAcross,
-            start.is_some_and(|start| offset < start),
-        );
     }
 
     /// Observes a command that metad has just applied. `items` are the views that it changed.
@@ -59,7 +46,7 @@ impl World {
                 let begun = self
                     .primary_of(view)
                     .is_some_and(|primary| primary.start().is_some());
-                self.reached(Sometimes::BegunAndReclaimed, begun);
+                self.reached(Situation::BegunAndReclaimed, begun);
             }
         }
         match command {
@@ -71,74 +58,67 @@ impl World {
                 end,
                 ..
             }) if *outcome == Outcome::Done => {
-                let Some(view) = self.metad.meta.segment(*segment) else {
+                let Some(view) = self.meta.segment(*segment) else {
                     return;
                 };
                 let empty =
                     matches!(view.state, SegmentState::Sealed { start, .. } if start == *end);
                 let all_ack = view.spec.replicas.len() == usize::from(view.spec.ack_quorum)
                     && view.spec.ack_quorum > 1;
-                self.reached(Sometimes::AllAckRolls, all_ack);
+                self.reached(Situation::AllAckRolls, all_ack);
                 match by {
                     RollBy::Planned => {
-                        self.reached(Sometimes::EmptyPlanned, empty);
-                        let next = self.metad.meta.segment(*next);
+                        self.reached(Situation::EmptyPlanned, empty);
+                        let next = self.meta.segment(*next);
                         let next = next.map(|view| view.spec.replicas).unwrap_or_default();
                         let left = |node: &NodeId| self.is_draining(*node) && !next.contains(node);
                         let away = view.spec.replicas.iter().any(left);
-                        self.reached(Sometimes::DrainedAway, away);
+                        self.reached(Situation::DrainedAway, away);
                     }
                     RollBy::Recovery(_) => {
                         let copied = recovery
                             .as_ref()
                             .is_some_and(|recovery| recovery.stats.copied_records > 0);
-                        let candidate = self.metad.meta.segment(*next);
+                        let candidate = self.meta.segment(*next);
                         let sealed = candidate
                             .is_some_and(|view| view.spec.begin_right == BeginRight::Primary);
-                        let lost =
-                            |node: &NodeId| self.segd_of(*node).lost_through >= Some(*segment);
+                        let lost = |node: &NodeId| self.node_by_id(*node).lost_below > *segment;
                         let disk_lost = view.spec.replicas.iter().any(lost);
-                        self.reached(Sometimes::EmptyRecovered, empty);
-                        self.reached(Sometimes::TailsDisagree, copied);
-                        self.reached(Sometimes::SealFound, sealed);
+                        self.reached(Situation::EmptyRecovered, empty);
+                        self.reached(Situation::TailsDisagree, copied);
+                        self.reached(Situation::SealFound, sealed);
                         let replicated = view.spec.config.ack == AckMode::Replicated;
-                        self.reached(Sometimes::RecoveryDiskLost, disk_lost && !replicated);
-                        self.reached(Sometimes::ReplicatedRecovery, disk_lost && replicated);
+                        self.reached(Situation::RecoveryDiskLost, disk_lost && !replicated);
+                        self.reached(Situation::ReplicatedRecovery, disk_lost && replicated);
                     }
                 }
             }
             Command::Recover(metad_core::Appointment { expected_epoch, .. })
                 if matches!(outcome, Outcome::Appointed { .. }) =>
             {
-                self.reached(Sometimes::SecondAgent, expected_epoch.0 > 0);
+                self.reached(Situation::SecondAgent, expected_epoch.0 > 0);
             }
             Command::AskRelease { .. } => {
-                self.reached(Sometimes::ReleaseAsked, *outcome == Outcome::Done)
+                self.reached(Situation::ReleaseAsked, *outcome == Outcome::Done)
             }
             Command::Released { .. } => {
-                self.reached(Sometimes::Released, *outcome == Outcome::Done)
+                self.reached(Situation::Released, *outcome == Outcome::Done)
             }
             _ => {}
         }
     }
 
-    fn is_draining(&self, node: NodeId) -> bool {
-        self.metad
-            .meta
+    /// Returns whether metad lists the node as draining. `false` while the node is dead.
+    pub(super) fn is_draining(&self, node: NodeId) -> bool {
+        self.meta
             .node(node)
             .is_some_and(|view| view.state == NodeState::Draining)
-    }
-
-    /// Returns the segment's primary, or `None` if its node is down or no longer has that role.
-    pub(super) fn primary_of(&self, view: &SegmentView) -> Option<&segd_core::primary::Primary> {
-        let node = self.segd_of(view.spec.primary()).node.as_ref()?;
-        node.primary(view.spec.id)
     }
 
     /// Returns the unsealed segments whose primary is node `n`.
     fn own_segments(&self, n: u8) -> Vec<SegmentView> {
         let node = NodeId(u32::from(n) + 1);
-        let views = self.metad.meta.segments();
+        let views = self.meta.segments();
         views
             .filter(|view| view.spec.primary() == node && view.state.is_unsealed())
             .collect()
@@ -153,12 +133,12 @@ impl World {
             let (phase, shut) = (primary.phase(), !primary.gate().is_open());
             let begun = primary.start().is_some();
             self.reached(
-                Sometimes::PrimaryDiesSwitched,
+                Situation::PrimaryDiesSwitched,
                 matches!(phase, Phase::Switched(_)),
             );
-            self.reached(Sometimes::SuccessorDiesGated, begun && shut);
+            self.reached(Situation::SuccessorDiesGated, begun && shut);
             self.reached(
-                Sometimes::CandidateDies,
+                Situation::CandidateDies,
                 !begun
                     && view.spec.prior.is_some()
                     && matches!(view.state, SegmentState::Ready { .. }),
@@ -177,18 +157,22 @@ impl World {
                 })
             });
         }
-        self.reached(Sometimes::PowerLostBehindGate, undecided);
+        self.reached(Situation::PowerLostBehindGate, undecided);
     }
 
     /// Observes how far the clocks would be apart if no process had restarted.
     pub(super) fn see_clocks(&mut self) {
-        let shown = self.plan.drift.iter().map(|drift| drift.local_us(self.now));
+        let shown = self
+            .plan
+            .drift
+            .iter()
+            .map(|drift| drift.local_us(crate::host::now_us()));
         let apart = shown
             .clone()
             .max()
             .zip(shown.min())
             .is_some_and(|(most, least)| most - least > 10_000);
-        self.reached(Sometimes::ClocksApart, apart);
+        self.reached(Situation::ClocksApart, apart);
     }
 
     /// Observes whether a resumed node still writes a segment that was sealed during its pause.
@@ -196,7 +180,6 @@ impl World {
         let Proc::Segd(n) = who else { return };
         let me = NodeId(u32::from(n) + 1);
         let own = self
-            .metad
             .meta
             .segments()
             .filter(|view| view.spec.primary() == me);
@@ -206,49 +189,41 @@ impl World {
                 .is_some_and(|primary| primary.phase() == Phase::Open)
         };
         let overtaken = sealed.filter(open).count() > 0;
-        self.reached(Sometimes::ZombieResumes, overtaken);
+        self.reached(Situation::ZombieResumes, overtaken);
     }
 
-    /// Observes whether a consumer of the crashing router `n` is exactly at a segment boundary.
-    pub(super) fn see_router_crash(&mut self, n: u8) {
+    /// Observes whether a consumer is exactly at a segment boundary when a router crashes.
+    pub(super) fn see_router_crash(&mut self) {
         let between = self.consumers.iter().any(|consumer| {
-            let at = consumer.next_offset().filter(|at| *at > Offset(0));
-            consumer.is_at(n) && at.is_some_and(|at| self.begins_at(consumer.range_index, at))
+            let at = consumer.next.filter(|at| *at > Offset(0));
+            let starting = at
+                .into_iter()
+                .flat_map(|at| self.oracle.decided.starting_at(at));
+            let mut views = starting.filter_map(|id| self.meta.segment(id));
+            views.any(|view| self.range_index(view.spec.range) == consumer.range)
         });
-        self.reached(Sometimes::RouterBetween, between);
-    }
-
-    fn begins_at(&self, range_index: u32, at: Offset) -> bool {
-        let of_range = |id: SegmentId| {
-            let range = self
-                .metad
-                .meta
-                .segment(id)
-                .and_then(|view| self.metad.meta.range(view.spec.range));
-            range.is_some_and(|range| range.index == range_index)
-        };
-        self.oracle.decided.starting_at(at).any(of_range)
+        self.reached(Situation::RouterDiesAtBoundary, between);
     }
 
     /// Counts the segment boundaries that each consumer has crossed before the final read.
     pub(super) fn see_readers(&mut self) {
-        let Some(topic) = self.metad.meta.topic_named(super::client::TOPIC) else {
+        let Some(topic) = self.meta.topic_named(super::TOPIC) else {
             return;
         };
         for n in 0..self.consumers.len() {
             let consumer = &self.consumers[n];
-            let (Some(first), Some(next)) = (consumer.first, consumer.next_offset()) else {
+            let (Some(first), Some(next)) = (consumer.first, consumer.next) else {
                 continue;
             };
-            let Some(range) = topic.ranges.get(consumer.range_index as usize) else {
+            let Some(range) = topic.ranges.get(consumer.range as usize) else {
                 continue;
             };
-            let rolls = self.metad.meta.history(*range, 0);
+            let rolls = self.meta.history(*range, 0);
             let crossed = rolls
                 .filter(|roll| first < roll.end && roll.end < next)
                 .count() as u64;
             self.stats.boundaries_crossed += crossed;
-            self.reached(Sometimes::ThreeBoundaries, crossed >= 3);
+            self.reached(Situation::ThreeBoundaries, crossed >= 3);
         }
     }
 }

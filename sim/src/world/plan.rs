@@ -3,14 +3,12 @@
 //! Each seed enables only some kinds of faults (swarm testing). Fields that end in `_us` are
 //! microseconds, and those that end in `_ppm` are chances per million.
 
+use super::MS;
 use super::draw_faults;
-use super::event::Proc;
 use super::fault::Fault;
+use super::process::Proc;
 use super::rng::Rng;
-use metad_core::PlannerTiming;
-use router_core::{ForwarderSettings, RelaySettings};
 use seam_wire::topic::{AckMode, Anticipation, Placement, TopicConfig};
-use segd_core::node::NodeSettings;
 use serde::{Deserialize, Serialize};
 
 /// The number of processes of each kind.
@@ -80,8 +78,6 @@ pub struct NetPlan {
     pub dup_ppm: u32,
     /// The chance that a message between nodes breaks its link.
     pub break_ppm: u32,
-    /// The longest wait before a node reconnects a broken link.
-    pub reconnect_us: u64,
     /// How long a connection survives a cut or a paused peer.
     pub idle_us: u64,
 }
@@ -109,8 +105,6 @@ impl Drift {
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct DiskPlan {
-    /// Whether each node runs the real journal on simulated sectors.
-    pub sectors: bool,
     /// Each sync takes between this and `sync_max_us`.
     pub sync_min_us: u64,
     pub sync_max_us: u64,
@@ -131,14 +125,12 @@ pub struct MetadPlan {
     pub election_us: u64,
     /// A watcher that is behind by more than this number of versions gets a snapshot.
     pub retained: usize,
-    /// Whether a member merges several versions into one watch update.
-    pub coalesce: bool,
 }
 
 /// What the clients do.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Load {
-    /// The number of batches that each producer sends before the probes.
+pub struct LoadPlan {
+    /// The number of batches that each producer sends before the probes. The SDK may merge them.
     pub batches: u32,
     /// The number of batches that each producer sends after the faults. All must succeed.
     pub probe_batches: u32,
@@ -157,7 +149,7 @@ pub struct Load {
     /// How long a router keeps trying an append.
     #[serde(default = "long_patience_us")]
     pub append_patience_us: u64,
-    /// A node's pause between two chunks of a tail, to simulate slow readers. 0 means no pause.
+    /// How long a consumer disconnects after every few records. 0: it stays connected.
     pub tail_step_us: u64,
 }
 
@@ -171,30 +163,19 @@ pub enum FaultMode {
     All,
 }
 
-/// Everything that determines a run. Saved plans leave out the settings of the cores.
+/// Everything that determines a run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Plan {
     /// Seeds the random choices during the run, such as each message's delay.
     pub seed: u64,
     pub sizes: Sizes,
     pub topic: TopicConfig,
-    pub load: Load,
+    pub load: LoadPlan,
     pub net: NetPlan,
     pub disk: DiskPlan,
     pub metad: MetadPlan,
-    /// The timeouts of metad's planner.
-    #[serde(skip, default = "fast_timing")]
-    pub timing: PlannerTiming,
     /// The most candidates that metad allows per segment.
     pub candidates: u32,
-    #[serde(skip, default = "fast_settings")]
-    pub segd: NodeSettings,
-    /// The router's settings for appends.
-    #[serde(skip, default = "fast_producer")]
-    pub producer: ForwarderSettings,
-    /// The router's settings for tails.
-    #[serde(skip, default = "fast_tail")]
-    pub tail: RelaySettings,
     /// Each fault with its start time in microseconds, sorted by time.
     pub faults: Vec<(u64, Fault)>,
     /// The time at which all faults end and stopped processes restart.
@@ -208,8 +189,6 @@ pub struct Plan {
     /// The drift of each process, indexed by [`Sizes::index`]. Empty if all clocks are exact.
     pub drift: Vec<Drift>,
 }
-
-const MS: u64 = 1_000;
 
 impl Plan {
     /// Derives the plan of `seed`.
@@ -231,7 +210,6 @@ impl Plan {
             load,
             net: draw_net(&mut rng),
             disk: DiskPlan {
-                sectors: Rng::new(seed, 11).percent(30),
                 sync_min_us: 50,
                 sync_max_us: rng.pick(&[100, 500, 3_000]),
                 slow_ppm: 0,
@@ -243,13 +221,8 @@ impl Plan {
                 follower_lag_us: rng.pick(&[500, 5_000, 50_000]),
                 election_us: rng.between(20 * MS, 200 * MS),
                 retained: rng.pick(&[4, 64, 4096]),
-                coalesce: rng.percent(30),
             },
-            timing: fast_timing(),
             candidates: Rng::new(seed, 8).pick(&[1, 2, 4, 4]),
-            segd: fast_settings(),
-            producer: fast_producer(),
-            tail: fast_tail(),
             faults: Vec::new(),
             heal_at_us,
             settle_us: 60_000 * MS,
@@ -265,10 +238,10 @@ impl Plan {
             draw_faults::draw_drift(&mut plan, &mut Rng::new(seed, 6));
             draw_faults::draw_damage(&mut plan, &mut Rng::new(seed, 7));
             draw_faults::draw_moments(&mut plan, &mut Rng::new(seed, 10));
-            draw_faults::draw_ways(&mut plan, &mut Rng::new(seed, 12));
+            draw_faults::draw_drains_and_cuts(&mut plan, &mut Rng::new(seed, 12));
             plan.faults.sort_by_key(|(at, _)| *at);
             draw_faults::draw_replicated(&mut plan, &mut Rng::new(seed, 13));
-            super::losses::draw(&mut plan, &mut Rng::new(seed, 15));
+            draw_faults::draw_losses(&mut plan, &mut Rng::new(seed, 15));
         }
         plan
     }
@@ -278,8 +251,8 @@ fn long_patience_us() -> u64 {
     4_000 * MS
 }
 
-fn draw_load(rng: &mut Rng) -> Load {
-    Load {
+fn draw_load(rng: &mut Rng) -> LoadPlan {
+    LoadPlan {
         batches: u32::try_from(rng.between(20, 100)).expect("small"),
         probe_batches: 5,
         gap_us: rng.pick(&[4 * MS, 10 * MS, 25 * MS]),
@@ -297,7 +270,7 @@ fn draw_load(rng: &mut Rng) -> Load {
     }
 }
 
-fn draw_topic(rng: &mut Rng, load: &Load, mode: FaultMode) -> TopicConfig {
+fn draw_topic(rng: &mut Rng, load: &LoadPlan, mode: FaultMode) -> TopicConfig {
     let (replicas, ack_quorum) = match mode {
         FaultMode::None => rng.pick(&[(3, 2), (3, 2), (3, 2), (3, 3), (2, 2), (4, 3), (1, 1)]),
         // `draw_damage` destroys no disk where the recovery quorum is smaller than the ack quorum.
@@ -365,59 +338,6 @@ fn draw_net(rng: &mut Rng) -> NetPlan {
         loss_ppm: 0,
         dup_ppm: 0,
         break_ppm: 0,
-        reconnect_us: 10 * MS,
         idle_us: rng.pick(&[100 * MS, 400 * MS]),
-    }
-}
-
-/// Returns timeouts that are short enough to expire within a short run.
-fn fast_timing() -> PlannerTiming {
-    PlannerTiming {
-        node_heartbeat_ms: 100,
-        node_suspect_ms: 500,
-        session_grace_ms: 60,
-        ready_timeout_ms: 300,
-        recovery_patience_ms: 400,
-        recoveries: 16,
-        sweep_ms: 200,
-        propose_timeout_ms: 600,
-    }
-}
-
-fn fast_settings() -> NodeSettings {
-    NodeSettings {
-        report_retry_us: 150 * MS,
-        report_later_us: 20 * MS,
-        announce_retry_us: 150 * MS,
-        ping_interval_us: 50 * MS,
-        ask_retry_us: 50 * MS,
-        begin_retry_us: 20 * MS,
-        resend_us: 80 * MS,
-        full_patience_us: 150 * MS,
-        stall_patience_us: 300 * MS,
-        // Small buffers force the node to read records back from its disk.
-        recent_bytes: 2_000,
-        chunk_bytes: 1_000,
-        ..NodeSettings::default()
-    }
-}
-
-fn fast_producer() -> ForwarderSettings {
-    ForwarderSettings {
-        reopen_min_us: 5 * MS,
-        reopen_max_us: 100 * MS,
-        moved_patience_us: 300 * MS,
-        ..ForwarderSettings::default()
-    }
-}
-
-fn fast_tail() -> RelaySettings {
-    RelaySettings {
-        stall_us: 200 * MS,
-        silence_us: 500 * MS,
-        silence_max_us: 8_000 * MS,
-        retry_min_us: 5 * MS,
-        retry_max_us: 100 * MS,
-        patience_us: 60_000 * MS,
     }
 }

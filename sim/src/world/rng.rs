@@ -1,7 +1,7 @@
 //! Random numbers derived from the seed. A *lane* is an independent sequence for one purpose, so an
 //! extra draw in one lane does not change any other.
 
-use super::event::Proc;
+use super::process::Proc;
 use seam_wire::mix::SplitMix64;
 
 /// Returns the lane of a process. It does not depend on the size of the cluster.
@@ -32,17 +32,17 @@ impl Rng {
     pub fn new(seed: u64, lane: u64) -> Self {
         // Mixing the lane number keeps neighboring lanes from sharing a sequence.
         let mut rng = Rng(SplitMix64(seed ^ SplitMix64(lane).next_u64()));
-        rng.next();
+        rng.next_u64();
         rng
     }
 
-    pub fn next(&mut self) -> u64 {
+    fn next_u64(&mut self) -> u64 {
         self.0.next_u64()
     }
 
     /// Draws from `0..n`. Returns 0 if `n` is 0.
     pub fn below(&mut self, n: u64) -> u64 {
-        let wide = u128::from(self.next()) * u128::from(n);
+        let wide = u128::from(self.next_u64()) * u128::from(n);
         u64::try_from(wide >> 64).expect("below n, which fits")
     }
 
@@ -79,7 +79,7 @@ mod tests {
     fn lanes_have_no_number_in_common() {
         let draws = (0..200).flat_map(|lane| {
             let mut rng = Rng::new(0, lane);
-            (0..50).map(move |_| rng.next())
+            (0..50).map(move |_| rng.next_u64())
         });
         let draws: std::collections::BTreeSet<u64> = draws.collect();
         assert_eq!(draws.len(), 200 * 50);

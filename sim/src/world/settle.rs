@@ -2,20 +2,24 @@
 //! outcome, every tail is at the end, every roll is finished, and no stray candidate is left.
 //! Finally the log is read once more and checked.
 
-use super::World;
-use super::event::{Act, Proc};
-use super::trace::trace;
+use super::coverage::Situation;
+use super::servers::node_dir;
+use super::{World, inject, log, world};
+use crate::host;
+use seam_journal::Disk;
 use seam_wire::meta::SegmentState;
 use seam_wire::{NodeId, Offset, RangeId, SegmentId};
+use segd::entry::{self, Content};
 use segd_core::primary::Phase;
+use std::collections::BTreeMap;
 
 /// A run's message budget for each ack and each delivery. The busiest runs use a quarter of the
 /// budget, and a retry storm exceeds it many times.
-const MESSAGES_A_RECORD: u64 = 50;
+const MESSAGES_PER_RECORD: u64 = 50;
 /// The additional message budget for each simulated millisecond.
-const MESSAGES_A_MS: u64 = 20;
+const MESSAGES_PER_MS: u64 = 20;
 /// The interval between checks of whether the cluster has settled.
-const LOOK_EVERY_US: u64 = 50_000;
+const CHECK_INTERVAL_US: u64 = 50_000;
 
 /// The stages of a run, in order. After the faults, each stage lasts until the cluster has settled.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -28,116 +32,91 @@ pub enum Stage {
     Probing,
     /// Consumers read the log from its start.
     FinalRead,
-    /// The final checks have passed.
-    Finished,
+}
+
+/// Ends the faults, runs the remaining stages and makes the final checks.
+pub async fn settle() {
+    inject::heal();
+    settled().await;
+    world(|world| {
+        world.stage = Stage::Probing;
+        world.busy_producers = world.plan.sizes.producers;
+    });
+    settled().await;
+    world(|world| {
+        world.stage = Stage::FinalRead;
+        world.see_readers();
+        // The first consumers each have a different range.
+        let ranges = world.plan.topic.ranges as usize;
+        for consumer in world.consumers.iter_mut().take(ranges) {
+            consumer.in_final_read = true;
+        }
+    });
+    settled().await;
+    log().check_replay();
+    world(World::finish);
+}
+
+/// Waits until the cluster has settled. Panics if the plan's time for that runs out.
+async fn settled() {
+    let deadline = world(|world| world.plan.heal_at_us + world.plan.settle_us);
+    loop {
+        host::sleep_us(CHECK_INTERVAL_US).await;
+        let missing = world(|world| world.unsettled());
+        if missing.is_empty() {
+            return;
+        }
+        assert!(host::now_us() < deadline, "liveness: {missing}");
+    }
+}
+
+/// Returns the batches in the node's file of `segment`, by their first offset.
+fn batches_on_disk(node: NodeId, segment: SegmentId) -> BTreeMap<Offset, bytes::Bytes> {
+    let file = node_dir(node.0 as u8 - 1, "segments").contents(&segd::store::file_name(segment));
+    let mut rest = bytes::Bytes::from(file.unwrap_or_default());
+    let mut batches = BTreeMap::new();
+    while let Ok((_, content, length)) = entry::decode(&rest) {
+        if let Content::Batch { base, batch, .. } = content {
+            batches.insert(base, batch);
+        }
+        rest = rest.slice(length..);
+    }
+    batches
 }
 
 impl World {
-    /// Ends all faults, restarts stopped processes, replaces failed disks and starts the checks.
-    pub(super) fn heal(&mut self) {
-        trace!(self, "heal");
-        self.net.heal();
-        self.release_stalled();
-        self.metad.slow_by_us = 0;
-        self.armed.clear();
-        for who in self.plan.sizes.procs() {
-            self.resume(who);
-            if !self.state(who).up {
-                self.start(who);
-            }
-            if let Proc::Segd(n) = who {
-                self.ask_drain(n, false);
-                if self.segd(n).disk_failed {
-                    self.crash(who, 1);
-                    self.lose_disk(n);
-                } else if self.segd(n).journal_failed {
-                    self.crash(who, 1);
-                }
-                let segd = self.segd(n);
-                segd.slow = None;
-                segd.dies_after = None;
-            }
-        }
-        if self.metad.leader.is_none() {
-            let term = self.metad.term;
-            self.act_at(self.now + 1, Act::Elect { term });
-        }
-        self.see_clocks();
-        self.stage = Stage::Recovering;
-        self.act_at(self.now + LOOK_EVERY_US, Act::Look);
-    }
-
-    /// Returns whether the faults have ended.
-    pub(super) fn is_healed(&self) -> bool {
-        self.stage != Stage::Faults
-    }
-
-    /// Moves to the next stage if the cluster has settled, and schedules the next check. Panics if
-    /// the plan's time for settling has run out.
-    pub(super) fn look(&mut self) {
-        let missing = self.what_is_missing();
-        if missing.is_empty() && self.stage == Stage::FinalRead {
-            return self.finish();
-        }
-        let deadline = self.plan.heal_at_us + self.plan.settle_us;
-        assert!(self.now < deadline, "liveness: {missing}");
-        if missing.is_empty() && self.stage == Stage::Recovering {
-            self.stage = Stage::Probing;
-            self.begin_probes();
-        } else if missing.is_empty() && self.stage == Stage::Probing {
-            self.stage = Stage::FinalRead;
-            self.see_readers();
-            for range in 0..self.plan.topic.ranges {
-                if let Some(consumer) = self.consumer_for(range) {
-                    self.oracle.readers.begins_anew(consumer);
-                    self.begin_full_read(consumer, range);
-                }
-            }
-        }
-        self.act_at(self.now + LOOK_EVERY_US, Act::Look);
-    }
-
-    /// Returns the consumer that does the final read of the range, if the range has a consumer.
-    fn consumer_for(&self, range: u32) -> Option<u8> {
-        let index = self
-            .consumers
-            .iter()
-            .position(|consumer| consumer.range_index == range)?;
-        u8::try_from(index).ok()
-    }
-
     /// Describes everything that has not settled. Returns an empty string if the cluster has
     /// settled.
-    pub(super) fn what_is_missing(&self) -> String {
+    pub(super) fn unsettled(&self) -> String {
         let mut missing = Vec::new();
-        let Some(topic) = self.metad.meta.topic_named(super::client::TOPIC) else {
+        let Some(topic) = self.meta.topic_named(super::TOPIC) else {
             return "the topic".to_owned();
         };
-        let busy = self.producers.iter().filter(|it| !it.is_done()).count();
+        let busy = self.busy_producers;
         if busy > 0 {
             missing.push(format!("{busy} producers wait for outcomes"));
         }
         for (index, range) in topic.ranges.iter().enumerate() {
-            let head = self.metad.meta.range(*range).and_then(|range| range.head);
+            let head = self.meta.range(*range).and_then(|range| range.head);
             let end = head.and_then(|head| self.committed_end(head));
             let Some((head, end)) = head.zip(end) else {
                 missing.push(format!("{range} has no head that writes: {head:?}"));
                 continue;
             };
             for (n, consumer) in self.consumers.iter().enumerate() {
-                let next = consumer.next_offset();
-                let is_done = next >= Some(end) && (consumer.finished || !consumer.is_full_read);
-                if consumer.range_index as usize == index && !is_done {
+                let next = consumer.next;
+                let is_done = next >= Some(end) && !consumer.in_final_read;
+                if consumer.range as usize == index && !is_done {
                     missing.push(format!("consumer {n} is at {next:?} of {end} in {range}"));
                 }
             }
             self.note_candidates(*range, head, &mut missing);
         }
         self.note_leftovers(&mut missing);
-        if self.metad.leader.is_none() {
+        if self.leader.is_none() {
             missing.push("metad has no leader".to_owned());
         }
-        let waits = self.metad.waits();
+        let waits = &self.backlog;
         if waits.recoveries + waits.paced + waits.proposals > 0 {
             missing.push(format!("metad waits: {waits:?}"));
         }
@@ -146,7 +125,7 @@ impl World {
 
     /// Returns the committed end of `head` if its primary is open and has nothing uncommitted.
     fn committed_end(&self, head: SegmentId) -> Option<Offset> {
-        let view = self.metad.meta.segment(head)?;
+        let view = self.meta.segment(head)?;
         let primary = self.primary_of(&view)?;
         let at_rest =
             primary.phase() == Phase::Open && primary.committed() == Some(primary.assigned());
@@ -154,8 +133,8 @@ impl World {
     }
 
     fn note_candidates(&self, range: RangeId, head: SegmentId, missing: &mut Vec<String>) {
-        for id in self.metad.meta.candidates(range) {
-            let view = self.metad.meta.segment(id).expect("candidates exist");
+        for id in self.meta.candidates(range) {
+            let view = self.meta.segment(id).expect("candidates exist");
             let placed = match view.state {
                 SegmentState::Ready { .. } => true,
                 SegmentState::Planned => self.stays_planned(range, head, id),
@@ -169,7 +148,7 @@ impl World {
                 ));
             }
         }
-        if let Some(recovery) = self.metad.meta.segment(head).and_then(|view| view.recovery) {
+        if let Some(recovery) = self.meta.segment(head).and_then(|view| view.recovery) {
             missing.push(format!("{head} is being recovered: {recovery:?}"));
         }
     }
@@ -178,108 +157,87 @@ impl World {
     /// at the next roll, so it may remain behind an idle head. Either one of its replicas has a new
     /// disk, or its primary crashed while opening it and another candidate is ready.
     fn stays_planned(&self, range: RangeId, head: SegmentId, id: SegmentId) -> bool {
-        let view = self.metad.meta.segment(id).expect("candidates exist");
-        let segd = |node: &NodeId| self.segd_of(*node);
+        let view = self.meta.segment(id).expect("candidates exist");
+        let segd = |node: &NodeId| self.node_by_id(*node);
         let on_new_disk = view
             .spec
             .replicas
             .iter()
-            .any(|node| segd(node).disk.founded > Some(id));
-        let primary = segd(&view.spec.primary())
-            .node
-            .as_ref()
-            .and_then(|node| node.replica(id));
-        let unfit = primary.is_some_and(|replica| !replica.tail_known());
+            .any(|node| segd(node).disk_mark > Some(id));
+        let unfit = segd(&view.spec.primary()).replica(id).end_unknown;
         on_new_disk || (unfit && self.has_ready(range, head))
     }
 
     fn has_ready(&self, range: RangeId, head: SegmentId) -> bool {
-        self.metad.meta.candidates(range).into_iter().any(|id| {
-            let view = self.metad.meta.segment(id).expect("candidates exist");
+        self.meta.candidates(range).into_iter().any(|id| {
+            let view = self.meta.segment(id).expect("candidates exist");
             view.spec.prior == Some(head) && matches!(view.state, SegmentState::Ready { .. })
         })
     }
 
     /// Notes deleted segments that are still on a disk (invariant R10).
     fn note_leftovers(&self, missing: &mut Vec<String>) {
-        let meta = &self.metad.meta;
+        let meta = &self.meta;
         for (id, nodes) in meta.reclaiming() {
             missing.push(format!("{id} is still on {nodes:?}"));
         }
-        for (node, segd) in (1..).zip(&self.segds) {
-            let on_disk = segd.disk.segments().into_iter();
+        for node in 1..=self.plan.sizes.segds {
+            let files = node_dir(node - 1, "segments").list().unwrap_or_default();
+            let on_disk = files.iter().filter_map(|it| segd::store::segment_of(it));
             let deleted = on_disk.filter(|id| meta.was_removed(*id));
             missing.extend(deleted.map(|id| format!("segd-{node} still has the deleted {id}")));
         }
     }
 
     fn finish(&mut self) {
-        for range in 0..self.plan.topic.ranges {
-            if let Some(consumer) = self.consumer_for(range) {
-                self.oracle.check_full_read(consumer, range);
-            }
-        }
-        self.check_copies();
-        self.check_replay();
-        self.sweep();
-        self.metad.meta.assert_invariants();
-        let (stats, ms) = (&self.stats, self.now / 1_000);
-        let most = MESSAGES_A_RECORD * (stats.acks + stats.deliveries) + MESSAGES_A_MS * ms;
+        self.chains().for_each(|view| self.check_copies(&view));
+        self.meta.assert_invariants();
+        self.finish_stats();
+        let (messages, ms) = (self.stats.messages, host::now_us() / 1_000);
+        let records = self.stats.acks + self.stats.deliveries;
         assert!(
-            stats.messages <= most,
-            "L6: {} messages for {} acks in {ms} ms",
-            stats.messages,
-            stats.acks
+            messages <= MESSAGES_PER_RECORD * records + MESSAGES_PER_MS * ms,
+            "traffic: {messages} messages for {records} acks and deliveries in {ms} ms"
         );
-        self.stage = Stage::Finished;
     }
 
-    /// Asserts that the replicas of each sealed segment hold identical bytes, and that enough of
-    /// them hold all records (invariant R1).
-    fn check_copies(&self) {
-        for range in self.all_ranges() {
-            for id in self.metad.meta.chain(range) {
-                let view = self.metad.meta.segment(id).expect("the chain exists");
-                let SegmentState::Sealed { start, end, .. } = view.state else {
-                    continue;
-                };
-                let mut reference = std::collections::BTreeMap::new();
-                let mut full = 0;
-                for node in &view.spec.replicas {
-                    let segd = self.segd_of(*node);
-                    let disk = &segd.disk;
-                    full += usize::from(
-                        disk.synced_end(id) >= end || start == end || segd.lost_through >= Some(id),
-                    );
-                    for (base, bytes) in disk.batches(id).filter(|(base, _)| *base < end) {
-                        let first = reference.entry(base).or_insert_with(|| bytes.clone());
-                        assert!(
-                            first == bytes,
-                            "I3: {node} has other bytes at {base} of {id}"
-                        );
-                    }
-                }
-                let ack_quorum = usize::from(view.spec.ack_quorum);
-                let wanted = match &view.recovery {
-                    Some(recovery) if recovery.loss_accepted => 1,
-                    _ => view.spec.quorum().recovery().min(ack_quorum),
-                };
-                assert!(
-                    full >= wanted,
-                    "R1: {id} is whole on {full} disks only: {view:?}"
-                );
+    /// If the segment is sealed, asserts that its files hold identical batches and that enough
+    /// replicas hold all records (invariant R1).
+    fn check_copies(&self, view: &seam_wire::meta::SegmentView) {
+        let SegmentState::Sealed { start, end, .. } = view.state else {
+            return;
+        };
+        let (id, mut reference, mut complete) = (view.spec.id, BTreeMap::new(), 0);
+        for node in &view.spec.replicas {
+            let shadow = self.node_by_id(*node);
+            let has_all = shadow.replica(id).written.end >= end || start == end;
+            complete += usize::from(has_all || id < shadow.lost_below);
+            for (base, batch) in batches_on_disk(*node, id).range(..end) {
+                let first = reference.entry(*base).or_insert_with(|| batch.clone());
+                assert!(first == batch, "copies: {node} differs at {base} of {id}");
             }
         }
+        let ack_quorum = usize::from(view.spec.ack_quorum);
+        let needed = match &view.recovery {
+            Some(recovery) if recovery.loss_accepted => 1,
+            _ => view.spec.quorum().recovery().min(ack_quorum),
+        };
+        assert!(complete >= needed, "R1: only {complete} copies of {view:?}");
     }
 
-    /// Fills in the counters that come from metad's final state.
-    pub(super) fn finish_stats(&mut self) {
-        let counters = self.metad.meta.counters();
+    /// Fills in the counters that come from the network and from metad's final state.
+    fn finish_stats(&mut self) {
+        let counters = self.meta.counters();
         self.stats.candidates = counters.made;
         self.stats.reclaimed = counters.reclaimed;
-        self.stats.trims = self.metad.trims();
-        for range in self.all_ranges() {
-            for record in self.metad.meta.history(range, 0) {
+        self.stats.simulated_us = host::now_us();
+        let (network, reached) = (host::counters(), &mut self.stats.reached);
+        reached.hit_times(Situation::MessageLost, network.lost);
+        reached.hit_times(Situation::MessageTwice, network.duplicated);
+        reached.hit_times(Situation::MessageMeetsCut, network.stalled);
+        self.stats.messages = network.messages;
+        for range in self.ranges() {
+            for record in self.meta.history(range, 0) {
                 self.stats.rolls += 1;
                 self.stats.unplanned_rolls += u64::from(record.by_recovery);
                 self.stats.empty_segments += u64::from(record.start == record.end);

@@ -1,6 +1,6 @@
 //! Counters of what happened in a run, or summed over a campaign.
 
-use super::sometimes::Reached;
+use super::coverage::Coverage;
 use segd_core::io::Counter;
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +11,7 @@ macro_rules! counters {
         pub struct Stats {
             $($(#[$doc])* pub $name: u64,)*
             /// How often each rare situation occurred.
-            pub reached: Reached,
+            pub reached: Coverage,
         }
 
         impl Stats {
@@ -24,11 +24,11 @@ macro_rules! counters {
 }
 
 counters! {
-    /// Events taken from the simulator's queue.
+    /// Inputs that the cores have taken.
     events,
     /// The simulated duration.
     simulated_us,
-    /// Frames and peer messages sent, including retries.
+    /// Writes to network streams, including retries.
     messages,
     /// Records acknowledged to producers.
     acks,
@@ -71,8 +71,6 @@ counters! {
     disks_lost,
     /// Segment boundaries that consumers read across before the final read.
     boundaries_crossed,
-    /// Snapshots of metad's state that were restored for a check.
-    snapshots_restored,
     /// Commands that raised a log start.
     trims,
     /// Replicas that nodes deleted for retention.

@@ -33,7 +33,7 @@ impl Trace {
         let line = format!("{:>9}.{:03} {what}\n", now / 1000, now % 1000);
         self.hash.write(line.as_bytes());
         if self.mode == TraceMode::Print {
-            print!("{line}");
+            print!("{}", without_payloads(&line));
         }
     }
 
@@ -43,11 +43,21 @@ impl Trace {
     }
 }
 
+/// Replaces the byte strings in a line of `Debug` output by `..`.
+fn without_payloads(line: &str) -> String {
+    let unescaped = line.replace("\\\\", "").replace("\\\"", "");
+    let mut parts = unescaped.split(": b\"");
+    let first = parts.next().unwrap_or_default().to_owned();
+    parts.fold(first, |line, part| {
+        line + ": .." + part.split_once('"').unwrap_or_default().1
+    })
+}
+
 /// Adds a line to the world's trace. Formats nothing if the trace is off.
 macro_rules! trace {
     ($world:expr, $($arg:tt)*) => {
         if $world.trace.on() {
-            let now = $world.now;
+            let now = $crate::host::now_us();
             $world.trace.say(now, format_args!($($arg)*));
         }
     };

@@ -18,13 +18,13 @@ use openraft::{EmptyNode, OptionalSend};
 use parking_lot::Mutex;
 use seam_grpc::RaftMessage;
 use seam_grpc::raft_client::RaftClient;
+use seam_transport::grpc::Channel;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::time::timeout;
-use tonic::transport::Channel;
 use tonic::{Code, Response, Status, Streaming};
 
 type RpcResult<T> = Result<T, RPCError<Types>>;

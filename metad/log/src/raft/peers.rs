@@ -6,11 +6,11 @@
 use super::settings::{RaftMember, RaftSettings};
 use seam_grpc::RaftMessage;
 use seam_grpc::raft_client::RaftClient;
+use seam_transport::grpc::Channel;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
-use tonic::transport::Channel;
 
 /// Returns a channel to a member. The channel must connect on first use and reconnect by itself.
 pub type Dialer = Arc<dyn Fn(&RaftMember) -> Channel + Send + Sync>;

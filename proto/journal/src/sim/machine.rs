@@ -27,3 +27,8 @@ pub fn each_below(path: &Path, strike: impl FnMut(&SimDisk)) {
             .for_each(strike)
     });
 }
+
+/// Discards every directory at or below `path`, as if its disk were replaced.
+pub fn remove_below(path: &Path) {
+    DIRS.with_borrow_mut(|dirs| dirs.retain(|dir, _| !dir.starts_with(path)));
+}

@@ -1,7 +1,7 @@
 //! Serves tonic routes to peers with a verified certificate.
 
-use super::GrpcConfig;
 use super::accept::accept_loop;
+use super::{GrpcConfig, GrpcError};
 use crate::handshake::HandshakeFailures;
 use crate::net::TcpListener;
 use crate::tls::TlsMaterial;
@@ -9,7 +9,6 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use thiserror::Error;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::service::Routes;
@@ -17,17 +16,6 @@ use tonic::transport::Server;
 
 /// The most verified connections that may wait for tonic.
 const BACKLOG: usize = 64;
-
-/// Why a server could not start, or stopped early.
-#[derive(Debug, Error)]
-pub enum GrpcError {
-    #[error(
-        "cannot listen on {addr}: {source}; check that the address is ours and the port is free"
-    )]
-    Bind { addr: SocketAddr, source: io::Error },
-    #[error("the gRPC server failed: {0}")]
-    Server(#[from] tonic::transport::Error),
-}
 
 /// A bound listener that serves once `serve` is called.
 pub struct GrpcServer {

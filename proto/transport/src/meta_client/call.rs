@@ -4,11 +4,11 @@
 use super::MetaClient;
 use super::error::{AfterFailure, MetaError, next_after};
 use super::members::Members;
+use crate::grpc::Channel;
 use crate::grpc::{NoConnection, root_cause};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
-use tonic::transport::Channel;
 use tonic::{Response, Status};
 
 /// Chooses the member for each attempt of one call. Members are named by their index.

@@ -1,12 +1,12 @@
 //! The members of the metadata cluster, and which of them this process takes for the leader.
 
 use super::config::MetaMember;
+use crate::grpc::Channel;
 use crate::grpc::{ChannelError, GrpcConfig, channel};
 use crate::tls::TlsMaterial;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tonic::metadata::MetadataMap;
-use tonic::transport::Channel;
 
 /// The gRPC metadata key under which a member sends the leader's name.
 pub const LEADER_KEY: &str = "seam-leader";

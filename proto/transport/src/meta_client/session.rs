@@ -2,13 +2,13 @@
 
 use super::members::Members;
 use super::metadata;
+use crate::grpc::Channel;
 use seam_grpc as rpc;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::transport::Channel;
 use tonic::{Response, Status, Streaming};
 
 /// The two directions of a new session.

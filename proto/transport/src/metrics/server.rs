@@ -52,6 +52,11 @@ pub async fn serve_health(
     health: impl Fn() -> Result<String, String> + Send + Sync + 'static,
     status: impl Fn() -> String + Send + Sync + 'static,
 ) -> io::Result<MetricsServer> {
+    if cfg!(feature = "in-memory") {
+        // The simulator has no sockets, and nobody scrapes it.
+        let (local_addr, task) = (addr, tokio::spawn(async {}));
+        return Ok(MetricsServer { local_addr, task });
+    }
     let explain = |error: io::Error| {
         io::Error::new(
             error.kind(),

@@ -3,7 +3,7 @@
 use super::{code, peer_identity};
 use crate::handshake::HandshakeFailures;
 use crate::identity::Identity;
-use quinn::{Connection, Endpoint, Incoming};
+use crate::quic::{Connection, Endpoint, Incoming};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};

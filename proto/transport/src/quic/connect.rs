@@ -1,6 +1,7 @@
 //! Dials a QUIC peer. It tries each address of the host in turn, within one deadline.
 
-use quinn::{ConnectError as StartError, Connection, ConnectionError, Endpoint};
+use crate::quic::{Connection, Endpoint};
+use quinn::{ConnectError as StartError, ConnectionError};
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;

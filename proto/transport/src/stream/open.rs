@@ -1,7 +1,8 @@
 //! Opens streams with a deadline. quinn would wait for ever while the peer is at its limit.
 
 use super::StreamError;
-use quinn::{Connection, ConnectionError, RecvStream, SendStream};
+use crate::quic::{Connection, RecvStream, SendStream};
+use quinn::ConnectionError;
 use std::time::Duration;
 
 /// Opens a bidirectional stream. The peer learns of it with the first bytes sent.

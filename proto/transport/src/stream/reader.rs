@@ -2,17 +2,22 @@
 //! a large frame only after it has checked the header.
 
 use super::StreamError;
-use crate::quic::code;
+use crate::quic::{RecvStream, code};
 use bytes::{Bytes, BytesMut};
-use quinn::{ReadError, RecvStream, VarInt};
+use quinn::{ReadError, VarInt};
 use seam_wire::frame::{self, Frame, FrameHeader, HEADER_LEN, Message};
 use std::io;
 use tokio::io::AsyncReadExt;
 
 /// The usual size of a new buffer. The payloads of all frames in a buffer are slices of it.
-const READ_AHEAD: usize = 64 << 10;
+const READ_AHEAD: usize = 8 * MIN_ROOM;
 /// The reader allocates a new buffer when less room than this is left.
-const MIN_ROOM: usize = 8 << 10;
+/// The simulator has many short streams of tiny frames, so it uses small buffers.
+const MIN_ROOM: usize = if cfg!(feature = "in-memory") {
+    120
+} else {
+    8 << 10
+};
 
 /// The reading end of a stream of frames. Belongs to one task.
 #[derive(Debug)]

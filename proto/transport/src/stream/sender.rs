@@ -3,9 +3,8 @@
 
 use super::coalesce::coalesce;
 use super::{FrameWriter, StreamError, TrySendError};
-use crate::quic::code;
+use crate::quic::{SendStream, code};
 use bytes::Bytes;
-use quinn::SendStream;
 use seam_wire::frame::{EncodedFrame, Frame, Message};
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -58,7 +57,7 @@ pub fn spawn_writer_with<M: Message>(stream: SendStream, limits: WriterLimits) -
     let (queue, mut waiting) = mpsc::channel(limits.frames);
     let (report, outcome) = watch::channel(None);
     tokio::spawn(async move {
-        let mut batch = Vec::with_capacity(BATCH_FRAMES);
+        let mut batch = Vec::new();
         let result = write_until_dropped(FrameWriter::new(stream), &mut waiting, &mut batch).await;
         // The order matters. Senders must find the error when the queue closes. The queue must
         // close before `batch` returns its budget, or a waiting sender would queue a lost frame.

@@ -1,7 +1,8 @@
 //! Writes frames from the task that owns the stream, without copying their payloads.
 
 use super::StreamError;
-use quinn::{SendStream, VarInt};
+use crate::quic::SendStream;
+use quinn::VarInt;
 use seam_wire::frame::{EncodedFrame, Frame, Message};
 
 /// The writing end of a stream of frames. Belongs to one task.

@@ -93,6 +93,16 @@ impl Chains {
         self.head(range).and_then(start).unwrap_or(Offset(0))
     }
 
+    /// Returns true if the head starts at `offset` because of an accepted loss, so that its first
+    /// entry is a gap entry.
+    pub fn head_starts_with_gap(&self, range: RangeId, offset: Offset) -> bool {
+        let head = self.head(range).and_then(|head| self.segment(head));
+        std::iter::successors(head, |view| self.segment(view.spec.prior?))
+            .filter_map(|view| Some((view, view.state.decision()?)))
+            .take_while(|(_, decision)| decision.end == offset)
+            .any(|(view, _)| view.lost())
+    }
+
     /// Returns the log start of `range`, or `None` if the range has no open or sealed segment.
     pub fn earliest(&self, range: RangeId) -> Option<Offset> {
         Some(self.ranges.get(&range)?.chain.first()?.0)

@@ -6,55 +6,54 @@ use seam_wire::topic::AckMode;
 use seam_wire::{Offset, SegmentId};
 
 impl World {
-    /// Panics if node `n` acks `offset` while too few disks hold it. Searches `segment` and the
-    /// segments before it, because the ack of a retry can name an earlier offset.
+    /// Panics if node `n` acks or publishes `offset` while too few disks hold it. Searches
+    /// `segment` and the segments before it, because the ack of a retry can name an earlier offset.
     pub(in crate::world) fn check_ack(&self, n: u8, segment: SegmentId, offset: Offset) {
         let holders = |id: SegmentId, replicas: &[seam_wire::NodeId]| {
             let mut held = 0;
             for node in replicas {
-                let segd = self.segd_of(*node);
-                let disk = &segd.disk;
-                let end = match self.plan.topic.ack {
-                    AckMode::Durable => disk.synced_end(id),
-                    AckMode::Replicated => disk.written_end(id),
+                let segd = self.node_by_id(*node);
+                let extent = match self.plan.topic.ack {
+                    AckMode::Durable => segd.synced(id),
+                    AckMode::Replicated => segd.replica(id).written,
                 };
                 // A disk that was lost since counts as having held the record.
                 held += usize::from(
-                    end > offset && disk.holds(id, offset) || segd.lost_through >= Some(id),
+                    (extent.start..extent.end).contains(&offset) || id < segd.lost_below,
                 );
             }
             held
         };
         // Retention may have deleted the record, or even the whole segment while its primary was
         // paused.
-        let Some(view) = self.metad.meta.segment(segment) else {
+        let Some(view) = self.meta.segment(segment) else {
             return;
         };
-        let range = self.metad.meta.range(view.spec.range);
+        let range = self.meta.range(view.spec.range);
         if range.is_some_and(|range| offset < range.start) {
             return;
         }
         let mut best = None;
         let mut id = Some(segment);
-        while let Some(view) = id.and_then(|id| self.metad.meta.segment(id)) {
+        while let Some(view) = id.and_then(|id| self.meta.segment(id)) {
             let held = holders(view.spec.id, &view.spec.replicas);
             let quorum = usize::from(view.spec.ack_quorum);
             let is_sealed = matches!(view.state, SegmentState::Sealed { .. });
             // A recovery guarantees only a recovery quorum of copies, and an accepted loss only
             // one.
-            let wanted = match &view.recovery {
+            let needed = match &view.recovery {
                 Some(recovery) if recovery.loss_accepted => 1,
                 Some(_) if is_sealed => quorum.min(view.spec.quorum().recovery()),
                 _ => quorum,
             };
-            if held >= wanted {
+            if held >= needed {
                 return;
             }
             best = best.max(Some(held));
             id = view.spec.prior;
         }
         panic!(
-            "R1: segd-{} acks {offset} of {segment}; at most {best:?} disks hold it",
+            "R1: segd-{} commits {offset} of {segment}; at most {best:?} disks hold it",
             n + 1
         );
     }

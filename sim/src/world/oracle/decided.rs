@@ -8,14 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The first start and decision that any process has claimed for each segment.
 #[derive(Default)]
-pub struct Decided {
+pub struct Boundaries {
     starts: BTreeMap<SegmentId, Offset>,
     ends: BTreeMap<SegmentId, Decision>,
     /// The segments sealed with an accepted loss. Stale nodes may still claim another end for them.
-    given_up: BTreeSet<SegmentId>,
+    loss_accepted: BTreeSet<SegmentId>,
 }
 
-impl Decided {
+impl Boundaries {
     /// Records a claim that `segment` starts at `start`. Panics if an earlier claim differs.
     pub fn starts(&mut self, segment: SegmentId, start: Offset) {
         let known = *self.starts.entry(segment).or_insert(start);
@@ -27,8 +27,8 @@ impl Decided {
 
     /// Records the decision of an accepted loss. Returns whether it replaces a different decision,
     /// or `None` if the loss was already known.
-    pub fn given_up(&mut self, segment: SegmentId, decision: Decision) -> Option<bool> {
-        let is_news = self.given_up.insert(segment);
+    pub fn loss_accepted(&mut self, segment: SegmentId, decision: Decision) -> Option<bool> {
+        let is_news = self.loss_accepted.insert(segment);
         let before = if is_news {
             self.ends.insert(segment, decision)
         } else {
@@ -40,7 +40,7 @@ impl Decided {
 
     /// Records a claim of `decision`. Panics if an earlier claim differs, except after a loss.
     pub fn ends(&mut self, segment: SegmentId, decision: Decision) {
-        if self.given_up.contains(&segment) && self.ends.get(&segment) != Some(&decision) {
+        if self.loss_accepted.contains(&segment) && self.ends.get(&segment) != Some(&decision) {
             return;
         }
         let known = *self.ends.entry(segment).or_insert(decision);
@@ -86,27 +86,27 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "R5")]
-    fn a_second_end_is_seen() {
-        let mut decided = Decided::default();
+    fn a_second_end_is_detected() {
+        let mut decided = Boundaries::default();
         decided.ends(SegmentId(1), decision(5, SegmentId(2)));
         decided.ends(SegmentId(1), decision(5, SegmentId(3)));
     }
 
     #[test]
     fn an_accepted_loss_replaces_an_earlier_decision_for_good() {
-        let mut decided = Decided::default();
+        let mut decided = Boundaries::default();
         let (old, new) = (decision(5, SegmentId(2)), decision(3, SegmentId(3)));
         decided.ends(SegmentId(1), old);
-        assert_eq!(decided.given_up(SegmentId(1), new), Some(true));
-        assert_eq!(decided.given_up(SegmentId(1), new), None);
+        assert_eq!(decided.loss_accepted(SegmentId(1), new), Some(true));
+        assert_eq!(decided.loss_accepted(SegmentId(1), new), None);
         decided.ends(SegmentId(1), old);
         assert!(decided.starting_at(Offset(3)).eq([SegmentId(3)]));
     }
 
     #[test]
     #[should_panic(expected = "R3")]
-    fn a_gap_in_the_chain_is_seen() {
-        let mut decided = Decided::default();
+    fn a_gap_in_the_chain_is_detected() {
+        let mut decided = Boundaries::default();
         decided.starts(SegmentId(2), Offset(6));
         decided.ends(SegmentId(1), decision(5, SegmentId(2)));
     }

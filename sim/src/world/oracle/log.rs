@@ -1,13 +1,13 @@
 //! One range's log as the consumers received it: records, and the gaps of accepted losses.
 
-use super::Value;
+use super::RecordId;
 use seam_wire::Offset;
 use std::collections::BTreeMap;
 
 #[derive(Clone, Debug, Default)]
-pub struct Log {
+pub struct SeenLog {
     /// The first record that any consumer received at each offset.
-    records: BTreeMap<Offset, Value>,
+    records: BTreeMap<Offset, RecordId>,
     /// Maps the first offset of each gap to the offset after the gap.
     gaps: BTreeMap<Offset, Offset>,
 }
@@ -17,17 +17,17 @@ pub struct Entry {
     pub base: Offset,
     pub next: Offset,
     /// The record, or `None` for a gap.
-    pub value: Option<Value>,
+    pub value: Option<RecordId>,
 }
 
-impl Log {
+impl SeenLog {
     /// Records a delivery, and returns the record that was first delivered at `offset`.
-    pub fn show(&mut self, offset: Offset, value: Value) -> Value {
+    pub fn show(&mut self, offset: Offset, value: RecordId) -> RecordId {
         *self.records.entry(offset).or_insert(value)
     }
 
     /// Records the gap `base..next`. A second loss may extend a gap; panics if a gap shrinks.
-    pub fn give_up(&mut self, base: Offset, next: Offset) {
+    pub fn add_gap(&mut self, base: Offset, next: Offset) {
         let known = self.gaps.entry(base).or_insert(next);
         assert!(
             *known <= next,
@@ -37,7 +37,7 @@ impl Log {
     }
 
     /// Returns whether `offset` lies in a gap.
-    pub fn is_given_up(&self, offset: Offset) -> bool {
+    pub fn is_in_gap(&self, offset: Offset) -> bool {
         self.gaps
             .range(..=offset)
             .next_back()
@@ -56,7 +56,7 @@ impl Log {
         let records = self
             .records
             .iter()
-            .filter(|(offset, _)| !self.is_given_up(**offset));
+            .filter(|(offset, _)| !self.is_in_gap(**offset));
         let records = records.map(|(base, value)| Entry {
             base: *base,
             next: base.plus(1),

@@ -9,11 +9,11 @@ mod promises;
 mod readers;
 mod records;
 
-pub use log::Log;
-pub use records::Value;
+pub use log::SeenLog;
+pub use records::RecordId;
 
 use super::plan::Plan;
-use decided::Decided;
+use decided::Boundaries;
 use promises::Promises;
 use readers::Readers;
 use records::Records;
@@ -26,7 +26,7 @@ pub struct Oracle {
     /// What each consumer has received.
     pub readers: Readers,
     /// The start and end of each segment.
-    pub decided: Decided,
+    pub decided: Boundaries,
     /// The fences and acks that each replica has sent.
     pub promises: Promises,
 }
@@ -36,13 +36,20 @@ impl Oracle {
         Oracle {
             records: Records::default(),
             readers: Readers::new(plan.topic.ranges, plan.sizes.consumers),
-            decided: Decided::default(),
+            decided: Boundaries::default(),
             promises: Promises::default(),
         }
     }
 
     /// Checks a delivery. For consumer 0, also measures its latency up to `now`.
-    pub fn delivered(&mut self, now: u64, consumer: u8, range: u32, offset: Offset, value: Value) {
+    pub fn delivered(
+        &mut self,
+        now: u64,
+        consumer: u8,
+        range: u32,
+        offset: Offset,
+        value: RecordId,
+    ) {
         self.readers.delivered(consumer, range, offset, value);
         if consumer == 0 {
             self.records.delivered(now, value);
@@ -51,10 +58,15 @@ impl Oracle {
 
     /// Records that metad has committed an accepted loss. Returns whether it replaces a different
     /// decision, or `None` if the loss was already known.
-    pub fn given_up(&mut self, range: u32, segment: SegmentId, decision: Decision) -> Option<bool> {
-        self.readers.given_up(range, decision.end);
-        self.records.given_up(range, decision.end);
-        self.decided.given_up(segment, decision)
+    pub fn loss_accepted(
+        &mut self,
+        range: u32,
+        segment: SegmentId,
+        decision: Decision,
+    ) -> Option<bool> {
+        self.readers.loss_accepted(range, decision.end);
+        self.records.loss_accepted(range, decision.end);
+        self.decided.loss_accepted(segment, decision)
     }
 
     /// Checks the bounds that a node publishes to readers against all earlier claims.

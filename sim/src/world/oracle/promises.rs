@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 #[derive(Default)]
 pub struct Promises {
     /// The highest epoch that each (node, segment) has confirmed to a recovery agent.
-    told: BTreeMap<(u8, SegmentId), Epoch>,
+    confirmed: BTreeMap<(u8, SegmentId), Epoch>,
     /// The highest end offset that each (node, segment) has acknowledged as stored.
     stored: BTreeMap<(u8, SegmentId), Offset>,
 }
@@ -25,7 +25,7 @@ impl Promises {
     ) {
         assert!(
             durable >= epoch,
-            "I9: segd-{} says that it promised {epoch:?} of {segment}; its disk says {durable:?}",
+            "promise: segd-{} confirms {epoch:?} of {segment}; its disk says {durable:?}",
             n + 1
         );
         let stored = self.stored.get(&(n, segment)).copied().unwrap_or_default();
@@ -34,34 +34,37 @@ impl Promises {
             "R1: segd-{} said it stored {segment} below {stored}, now it ends at {end}",
             n + 1
         );
-        let told = self.told.entry((n, segment)).or_default();
-        *told = (*told).max(epoch);
+        let confirmed = self.confirmed.entry((n, segment)).or_default();
+        *confirmed = (*confirmed).max(epoch);
     }
 
     /// Checks that a restarted replica, now at `epoch`, has not forgotten a promise.
     pub fn restored(&self, n: u8, segment: SegmentId, epoch: Epoch) {
-        let told = self.told_of(n, segment);
+        let confirmed = self.confirmed_epoch(n, segment);
         assert!(
-            epoch >= told,
-            "I9: segd-{} promised {told:?} of {segment}, and restarted at {epoch:?}",
+            epoch >= confirmed,
+            "promise: segd-{} promised {confirmed:?} of {segment}, and restarted at {epoch:?}",
             n + 1
         );
     }
 
     /// Checks and records that node `n` acks the records below `end` to the writer of `epoch`.
     pub fn stored(&mut self, n: u8, segment: SegmentId, epoch: Epoch, end: Offset) {
-        let told = self.told_of(n, segment);
+        let confirmed = self.confirmed_epoch(n, segment);
         assert!(
-            epoch >= told,
-            "R8: segd-{} promised {told:?} of {segment}, and acks to {epoch:?}",
+            epoch >= confirmed,
+            "R8: segd-{} promised {confirmed:?} of {segment}, and acks to {epoch:?}",
             n + 1
         );
         let stored = self.stored.entry((n, segment)).or_default();
         *stored = (*stored).max(end);
     }
 
-    fn told_of(&self, n: u8, segment: SegmentId) -> Epoch {
-        self.told.get(&(n, segment)).copied().unwrap_or_default()
+    fn confirmed_epoch(&self, n: u8, segment: SegmentId) -> Epoch {
+        self.confirmed
+            .get(&(n, segment))
+            .copied()
+            .unwrap_or_default()
     }
 }
 
@@ -85,26 +88,26 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "I9")]
-    fn a_promise_that_is_not_durable_is_seen() {
+    #[should_panic(expected = "promise")]
+    fn a_promise_that_is_not_durable_is_detected() {
         promised().promised(0, SegmentId(1), (Epoch(3), Offset(5)), Epoch(2));
     }
 
     #[test]
-    #[should_panic(expected = "I9")]
-    fn a_forgotten_promise_is_seen() {
+    #[should_panic(expected = "promise")]
+    fn a_forgotten_promise_is_detected() {
         promised().restored(0, SegmentId(1), Epoch(0));
     }
 
     #[test]
     #[should_panic(expected = "R8")]
-    fn an_ack_below_a_promise_is_seen() {
+    fn an_ack_below_a_promise_is_detected() {
         promised().stored(0, SegmentId(1), Epoch(1), Offset(5));
     }
 
     #[test]
     #[should_panic(expected = "R1")]
-    fn a_replica_that_lost_what_it_said_it_stored_is_seen() {
+    fn a_replica_that_lost_what_it_said_it_stored_is_detected() {
         promised().promised(0, SegmentId(1), (Epoch(3), Offset(4)), Epoch(3));
     }
 }

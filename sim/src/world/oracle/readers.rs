@@ -2,16 +2,16 @@
 //! receive the same record at an offset (invariant R7). A consumer may skip only offsets whose
 //! deletion or loss metad has committed. Ranges and consumers are named by their index.
 
-use super::{Log, Value};
+use super::{RecordId, SeenLog};
 use seam_wire::Offset;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
 pub struct Readers {
     /// For each range, everything that any consumer has received.
-    shown: Vec<Log>,
+    shown: Vec<SeenLog>,
     /// For each consumer, the offset that it must receive next.
-    next: Vec<Due>,
+    next: Vec<Expected>,
     /// For each range, the log start that metad has committed.
     starts: Vec<Offset>,
     /// For each range, the first offset of each accepted loss.
@@ -20,7 +20,7 @@ pub struct Readers {
 
 /// The offset that a consumer must receive next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Due {
+enum Expected {
     /// The consumer has received nothing yet and may start anywhere.
     Any,
     /// The consumer must start at or before the committed log start.
@@ -32,16 +32,16 @@ enum Due {
 impl Readers {
     pub fn new(ranges: u32, consumers: u8) -> Self {
         Readers {
-            shown: vec![Log::default(); ranges as usize],
-            next: vec![Due::Any; usize::from(consumers)],
+            shown: vec![SeenLog::default(); ranges as usize],
+            next: vec![Expected::Any; usize::from(consumers)],
             starts: vec![Offset(0); ranges as usize],
             losses: vec![BTreeSet::new(); ranges as usize],
         }
     }
 
     /// Records that the consumer starts again from the log start.
-    pub fn begins_anew(&mut self, consumer: u8) {
-        self.next[usize::from(consumer)] = Due::Earliest;
+    pub fn restarts(&mut self, consumer: u8) {
+        self.next[usize::from(consumer)] = Expected::Earliest;
     }
 
     /// Records a committed log start. Panics if it moves backwards.
@@ -49,7 +49,7 @@ impl Readers {
         let known = &mut self.starts[range as usize];
         assert!(
             *known <= start,
-            "I6: the log of range {range} starts at {known}, and now at {start}"
+            "R2: the log of range {range} starts at {known}, and now at {start}"
         );
         *known = start;
     }
@@ -72,50 +72,55 @@ impl Readers {
         let (from, start) = (deleted.start, deleted.end);
         self.check_log_start(range, start);
         let next = &mut self.next[usize::from(consumer)];
-        let due = *next == Due::Any
-            || *next == Due::At(from)
-            || (*next == Due::Earliest && from == Offset(0));
+        let due = *next == Expected::Any
+            || *next == Expected::At(from)
+            || (*next == Expected::Earliest && from == Offset(0));
         assert!(
             due && from < start,
             "R6: consumer {consumer} was due {next:?} and misses {from} to {start}"
         );
-        *next = Due::At(start);
+        *next = Expected::At(start);
     }
 
     /// Records that metad has committed an accepted loss of the offsets from `end` on.
-    pub fn given_up(&mut self, range: u32, end: Offset) {
+    pub fn loss_accepted(&mut self, range: u32, end: Offset) {
         self.losses[range as usize].insert(end);
     }
 
-    /// Checks and records that a consumer at offset `from` receives a gap entry.
-    pub fn lost(&mut self, consumer: u8, range: u32, from: Offset, gap: Range<Offset>) {
-        let (base, next) = (gap.start, gap.end);
+    /// Checks and records that a consumer skips the offsets `lost` as part of an accepted loss.
+    pub fn lost(&mut self, consumer: u8, range: u32, lost: Range<Offset>) {
+        let base = lost.start;
         let accepted = self.losses[range as usize].contains(&base);
         assert!(
             accepted,
-            "R6: consumer {consumer} is shown a loss at {base} that nobody accepted"
+            "R6: consumer {consumer} skips {lost:?}, a loss that nobody accepted"
         );
-        self.goes_on(consumer, range, from, next);
-        self.shown[range as usize].give_up(base, next);
+        // The gap may include records that the consumer has already received.
+        let from = match self.next[usize::from(consumer)] {
+            Expected::At(next) if lost.contains(&next) => next,
+            _ => base,
+        };
+        self.advance(consumer, range, from, lost.end);
+        self.shown[range as usize].add_gap(base, lost.end);
     }
 
-    fn goes_on(&mut self, consumer: u8, range: u32, from: Offset, to: Offset) {
+    fn advance(&mut self, consumer: u8, range: u32, from: Offset, to: Offset) {
         let next = &mut self.next[usize::from(consumer)];
         let due = match *next {
-            Due::Any => true,
-            Due::Earliest => from <= self.starts[range as usize],
-            Due::At(due) => due == from,
+            Expected::Any => true,
+            Expected::Earliest => from <= self.starts[range as usize],
+            Expected::At(due) => due == from,
         };
         assert!(
             due,
             "R6: consumer {consumer} was due {next:?} and got {from}"
         );
-        *next = Due::At(to);
+        *next = Expected::At(to);
     }
 
     /// Checks and records the delivery of one record.
-    pub fn delivered(&mut self, consumer: u8, range: u32, offset: Offset, value: Value) {
-        self.goes_on(consumer, range, offset, offset.plus(1));
+    pub fn delivered(&mut self, consumer: u8, range: u32, offset: Offset, value: RecordId) {
+        self.advance(consumer, range, offset, offset.plus(1));
         let before = self.shown[range as usize].show(offset, value);
         assert_eq!(
             before, value,
@@ -123,15 +128,15 @@ impl Readers {
         );
     }
 
-    pub fn log(&self, range: u32) -> &Log {
+    pub fn log(&self, range: u32) -> &SeenLog {
         &self.shown[range as usize]
     }
 
     /// Panics unless the consumer has read up to the highest offset that any consumer received.
     pub fn check_read_all(&self, consumer: u8, range: u32) {
         let next = match self.next[usize::from(consumer)] {
-            Due::At(next) => next,
-            Due::Any | Due::Earliest => Offset(0),
+            Expected::At(next) => next,
+            Expected::Any | Expected::Earliest => Offset(0),
         };
         let shown = self.shown[range as usize].end();
         assert_eq!(
@@ -145,8 +150,8 @@ impl Readers {
 mod tests {
     use super::*;
 
-    fn value(record: u32) -> Value {
-        Value {
+    fn value(record: u32) -> RecordId {
+        RecordId {
             producer: 0,
             record,
         }
@@ -161,27 +166,27 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "R6")]
-    fn a_skipped_offset_is_seen() {
+    fn a_skipped_offset_is_detected() {
         readers().delivered(0, 0, Offset(2), value(1));
     }
 
     #[test]
     #[should_panic(expected = "R6")]
-    fn a_repeated_offset_is_seen() {
+    fn a_repeated_offset_is_detected() {
         readers().delivered(0, 0, Offset(0), value(0));
     }
 
     #[test]
     #[should_panic(expected = "R7")]
-    fn a_changed_record_is_seen() {
+    fn a_changed_record_is_detected() {
         readers().delivered(1, 0, Offset(0), value(1));
     }
 
     #[test]
     #[should_panic(expected = "R7")]
-    fn a_record_missing_from_the_final_read_is_seen() {
+    fn a_record_missing_from_the_final_read_is_detected() {
         let mut readers = readers();
-        readers.begins_anew(1);
+        readers.restarts(1);
         readers.check_read_all(1, 0);
     }
 
@@ -189,16 +194,16 @@ mod tests {
     fn a_consumer_may_skip_an_accepted_loss() {
         let mut readers = readers();
         readers.delivered(0, 0, Offset(1), value(1));
-        readers.given_up(0, Offset(1));
-        readers.lost(0, 0, Offset(2), Offset(1)..Offset(9));
+        readers.loss_accepted(0, Offset(1));
+        readers.lost(0, 0, Offset(1)..Offset(9));
         readers.delivered(0, 0, Offset(9), value(2));
         readers.check_read_all(0, 0);
     }
 
     #[test]
     #[should_panic(expected = "nobody accepted")]
-    fn a_loss_that_nobody_accepted_is_seen() {
-        readers().lost(0, 0, Offset(1), Offset(1)..Offset(9));
+    fn a_loss_that_nobody_accepted_is_detected() {
+        readers().lost(0, 0, Offset(1)..Offset(9));
     }
 
     #[test]
@@ -211,16 +216,16 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "committed")]
-    fn an_uncommitted_trim_is_seen() {
+    fn an_uncommitted_trim_is_detected() {
         readers().missed(0, 0, Offset(1)..Offset(2));
     }
 
     #[test]
     #[should_panic(expected = "R6")]
-    fn a_full_read_that_skips_retained_records_is_seen() {
+    fn a_full_read_that_skips_retained_records_is_detected() {
         let mut readers = readers();
         readers.log_starts(0, Offset(5));
-        readers.begins_anew(1);
+        readers.restarts(1);
         readers.delivered(1, 0, Offset(6), value(6));
     }
 }

@@ -5,21 +5,21 @@
 //! their order. An accepted loss may drop the records in its gap. It also drops the producer table,
 //! so earlier records may be written again after the gap.
 
-use super::Log;
+use super::SeenLog;
 use seam_wire::Offset;
 use seam_wire::batch::LOSS_GAP;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The content of a simulated record, which identifies it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Value {
+pub struct RecordId {
     /// The index of the producer.
     pub producer: u8,
     /// The record's number at that producer, from 0.
     pub record: u32,
 }
 
-impl Value {
+impl RecordId {
     /// Encodes the id in 5 bytes and pads it to a length of `bytes`.
     pub fn encode(self, bytes: usize) -> Vec<u8> {
         let mut out = vec![self.producer];
@@ -28,9 +28,9 @@ impl Value {
         out
     }
 
-    pub fn decode(bytes: &[u8]) -> Value {
+    pub fn decode(bytes: &[u8]) -> RecordId {
         assert!(bytes.len() >= 5, "a record that nobody sent: {bytes:?}");
-        Value {
+        RecordId {
             producer: bytes[0],
             record: u32::from_le_bytes([bytes[1], bytes[2], bytes[3], bytes[4]]),
         }
@@ -39,7 +39,7 @@ impl Value {
 
 /// The result that a producer received for a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Fate {
+enum AppendResult {
     /// The producer has no result yet.
     Open,
     Acked(Offset),
@@ -59,12 +59,12 @@ struct Record {
     is_probe: bool,
     /// Whether the delivery latency has been measured.
     is_delivered: bool,
-    fate: Fate,
+    result: AppendResult,
 }
 
 #[derive(Default)]
 pub struct Records {
-    records: BTreeMap<Value, Record>,
+    records: BTreeMap<RecordId, Record>,
     /// For each producer, the number and offset of the record that was acked last.
     last_acked: BTreeMap<u8, (u32, Offset)>,
     /// (range index, first offset after the gap) of each accepted loss.
@@ -77,13 +77,13 @@ pub struct Records {
 
 impl Records {
     /// Registers a record that a producer sends at time `now`.
-    pub fn sent(&mut self, value: Value, range: u32, now: u64, is_probe: bool) {
+    pub fn sent(&mut self, value: RecordId, range: u32, now: u64, is_probe: bool) {
         let record = Record {
             range,
             sent_at: now,
             is_probe,
             is_delivered: false,
-            fate: Fate::Open,
+            result: AppendResult::Open,
         };
         assert!(
             self.records.insert(value, record).is_none(),
@@ -92,18 +92,22 @@ impl Records {
     }
 
     /// Records that metad has committed an accepted loss of the offsets from `end` on.
-    pub fn given_up(&mut self, range: u32, end: Offset) {
+    pub fn loss_accepted(&mut self, range: u32, end: Offset) {
         self.losses.insert((range, end.plus(LOSS_GAP)));
     }
 
     /// Records an ack. Panics at a second outcome, or if the offset breaks the producer's order.
-    pub fn acked(&mut self, now: u64, value: Value, offset: Offset) {
+    pub fn acked(&mut self, now: u64, value: RecordId, offset: Offset) {
         let record = self
             .records
             .get_mut(&value)
             .expect("only what was sent is acked");
-        assert_eq!(record.fate, Fate::Open, "{value:?} has two outcomes");
-        record.fate = Fate::Acked(offset);
+        assert_eq!(
+            record.result,
+            AppendResult::Open,
+            "{value:?} has two outcomes"
+        );
+        record.result = AppendResult::Acked(offset);
         let range = record.range;
         self.ack_latencies.push((now, now - record.sent_at));
         if let Some((last, at)) = self
@@ -114,7 +118,7 @@ impl Records {
             let apart = (range, at.min(offset).plus(1))..=(range, at.max(offset));
             assert!(
                 ordered || self.losses.range(apart).next().is_some(),
-                "I15: producer {}: record {last} is at {at}, {} at {offset}",
+                "order: producer {}: record {last} is at {at}, {} at {offset}",
                 value.producer,
                 value.record
             );
@@ -122,7 +126,7 @@ impl Records {
     }
 
     /// Measures the latency of a record's first delivery.
-    pub fn delivered(&mut self, now: u64, value: Value) {
+    pub fn delivered(&mut self, now: u64, value: RecordId) {
         if let Some(record) = self
             .records
             .get_mut(&value)
@@ -134,28 +138,32 @@ impl Records {
     }
 
     /// Records a failure; `definite` means certainly not written. Panics for a probe.
-    pub fn failed(&mut self, value: Value, definite: bool, why: &str) {
+    pub fn failed(&mut self, value: RecordId, definite: bool, why: &str) {
         let record = self
             .records
             .get_mut(&value)
             .expect("only what was sent fails");
-        assert_eq!(record.fate, Fate::Open, "{value:?} has two outcomes");
+        assert_eq!(
+            record.result,
+            AppendResult::Open,
+            "{value:?} has two outcomes"
+        );
         assert!(
             !record.is_probe,
             "liveness: after all was healed {value:?} failed: {why}"
         );
-        record.fate = if definite {
-            Fate::Failed
+        record.result = if definite {
+            AppendResult::Failed
         } else {
-            Fate::Unknown
+            AppendResult::Unknown
         };
     }
 
     /// Checks the complete `log` of a range against all outcomes. Offsets below `log_start` may be
     /// missing.
-    pub fn check_log(&self, range: u32, log: &Log, log_start: Offset) {
-        let mut at: BTreeMap<Value, Vec<Offset>> = BTreeMap::new();
-        let mut since_gap: BTreeSet<Value> = BTreeSet::new();
+    pub fn check_log(&self, range: u32, log: &SeenLog, log_start: Offset) {
+        let mut at: BTreeMap<RecordId, Vec<Offset>> = BTreeMap::new();
+        let mut since_gap: BTreeSet<RecordId> = BTreeSet::new();
         let mut last: BTreeMap<u8, u32> = BTreeMap::new();
         let mut due = Offset(0);
         for entry in log.entries() {
@@ -179,7 +187,7 @@ impl Records {
             let before = last.insert(value.producer, value.record);
             assert!(
                 before < Some(value.record),
-                "I15: {value:?} at {offset} comes after {before:?} of its producer"
+                "order: {value:?} at {offset} comes after {before:?} of its producer"
             );
         }
         for (value, record) in self
@@ -188,20 +196,20 @@ impl Records {
             .filter(|(_, record)| record.range == range)
         {
             let found = at.remove(value).unwrap_or_default();
-            match &record.fate {
-                Fate::Acked(offset) if *offset < log_start && found.is_empty() => {}
-                Fate::Acked(offset) => assert!(
-                    found.contains(offset) || log.is_given_up(*offset),
+            match &record.result {
+                AppendResult::Acked(offset) if *offset < log_start && found.is_empty() => {}
+                AppendResult::Acked(offset) => assert!(
+                    found.contains(offset) || log.is_in_gap(*offset),
                     "R1: {value:?} was acked at {offset}; the log has it at {found:?}"
                 ),
-                Fate::Failed => {
+                AppendResult::Failed => {
                     assert!(
                         found.is_empty(),
-                        "I20: {value:?} was said not to be written, and is at {found:?}"
+                        "outcome: {value:?} was said not to be written, and is at {found:?}"
                     )
                 }
-                Fate::Unknown => {}
-                Fate::Open => panic!("liveness: {value:?} never had an outcome"),
+                AppendResult::Unknown => {}
+                AppendResult::Open => panic!("liveness: {value:?} never had an outcome"),
             }
         }
         assert!(at.is_empty(), "records nobody sent: {at:?}");
@@ -212,8 +220,8 @@ impl Records {
 mod tests {
     use super::*;
 
-    fn value(record: u32) -> Value {
-        Value {
+    fn value(record: u32) -> RecordId {
+        RecordId {
             producer: 1,
             record,
         }
@@ -231,7 +239,7 @@ mod tests {
         records
     }
 
-    fn log(values: &[u32]) -> Log {
+    fn log(values: &[u32]) -> SeenLog {
         log_at(
             &values
                 .iter()
@@ -241,8 +249,8 @@ mod tests {
         )
     }
 
-    fn log_at(values: &[(u64, u32)]) -> Log {
-        let mut log = Log::default();
+    fn log_at(values: &[(u64, u32)]) -> SeenLog {
+        let mut log = SeenLog::default();
         values.iter().for_each(|(offset, record)| {
             assert_eq!(log.show(Offset(*offset), value(*record)), value(*record))
         });
@@ -252,7 +260,7 @@ mod tests {
     #[test]
     fn an_accepted_loss_may_drop_its_gap_and_repeat_earlier_records() {
         let mut log = log_at(&[(0, 0), (1, 1), (9, 0), (10, 2)]);
-        log.give_up(Offset(1), Offset(9));
+        log.add_gap(Offset(1), Offset(9));
         records(&[(0, Some(0)), (1, Some(1)), (2, Some(10))]).check_log(0, &log, Offset(0));
     }
 
@@ -260,7 +268,7 @@ mod tests {
     #[should_panic(expected = "R1")]
     fn an_accepted_loss_must_keep_the_records_before_its_gap() {
         let mut log = log_at(&[(0, 1)]);
-        log.give_up(Offset(1), Offset(9));
+        log.add_gap(Offset(1), Offset(9));
         records(&[(0, Some(0)), (1, None)]).check_log(0, &log, Offset(0));
     }
 
@@ -271,37 +279,37 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "R1")]
-    fn an_acked_record_that_is_missing_is_seen() {
+    fn an_acked_record_that_is_missing_is_detected() {
         records(&[(0, Some(0)), (1, Some(1))]).check_log(0, &log(&[0]), Offset(0));
     }
 
     #[test]
     #[should_panic(expected = "R1")]
-    fn an_acked_record_elsewhere_is_seen() {
+    fn an_acked_record_elsewhere_is_detected() {
         records(&[(0, Some(0)), (1, Some(1))]).check_log(0, &log(&[1]), Offset(0));
     }
 
     #[test]
     #[should_panic(expected = "R9")]
-    fn a_record_twice_is_seen() {
+    fn a_record_twice_is_detected() {
         records(&[(0, Some(0))]).check_log(0, &log(&[0, 0]), Offset(0));
     }
 
     #[test]
     #[should_panic(expected = "R2")]
-    fn a_hole_is_seen() {
+    fn a_hole_is_detected() {
         records(&[(0, Some(0))]).check_log(0, &log_at(&[(0, 0), (2, 2)]), Offset(0));
     }
 
     #[test]
-    #[should_panic(expected = "I20")]
-    fn a_refused_record_that_is_there_is_seen() {
+    #[should_panic(expected = "outcome")]
+    fn a_refused_record_that_is_there_is_detected() {
         records(&[(0, Some(0)), (1, None)]).check_log(0, &log(&[0, 1]), Offset(0));
     }
 
     #[test]
-    #[should_panic(expected = "I15")]
-    fn records_out_of_order_are_seen() {
+    #[should_panic(expected = "order")]
+    fn records_out_of_order_are_detected() {
         let mut records = Records::default();
         records.sent(value(0), 0, 0, false);
         records.sent(value(1), 0, 0, false);
@@ -316,13 +324,13 @@ mod tests {
         records.sent(value(0), 0, 0, false);
         records.sent(value(1), 0, 0, false);
         records.acked(1, value(1), Offset(4));
-        records.given_up(0, Offset(3));
+        records.loss_accepted(0, Offset(3));
         records.acked(2, value(0), Offset(3 + LOSS_GAP));
     }
 
     #[test]
     #[should_panic(expected = "nobody sent")]
-    fn an_invented_record_is_seen() {
+    fn an_invented_record_is_detected() {
         records(&[(0, Some(0))]).check_log(0, &log(&[0, 7]), Offset(0));
     }
 }

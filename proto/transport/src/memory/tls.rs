@@ -1,0 +1,37 @@
+//! Replaces the `tls` module in the simulator: a process has an identity, but no keys or files.
+
+#[expect(dead_code, reason = "only the settings and the error type are used")]
+#[path = "../tls/load.rs"]
+mod load;
+
+use crate::metrics::Registry;
+use crate::{Identity, Role};
+pub use load::{TlsError, TlsPaths};
+
+#[derive(Clone)]
+pub struct TlsMaterial(Identity);
+
+impl TlsMaterial {
+    /// Takes the path of the certificate, such as `segd-3`, as the process's name and role.
+    pub fn load(paths: &TlsPaths) -> Result<TlsMaterial, TlsError> {
+        let name: std::sync::Arc<str> = paths.cert.to_string_lossy().into();
+        let role = name.split('-').next().and_then(Role::named);
+        let role = role.expect("a simulated process is named ROLE-NUMBER");
+        Ok(TlsMaterial(Identity { name, role }))
+    }
+
+    pub fn identity(&self) -> Identity {
+        self.0.clone()
+    }
+}
+
+/// Does nothing, because there are no certificate files to reload.
+pub struct CertWatch;
+
+impl CertWatch {
+    pub fn start(_: &TlsMaterial, _: &TlsPaths) -> CertWatch {
+        CertWatch
+    }
+
+    pub fn show(&self, _: &Registry) {}
+}

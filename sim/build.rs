@@ -1,0 +1,7 @@
+//! Exports our `getrandom`, so that the dynamic linker prefers it to the C library's (see
+//! `src/host/libc_hooks.rs`).
+
+fn main() {
+    println!("cargo::rustc-link-arg=-Wl,--export-dynamic-symbol=getrandom");
+    println!("cargo::rerun-if-changed=build.rs");
+}

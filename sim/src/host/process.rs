@@ -1,0 +1,209 @@
+//! Starts, schedules, pauses and crashes the simulated processes.
+
+use super::libc_hooks::{CLOCK_US, WOKEN, idle};
+use super::{Cluster, Seen, now_us, with};
+use crate::world::plan::{Drift, Plan};
+use crate::world::process::Proc;
+use crate::world::rng::{Rng, lane};
+use seam_transport::memory::{CURRENT_HOST, PROBE};
+use std::any::Any;
+use std::rc::Rc;
+use tokio::runtime::{Builder, Runtime};
+use tokio::task::LocalSet;
+
+/// A simulated machine. It outlives the processes that run on it.
+pub(super) struct Host {
+    /// `None` for the world.
+    pub who: Option<Proc>,
+    /// `None` while the process is down.
+    process: Option<Rc<Process>>,
+    /// The scheduler skips the process. Packets still arrive in its buffers.
+    pub paused: bool,
+    /// The probe has asked to drop all further effects of this process.
+    muted: bool,
+    /// How much faster than true time this host's clock runs.
+    drift: Drift,
+    /// The true time at which the process's next timer is due, if it has one.
+    timer_us: Option<u64>,
+    /// Draws the disk's latencies.
+    pub disk_rng: Rng,
+    /// The factor by which the disk is slower than planned.
+    pub disk_slowdown: u64,
+}
+
+/// One run of a program, from its start to its crash.
+pub(super) struct Process {
+    /// Holds the tasks that are not `Send`.
+    local: LocalSet,
+    runtime: Runtime,
+    /// Identifies the runtime in [`WOKEN`].
+    eventfd: i32,
+    /// The true time of the start. The process's clock drifts from here on.
+    started_us: u64,
+}
+
+impl Process {
+    fn new() -> Rc<Process> {
+        let callers_clock = CLOCK_US.replace(Some(now_us()));
+        let runtime = Builder::new_current_thread()
+            .enable_all()
+            .max_io_events_per_tick(1)
+            .build();
+        let runtime = runtime.expect("cannot create a runtime");
+        CLOCK_US.set(callers_clock);
+        // Spawning wakes the runtime, which reveals its eventfd.
+        runtime.spawn(async {});
+        let eventfd = WOKEN.with_borrow(|woken| woken.last().copied());
+        Rc::new(Process {
+            local: LocalSet::new(),
+            runtime,
+            eventfd: eventfd.expect("tokio wakes a runtime by writing to an eventfd"),
+            started_us: now_us(),
+        })
+    }
+}
+
+impl Host {
+    /// Makes the scheduler run this host's process, if it is up.
+    fn wake(&self) {
+        WOKEN.with_borrow_mut(|woken| woken.extend(self.eventfd()));
+    }
+
+    fn eventfd(&self) -> Option<i32> {
+        self.process.as_ref().map(|process| process.eventfd)
+    }
+}
+
+/// Creates all hosts of `plan`. Only the world's is running.
+pub(super) fn hosts(plan: &Plan) -> Vec<Host> {
+    CURRENT_HOST.set(plan.sizes.all());
+    let host = |who: Option<Proc>| {
+        let drift = who.and_then(|who| plan.drift.get(plan.sizes.index(who)));
+        Host {
+            who,
+            process: who.is_none().then(Process::new),
+            paused: false,
+            muted: false,
+            drift: drift.copied().unwrap_or_default(),
+            timer_us: None,
+            disk_rng: Rng::new(plan.seed, !who.map_or(0, lane)),
+            disk_slowdown: 1,
+        }
+    };
+    plan.sizes
+        .procs()
+        .map(Some)
+        .chain([None])
+        .map(host)
+        .collect()
+}
+
+impl Cluster {
+    pub(super) fn host(&mut self, who: Proc) -> &mut Host {
+        &mut self.hosts[self.plan.sizes.index(who)]
+    }
+}
+
+/// Runs all processes that have work, until none has any left at the current time.
+pub(super) fn run_until_idle() {
+    loop {
+        let crashed = with(|cluster| std::mem::take(&mut cluster.crashed));
+        seam_work::simulated::crash(|| drop(crashed));
+        with(Cluster::send_outbox);
+        let Some(eventfd) = WOKEN.with_borrow(|woken| woken.first().copied()) else {
+            return;
+        };
+        let is_woken = |host: &Host| host.eventfd() == Some(eventfd) && !host.paused;
+        if let Some(index) = with(|cluster| cluster.hosts.iter().position(is_woken)) {
+            run_host(index);
+        }
+        WOKEN.with_borrow_mut(|woken| woken.retain(|other| *other != eventfd));
+    }
+}
+
+fn run_host(index: usize) {
+    let (process, drift) = with(|cluster| {
+        let host = &cluster.hosts[index];
+        (host.process.clone().expect("it was woken"), host.drift)
+    });
+    let uptime_us = drift.local_us(now_us() - process.started_us);
+    CLOCK_US.set(Some(process.started_us + uptime_us));
+    CURRENT_HOST.set(index);
+    let sleep_ms = process.local.block_on(&process.runtime, idle());
+    // tokio counts whole milliseconds since the runtime's start.
+    let due_us = |ms| process.started_us + drift.true_us((uptime_us / 1_000 + ms) * 1_000);
+    let timer_us = sleep_ms.map(due_us);
+    with(|cluster| {
+        let previous = std::mem::replace(&mut cluster.hosts[index].timer_us, timer_us);
+        if let Some(at_us) = timer_us
+            && timer_us != previous
+        {
+            cluster.schedule(at_us, move |cluster| {
+                if cluster.hosts[index].timer_us == timer_us {
+                    cluster.hosts[index].wake();
+                }
+            });
+        }
+    });
+}
+
+/// Returns the process whose code is running, or `None` in the world's tasks.
+pub fn current() -> Option<Proc> {
+    with(|cluster| cluster.hosts[CURRENT_HOST.get()].who)
+}
+
+/// Spawns a task of the world, the runtime that injects faults. It never crashes or pauses.
+pub fn spawn(task: impl Future<Output = ()> + 'static) {
+    with(|cluster| cluster.hosts[cluster.plan.sizes.all()].spawn(task));
+}
+
+impl Host {
+    fn spawn(&mut self, task: impl Future<Output = ()> + 'static) {
+        let process = self.process.get_or_insert_with(Process::new);
+        process.local.spawn_local(task);
+        self.wake();
+    }
+}
+
+/// Runs `main` in the process `who`, and starts that process if it is down.
+pub fn start(who: Proc, main: impl Future<Output = ()> + 'static) {
+    with(|cluster| cluster.host(who).spawn(main));
+}
+
+/// Drops all tasks of `who` and resets its connections. The caller decides what its disk loses.
+pub fn crash(who: Proc) {
+    with(|cluster| {
+        let host = cluster.host(who);
+        (host.paused, host.muted) = (false, false);
+        let process = host.process.take();
+        cluster.crashed.extend(process);
+    });
+    super::break_connections(who, |_| true);
+}
+
+/// Stops scheduling `who`, as `SIGSTOP` does. A running process first runs until it is idle.
+pub fn pause(who: Proc) {
+    with(|cluster| {
+        cluster.host(who).paused = true;
+        cluster.start_idle_timeout(cluster.plan.sizes.index(who), None);
+    });
+}
+
+/// Ends a [`pause`]. The timers that came due meanwhile fire at once.
+pub fn resume(who: Proc) {
+    with(|cluster| {
+        cluster.host(who).paused = false;
+        cluster.host(who).wake();
+    });
+}
+
+/// Shows `probe` each core with its inputs and effects. Once `probe` returns false, all further
+/// effects of that process are dropped unseen, until it crashes.
+pub fn set_probe(mut probe: impl FnMut(&dyn Any, Seen<'_>) -> bool + 'static) {
+    PROBE.set(Box::new(move |machine, seen| {
+        let index = CURRENT_HOST.get();
+        let passes = !with(|cluster| cluster.hosts[index].muted) && probe(machine, seen);
+        with(|cluster| cluster.hosts[index].muted = !passes);
+        passes
+    }));
+}

@@ -1,0 +1,223 @@
+//! Simulated applications that use the SDK. Producers send numbered records, consumers read them,
+//! and both report every result to the oracle.
+
+use super::coverage::Situation;
+use super::oracle::RecordId;
+use super::process::Proc;
+use super::servers::{draw, peers};
+use super::settle::Stage;
+use super::trace::trace;
+use super::{MS, TOPIC, World, operator, plan, world};
+use crate::host;
+use seam_wire::{Certainty, Offset};
+use seamlog::{Client, ClientConfig, ConsumeError, ConsumedRecord, ReadFrom, Record, SendHandle};
+use std::time::Duration;
+use tokio::task::JoinSet;
+
+/// Probe batches may queue behind an earlier overload, so they get a long deadline.
+const PROBE_DEADLINE_US: u64 = 30_000 * MS;
+/// A slow consumer disconnects after this number of records.
+const RECORDS_PER_VISIT: u32 = 16;
+
+/// How far a consumer has read.
+#[derive(Clone, Copy, Default)]
+pub struct ConsumerProgress {
+    /// The index of the consumer's range.
+    pub range: u32,
+    /// The first offset delivered, or `None` before any delivery.
+    pub first: Option<Offset>,
+    /// The next offset to deliver, or `None` while the start is unknown.
+    pub next: Option<Offset>,
+    /// Whether the consumer is doing the final read and has not reached its end.
+    pub in_final_read: bool,
+}
+
+/// Runs client `n`. The producers come first, then the consumers. Client 0 is also the operator.
+pub async fn run(n: u8) {
+    let (who, plan) = (Proc::Client(n), plan());
+    let routers = peers(Proc::Router, plan.sizes.routers);
+    let mut config = ClientConfig::new(
+        routers,
+        peers(Proc::Metad, plan.sizes.metads),
+        host::tls(who),
+    );
+    config.connect_timeout_ms = 300;
+    let client = Client::connect(config).expect("the settings are valid");
+    if n == 0 {
+        operator::start(client.clone()).await;
+    }
+    wait_until(|world| !world.ranges().is_empty()).await;
+    if let Some(consumer) = n.checked_sub(plan.sizes.producers) {
+        return consume(&client, who, consumer).await;
+    }
+    let (load, mut numbers) = (&plan.load, 0..);
+    produce(&client, n, load.batches, load.deadline_us, &mut numbers).await;
+    wait_until(|world| world.stage == Stage::Probing).await;
+    produce(
+        &client,
+        n,
+        load.probe_batches,
+        PROBE_DEADLINE_US,
+        &mut numbers,
+    )
+    .await;
+}
+
+async fn wait_until(condition: fn(&mut World) -> bool) {
+    while !world(condition) {
+        host::sleep_us(50 * MS).await;
+    }
+}
+
+/// Repeats a request until it succeeds. A request that never does fails the run's liveness check.
+async fn retry<T, F: Future<Output = Result<T, seamlog::Error>>>(request: impl Fn() -> F) -> T {
+    loop {
+        match request().await {
+            Ok(value) => return value,
+            Err(error) => world(|world| trace!(world, "a client retries after: {error}")),
+        }
+        host::sleep_us(20 * MS).await;
+    }
+}
+
+/// Sends `batches` bursts of records through a new producer, and waits for all outcomes.
+async fn produce(
+    client: &Client,
+    n: u8,
+    batches: u32,
+    deadline_us: u64,
+    numbers: &mut std::ops::RangeFrom<u32>,
+) {
+    let plan = plan();
+    let (load, range) = (&plan.load, u32::from(n) % plan.topic.ranges);
+    let builder = client
+        .producer(TOPIC)
+        .range(range)
+        .linger(Duration::ZERO)
+        .max_in_flight(load.in_flight)
+        .deadline(Duration::from_micros(deadline_us));
+    let producer = retry(|| builder.clone().build()).await;
+    let mut outcomes = JoinSet::new();
+    for _ in 0..batches {
+        let count = 1 + draw(Proc::Client(n), |rng| rng.index(load.max_records as usize));
+        for record in numbers.take(count) {
+            let id = RecordId {
+                producer: n,
+                record,
+            };
+            world(|world| {
+                let (now, is_probe) = (host::now_us(), world.stage == Stage::Probing);
+                world.oracle.records.sent(id, range, now, is_probe);
+            });
+            let handle = producer.submit(Record::new(id.encode(load.value_bytes)));
+            outcomes.spawn(report_outcome(id, handle));
+        }
+        host::sleep_us(load.gap_us).await;
+    }
+    outcomes.join_all().await;
+    world(|world| world.busy_producers -= 1);
+}
+
+async fn report_outcome(id: RecordId, handle: SendHandle) {
+    let outcome = handle.await;
+    world(|world| {
+        trace!(world, "{id:?}: {outcome:?}");
+        let (records, stats) = (&mut world.oracle.records, &mut world.stats);
+        match outcome {
+            Ok(ack) => {
+                stats.acks += 1;
+                records.acked(host::now_us(), id, ack.offset);
+            }
+            Err(error) => {
+                let definite = error.certainty == Certainty::Definite;
+                stats.failed_appends += 1;
+                stats.indeterminate += u64::from(!definite);
+                records.failed(id, definite, &error.to_string());
+            }
+        }
+    });
+}
+
+/// Follows one range until the final stage, and then reads it once more from the log start.
+async fn consume(client: &Client, who: Proc, n: u8) {
+    let (plan, index) = (plan(), usize::from(n));
+    let range = u32::from(n) % plan.topic.ranges;
+    world(|world| world.consumers[index].range = range);
+    let open = |from, follow| {
+        retry(move || {
+            let builder = client.consumer(TOPIC).range(range);
+            builder.from(from).follow(follow).build()
+        })
+    };
+    let follow = async {
+        if n > 0 {
+            host::sleep_us(draw(who, |rng| rng.below(470 * MS))).await;
+        }
+        let mut from = match n % 3 {
+            0 => ReadFrom::Earliest,
+            1 => ReadFrom::Latest,
+            _ => ReadFrom::Offset(Offset(0)),
+        };
+        let pause_us = plan.load.tail_step_us;
+        loop {
+            let mut consumer = open(from, true).await;
+            for _ in (0..).take_while(|count| pause_us == 0 || *count < RECORDS_PER_VISIT) {
+                let item = consumer.next().await.expect("R6: a tail has no end");
+                from = ReadFrom::Offset(world(|world| world.on_consumed(n, item)));
+            }
+            drop(consumer);
+            host::sleep_us(pause_us).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = wait_until(|world| world.stage == Stage::FinalRead) => {}
+        () = follow => {}
+    }
+    if world(|world| world.consumers[index].in_final_read) {
+        world(|world| world.oracle.readers.restarts(n));
+        let mut consumer = open(ReadFrom::Earliest, false).await;
+        while let Some(item) = consumer.next().await {
+            world(|world| world.on_consumed(n, item));
+        }
+        world(|world| {
+            world.oracle.check_full_read(n, range);
+            world.consumers[index].in_final_read = false;
+        });
+    }
+    // The SDK's last resort must not hide a tail that is stuck in a router.
+    assert_eq!(client.tails_stuck_total(), 0, "liveness: a tail was stuck");
+}
+
+impl World {
+    /// Checks what consumer `n` has received, and returns the offset after it.
+    fn on_consumed(&mut self, n: u8, item: Result<ConsumedRecord, ConsumeError>) -> Offset {
+        trace!(
+            self,
+            "consumer {n}: {:?}",
+            item.as_ref().map(|it| it.offset)
+        );
+        let next = match item {
+            Ok(record) => {
+                let id = RecordId::decode(record.value.as_deref().unwrap_or_default());
+                let (now, offset) = (host::now_us(), record.offset);
+                self.stats.deliveries += 1;
+                self.consumers[usize::from(n)].first.get_or_insert(offset);
+                self.oracle.delivered(now, n, record.range, offset, id);
+                offset.plus(1)
+            }
+            Err(ConsumeError::Trimmed { range, from, start }) => {
+                self.reached(Situation::ReaderOvertaken, true);
+                self.oracle.readers.missed(n, range, from..start);
+                start
+            }
+            Err(ConsumeError::Lost { range, from, next }) => {
+                self.reached(Situation::LossRead, true);
+                self.oracle.readers.lost(n, range, from..next);
+                next
+            }
+            Err(error) => panic!("R6: consumer {n} failed: {error}"),
+        };
+        *self.consumers[usize::from(n)].next.insert(next)
+    }
+}

@@ -1,0 +1,188 @@
+//! Coverage: the rare situations that a campaign must reach before its success means anything.
+
+use super::plan::FaultMode;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+macro_rules! situations {
+    ($($name:ident $needs:ident $description:literal,)*) => {
+        /// A situation whose occurrences the simulator counts.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        #[repr(usize)]
+pub enum Situation { $(#[doc = $description] $name),* }
+
+        impl Situation {
+            pub const ALL: &'static [Situation] = &[$(Situation::$name),*];
+
+            /// Returns the description that reports print.
+            pub fn description(self) -> &'static str {
+                match self { $(Situation::$name => $description),* }
+            }
+
+            fn required(self) -> Required {
+                match self { $(Situation::$name => Required::$needs),* }
+            }
+        }
+
+        const SITUATIONS: usize = [$($description),*].len();
+    };
+}
+
+/// Which campaigns must reach a situation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Required {
+    /// Every campaign.
+    Always,
+    /// Campaigns with faults.
+    WithFaults,
+    /// No campaign. The situation is too rare and is only counted.
+    Never,
+}
+
+situations! {
+    SwitchLeaderless WithFaults "a primary switches while metad has no leader",
+    BegunAndReclaimed WithFaults "a candidate is begun, and metad reclaims it",
+    ReleaseAsked WithFaults "metad asks for a candidate's release",
+    Released WithFaults "a primary releases a candidate",
+    ReleaseLost WithFaults "a candidate is chosen after metad asked for its release",
+    ZombieRefused WithFaults "a living primary's write is refused by a fence",
+    ZombieResumes WithFaults "a primary wakes up after its segment was sealed by others",
+    ThreeBoundaries Always "a consumer crosses three boundaries or more",
+    EmptyPlanned Always "a planned roll of a segment with no record",
+    EmptyRecovered WithFaults "a recovery of a segment with no record",
+    TwoSoftMarks WithFaults "a second soft mark for one segment",
+    TailsDisagree WithFaults "a recovery copies records to a lagging replica",
+    SealFound WithFaults "a recovery finds the primary's seal entry",
+    RouterDiesAtBoundary WithFaults "a router dies with a consumer at a segment boundary",
+    CandidateDies WithFaults "the primary of a ready candidate dies before its use",
+    PrimaryDiesSwitched WithFaults "a primary dies between its switch and the decision",
+    SuccessorDiesGated WithFaults "a successor's primary dies behind its gate",
+    SecondAgent WithFaults "a second agent is appointed for one segment",
+    DeposedProposes WithFaults "a deposed leader of metad still proposes",
+    WatchReset WithFaults "a watcher falls behind and gets a snapshot",
+    RecoveryDiskLost WithFaults "a recovery with a replica's disk lost",
+    JournalFails WithFaults "a write or a sync of a journal fails",
+    JournalRefuses WithFaults "a journal refuses a damaged disk",
+    DamageLooksTorn Never "a journal mistakes damage for a torn write",
+    TrimUnderReader Always "a segment is trimmed before a consumer has read it",
+    ReaderOvertaken Always "retention overtakes a reader",
+    Straggler Always "a follower opens a segment that is already written",
+    DuplicateAcross WithFaults "a retry is answered from before the boundary",
+    DrainedAway WithFaults "a planned roll leaves a drained node",
+    ReplicatedRecovery WithFaults "a recovery after a crash under ack = replicated",
+    AllAckRolls Always "a roll where all replicas must ack",
+    LossAccepted WithFaults "an operator accepts a loss",
+    LossOverrules Never "an accepted loss overrules the nodes' decision",
+    LossRead WithFaults "a reader crosses the gap of an accepted loss",
+    LeaderCutOff WithFaults "a leader of metad is left with a minority",
+    MessageMeetsCut WithFaults "a message meets a cut",
+    MessageLost WithFaults "a message between nodes is lost",
+    MessageTwice WithFaults "a message between nodes arrives twice",
+    DiskSlow WithFaults "a sync takes ten times as long",
+    ClocksApart WithFaults "clocks are more than 10 ms apart",
+    PowerLostBehindGate WithFaults "all nodes lose power while an end is undecided",
+}
+
+/// A count for each situation, indexed by the variant's number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(into = "BTreeMap<String, u64>", from = "BTreeMap<String, u64>")]
+pub struct Coverage([u64; SITUATIONS]);
+
+impl Default for Coverage {
+    fn default() -> Self {
+        Coverage([0; SITUATIONS])
+    }
+}
+
+impl Coverage {
+    /// Counts one occurrence.
+    pub fn hit(&mut self, state: Situation) {
+        self.0[state as usize] += 1;
+    }
+
+    /// Counts `times` occurrences.
+    pub fn hit_times(&mut self, state: Situation, times: u64) {
+        self.0[state as usize] += times;
+    }
+
+    pub fn count(&self, state: Situation) -> u64 {
+        self.0[state as usize]
+    }
+
+    pub fn add(&mut self, other: &Coverage) {
+        self.0
+            .iter_mut()
+            .zip(other.0)
+            .for_each(|(sum, more)| *sum += more);
+    }
+
+    /// Returns the counts capped at 1. Their sum over runs is a number of seeds.
+    pub fn capped_at_one(&self) -> Coverage {
+        Coverage(self.0.map(|count| count.min(1)))
+    }
+
+    /// Returns the situations that `mode` requires and whose count is 0.
+    pub fn missing(&self, mode: FaultMode) -> impl Iterator<Item = Situation> + '_ {
+        let due = move |state: &Situation| match state.required() {
+            Required::Always => true,
+            Required::WithFaults => mode == FaultMode::All,
+            Required::Never => false,
+        };
+        Situation::ALL
+            .iter()
+            .copied()
+            .filter(due)
+            .filter(|state| self.count(*state) == 0)
+    }
+}
+
+/// JSON reports use each situation's description as its key.
+impl From<Coverage> for BTreeMap<String, u64> {
+    fn from(reached: Coverage) -> Self {
+        Situation::ALL
+            .iter()
+            .map(|state| (state.description().to_owned(), reached.count(*state)))
+            .collect()
+    }
+}
+
+impl From<BTreeMap<String, u64>> for Coverage {
+    fn from(counts: BTreeMap<String, u64>) -> Self {
+        Coverage(std::array::from_fn(|index| {
+            counts
+                .get(Situation::ALL[index].description())
+                .copied()
+                .unwrap_or(0)
+        }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn required_situations_that_were_never_reached_are_listed() {
+        let mut reached = Coverage::default();
+        let required = Situation::ALL
+            .iter()
+            .filter(|state| state.required() != Required::Never);
+        assert_eq!(reached.missing(FaultMode::All).count(), required.count());
+        for state in Situation::ALL
+            .iter()
+            .filter(|state| state.required() == Required::Always)
+        {
+            reached.hit(*state);
+        }
+        assert_eq!(reached.missing(FaultMode::None).count(), 0);
+        assert!(
+            reached
+                .missing(FaultMode::All)
+                .all(|state| state.required() == Required::WithFaults)
+        );
+        let mut twice = reached;
+        twice.add(&reached);
+        assert_eq!(twice.count(Situation::ReaderOvertaken), 2);
+        assert_eq!(twice.capped_at_one(), reached);
+    }
+}

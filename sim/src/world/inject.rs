@@ -1,0 +1,233 @@
+//! Injects the plan's faults, and ends them.
+
+use super::fault::{Fault, Moment, Triggered};
+use super::process::Proc;
+use super::servers::{self, crash, draw, node_dir, pause, replace_disk};
+use super::settle::Stage;
+use super::trace::trace;
+use super::{MS, World, after, log, plan, world};
+use crate::host;
+use seam_journal::Disk;
+use seam_journal::sim::{Fault as DiskFault, SimDisk};
+use seam_wire::NodeId;
+use seam_wire::meta::{SegmentState, SegmentView};
+use segd_core::io::Counter;
+use segd_core::primary::Phase;
+
+/// Starts `fault` and schedules its end. Does nothing after [`heal`].
+pub fn inject(fault: Fault) {
+    if world(|world| world.stage != Stage::Faults) {
+        return;
+    }
+    world(|world| trace!(world, "fault: {fault:?}"));
+    match fault {
+        Fault::Drain { .. } => {} // The operator does this.
+        Fault::At {
+            moment,
+            after_us,
+            then,
+        } => world(|world| world.armed.push((moment, after_us, then))),
+        Fault::Crash {
+            who: Proc::Segd(n),
+            down_us,
+            after_effects: Some(effects),
+        } => world(|world| world.node(n).process.crash_after = Some((effects, down_us))),
+        Fault::Crash { who, down_us, .. } => crash(who, down_us),
+        Fault::Pause { who, for_us } => pause(who, for_us),
+        Fault::Cut {
+            from,
+            to,
+            one_way,
+            for_us,
+        } => {
+            cut(&from, &to, for_us);
+            if !one_way {
+                cut(&to, &from, for_us);
+            }
+            log().check_leader();
+        }
+        Fault::PowerLoss { down_us } => {
+            world(World::see_power_loss);
+            for who in (0..plan().sizes.segds).map(Proc::Segd) {
+                crash(who, down_us + draw(who, |rng| rng.between(0, 300 * MS)));
+                host::each_disk(who, SimDisk::power_cut);
+            }
+        }
+        Fault::LoseDisk { node, down_us } => replace_disk(node, down_us),
+        Fault::Ruin { range, down_us } => {
+            for node in world(|world| world.ruin_victims(range)).unwrap_or_default() {
+                replace_disk(node.0 as u8 - 1, down_us);
+            }
+        }
+        Fault::FailDisk { node } => {
+            world(|world| world.node(node).disk_failed = true);
+            fail_later(node, 0, DiskFault::Eio);
+        }
+        Fault::DiskError {
+            node,
+            after_operations,
+            full,
+        } => fail_later(
+            node,
+            after_operations,
+            if full {
+                DiskFault::NoSpace
+            } else {
+                DiskFault::Eio
+            },
+        ),
+        Fault::Rot {
+            node,
+            bits,
+            down_us,
+        } => {
+            world(|world| world.node(node).corrupted = true);
+            (0..bits).for_each(|_| flip_journal_bit(node));
+            crash(Proc::Segd(node), down_us);
+        }
+        Fault::Misdirect {
+            node,
+            after_operations,
+            down_us,
+        } => {
+            let who = Proc::Segd(node);
+            world(|world| world.node(node).corrupted = true);
+            node_dir(node, "journal").fault_after(after_operations, DiskFault::Misdirect);
+            let delay_us = draw(who, |rng| rng.between(10 * MS, 300 * MS));
+            after(delay_us, move || crash(who, down_us));
+        }
+        Fault::SlowDisk {
+            node,
+            factor,
+            for_us,
+        } => {
+            slow_disk(node, factor);
+            after(for_us, move || slow_disk(node, 1));
+        }
+        Fault::Leaderless {
+            for_us,
+            kept_percent,
+            zombie_us,
+        } => log().depose(kept_percent, for_us, zombie_us),
+        Fault::SlowMetad { by_us, for_us } => {
+            log().set_slow(by_us);
+            after(for_us, || log().set_slow(0));
+        }
+        Fault::BreakLink { a, b } => {
+            host::break_connections(Proc::Segd(a), |peer| peer == Proc::Segd(b))
+        }
+        Fault::BreakPipes { who, percent } => {
+            host::break_connections(who, |_| draw(who, |rng| rng.percent(percent)))
+        }
+    }
+}
+
+/// Ends all faults, replaces failed disks and restarts stopped processes.
+pub fn heal() {
+    world(|world| {
+        trace!(world, "the faults end");
+        world.stage = Stage::Recovering;
+        world.see_clocks();
+    });
+    host::heal();
+    log().set_slow(0);
+    for who in plan().sizes.servers() {
+        servers::resume(who);
+        if let Proc::Segd(n) = who {
+            slow_disk(n, 1);
+            world(|world| world.node(n).process.crash_after = None);
+            if world(|world| world.node(n).disk_failed) {
+                replace_disk(n, 1);
+            }
+        }
+        servers::start(who);
+    }
+}
+
+fn cut(from: &[Proc], to: &[Proc], for_us: u64) {
+    for &a in from {
+        for &b in to.iter().filter(|b| **b != a) {
+            host::cut(a, b);
+            after(for_us, move || host::uncut(a, b));
+        }
+    }
+}
+
+fn slow_disk(n: u8, factor: u64) {
+    host::set_disk_slowdown(Proc::Segd(n), factor);
+    world(|world| world.node(n).disk_is_slow = factor > 1);
+}
+
+/// Makes each directory of a serving node fail after `operations` more operations on it.
+fn fail_later(n: u8, operations: u64, fault: DiskFault) {
+    if world(|world| world.node(n).process.has_stepped) {
+        host::each_disk(Proc::Segd(n), |dir| dir.fault_after(operations, fault));
+    }
+}
+
+fn flip_journal_bit(n: u8) {
+    let dir = node_dir(n, "journal");
+    let names = dir.list().unwrap_or_default();
+    draw(Proc::Segd(n), |rng| {
+        let name = names.get(rng.index(names.len()))?;
+        let bytes = dir.contents(name)?.len();
+        // Half of the flips hit the start of the file, which most likely holds entries.
+        let within = rng.pick(&[bytes, bytes.min(3 * 4096)]);
+        (within > 0).then(|| dir.flip_bit(name, rng.index(within * 8) as u64))
+    });
+}
+
+impl World {
+    /// Schedules the first waiting `Fault::At` whose trigger is the event that `who` just counted.
+    pub(super) fn trigger_fault(&mut self, who: Proc, counter: Counter) {
+        let moment = match counter {
+            Counter::Switched => Moment::Switched,
+            Counter::GateOpened => Moment::GateOpened,
+            Counter::RecoveryStarted => Moment::RecoveryStarted,
+            Counter::RecoveryDone => Moment::RecoveryDone,
+            _ => return,
+        };
+        if let Some(index) = self.armed.iter().position(|armed| armed.0 == moment) {
+            let (_, delay_us, then) = self.armed.remove(index);
+            let fault = match then {
+                Triggered::Crash { down_us } => Fault::Crash {
+                    who,
+                    down_us,
+                    after_effects: None,
+                },
+                Triggered::Pause { for_us } => Fault::Pause { who, for_us },
+                Triggered::PowerLoss { down_us } => Fault::PowerLoss { down_us },
+                Triggered::Leaderless { for_us } => Fault::Leaderless {
+                    for_us,
+                    kept_percent: 50,
+                    zombie_us: 1,
+                },
+            };
+            after(delay_us, || inject(fault));
+        }
+    }
+
+    /// Picks an ack quorum of the head's nodes in the range with index `range`. Returns `None` if
+    /// their disks hold the last copy of a segment that may be decided: Seamlog cannot repair such
+    /// a segment yet, so it would block readers forever.
+    fn ruin_victims(&mut self, range: u32) -> Option<Vec<NodeId>> {
+        let range = self.meta.range(*self.ranges().get(range as usize)?)?;
+        let head = self.meta.segment(range.head?)?;
+        if head.recovery.is_some() || self.primary_of(&head)?.phase() != Phase::Open {
+            return None;
+        }
+        let mut victims = head.spec.replicas.clone();
+        while victims.len() > usize::from(head.spec.ack_quorum) {
+            victims.swap_remove(self.proc(Proc::Metad(0)).rng.index(victims.len()));
+        }
+        let survives = |SegmentView { spec, state, .. }| {
+            let mut others = spec.replicas.iter().filter(|node| !victims.contains(node));
+            match state {
+                SegmentState::Sealed { start, end, .. } => others
+                    .any(|node| start == end || self.node_by_id(*node).synced(spec.id).end >= end),
+                _ => spec.id == head.spec.id || others.count() == spec.replicas.len(),
+            }
+        };
+        self.chains().all(survives).then_some(victims)
+    }
+}

@@ -1,0 +1,80 @@
+//! A simulated operator who uses the SDK's admin API: creates the topic, asks for rolls, drains
+//! nodes and accepts losses (ADR 13). Requests may fail, as the cluster is under faults.
+
+use super::fault::Fault;
+use super::rng::Rng;
+use super::settle::Stage;
+use super::trace::trace;
+use super::{MS, TOPIC, plan, world};
+use crate::host;
+use seamlog::Client;
+use std::collections::BTreeMap;
+
+/// The operator's minimum wait before accepting a loss after the faults have ended, so that live
+/// nodes can rejoin first.
+const HEALED_PATIENCE_US: u64 = 3_000 * MS;
+
+/// Creates the topic, and starts tasks for the operator's later actions.
+pub async fn start(client: Client) {
+    let plan = plan();
+    while world(|world| world.ranges().is_empty()) {
+        host::sleep_us(120 * MS).await;
+        let _ = client.admin().create_topic(TOPIC, plan.topic.clone()).await;
+    }
+    let mut rng = Rng::new(plan.seed, 4);
+    for _ in 0..plan.load.rolls_by_hand {
+        let (client, at) = (client.clone(), rng.between(200 * MS, plan.heal_at_us));
+        tokio::spawn(async move {
+            sleep_until(at).await;
+            client.admin().roll_topic(TOPIC, None).await
+        });
+    }
+    for (at, fault) in &plan.faults {
+        if let Fault::Drain { node, for_us } = *fault {
+            let during = *at..plan.heal_at_us.min(at + for_us);
+            tokio::spawn(drain(client.clone(), u32::from(node) + 1, during));
+        }
+    }
+    if let Some(patience_us) = plan.operator_us {
+        tokio::spawn(accept_losses(client, patience_us));
+    }
+}
+
+async fn sleep_until(at: u64) {
+    host::sleep_us(at.saturating_sub(host::now_us())).await;
+}
+
+async fn drain(client: Client, node: u32, during: std::ops::Range<u64>) {
+    sleep_until(during.start).await;
+    let _ = client.admin().drain_node(node, true).await;
+    sleep_until(during.end).await;
+    // The request above may take effect late, and a dead node comes back still drained.
+    loop {
+        if world(|world| world.is_draining(seam_wire::NodeId(node))) {
+            let _ = client.admin().drain_node(node, false).await;
+        }
+        host::sleep_us(200 * MS).await;
+    }
+}
+
+/// Accepts the loss of each head that has been stuck for `patience_us`.
+async fn accept_losses(client: Client, mut patience_us: u64) {
+    let (admin, mut stuck_since) = (client.admin(), BTreeMap::new());
+    loop {
+        host::sleep_us(50 * MS).await;
+        if world(|world| world.stage != Stage::Faults) {
+            patience_us = patience_us.max(HEALED_PATIENCE_US);
+        }
+        let topic = admin.describe_topic(TOPIC).await;
+        for range in topic.map(|topic| topic.ranges).unwrap_or_default() {
+            let Some(head) = range.head() else { continue };
+            let now = host::now_us();
+            if range.stuck.is_none() {
+                stuck_since.remove(&head.id);
+            } else if now - *stuck_since.entry(head.id).or_insert(now) >= patience_us {
+                world(|world| trace!(world, "the operator accepts the loss of seg-{}", head.id));
+                let _ = admin.accept_loss(TOPIC, range.index, head.id).await;
+            }
+        }
+    }
+}

@@ -1,0 +1,308 @@
+//! Receives every input and effect of the cores inside the running services, and every command that
+//! metad commits. Passes them to the oracle, the coverage counters and the trace.
+
+use super::coverage::Situation;
+use super::metalog::LogEvent;
+use super::process::Proc;
+use super::servers::{crash, replace_disk};
+use super::trace::trace;
+use super::{MS, World, after};
+use crate::host::{self, Seen};
+use metad_core::{Command, Planner};
+use seam_wire::meta::MetaItem;
+use seam_wire::msg::{FromSegd, Peer};
+use seam_wire::report::Report;
+use seam_wire::topic::AckMode;
+use seam_wire::{Offset, SegmentId};
+use segd_core::io::{Counter, Effect, Input};
+use segd_core::node::Node;
+use std::any::Any;
+
+/// A run whose cores take this number of inputs fails as a livelock.
+const MAX_EVENTS: u64 = 1_000_000;
+
+impl World {
+    /// Observes one moment of `core` in the current process. Returns `false` if the process is
+    /// crashing and must carry out no more effects.
+    pub(super) fn probe(&mut self, core: &dyn Any, seen: Seen<'_>) -> bool {
+        let Some(who) = host::current() else {
+            return true;
+        };
+        if let Seen::Stepped = seen {
+            self.stats.events += 1;
+            assert!(
+                self.stats.events < MAX_EVENTS,
+                "liveness: {who:?} is still busy: {}",
+                self.unsettled()
+            );
+        }
+        match (who, seen) {
+            (Proc::Segd(n), seen) => {
+                let node: &Node = core.downcast_ref().expect("segd has one core");
+                match seen {
+                    _ if self.node(n).process.is_dying => {}
+                    Seen::Input(input) => self.on_input(n, node, cast(input)),
+                    Seen::Stepped => self.on_stepped(n, node),
+                    Seen::Effect(effect) => self.on_effect(n, cast(effect)),
+                }
+                return !self.node(n).process.is_dying;
+            }
+            (Proc::Metad(n), Seen::Stepped) if self.leader == Some(n) => {
+                self.backlog = cast::<Planner>(core).backlog()
+            }
+            (Proc::Router(_), Seen::Stepped) => {
+                if let Some(forwarder) = core.downcast_ref::<router_core::RangeForwarder>() {
+                    forwarder.assert_invariants();
+                }
+            }
+            (Proc::Router(_), Seen::Effect(effect)) => {
+                if let Some(effect) = effect.downcast_ref::<router_core::forwarder::Effect>() {
+                    trace!(self, "{who:?} {effect:?}");
+                } else if let Some(effect) = effect.downcast_ref::<router_core::tail::Effect>() {
+                    trace!(self, "{who:?} tail {effect:?}");
+                }
+            }
+            (Proc::Client(n), Seen::Stepped) => {
+                if let Some(producer) = core.downcast_ref::<seamlog::ProducerCore>() {
+                    producer.assert_invariants();
+                }
+                // Only the core knows where a consumer starts that has received nothing yet.
+                if let Some(tail) = core.downcast_ref::<client_core::tail::Tail>() {
+                    let consumer = &mut self.consumers[usize::from(n - self.plan.sizes.producers)];
+                    consumer.next = consumer.next.or(tail.next_offset());
+                }
+            }
+            _ => {}
+        }
+        true
+    }
+
+    fn on_input(&mut self, n: u8, node: &Node, input: &Input) {
+        let who = Proc::Segd(n);
+        let is_first = !std::mem::replace(&mut self.node(n).process.has_stepped, true);
+        if is_first {
+            self.check_restart(n, node);
+        }
+        if !matches!(input, Input::Tick) {
+            trace!(self, "{who:?} <- {input:?}");
+        }
+        match *input {
+            Input::Persisted { token } => {
+                self.node(n).persisted(token);
+                let is_slow = self.node(n).disk_is_slow;
+                self.reached(Situation::DiskSlow, is_slow);
+            }
+            Input::StreamOpen { stream, segment } => {
+                self.node(n).process.streams.insert(stream, segment);
+            }
+            Input::Peer {
+                segment, ref msg, ..
+            } => self.see_peer(node, segment, msg),
+            Input::Meta(ref update) => {
+                let is_later = std::mem::replace(&mut self.node(n).process.has_metadata, true);
+                self.reached(Situation::WatchReset, update.reset && is_later);
+            }
+            // An operator restarts the node, and its disk works again.
+            Input::JournalFailed if !self.node(n).disk_failed => {
+                self.reached(Situation::JournalFails, true);
+                let process = self.proc(who);
+                let delay_us = process.rng.between(MS, 500 * MS);
+                process.unless_restarted(who, delay_us, |who| crash(who, MS));
+            }
+            _ => {}
+        }
+    }
+
+    /// Asserts that a starting node has all that it had synced. A corrupted disk that has silently
+    /// lost something is replaced instead.
+    fn check_restart(&mut self, n: u8, node: &Node) {
+        let shadow = &mut self.nodes[usize::from(n)];
+        if let Err(loss) = shadow.restart(node) {
+            assert!(shadow.corrupted, "R1: {} restarts: {loss}", node.id());
+            shadow.process.is_dying = true;
+            self.reached(Situation::DamageLooksTorn, true);
+            return after(0, move || replace_disk(n, 1));
+        }
+        for replica in shadow.replicas.keys().filter_map(|id| node.replica(*id)) {
+            self.oracle
+                .promises
+                .restored(n, replica.id(), replica.epoch());
+        }
+    }
+
+    fn on_stepped(&mut self, n: u8, node: &Node) {
+        node.assert_invariants();
+        let shadow = self.node(n);
+        for id in shadow.replicas.keys() {
+            let copies = &mut shadow.process.primaries;
+            match node.primary(*id) {
+                primary if primary == copies.get(id) => None,
+                Some(primary) => copies.insert(*id, primary.clone()),
+                None => copies.remove(id),
+            };
+        }
+    }
+
+    fn on_effect(&mut self, n: u8, effect: &Effect) {
+        let (who, process) = (Proc::Segd(n), &mut self.node(n).process);
+        match process.crash_after {
+            Some((0, down_us)) => {
+                process.is_dying = true;
+                return after(0, move || crash(who, down_us));
+            }
+            Some((ref mut effects, _)) => *effects -= 1,
+            None => {}
+        }
+        if !matches!(effect, Effect::Send { .. } | Effect::Step(_)) {
+            trace!(self, "{who:?} -> {effect:?}");
+        }
+        match *effect {
+            Effect::Persist {
+                token,
+                segment,
+                ref writes,
+                durability,
+            } => self.node(n).persist(token, segment, writes, durability),
+            Effect::MarkDisk { first } => self.node(n).disk_mark = Some(first),
+            Effect::Send {
+                segment, ref msg, ..
+            } => self.check_promises(n, segment, msg),
+            Effect::Reply {
+                stream,
+                reply: FromSegd::AppendAck { base_offset, .. },
+                ..
+            } => {
+                let process = &self.node(n).process;
+                let segment = process.streams[&stream];
+                let start = process.primaries.get(&segment).and_then(|it| it.start());
+                self.reached(Situation::DuplicateAcross, Some(base_offset) < start);
+                self.check_ack(n, segment, base_offset);
+            }
+            Effect::Publish {
+                segment,
+                start,
+                committed,
+                decision,
+                serves,
+            } => {
+                let held = self.node(n).replica(segment).written.end;
+                let has_all = !serves || committed <= held.max(start.unwrap_or(committed));
+                assert!(has_all, "R6: {who:?} has records below {held}: {effect:?}");
+                // A record that readers can see must be as safe as an acked one.
+                if serves && decision.is_none() && start.is_some_and(|start| start < committed) {
+                    self.check_ack(n, segment, Offset(committed.0 - 1));
+                }
+                self.oracle.published(segment, start, decision);
+            }
+            Effect::LogStart { range, start } => {
+                let index = self.range_index(range);
+                self.oracle.readers.check_log_start(index, start);
+            }
+            Effect::Forget { segment, log_start } => {
+                self.stats.trimmed_replicas += u64::from(log_start.is_some());
+                self.node(n).replicas.remove(&segment);
+                self.node(n).process.primaries.remove(&segment);
+            }
+            Effect::Report {
+                report: Report::SoftMark { segment, .. },
+                ..
+            } => {
+                let previous = self.node(n).process.last_soft_mark.replace(segment);
+                self.reached(Situation::TwoSoftMarks, previous == Some(segment));
+            }
+            Effect::Count(counter) => {
+                let leaderless = counter == Counter::Switched && self.leader.is_none();
+                self.reached(Situation::SwitchLeaderless, leaderless);
+                self.stats.count(counter);
+                self.trigger_fault(who, counter);
+            }
+            _ => {}
+        }
+    }
+
+    fn check_promises(&mut self, n: u8, segment: SegmentId, msg: &Peer) {
+        let promises = &mut self.oracle.promises;
+        match *msg {
+            Peer::Promised { epoch, tail } => {
+                let durable = self.nodes[usize::from(n)].synced(segment).promised;
+                // An empty replica may have forgotten the start, which the agent knows anyway. The
+                // end is not checked for a segment outside the chain.
+                let view = self.meta.segment(segment);
+                let start = view.and_then(|view| view.state.retained_start());
+                let end = tail.durable_end.max(start.unwrap_or(Offset(u64::MAX)));
+                promises.promised(n, segment, (epoch, end), durable);
+            }
+            Peer::Stored {
+                epoch, durable_end, ..
+            } => promises.stored(n, segment, epoch, durable_end),
+            _ => {}
+        }
+    }
+
+    /// Counts a crash and forgets the state of that process.
+    pub(super) fn on_crash(&mut self, who: Proc) {
+        self.stats.crashes += 1;
+        match who {
+            Proc::Segd(n) => {
+                self.see_segd_crash(n);
+                self.node(n).process = Default::default();
+                if self.plan.topic.ack == AckMode::Replicated {
+                    self.node(n).lost_below = self.meta.next_segment();
+                }
+            }
+            Proc::Router(_) => self.see_router_crash(),
+            Proc::Metad(_) | Proc::Client(_) => {}
+        }
+    }
+
+    /// Follows metad's log: updates `meta` and `leader`, and checks each committed change.
+    pub(super) fn on_log_event(&mut self, event: LogEvent<'_>) {
+        match event {
+            LogEvent::Committed(command, applied, meta) => {
+                trace!(self, "metad commits {command:?}: {:?}", applied.outcome);
+                self.meta = meta.clone();
+                self.note_losses(&applied.items);
+                self.oracle.decided.recorded(&applied.items);
+                self.see_commit(command, &applied.outcome, &applied.items);
+                if let Command::Trim { range, .. } = command
+                    && let Some(range) = meta.range(*range)
+                {
+                    self.stats.trims += 1;
+                    self.oracle.readers.log_starts(range.index, range.start);
+                    let readers = self.consumers.iter().filter(|it| it.range == range.index);
+                    let behind = readers.filter_map(|it| it.next).any(|at| at < range.start);
+                    self.reached(Situation::TrimUnderReader, behind);
+                }
+            }
+            LogEvent::Elected(n) => {
+                trace!(self, "{:?} leads", Proc::Metad(n));
+                self.leader = Some(n);
+            }
+            LogEvent::LeaderLost => {
+                trace!(self, "metad has no leader");
+                self.leader = None;
+                self.stats.leaders_lost += 1;
+            }
+            LogEvent::LeaderCutOff => self.reached(Situation::LeaderCutOff, true),
+            LogEvent::DeposedProposes => self.reached(Situation::DeposedProposes, true),
+        }
+    }
+
+    /// Tells the oracle of the segments in `items` that were sealed with an accepted loss.
+    fn note_losses(&mut self, items: &[MetaItem]) {
+        for item in items {
+            if let MetaItem::Segment(view) = item
+                && let Some(decision) = view.state.decision().filter(|_| view.lost())
+                && let range = self.range_index(view.spec.range)
+                && let Some(overruled) = self.oracle.loss_accepted(range, view.spec.id, decision)
+            {
+                self.reached(Situation::LossAccepted, true);
+                self.reached(Situation::LossOverrules, overruled);
+            }
+        }
+    }
+}
+
+fn cast<T: Any>(value: &dyn Any) -> &T {
+    value.downcast_ref().expect("the process has one core")
+}

@@ -1,0 +1,25 @@
+//! The names of the simulated processes.
+
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// A simulated process, with its index from 0. Traces print the index plus 1.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub enum Proc {
+    Metad(u8),
+    Segd(u8),
+    Router(u8),
+    /// An application. The producers come first, then the consumers.
+    Client(u8),
+}
+
+impl fmt::Debug for Proc {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Proc::Metad(n) => write!(f, "metad-{}", n + 1),
+            Proc::Segd(n) => write!(f, "segd-{}", n + 1),
+            Proc::Router(n) => write!(f, "router-{}", n + 1),
+            Proc::Client(n) => write!(f, "client-{}", n + 1),
+        }
+    }
+}

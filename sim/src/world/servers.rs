@@ -1,0 +1,259 @@
+//! Starts, crashes and pauses the simulated processes, and holds the services' settings. Timeouts
+//! and buffers are much smaller than by default, so that a short run exhausts them.
+
+use super::coverage::Situation;
+use super::metalog::SimLog;
+use super::plan::Plan;
+use super::process::Proc;
+use super::rng::Rng;
+use super::settle::Stage;
+use super::trace::trace;
+use super::{MS, after, clients, log, plan, world};
+use crate::host;
+use seam_journal::sim::{Fault as DiskFault, SimDisk};
+use segd_core::node::NodeSettings;
+use serde_json::{Value, json};
+use std::future::pending;
+
+const HEARTBEAT_MS: u64 = 100;
+
+pub struct ProcState {
+    /// Whether the process has started and not crashed. A paused process is up.
+    pub up: bool,
+    pub paused: bool,
+    /// The number of times that the process has started.
+    starts: u32,
+    /// Each process has its own generator, so that removing one does not change the others' draws.
+    pub rng: Rng,
+}
+
+impl ProcState {
+    pub fn new(rng: Rng) -> Self {
+        ProcState {
+            up: false,
+            paused: false,
+            starts: 0,
+            rng,
+        }
+    }
+
+    /// Runs `action` after `delay_us`, unless this process, `who`, has restarted by then.
+    pub fn unless_restarted(&self, who: Proc, delay_us: u64, action: fn(Proc)) {
+        let starts = self.starts;
+        after(delay_us, move || {
+            if world(|world| world.proc(who).starts) == starts {
+                action(who);
+            }
+        });
+    }
+}
+
+/// Returns whether the process is up and not paused.
+fn is_running(who: Proc) -> bool {
+    world(|world| world.proc(who).up && !world.proc(who).paused)
+}
+
+/// Draws from the generator of process `who`.
+pub fn draw<T>(who: Proc, draw: impl FnOnce(&mut Rng) -> T) -> T {
+    world(|world| draw(&mut world.proc(who).rng))
+}
+
+/// Starts the process, unless it is up.
+pub fn start(who: Proc) {
+    if world(|world| std::mem::replace(&mut world.proc(who).up, true)) {
+        return;
+    }
+    world(|world| {
+        trace!(world, "start {who:?}");
+        world.proc(who).starts += 1;
+    });
+    match who {
+        Proc::Metad(n) => host::start(who, run_metad(n)),
+        Proc::Segd(n) => host::start(who, run_segd(n)),
+        Proc::Router(_) => host::start(who, run_router(who)),
+        Proc::Client(n) => host::start(who, clients::run(n)),
+    }
+}
+
+/// Kills the process if it is up, and restarts it after `down_us`. Half of the crashes also cut the
+/// power of its disk.
+pub fn crash(who: Proc, down_us: u64) {
+    if !world(|world| world.proc(who).up) {
+        return;
+    }
+    host::crash(who);
+    let power_cut = draw(who, |rng| rng.percent(50));
+    host::each_disk(
+        who,
+        if power_cut {
+            SimDisk::power_cut
+        } else {
+            SimDisk::kill
+        },
+    );
+    world(|world| {
+        trace!(world, "crash {who:?}, power cut: {power_cut}");
+        world.on_crash(who);
+        let state = world.proc(who);
+        (state.up, state.paused) = (false, false);
+        state.unless_restarted(who, down_us.max(1), start);
+    });
+    log().check_leader();
+}
+
+/// Crashes node `n`, which restarts with an empty disk after `down_us`.
+pub fn replace_disk(n: u8, down_us: u64) {
+    crash(Proc::Segd(n), down_us);
+    host::wipe_disk(Proc::Segd(n));
+    world(|world| {
+        trace!(world, "{:?} gets an empty disk", Proc::Segd(n));
+        world.stats.disks_lost += 1;
+        *world.node(n) = Default::default();
+        world.node(n).lost_below = world.meta.next_segment();
+    });
+}
+
+/// Freezes a running process for `for_us`. Its connections may time out meanwhile.
+pub fn pause(who: Proc, for_us: u64) {
+    if is_running(who) {
+        host::pause(who);
+        world(|world| {
+            world.stats.pauses += 1;
+            world.proc(who).paused = true;
+            world.proc(who).unless_restarted(who, for_us, resume);
+        });
+        log().check_leader();
+    }
+}
+
+/// Continues the process if it is paused.
+pub fn resume(who: Proc) {
+    if world(|world| std::mem::take(&mut world.proc(who).paused)) {
+        world(|world| world.see_resume(who));
+        host::resume(who);
+    }
+}
+
+/// Returns the subdirectory `name` of node `n`'s data directory: `journal` or `segments`.
+pub fn node_dir(n: u8, name: &str) -> SimDisk {
+    seam_journal::sim::machine::dir(&host::data_dir(Proc::Segd(n)).join(name))
+}
+
+/// Creates metad's command log, which follows the simulated network and reports to the world.
+pub fn new_log(plan: &Plan) -> SimLog {
+    let connected = |a, b| {
+        let (a, b) = (Proc::Metad(a), Proc::Metad(b));
+        is_running(a) && is_running(b) && !host::is_cut(a, b) && !host::is_cut(b, a)
+    };
+    let rng = Rng::new(plan.seed, 5);
+    SimLog::start(plan, rng, connected, |event| {
+        world(|world| world.on_log_event(event))
+    })
+}
+
+/// Returns the names and addresses of the first `count` processes of a kind.
+pub fn peers(kind: fn(u8) -> Proc, count: u8) -> Vec<seamlog::Peer> {
+    let peer = |who| seamlog::Peer {
+        name: format!("{who:?}"),
+        addr: host::addr(who).to_string(),
+    };
+    (0..count).map(kind).map(peer).collect()
+}
+
+/// Adds the settings that every service has to `settings`, and parses the result.
+fn config<T: serde::de::DeserializeOwned>(who: Proc, mut settings: Value) -> T {
+    settings["name"] = json!(format!("{who:?}"));
+    settings["listen"] = json!(host::addr(who));
+    settings["metrics_listen"] = json!(host::addr(who));
+    settings["tls"] = json!(host::tls(who));
+    serde_json::from_value(settings).expect("the settings are valid")
+}
+
+async fn run_metad(n: u8) {
+    let (who, plan) = (Proc::Metad(n), plan());
+    let members = (1..).zip(peers(Proc::Metad, plan.sizes.metads));
+    let members = members.map(|(id, it)| json!({ "id": id, "name": it.name, "addr": it.addr }));
+    let settings = json!({
+        "id": n + 1,
+        "data_dir": host::data_dir(who),
+        "members": Vec::from_iter(members),
+        "limits": { "watch_updates": plan.metad.retained },
+        "timing": {
+            "node_heartbeat_ms": HEARTBEAT_MS,
+            "node_suspect_ms": 500,
+            "session_grace_ms": 60,
+            "ready_timeout_ms": 300,
+            "recovery_patience_ms": 400,
+            "sweep_ms": 200,
+            "propose_timeout_ms": 600,
+        },
+    });
+    let metad = metad::Metad::start_on(config(who, settings), |state| log().join(n, state));
+    let stopped = metad.await.expect("metad starts").run_until(pending());
+    panic!("{who:?} stopped: {:?}", stopped.await);
+}
+
+async fn run_router(who: Proc) {
+    let plan = plan();
+    let settings = json!({
+        "metad": peers(Proc::Metad, plan.sizes.metads),
+        "limits": {
+            "append_deadline_ms": plan.load.append_patience_us / MS,
+            "tail_stall_ms": 200,
+            "tail_silence_ms": 500,
+        },
+    });
+    let router = router::Server::start(config(who, settings)).await;
+    let _running = router.expect("the router starts");
+    pending().await
+}
+
+async fn run_segd(n: u8) {
+    let who = Proc::Segd(n);
+    let settings = json!({
+        "id": n + 1,
+        "domain": format!("rack-{}", (n + 1) % 4),
+        "data_dir": host::data_dir(who),
+        "metad": peers(Proc::Metad, plan().sizes.metads),
+        "limits": {
+            "heartbeat_ms": HEARTBEAT_MS,
+            "journal_file_bytes": 64 << 10,
+            "cache_bytes": 2_000,
+            "tail_chunk_bytes": 1_500,
+            "sync_age_ms": 200,
+            "sync_pause_ms": 20,
+        },
+    });
+    let config: segd::SegdConfig = config(who, settings);
+    let is_restart = world(|world| world.stage == Stage::Faults && world.proc(who).starts > 1);
+    if is_restart && draw(who, |rng| rng.percent(10)) {
+        // The node crashes again while it recovers its journal.
+        node_dir(n, "journal").fault_after(draw(who, |rng| rng.below(8)), DiskFault::Crash);
+        let _store = segd::store::Store::open(&config.data_dir, &config.limits);
+        after(0, move || crash(who, 1));
+        return pending().await;
+    }
+    let core = NodeSettings {
+        report_retry_us: 150 * MS,
+        report_later_us: 20 * MS,
+        announce_retry_us: 150 * MS,
+        ping_interval_us: 50 * MS,
+        ask_retry_us: 50 * MS,
+        begin_retry_us: 20 * MS,
+        resend_us: 80 * MS,
+        full_patience_us: 150 * MS,
+        stall_patience_us: 300 * MS,
+        recent_bytes: 2_000,
+        chunk_bytes: 1_000,
+        ..NodeSettings::default()
+    };
+    match segd::Server::start_with(config, core).await {
+        Ok(mut server) => panic!("metad refused {who:?}: {}", server.refused().await),
+        Err(error) => world(|world| {
+            let is_corrupted = world.node(n).corrupted;
+            assert!(is_corrupted, "R1: {who:?} refuses a good disk: {error:#}");
+            world.reached(Situation::JournalRefuses, true);
+            after(0, move || replace_disk(n, 1));
+        }),
+    }
+}
