@@ -115,7 +115,7 @@ async fn administration_without_trust_fails_at_once() {
     let both =
         [cluster.ca.ca_cert(), other.ca_cert()].map(|path| std::fs::read_to_string(path).unwrap());
     std::fs::write(&distrusted.tls.ca, both.concat()).unwrap();
-    let refused = "the certificate shown there was refused";
+    let refused = "our certificate was refused";
     for (mut config, remedy) in [(distrusting, "check the CA"), (distrusted, refused)] {
         config.request_timeout_ms = 600_000;
         let admin = Client::connect(config).unwrap().admin();
