@@ -70,7 +70,10 @@ async fn answer_heartbeat(
         round_trip_us: beat.round_trip_us,
     };
     match engine.ask(|reply| Input::Heartbeat(heartbeat, reply)).await {
-        Answer::Heartbeat { known } => Ok(HeartbeatResponse { known }),
+        Answer::Heartbeat { known } => Ok(HeartbeatResponse {
+            known,
+            ..Default::default()
+        }),
         answer => Err(rejection(engine, answer)),
     }
 }

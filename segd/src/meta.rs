@@ -140,6 +140,7 @@ impl MetadLink {
             open_segments: load.open_segments,
             disk_failed: self.health.disk_failed.load(Ordering::Relaxed),
             round_trip_us: u64::try_from(round_trip.as_micros()).unwrap_or(u64::MAX),
+            ..Default::default()
         }
     }
 

@@ -203,12 +203,19 @@ pub struct SegmentView {
     pub roll_reason: Option<RollReason>,
     /// The trace of the roll or latest recovery that ends this segment, if there is one.
     pub trace: Option<TraceContext>,
+    /// The nodes that should have the segment's records. They are its replicas until it is sealed;
+    /// repairs may change them later.
+    pub holders: Vec<NodeId>,
+    /// Counts the changes of `holders`.
+    pub holders_version: u32,
 }
 
 impl SegmentView {
     /// Creates a view with no primary incarnation, recovery, request or trace.
     pub fn new(spec: SegmentSpec, state: SegmentState) -> Self {
         SegmentView {
+            holders: spec.replicas.clone(),
+            holders_version: 0,
             spec,
             state,
             primary_incarnation: None,

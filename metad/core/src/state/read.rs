@@ -133,6 +133,8 @@ impl Meta {
                 config: self.topics[&s.topic].configs[s.config_index as usize].clone(),
             },
             state: s.state.clone(),
+            holders: s.replicas.clone(),
+            holders_version: 0,
             primary_incarnation: s.primary_incarnation,
             recovery: s.recovery.as_deref().cloned(),
             release_asked: s.release_asked,

@@ -1,0 +1,84 @@
+//! What a node and metad's leader tell each other about copies of sealed segments.
+//!
+//! Each heartbeat carries an [`Inventory`], and its answer carries [`CopyOrder`]s. A node says only
+//! what it has. The leader knows what the node should have, and closes the difference.
+
+use crate::{NodeId, Offset, SegmentId};
+use serde::{Deserialize, Serialize};
+use std::ops::Range;
+
+/// The most copies that one [`Inventory`] lists.
+pub const MAX_INVENTORY_COPIES: usize = 16_384;
+
+/// A hash over the offset, length and checksum of each batch of a sealed segment, in order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Digest(pub u64);
+
+/// What one node has of one segment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum CopyState {
+    /// The node has a usable replica, which is not closed yet and may be incomplete.
+    Open,
+    /// The node has synced every batch up to the end that metad committed.
+    Closed(Digest),
+    /// The node cannot read or cannot trust a part of its data. Only repairs read the rest.
+    Damaged,
+    /// The node no longer has anything of the segment.
+    Absent,
+}
+
+/// The part of a heartbeat that describes the node's copies.
+///
+/// The first heartbeats of a session list all copies, page by page, without a pause between them.
+/// Later ones list only changes. The leader discards what an earlier session told it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Inventory {
+    pub copies: Vec<(SegmentId, CopyState)>,
+    /// The session has now listed every copy of the node at least once.
+    pub complete: bool,
+    /// All segments whose [`Fill`] the node has queued or is carrying out.
+    pub filling: Vec<SegmentId>,
+    /// The fills that failed since the last heartbeat.
+    pub failed: Vec<FailedFill>,
+    /// The fastest rate at which the node fills copies.
+    pub repair_bytes_per_s: u64,
+    /// The size of the node's data disk.
+    pub disk_bytes: u64,
+}
+
+/// A [`Fill`] that ended without a closed copy.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FailedFill {
+    pub segment: SegmentId,
+    /// The offsets that neither the node nor any source can read, in order. Empty if the fill
+    /// failed for another reason, such as a silent source or a full disk.
+    pub holes: Vec<Range<Offset>>,
+}
+
+/// What the leader asks a node to do with one copy.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum CopyOrder {
+    Fill(Fill),
+    /// Delete a copy that enough other nodes hold. The node obeys only if the order is fresh and
+    /// its view of the segment has the same `holders_version`.
+    DeleteSpare {
+        segment: SegmentId,
+        holders_version: u32,
+    },
+    /// Delete a segment that this cluster created and has since trimmed or reclaimed.
+    DeleteDiscarded {
+        segment: SegmentId,
+    },
+}
+
+/// An order to build a closed copy from the node's own sound batches and those of other nodes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fill {
+    pub segment: SegmentId,
+    /// The live nodes that have any data of the segment, those with a confirmed copy first.
+    pub sources: Vec<NodeId>,
+    /// The digest that the copy must have; `None` until metad has committed one.
+    pub digest: Option<Digest>,
+    /// The offsets whose loss an operator accepted. The copy gets a gap entry for each range.
+    pub holes: Vec<Range<Offset>>,
+}
