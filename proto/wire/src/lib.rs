@@ -9,6 +9,7 @@ pub mod admin;
 mod backoff;
 pub mod batch;
 mod choice;
+pub mod codec;
 pub mod copies;
 pub mod envelope;
 pub mod error;

@@ -1,0 +1,99 @@
+//! Turns values into bytes that say their version.
+//!
+//! | use | functions | first byte | then |
+//! | --- | --- | --- | --- |
+//! | disks, logs, etcd | [`store`], [`load`] | [`STORAGE_VERSION`] | MessagePack |
+//! | messages inside gRPC | [`encode`], [`decode`] | [`MESSAGE_VERSION`] | postcard |
+//!
+//! Stored bytes name their fields and variants, so a type may reorder them, and may gain a field
+//! that has a default. Messages live only for a moment, so they are compact and go by position.
+//! `docs/formats.md` says which change needs a new version.
+
+use std::cmp::Ordering;
+use std::fmt::Display;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+/// The version of stored values and of the folders that hold them.
+pub const STORAGE_VERSION: u8 = 2;
+
+/// The version of the messages in frames and inside gRPC.
+pub const MESSAGE_VERSION: u8 = 2;
+
+/// The release of this program, as errors and folders name it.
+pub const RELEASE: &str = env!("CARGO_PKG_VERSION");
+
+/// The deepest nesting that [`load`] accepts, so that bad bytes cannot overflow the stack.
+const DEPTH_MAX: usize = 32;
+
+/// Why bytes did not decode.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum CodecError {
+    /// A later release wrote the bytes. They are not damaged: never repair or delete them.
+    #[error(
+        "format {found} is newer than format {known} of seamlog {RELEASE}: run a later release"
+    )]
+    Newer { found: u8, known: u8 },
+    /// The bytes have a format that this release no longer reads.
+    #[error(
+        "format {found} is older than format {known} of seamlog {RELEASE}: run the release that \
+         wrote it"
+    )]
+    Older { found: u8, known: u8 },
+    /// The bytes are not a value of the expected type.
+    #[error("the bytes are malformed: {0}")]
+    Malformed(String),
+}
+
+/// Encodes `value` for a disk, a log or etcd. The caller adds framing and a checksum.
+pub fn store<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
+    let mut bytes = vec![STORAGE_VERSION];
+    rmp_serde::encode::write_named(&mut bytes, value).expect("plain data always encodes");
+    bytes
+}
+
+/// Decodes what [`store`] wrote. Skips fields that `T` does not have.
+pub fn load<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
+    let mut decoder = rmp_serde::Deserializer::new(body(bytes, STORAGE_VERSION)?);
+    decoder.set_max_depth(DEPTH_MAX);
+    let value = T::deserialize(&mut decoder).map_err(malformed)?;
+    nothing_left(decoder.get_ref())?;
+    Ok(value)
+}
+
+/// Encodes `value` as a message to another process.
+pub fn encode<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
+    postcard::to_extend(value, vec![MESSAGE_VERSION]).expect("plain data always encodes")
+}
+
+/// Decodes what [`encode`] wrote.
+pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
+    let (value, rest) =
+        postcard::take_from_bytes(body(bytes, MESSAGE_VERSION)?).map_err(malformed)?;
+    nothing_left(rest)?;
+    Ok(value)
+}
+
+/// Returns the bytes after the version, which must be `known`.
+fn body(bytes: &[u8], known: u8) -> Result<&[u8], CodecError> {
+    let Some((&found, body)) = bytes.split_first() else {
+        return Err(malformed("there are none"));
+    };
+    match found.cmp(&known) {
+        Ordering::Equal => Ok(body),
+        Ordering::Greater => Err(CodecError::Newer { found, known }),
+        Ordering::Less => Err(CodecError::Older { found, known }),
+    }
+}
+
+fn nothing_left(rest: &[u8]) -> Result<(), CodecError> {
+    match rest.len() {
+        0 => Ok(()),
+        left => Err(malformed(format!("{left} bytes follow the value"))),
+    }
+}
+
+fn malformed(why: impl Display) -> CodecError {
+    CodecError::Malformed(why.to_string())
+}
