@@ -1,0 +1,101 @@
+//! Tells clusters, their histories and the disks of a node apart (ADR 24).
+
+use crate::{Incarnation, Offset, SegmentId};
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// The most entries in [`DiskClaim::earlier`].
+pub const MAX_EARLIER_INCARNATIONS: usize = 64;
+
+/// Identifies a cluster. Its first leader draws the number, and it never changes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct ClusterId(pub u64);
+
+impl fmt::Display for ClusterId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "cluster-{:016x}", self.0)
+    }
+}
+
+/// The history of a cluster from one founding on. The default is that of a new cluster.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Lineage {
+    /// Rises each time that the cluster is founded again, up to [`Lineage::MAX_NUMBER`].
+    pub number: u32,
+    /// A random value that tells two foundings with the same number apart.
+    pub tag: u64,
+}
+
+impl Lineage {
+    /// The highest number for which offsets still fit into an `i64`, with room to spare.
+    pub const MAX_NUMBER: u32 = 4096;
+    const ID_BITS: u32 = 40;
+    const OFFSET_BITS: u32 = 50;
+
+    /// Returns where this lineage's ids, epochs and versions start. No earlier one got that far.
+    pub fn first_id(self) -> u64 {
+        u64::from(self.number) << Self::ID_BITS
+    }
+
+    /// Returns the number of the lineage that created `segment`.
+    pub fn number_of(segment: SegmentId) -> u64 {
+        segment.0 >> Self::ID_BITS
+    }
+
+    /// Returns an offset that no lineage before that of `segment` has reached in any range. Each
+    /// lineage has room for a thousand accepted losses in one range.
+    pub fn unused_offset(segment: SegmentId) -> Offset {
+        Offset(Self::number_of(segment) << Self::OFFSET_BITS)
+    }
+}
+
+impl fmt::Display for Lineage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "lineage {} ({:x})", self.number, self.tag)
+    }
+}
+
+/// One moment in the history of one cluster's metadata.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct HistoryPoint {
+    pub cluster: ClusterId,
+    pub lineage: Lineage,
+    /// The random number of the leader's term in which the state reached `version`. A state that
+    /// was restored from a backup reaches the same version under another tag.
+    pub term_tag: u64,
+    pub version: u64,
+}
+
+/// What a node says about its disk when it registers.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct DiskClaim {
+    /// The last incarnation that is known to have registered from this disk, and those that
+    /// started on it since. Empty for a new disk, and for one that knows that it lost writes.
+    pub earlier: Vec<Incarnation>,
+    /// The number of the journal's last synced entry; 0 if there is none.
+    pub journal_end: u64,
+}
+
+/// metad's answer to a [`DiskClaim`]: which replicas the node may vouch for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Verdict {
+    /// The node may create empty replicas only from this id on. Another disk may have acknowledged
+    /// records of a lower one.
+    pub create_from: SegmentId,
+    /// Incomplete replicas below this id may have forgotten records or promises. Only repairs and
+    /// the recovery of an accepted loss may read them.
+    pub lost_below: SegmentId,
+}
+
+/// The leader's answer to a registration.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Admission {
+    /// The registration is committed, at or before `at`.
+    Admitted { verdict: Verdict, at: HistoryPoint },
+    /// The higher incarnation `current` has registered.
+    Outdated { current: Incarnation },
+    /// This incarnation has reported a longer journal before, up to entry `synced`. Its machine
+    /// was resumed from a snapshot.
+    RolledBack { synced: u64 },
+}
