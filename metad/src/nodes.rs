@@ -63,11 +63,11 @@ impl Metadata for NodesService {
             id,
             name,
             addr: request.addr,
-            domain: request.domain,
+            zone: request.zone,
             incarnation: Incarnation(request.incarnation),
         };
-        if id.0 == 0 || node.addr.is_empty() || node.domain.is_empty() || node.incarnation.0 == 0 {
-            let why = "node_id, addr, domain and incarnation must be given";
+        if id.0 == 0 || node.addr.is_empty() || node.zone.is_empty() || node.incarnation.0 == 0 {
+            let why = "node_id, addr, zone and incarnation must be given";
             return Err(bad_request(engine, why));
         }
         match engine.ask(|reply| Input::Register(node, reply)).await {

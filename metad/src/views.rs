@@ -67,7 +67,7 @@ pub fn node_info(report: NodeReport) -> NodeInfo {
         id: report.view.id.0,
         name: report.view.name,
         addr: report.view.addr,
-        domain: report.view.domain,
+        zone: report.view.zone,
         state: state.to_owned(),
         incarnation: report.view.incarnation.0,
         free_bytes: report.free_bytes.unwrap_or(0),

@@ -22,8 +22,8 @@ pub struct SegdConfig {
     /// The address (`host:port`) that other processes dial. If unset, they dial `listen`.
     pub advertise: Option<String>,
     /// The node's failure domain, such as a rack. metad places a segment's replicas in different
-    /// domains when there are enough of them.
-    pub domain: String,
+    /// zones when there are enough of them.
+    pub zone: String,
     /// The directory for the journal and the segment files. It is created if missing.
     pub data_dir: PathBuf,
     /// The TCP address (`ip:port`) that serves `/metrics`, `/status` and `/healthz` over HTTP.

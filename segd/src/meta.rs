@@ -90,7 +90,7 @@ impl MetadLink {
             node_id: self.config.id,
             name: self.config.name.clone(),
             addr: self.config.advertised(),
-            domain: self.config.domain.clone(),
+            zone: self.config.zone.clone(),
             incarnation: self.incarnation.0,
         };
         let answer = self.client.register(request).await?;

@@ -13,7 +13,7 @@ use std::path::PathBuf;
     after_help = "Stops cleanly on SIGTERM and SIGINT. Metrics: http://<metrics_listen>/metrics."
 )]
 struct Args {
-    /// The node's settings (TOML): id, name, listen, domain, data_dir, metrics_listen, [tls],
+    /// The node's settings (TOML): id, name, listen, zone, data_dir, metrics_listen, [tls],
     /// [[metad]].
     #[arg(long, value_name = "FILE")]
     config: PathBuf,

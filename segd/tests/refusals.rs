@@ -14,7 +14,7 @@ async fn a_certificate_of_another_name_is_refused_at_the_start() {
     ca.issue("segd-9", Role::Segd).unwrap();
     let tls = ca.paths("segd-9");
     let settings = format!(
-        "id = 1\nname = \"segd-1\"\ndomain = \"rack\"\n\
+        "id = 1\nname = \"segd-1\"\nzone = \"rack\"\n\
          listen = \"127.0.0.1:0\"\nmetrics_listen = \"127.0.0.1:0\"\n\
          data_dir = {:?}\ntls = {{ ca = {:?}, cert = {:?}, key = {:?} }}\n\
          [[metad]]\nname = \"metad-1\"\naddr = \"127.0.0.1:1\"\n",

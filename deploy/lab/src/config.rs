@@ -22,7 +22,7 @@ struct ServiceFile {
     name: String,
     listen: SocketAddr,
     /// segd's failure domain.
-    domain: Option<String>,
+    zone: Option<String>,
     data_dir: Option<PathBuf>,
     metrics_listen: SocketAddr,
     tls: TlsPaths,
@@ -98,7 +98,7 @@ impl Lab {
             id: has_data.then_some(service.id),
             name: service.name(),
             listen: service.listen,
-            domain: service.domain.clone(),
+            zone: service.zone.clone(),
             data_dir: has_data.then(|| self.data_dir(&service.name())),
             metrics_listen: service.metrics,
             tls: ca.paths(&service.name()),

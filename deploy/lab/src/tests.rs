@@ -50,14 +50,14 @@ fn a_name_a_role_or_all_select_processes() -> Result<()> {
 }
 
 #[test]
-fn new_nodes_get_the_lowest_free_ids_alternating_domains_and_unused_ports() -> Result<()> {
+fn new_nodes_get_the_lowest_free_ids_alternating_zones_and_unused_ports() -> Result<()> {
     let mut topology = plan("")?;
     topology.services.retain(|node| node.name() != "segd-2");
     topology.grow(LabRole::Segd, 6)?;
     let nodes = || topology.of(LabRole::Segd);
     assert!(nodes().map(|node| node.id).eq([1, 3, 4, 5, 2, 6]));
     let racks = [1, 3, 1, 2, 2, 3].map(|rack| Some(format!("rack-{rack}")));
-    assert!(nodes().map(|node| node.domain.clone()).eq(racks));
+    assert!(nodes().map(|node| node.zone.clone()).eq(racks));
     let distinct = BTreeSet::from_iter(topology.addresses());
     assert_eq!(distinct.len(), 3 * 3 + 6 * 2 + 2 * 2);
     Ok(())
@@ -124,10 +124,10 @@ fn the_files_hold_what_the_services_ask_for() -> Result<()> {
     let segd: Table = read_toml(&lab.config_file("segd-2"))?;
     assert_eq!(segd["id"], 2.into());
     assert_eq!(segd["name"], "segd-2".into());
-    assert_eq!(segd["domain"], "rack-2".into());
+    assert_eq!(segd["zone"], "rack-2".into());
     assert_eq!(segd["quic"]["max_mtu"], 6500.into());
     for (name, keys) in [
-        ("segd-2", "id domain data_dir metad quic"),
+        ("segd-2", "id zone data_dir metad quic"),
         ("metad-1", "id data_dir members"),
         ("router-1", "metad quic"),
     ] {

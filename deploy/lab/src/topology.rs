@@ -40,7 +40,7 @@ pub struct Service {
     /// `listen` in a cluster without a relay.
     pub relay: Option<SocketAddr>,
     /// segd only: the failure domain.
-    pub domain: Option<String>,
+    pub zone: Option<String>,
     /// The gRPC address of metad, or the QUIC address of segd and routers.
     pub listen: SocketAddr,
     /// The HTTP address of `/metrics`.
@@ -79,7 +79,7 @@ pub struct ClusterOptions {
     pub router: Option<u32>,
     /// Number of failure domains that the segd nodes are spread over [default: 3].
     #[arg(long, value_name = "N")]
-    pub domains: Option<u32>,
+    pub zones: Option<u32>,
     /// Give each service its own network namespace, for `seam dev cut` and `loss`. Needs root.
     #[arg(long, conflicts_with = "etcd")]
     pub netns: bool,
@@ -99,7 +99,7 @@ pub struct Topology {
     /// The version of the file's format.
     format: u32,
     /// The number of failure domains, which are named `rack-1`, `rack-2` and so on.
-    domains: u32,
+    zones: u32,
     /// The name prefix of the cluster's network namespaces. `None` if it runs on loopback.
     pub netns: Option<String>,
     /// Whether metad and segd store their data on disks that can be made to fail.
@@ -148,7 +148,7 @@ impl Topology {
         );
         let mut topology = Topology {
             format: FORMAT,
-            domains: count("domains", options.domains, 3)?,
+            zones: count("zones", options.zones, 3)?,
             netns: options.netns.then(netns::new_prefix),
             disks: options.disks,
             etcd: (!options.etcd.is_empty()).then(|| EtcdTable {
@@ -169,7 +169,7 @@ impl Topology {
             ("metad", options.metad, self.count(LabRole::Metad)),
             ("segd", options.segd, self.count(LabRole::Segd)),
             ("router", options.router, self.count(LabRole::Router)),
-            ("domains", options.domains, self.domains),
+            ("zones", options.zones, self.zones),
         ] {
             if option.is_some_and(|option| option != count) {
                 return Some(format!("with --{flag} {count}"));
@@ -201,8 +201,8 @@ impl Topology {
                 id,
                 role,
                 relay: relay.transpose()?,
-                domain: (role == LabRole::Segd)
-                    .then(|| format!("rack-{}", (id - 1) % self.domains + 1)),
+                zone: (role == LabRole::Segd)
+                    .then(|| format!("rack-{}", (id - 1) % self.zones + 1)),
                 listen: address(netns::LISTEN_PORT)?,
                 metrics: address(netns::METRICS_PORT)?,
                 netns: prefix.map(|prefix| format!("{prefix}-{role}-{id}")),

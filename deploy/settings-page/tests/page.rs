@@ -150,7 +150,7 @@ fn roll_section() -> String {
 #[test]
 fn the_settings_page_matches_the_code() {
     let metad = [SERVER, TLS, STORAGE, MEMBERS];
-    let segd = [SERVER, TLS, STORAGE, METRICS, METAD, "domain = ''"];
+    let segd = [SERVER, TLS, STORAGE, METRICS, METAD, "zone = ''"];
     let router = [SERVER, TLS, METRICS, METAD];
     let client = [TLS, METAD, ROUTERS];
     let mut page = include_str!("intro.md").to_owned() + &topic_rows();

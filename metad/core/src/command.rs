@@ -33,7 +33,7 @@ pub struct Registration {
     /// The `host:port` at which routers and other nodes reach the node.
     pub addr: String,
     /// The node's failure domain, such as its rack.
-    pub domain: String,
+    pub zone: String,
     /// The number of this run of the node's process. Each start raises it.
     pub incarnation: Incarnation,
 }

@@ -29,7 +29,7 @@ pub enum Fitness {
 pub struct NodeLoad {
     pub id: NodeId,
     /// The node's failure domain, such as its rack.
-    pub domain: String,
+    pub zone: String,
     pub fitness: Fitness,
     /// Free disk space. `None` until the node's first heartbeat to this leader. An unknown disk
     /// does not count as full.
@@ -147,7 +147,7 @@ fn best_node<'a>(
     unchosen.copied().min_by_key(|node| {
         let full = node.free_bytes.is_some_and(|free| free < room);
         let drawbacks = (full, request.avoid.contains(&node.id), node.fitness);
-        let same_domain = chosen.iter().filter(|c| c.domain == node.domain).count();
+        let same_zone = chosen.iter().filter(|c| c.zone == node.zone).count();
         let segments = match chosen {
             [] => (node.primaries, node.replicas),
             _ => (node.replicas, node.primaries),
@@ -155,7 +155,7 @@ fn best_node<'a>(
         // Only powers of two count, because smaller differences are noise.
         let write_rate = node.write_bytes_per_s.checked_ilog2();
         let free = Reverse(node.free_bytes.and_then(u64::checked_ilog2));
-        (drawbacks, same_domain, segments, write_rate, free, node.id)
+        (drawbacks, same_zone, segments, write_rate, free, node.id)
     })
 }
 
@@ -165,14 +165,14 @@ mod tests {
     use Placement::*;
 
     /// Returns idle nodes with ids from 1, one for each letter. The letter is the failure domain.
-    fn nodes_in(domains: &str) -> Vec<NodeLoad> {
-        let node = |(id, domain): (u32, char)| NodeLoad {
+    fn nodes_in(zones: &str) -> Vec<NodeLoad> {
+        let node = |(id, zone): (u32, char)| NodeLoad {
             id: NodeId(id),
-            domain: domain.into(),
+            zone: zone.into(),
             free_bytes: Some(1 << 40),
             ..NodeLoad::default()
         };
-        (1..).zip(domains.chars()).map(node).collect()
+        (1..).zip(zones.chars()).map(node).collect()
     }
 
     fn config(placement: Placement) -> TopicConfig {
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn domains_come_before_load() {
+    fn zones_come_before_load() {
         let mut nodes = nodes_in("aaabc");
         nodes[3].replicas = 9;
         nodes[4].replicas = 9;

@@ -170,7 +170,7 @@ pub fn registration(id: NodeId) -> RegisterRequest {
         node_id: id.0,
         name: id.to_string(),
         addr: format!("127.0.0.1:{}", 9000 + id.0),
-        domain: format!("rack-{}", id.0),
+        zone: format!("rack-{}", id.0),
         incarnation: INCARNATION.0,
     }
 }

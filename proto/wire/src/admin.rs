@@ -165,8 +165,8 @@ pub struct NodeInfo {
     pub name: String,
     /// The QUIC address, as `host:port`.
     pub addr: String,
-    /// The failure domain, such as a rack or zone.
-    pub domain: String,
+    /// The failure domain, such as a rack.
+    pub zone: String,
     /// `live`, `draining`, `dead`, or `silent`: overdue with heartbeats but not declared dead.
     pub state: String,
     /// Rises with each start of the node's process.

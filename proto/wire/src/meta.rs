@@ -271,8 +271,8 @@ pub struct NodeView {
     pub name: String,
     /// QUIC address, `host:port`.
     pub addr: String,
-    /// Failure domain; replicas spread over domains where there are enough.
-    pub domain: String,
+    /// Failure domain; replicas spread over zones where there are enough.
+    pub zone: String,
     /// The run of the node's process that registered last.
     pub incarnation: Incarnation,
     pub state: NodeState,

@@ -41,7 +41,7 @@ impl World {
             id: NodeId(1),
             name: "segd-1".to_owned(),
             addr: node.serve(&tls(&ca, "segd-1", Role::Segd)).to_string(),
-            domain: "d".to_owned(),
+            zone: "d".to_owned(),
             incarnation: Incarnation(1),
             state: NodeState::Live,
         };

@@ -112,7 +112,7 @@ impl Process {
                 metad("members")
             ),
             Process::Segd(id) => format!(
-                "id = {id}\ndata_dir = {dir:?}\ndomain = \"rack-{id}\"\n{common}[tls]\n{tls}{}\
+                "id = {id}\ndata_dir = {dir:?}\nzone = \"rack-{id}\"\n{common}[tls]\n{tls}{}\
                  [limits]\njournal_file_bytes = {JOURNAL_FILE_BYTES}\n{FREQUENT_SYNCS}",
                 metad("metad")
             ),

@@ -76,7 +76,7 @@ impl Metad {
                 id: NodeId(id),
                 name: format!("segd-{id}"),
                 addr: format!("a:{id}"),
-                domain: format!("d-{id}"),
+                zone: format!("d-{id}"),
                 incarnation: INCARNATION,
             });
             must(&mut meta, register);

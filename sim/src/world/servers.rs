@@ -212,7 +212,7 @@ async fn run_segd(n: u8) {
     let who = Proc::Segd(n);
     let settings = json!({
         "id": n + 1,
-        "domain": format!("rack-{}", (n + 1) % 4),
+        "zone": format!("rack-{}", (n + 1) % 4),
         "data_dir": host::data_dir(who),
         "metad": peers(Proc::Metad, plan().sizes.metads),
         "limits": {

@@ -107,7 +107,7 @@ fn status(lab: &Lab, out: &mut Out) -> Result<()> {
             "state": process.state()?,
             "addr": service.map(|service| service.listen),
             "metrics": service.map(|service| service.metrics),
-            "domain": service.map(|service| &service.domain),
+            "zone": service.map(|service| &service.zone),
         }));
     }
     let (topology, rtt_ms) = (lab.topology()?, lab.rtt().as_secs_f64() * 1e3);
@@ -121,10 +121,8 @@ fn status(lab: &Lab, out: &mut Out) -> Result<()> {
             "processes": processes,
         }));
     }
-    let keys = ["name", "role", "pid", "state", "addr", "metrics", "domain"];
-    let headings = [
-        "NAME", "ROLE", "PID", "STATE", "ADDRESS", "METRICS", "DOMAIN",
-    ];
+    let keys = ["name", "role", "pid", "state", "addr", "metrics", "zone"];
+    let headings = ["NAME", "ROLE", "PID", "STATE", "ADDRESS", "METRICS", "ZONE"];
     let cell = |value: &Value| match value {
         Value::Null => "-".to_owned(),
         Value::String(text) => text.clone(),

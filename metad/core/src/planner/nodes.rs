@@ -143,7 +143,7 @@ impl Planner {
     fn node_loads(&self, cx: Context<'_>) -> Vec<NodeLoad> {
         let load = |node: NodeReport| NodeLoad {
             id: node.view.id,
-            domain: node.view.domain,
+            zone: node.view.zone,
             fitness: self.fitness(cx, node.view.id),
             free_bytes: node.free_bytes,
             write_bytes_per_s: node.write_bytes_per_s,

@@ -61,7 +61,7 @@ impl Meta {
                 id: new.id,
                 name: new.name.clone(),
                 addr: new.addr.clone(),
-                domain: new.domain.clone(),
+                zone: new.zone.clone(),
                 incarnation: new.incarnation,
                 state: old.map_or(NodeState::Live, NodeRecord::alive_state),
             },

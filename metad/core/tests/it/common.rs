@@ -19,7 +19,7 @@ pub fn registration(id: u32, incarnation: u64) -> Registration {
         id: NodeId(id),
         name: format!("segd-{id}"),
         addr: format!("127.0.0.1:{}", 7200 + id),
-        domain: format!("rack-{id}"),
+        zone: format!("rack-{id}"),
         incarnation: Incarnation(incarnation),
     }
 }

@@ -15,7 +15,7 @@ fn roll_topic(range_index: Option<u32>) -> AdminChange {
 }
 
 #[test]
-fn a_topic_is_placed_over_domains_and_opens() {
+fn a_topic_is_placed_over_zones_and_opens() {
     let mut rig = Rig::with_config(5, config_with(|config| config.ranges = 5));
     for node in rig.planner.nodes(rig.now, &rig.meta) {
         assert!(

@@ -116,7 +116,7 @@ pub fn node(id: u32, state: NodeState) -> MetaItem {
         id: NodeId(id),
         name: format!("segd-{id}"),
         addr: format!("127.0.0.1:{id}"),
-        domain: "d".to_owned(),
+        zone: "d".to_owned(),
         incarnation: Incarnation(1),
         state,
     })

@@ -80,7 +80,7 @@ fn a_restarted_node_becomes_primary_only_after_metad_lists_its_new_incarnation()
             id: ME,
             name: "segd-2".to_owned(),
             addr: String::new(),
-            domain: String::new(),
+            zone: String::new(),
             incarnation,
             state: NodeState::Live,
         })

@@ -64,7 +64,7 @@ impl Nodes {
         let headings = [
             "NODE",
             "STATE",
-            "DOMAIN",
+            "ZONE",
             "ADDRESS",
             "PRIMARIES",
             "REPLICAS",
@@ -93,7 +93,7 @@ fn row(node: &NodeInfo) -> Vec<String> {
     vec![
         node.name.clone(),
         state_text(node),
-        node.domain.clone(),
+        node.zone.clone(),
         node.addr.clone(),
         node.primaries.to_string(),
         node.replicas.to_string(),
