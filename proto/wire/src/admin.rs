@@ -2,6 +2,7 @@
 //!
 //! metad builds the answers, the SDK returns them unchanged, and `seam --json` prints them.
 
+use crate::health::{CheckFor, CopyHealth, NodeCopies, SegmentCopies};
 use crate::roll::RollRecord;
 use crate::topic::{AlterTopic, TopicConfig};
 use crate::{NodeId, SegmentId, TraceContext};
@@ -18,6 +19,8 @@ pub enum AdminRequest {
     DescribeTopic(String),
     /// Answered with `Vec<NodeInfo>`.
     ListNodes,
+    /// Answered with [`ClusterHealth`](crate::health::ClusterHealth).
+    Health,
     /// Asks for the `last` newest rolls of each range of the topic `name`; 0 asks for all that
     /// metad keeps. Answered with `Vec<TracedRoll>`, range by range and oldest first.
     RollHistory { name: String, last: u32 },
@@ -40,6 +43,18 @@ pub enum AdminChange {
     },
     /// Starts draining the node, or stops if `drain` is `false`. Answered with `()`.
     DrainNode { node: NodeId, drain: bool },
+    /// Drains the node, moves all its copies away and then forgets it. Answered with `()` as soon
+    /// as the order is recorded. Ending the drain cancels the removal.
+    RemoveNode { node: NodeId },
+    /// Asks whether the node may be stopped or wiped. With `reserve`, a yes is recorded, and later
+    /// checks count the node as absent. Answered with [`NodeCheck`](crate::health::NodeCheck).
+    CheckNode {
+        node: NodeId,
+        purpose: CheckFor,
+        reserve: bool,
+    },
+    /// Ends the node's reservation, if it has one. Answered with `()`.
+    EndReservation { node: NodeId },
     /// Gives up the records of the head `segment` that no reachable replica holds. Refused unless
     /// the range is stuck. Answered with [`AcceptedLoss`].
     AcceptLoss {
@@ -65,6 +80,7 @@ pub struct TopicInfo {
     pub name: String,
     pub config: TopicConfig,
     pub ranges: Vec<RangeInfo>,
+    pub copies: CopyHealth,
 }
 
 impl TopicInfo {
@@ -121,8 +137,10 @@ pub struct SegmentInfo {
     pub next: Option<u64>,
     /// The id of the segment that this one was prepared to follow; `None` for a range's first.
     pub prior: Option<u64>,
-    /// The ids of the segment's nodes. The first one is the primary.
+    /// The ids of the nodes that the segment was written to. The first one is the primary.
     pub replicas: Vec<u32>,
+    /// The nodes that should have the segment now, and what they have.
+    pub copies: SegmentCopies,
     /// Number of replicas that must hold a record before it is acknowledged.
     pub ack_quorum: u32,
     /// Counts the candidates that metad prepared for `prior`, from 1.
@@ -167,7 +185,8 @@ pub struct NodeInfo {
     pub addr: String,
     /// The failure domain, such as a rack.
     pub zone: String,
-    /// `live`, `draining`, `dead`, or `silent`: overdue with heartbeats but not declared dead.
+    /// The first that applies of `dead`, `silent` (overdue with heartbeats), `leaving`, `draining`,
+    /// `filling` (has not shown all its copies and replicas) and `live`.
     pub state: String,
     /// Rises with each start of the node's process.
     pub incarnation: u64,
@@ -183,4 +202,9 @@ pub struct NodeInfo {
     pub heartbeat_age_ms: u64,
     /// The disk is full or broken. The node takes no writes until it is repaired and restarted.
     pub disk_failed: bool,
+    /// An operator has ordered the node's removal. Also set while the node is dead.
+    pub leaving: bool,
+    /// What an operator has reserved the node for, if anything.
+    pub reserved: Option<CheckFor>,
+    pub copies: NodeCopies,
 }

@@ -15,6 +15,7 @@ pub mod envelope;
 pub mod error;
 mod field;
 pub mod frame;
+pub mod health;
 pub mod identity;
 pub mod ids;
 mod machine;

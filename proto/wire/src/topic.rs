@@ -22,15 +22,16 @@ topic_settings! {
     fixed {
         /// Number of ranges: parts of the topic that are each ordered and written independently.
         ranges: u32 = 1, "ranges", Count, 1..=256;
-        /// Number of copies of each segment.
-        replicas: u8 = 3, "replicas", Count, 1..=7;
-        /// Number of replicas that must hold a record before it is acknowledged: at most all, and
-        /// at least 2 if there are several. Without the flag, `seam topic create` takes a majority.
-        ack_quorum: u8 = 2, "ack-quorum", Count, 1..=7;
         /// What an acknowledgement guarantees.
         ack: AckMode = AckMode::default(), "ack", Word(AckMode::WORDS), ANY;
     }
     alterable {
+        /// Number of copies of each segment. A change applies to old segments too.
+        replicas: u8 = 3, "replicas", Count, 1..=7;
+        /// Number of replicas that must hold a record before it is acknowledged: at most all, and
+        /// at least 2 if there are several. Without the flag, `seam topic create` takes a majority,
+        /// and a majority stays a majority when the number of replicas changes.
+        ack_quorum: u8 = 2, "ack-quorum", Count, 1..=7;
         /// How metad chooses the nodes of a new segment.
         placement: Placement = Placement::default(), "placement", Word(Placement::WORDS), ANY;
         /// When the primary asks metad to prepare the next segment.

@@ -121,8 +121,8 @@ macro_rules! topic_settings {
         }
     };
     (@alter $($(#[$doc:meta])+ $name:ident: $type:ty = $($rest:expr),+;)*) => {
-        /// Changes to a topic's settings; `None` keeps the value. Retention settings apply at once,
-        /// the others from the next segment that metad prepares.
+        /// Changes to a topic's settings; `None` keeps the value. Retention and the replica count
+        /// apply at once, the others from the next segment that metad prepares.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
         pub struct AlterTopic {
             $($(#[$doc])+ pub $name: Option<$type>,)*

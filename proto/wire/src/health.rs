@@ -1,0 +1,176 @@
+//! What metad's leader tells operators about copies: which are lacking, why, and for how long.
+
+use crate::admin::NodeInfo;
+use serde::{Deserialize, Serialize};
+
+/// The state of all copies in the cluster. Its size does not depend on the number of segments.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClusterHealth {
+    pub copies: CopyHealth,
+    pub nodes: Vec<NodeInfo>,
+    /// The names of the nodes that are not dead and have not listed their copies to this leader.
+    pub unknown_nodes: Vec<String>,
+    /// Only the ranges that are stuck or have an under-replicated segment.
+    pub ranges: Vec<RangeHealth>,
+    /// Number of ranges of all topics.
+    pub range_count: u64,
+    /// The names of the topics that ask for a single copy.
+    pub unprotected: Vec<String>,
+}
+
+/// A range that is stuck or has an under-replicated segment.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RangeHealth {
+    pub topic: String,
+    /// The index of the range in its topic.
+    pub range: u32,
+    /// Why the head cannot be recovered, if that is the case.
+    pub stuck: Option<String>,
+    /// Number of under-replicated segments, sealed or open.
+    pub under_replicated: u64,
+    /// Number of sealed segments with records that no live node can read.
+    pub unreadable: u64,
+    /// The names of the nodes whose copies are lacking.
+    pub missing: Vec<String>,
+}
+
+/// Whether the segments have their copies, and if not, whether that mends itself.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum HealthState {
+    /// Every segment has all the copies that its topic asks for.
+    Healthy,
+    /// Copies are lacking, and the cluster is making them or waiting for a node to return.
+    Healing,
+    /// A range is stuck, or a segment is unreadable, disputed or blocked.
+    NeedsOperator,
+    /// The leader is waiting for inventories or still counting. The counts may be out of date.
+    #[default]
+    Unknown,
+}
+
+/// The state of the copies of one topic or of the cluster. The counts are numbers of segments.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CopyHealth {
+    pub state: HealthState,
+    /// All sealed segments that retention has not deleted.
+    pub sealed: u64,
+    /// Sealed segments with too few good copies: `missing + damaged + away + disputed`.
+    pub under_replicated: u64,
+    /// A live holder lacks its copy, or the segment has too few holders.
+    pub missing: u64,
+    /// A holder cannot read its copy, or the copy has the wrong digest.
+    pub damaged: u64,
+    /// A holder is dead or silent, or its disk failed.
+    pub away: u64,
+    /// The copies differ, and no digest has more votes than all others.
+    pub disputed: u64,
+    /// Under-replicated segments with records that no live node can read.
+    pub unreadable: u64,
+    /// Segments that need another holder while no node can become one. The remedy is a new node.
+    pub blocked: u64,
+    /// Segments that have all their copies, while one moves to another node.
+    pub moving: u64,
+    /// Open segments that lack a replica. A roll replaces them.
+    pub open_under_replicated: u64,
+    /// The size of all copies that are still to be made, for repairs and moves.
+    pub bytes_left: u64,
+    /// How long copying `bytes_left` takes, without any wait for an absent node. `None` if nothing
+    /// is left or no node can copy.
+    pub seconds_left: Option<u64>,
+}
+
+/// The copies of one node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeCopies {
+    /// Number of sealed segments that name the node as a holder. A removal brings it to 0.
+    pub held: u64,
+    /// Total size of these segments.
+    pub held_bytes: u64,
+    /// Number of copies that the node has yet to fill.
+    pub to_fill: u64,
+    /// Total size of these copies.
+    pub bytes_left: u64,
+    /// Number of unsealed segments whose replica the node lacks.
+    pub open_lacking: u64,
+    /// The fastest rate at which the node fills copies; 0 if unknown.
+    pub repair_bytes_per_s: u64,
+    /// How long filling takes. `None` if nothing is left or the rate is unknown.
+    pub seconds_left: Option<u64>,
+}
+
+/// What the leader knows of one holder's copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum CopyCondition {
+    /// The node reported a closed copy with the right digest, or a replica of an unsealed segment.
+    Confirmed,
+    /// The segment was created or sealed moments ago, and the node's report is not due yet.
+    CatchingUp,
+    /// The node is live and has no complete copy.
+    Missing,
+    /// The node cannot read its copy, or the copy has the wrong digest.
+    Damaged,
+    /// The copy differs from another, and the leader cannot tell which is right.
+    Disputed,
+    /// The node is dead or silent, or its disk failed.
+    Away,
+    /// The node has not listed its copies to this leader yet.
+    Unknown,
+}
+
+impl CopyCondition {
+    /// Returns whether the copy counts toward the topic's replica count.
+    pub fn is_good(self) -> bool {
+        matches!(self, Self::Confirmed | Self::CatchingUp)
+    }
+}
+
+/// The copies of one segment. Empty for a segment that is being deleted.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SegmentCopies {
+    pub holders: Vec<HolderInfo>,
+    /// Fewer copies are good than the topic asks for.
+    pub under_replicated: bool,
+    /// The segment is sealed, and has records that no live node can read.
+    pub unreadable: bool,
+}
+
+/// A node that should have a copy of a segment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HolderInfo {
+    pub node: u32,
+    pub condition: CopyCondition,
+}
+
+/// What an operator wants to do to a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum CheckFor {
+    /// Stop it, and start it again with its data.
+    Stop,
+    /// Stop it and destroy its data.
+    Wipe,
+}
+
+/// Whether a node may be stopped or wiped now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum CheckAnswer {
+    Yes,
+    No,
+    /// The leader does not know all copies yet. Ask again in a moment.
+    Unknown,
+}
+
+/// The result of checking a node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeCheck {
+    pub answer: CheckAnswer,
+    /// A few sentences that say why the answer is not yes, and name the remedy.
+    pub reasons: Vec<String>,
+    /// The topics that ask for a single copy and have data on the node.
+    pub unprotected: Vec<String>,
+    /// The longest time for which the reservation lasts. `None` if this check made none.
+    pub reserved_ms: Option<u64>,
+}
