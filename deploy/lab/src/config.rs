@@ -62,6 +62,7 @@ impl Lab {
                 std::fs::create_dir_all(dir).context(cannot("create", dir))?;
             }
             write_toml(&self.config_file(&file.name), &file)?;
+            self.apply_overrides(topology, service)?;
         }
         if topology.has_relay() {
             let links = topology.of(LabRole::Metad).map(|member| LinkConfig {

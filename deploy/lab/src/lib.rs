@@ -29,6 +29,7 @@ mod lifecycle;
 mod links;
 mod logs;
 mod netns;
+mod overrides;
 mod ports;
 mod process;
 mod progress;
@@ -36,6 +37,7 @@ mod ready;
 pub mod relay;
 mod scale;
 mod signals;
+mod storage;
 mod topology;
 
 pub use disks::{DiskFault, DiskReply};
@@ -43,10 +45,12 @@ pub use files::write_atomically;
 pub use links::Direction;
 pub use logs::LogReader;
 pub use netns::enter_network;
+pub use overrides::SettingOverride;
 pub use process::{Process, ProcessState, Shutdown, daemonize, program_dir};
 pub use progress::Progress;
 pub use scale::{ScaleReport, ScaleTarget};
 pub use signals::{ProcessEvent, Signal};
+pub use storage::SegmentFile;
 pub use topology::{ClusterOptions, LabRole, Service, Topology};
 
 use std::time::{Duration, Instant};

@@ -27,13 +27,17 @@ impl Lab {
             files::write_toml(&self.topology_file(), &planned)?;
         }
         self.ensure_stopped()?;
-        let topology = self.topology()?;
+        let mut topology = self.topology()?;
         if let Some(conflict) = topology.conflict_with(options) {
             bail!(
                 "{} holds a stopped cluster made {conflict}: start it without that flag (`seam dev \
                  scale` changes its size), use another --dir, or run `seam dev down --wipe`",
                 self.root.display()
             );
+        }
+        if !options.set.is_empty() {
+            topology.overrides = planned.overrides;
+            files::write_toml(&self.topology_file(), &topology)?;
         }
         // The relay needs its file. An existing value stays.
         self.set_rtt(self.rtt())?;

@@ -57,9 +57,9 @@ impl Probe {
         }
     }
 
-    /// Waits until each of `processes` has been ready once. A draining node counts as ready, and so
-    /// does a metad member without a leader while no majority runs. Fails with the end of the
-    /// relevant log if a process exits or the time runs out.
+    /// Waits until each of `processes` has been ready once. A node that is filling, draining or
+    /// leaving counts as ready, and so does a metad member without a leader while no majority runs.
+    /// Fails with the end of the relevant log if a process exits or the time runs out.
     pub async fn await_ready(
         &self,
         processes: &[Process],
@@ -123,7 +123,7 @@ impl Probe {
         let node = nodes.iter().find(|node| node.id == service.id);
         let node = node.filter(|node| node.incarnation > self.old_incarnation);
         let state = &node.context("the node has not registered")?.state;
-        let is_up = state == "live" || state == "draining";
+        let is_up = matches!(&**state, "live" | "filling" | "draining" | "leaving");
         ensure!(is_up, "metad lists the node as {state}");
         Ok(())
     }

@@ -149,6 +149,35 @@ fn the_files_hold_what_the_services_ask_for() -> Result<()> {
 }
 
 #[test]
+fn overrides_reach_their_role_and_keep_the_other_keys() -> Result<()> {
+    let flags = "--disks --set segd.limits.sync_age_ms=7 --set segd.limits.sync_age_ms=2s \
+                 --set metad.limits.keep_log_bytes=1KiB";
+    let (_dir, lab, _) = written(flags)?;
+    let file = |name| read_toml::<Table>(&lab.config_file(name));
+    let limits = &file("segd-2")?["limits"];
+    assert_eq!(limits["sync_age_ms"], 2000.into());
+    assert!(limits.get("journal_file_bytes").is_some());
+    assert_eq!(file("metad-1")?["limits"]["keep_log_bytes"], 1024.into());
+    assert!(!file("router-1")?.contains_key("limits"));
+    assert_fails(plan("--set limits.x=1"), "not a role");
+    assert_fails(plan("--set segd.x"), "ROLE.KEY=VALUE");
+    assert_fails(written("--set segd.name.x=1"), "not a table");
+    Ok(())
+}
+
+#[test]
+fn only_the_named_disk_is_lost() -> Result<()> {
+    let (_dir, lab, _) = written("")?;
+    let files = ["segd-1", "segd-2"].map(|name| lab.data_dir(name).join("file"));
+    files.iter().try_for_each(|file| fs::write(file, "data"))?;
+    assert_fails(lab.lose_disk("segd"), "one at a time");
+    assert_fails(lab.lose_disk("router-1"), "only metad and segd");
+    lab.lose_disk("segd-2")?;
+    assert_eq!(files.map(|file| file.exists()), [true, false]);
+    Ok(())
+}
+
+#[test]
 fn keys_are_private_and_outlive_a_rewrite() -> Result<()> {
     let (_dir, lab, topology) = written("")?;
     assert_eq!(fs::metadata(lab.root())?.permissions().mode() & 0o077, 0);

@@ -1,7 +1,7 @@
 //! The services of a local cluster, with their addresses and failure domains. The topology is
 //! stored in `cluster.toml`, and all settings files derive from it. It does not say what runs.
 
-use crate::{Lab, files, netns, ports};
+use crate::{Lab, SettingOverride, files, netns, ports};
 use anyhow::{Context, Result, bail, ensure};
 use serde::{Deserialize, Serialize};
 use std::{fmt, net::SocketAddr};
@@ -91,6 +91,10 @@ pub struct ClusterOptions {
     /// prefix. `seam dev down --wipe` does not delete the keys.
     #[arg(long, value_name = "URL", value_delimiter = ',')]
     pub etcd: Vec<String>,
+    /// Change a setting of all services of a role, such as segd.limits.cache_bytes=16MiB. Can be
+    /// repeated. For a stopped cluster, these flags replace all earlier changes.
+    #[arg(long, value_name = "ROLE.KEY=VALUE")]
+    pub set: Vec<SettingOverride>,
 }
 
 /// The contents of `cluster.toml`.
@@ -107,6 +111,9 @@ pub struct Topology {
     pub disks: bool,
     /// `None` if the metad members replicate their log themselves.
     pub(crate) etcd: Option<EtcdTable>,
+    /// Changes to the services' settings, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) overrides: Vec<SettingOverride>,
     /// In order of creation. The relay and the disks are not services.
     #[serde(rename = "node")]
     pub services: Vec<Service>,
@@ -155,6 +162,7 @@ impl Topology {
                 endpoints: options.etcd.clone(),
                 prefix: format!("/seamlog/dev-{:016x}", rand::random::<u64>()),
             }),
+            overrides: options.set.clone(),
             services: Vec::new(),
         };
         topology.grow(LabRole::Metad, members)?;

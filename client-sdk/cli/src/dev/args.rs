@@ -45,6 +45,24 @@ pub enum DevCommand {
         #[arg(required = true, value_name = "ROLE=COUNT")]
         targets: Vec<lab::ScaleTarget>,
     },
+    /// Kill a segd node or metad member, delete all its data, and start it again.
+    #[command(after_help = "Example:
+  seam dev replace-disk segd-3    then `seam status` shows how the node is filled again")]
+    ReplaceDisk {
+        /// One process, such as segd-3 or metad-1.
+        name: String,
+    },
+    /// Change settings of all services of a role, and restart these services one by one.
+    #[command(
+        after_help = "docs/settings.md lists the keys. Sizes and times may have units.
+
+Example:
+  seam dev set segd.limits.cache_bytes=16MiB"
+    )]
+    Set {
+        #[arg(required = true, value_name = "ROLE.KEY=VALUE")]
+        changes: Vec<lab::SettingOverride>,
+    },
     /// Set the round-trip time that is added to every connection to metad.
     #[command(after_help = "Examples:\n  seam dev rtt 20ms\n  seam dev rtt 0")]
     Rtt {

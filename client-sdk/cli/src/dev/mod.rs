@@ -30,6 +30,21 @@ pub async fn run(args: DevArgs, out: &mut Out) -> Result<()> {
             lab.enter_network()?;
             print_scaled(&lab.scale(&targets, &Progress::on_stderr()).await?, out)
         }
+        DevCommand::ReplaceDisk { name } => {
+            lab.enter_network()?;
+            print_event(
+                &lab.replace_disk(&name).await?,
+                "runs on an empty disk",
+                out,
+            )
+        }
+        DevCommand::Set { changes } => {
+            lab.enter_network()?;
+            let restarted = lab.set(&changes).await?;
+            let count = seam_wire::units::count(restarted.len() as u64, "process");
+            let text = format!("changed the settings and restarted {count}");
+            out.json_or_line(&json!({ "restarted": restarted }), text)
+        }
         DevCommand::Rtt { rtt } => {
             lab.set_rtt(rtt)?;
             let text = format!("metad is now {} ms away", rtt.as_millis());
