@@ -109,6 +109,8 @@ impl Admin for AdminService {
             name: self.name.clone(),
             leader: leader.unwrap_or_default(),
             term: log.term,
+            unix_ms: seam_transport::clock::unix_ms(),
+            node_clocks: self.engine.node_clocks.list(),
             version,
             log_bytes: log.log_bytes,
             candidates_made: counters.made,

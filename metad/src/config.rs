@@ -92,6 +92,9 @@ pub struct TimingConfig {
     pub recovery_patience_ms: u64,
     /// Milliseconds between the leader's periodic checks of all ranges, which also apply retention.
     pub sweep_ms: u64,
+    /// Milliseconds between two commits of the cluster's uptime while no segment rolls. Retention
+    /// ages count in uptime, so each change of leader can delay a deletion by this much.
+    pub uptime_commit_ms: u64,
     /// Milliseconds for the log to commit a change before the leader tells the caller that the
     /// outcome is unknown.
     pub propose_timeout_ms: u64,
@@ -110,6 +113,7 @@ impl Default for TimingConfig {
             ready_timeout_ms: nodes.ready_timeout_ms,
             recovery_patience_ms: nodes.recovery_patience_ms,
             sweep_ms: nodes.sweep_ms,
+            uptime_commit_ms: nodes.uptime_commit_ms,
             propose_timeout_ms: nodes.propose_timeout_ms,
         }
     }
@@ -169,6 +173,7 @@ impl MetadConfig {
             ready_timeout_ms: timing.ready_timeout_ms,
             recovery_patience_ms: timing.recovery_patience_ms,
             sweep_ms: timing.sweep_ms,
+            uptime_commit_ms: timing.uptime_commit_ms,
             propose_timeout_ms: timing.propose_timeout_ms,
             ..PlannerTiming::default()
         }

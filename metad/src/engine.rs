@@ -1,6 +1,7 @@
 //! Keeps the replicated state and the planner under one lock. Applying a command, publishing it to
 //! watchers and carrying out the planner's reaction are one step, with no queue between them.
 
+use crate::clocks::NodeClocks;
 use crate::entry::LogEntry;
 use crate::hub::Hub;
 use crate::metrics::MetadMetrics;
@@ -28,6 +29,7 @@ pub struct Engine {
     /// Recent updates for watchers.
     pub hub: Hub,
     pub metrics: MetadMetrics,
+pub node_clocks: NodeClocks,
     /// Publishes whether the planner leads.
     pub leads: watch::Sender<bool>,
     /// A random number that marks this process's entries in the log.
@@ -85,6 +87,7 @@ impl Engine {
             }),
             hub,
             metrics: MetadMetrics::new(registry),
+node_clocks: NodeClocks::default(),
             leads: watch::Sender::new(false),
             proposer: rand::random(),
             clock,
@@ -196,7 +199,7 @@ impl StateMachine for Applier {
     fn apply(&mut self, _index: u64, entry: &[u8]) -> Bytes {
         // Skipping an entry would make this member differ from the others forever (invariant R11).
         let entry =
-            LogEntry::decode(entry).expect("cannot read a log entry; run the build that wrote it");
+            LogEntry::decode(entry).unwrap_or_else(|why| panic!("cannot read a log entry: {why}")); run the build that wrote it");
         let engine = &self.0;
         let mut core = engine.core.lock();
         let applied = core.meta.apply(&entry.command);

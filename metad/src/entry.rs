@@ -2,10 +2,8 @@
 
 use bytes::Bytes;
 use metad_core::{Command, ProposalId};
+use seam_wire::codec::{self, CodecError};
 use serde::{Deserialize, Serialize};
-
-/// The first byte of an entry. Raise it when the layout changes.
-const FORMAT: u8 = 1;
 
 /// A command, tagged so that its proposer recognizes it. Only `command` affects the state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,18 +16,14 @@ pub struct LogEntry {
 }
 
 impl LogEntry {
-    /// Returns the format byte, followed by the entry in postcard.
+    /// Encodes the entry for the log.
     pub fn encode(&self) -> Bytes {
-        let bytes = postcard::to_extend(self, vec![FORMAT]);
-        bytes.expect("plain data in memory always encodes").into()
+        codec::store(self).into()
     }
 
     /// Decodes an entry, or says why this build cannot read it.
-    pub fn decode(bytes: &[u8]) -> Result<LogEntry, String> {
-        match bytes {
-            [FORMAT, body @ ..] => postcard::from_bytes(body).map_err(|why| why.to_string()),
-            _ => Err(format!("its format is {:?}, not {FORMAT}", bytes.first())),
-        }
+    pub fn decode(bytes: &[u8]) -> Result<LogEntry, CodecError> {
+        codec::load(bytes)
     }
 
     /// Returns the entry's token if `proposer` proposed it.
@@ -55,6 +49,6 @@ mod tests {
         assert_eq!(read.token_of(1), Some(ProposalId(9)));
         assert_eq!(read.token_of(2), None);
         assert!(LogEntry::decode(&[]).is_err());
-        assert!(LogEntry::decode(&[FORMAT + 1, 0, 0]).is_err());
+        assert!(LogEntry::decode(&[codec::STORAGE_VERSION + 1, 0, 0]).is_err());
     }
 }

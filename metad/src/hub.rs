@@ -5,6 +5,7 @@
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use seam_wire::codec;
 use seam_wire::meta::{MetaItem, MetaUpdate};
 use std::collections::VecDeque;
 use tokio::sync::watch;
@@ -50,12 +51,12 @@ const MAX_UPDATES_PER_READ: usize = 64;
 /// Encodes a [`MetaUpdate`]. `reset` marks it as part of a snapshot that replaces all that the
 /// watcher knows.
 pub fn encode_update(version: u64, reset: bool, items: Vec<MetaItem>) -> Bytes {
-    let bytes = postcard::to_allocvec(&MetaUpdate {
+    codec::encode(&MetaUpdate {
         version,
         reset,
         items,
-    });
-    bytes.expect("plain data in memory always encodes").into()
+    })
+    .into()
 }
 
 impl Hub {
@@ -124,7 +125,7 @@ mod tests {
         match next {
             HubRead::Updates(updates) => updates
                 .iter()
-                .map(|bytes| postcard::from_bytes::<MetaUpdate>(bytes).unwrap().version)
+                .map(|bytes| codec::decode::<MetaUpdate>(bytes).unwrap().version)
                 .collect(),
             other => panic!("{other:?}"),
         }

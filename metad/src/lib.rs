@@ -9,6 +9,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod admin;
+mod clocks;
 pub mod config;
 mod engine;
 mod entry;

@@ -98,6 +98,7 @@ async fn start_etcd(
 fn claim_folder(dir: &Path, etcd_prefix: Option<&str>) -> Result<(), StartError> {
     let check = || {
         let home = open_shared_dir(dir)?;
+        seam_journal::folder::claim(&*home)?;
         match (etcd_prefix, whole::read(&*home, ETCD_MARKER)?) {
             (Some(prefix), Some(stored)) if stored != prefix.as_bytes() => anyhow::bail!(
                 "this member's log is below {} in etcd; `prefix` under [etcd] must not change",
@@ -134,6 +135,7 @@ mod tests {
         assert!(claim_folder(dir.path(), None).is_err());
 
         let embedded = tempfile::tempdir().unwrap();
+        claim_folder(embedded.path(), None).unwrap();
         std::fs::write(embedded.path().join(RAFT_MARKER), "1\n").unwrap();
         claim_folder(embedded.path(), None).unwrap();
         assert!(claim_folder(embedded.path(), Some("/a")).is_err());

@@ -113,8 +113,8 @@ impl Metadata for NodesService {
         let span =
             parent.and_then(|parent| OpenSpan::child("metad.report", &parent, Instant::now()));
         let request = request.into_inner();
-        let report: Report = postcard::from_bytes(&request.report).map_err(|why| {
-            let why = format!("the report does not parse: {why}; check the versions");
+        let report: Report = seam_wire::codec::decode(&request.report).map_err(|why| {
+            let why = format!("the report does not parse: {why}");
             bad_request(&self.engine, why)
         })?;
         let input = |reply| Input::Report {

@@ -27,6 +27,7 @@ pub async fn serve(
 ) {
     let _open = GaugeGuard::new(&engine.metrics.sessions);
     let session = SessionId(engine.unique_number());
+    let clock = engine.node_clocks.of(session.0);
     let mut leads = engine.leads.subscribe();
     loop {
         let beat = tokio::select! {
@@ -39,6 +40,7 @@ pub async fn serve(
             }
         };
         let Ok(Some(beat)) = beat else { break };
+        clock.note(&identity.name, beat.unix_ms);
         let answer = answer_heartbeat(&engine, &identity, session, beat).await;
         let refused = answer.is_err();
         if answers.send(answer).await.is_err() {

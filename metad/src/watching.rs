@@ -131,7 +131,7 @@ mod tests {
         let items = Vec::from_iter(ids.map(|next_segment| MetaItem::Ids { next_segment }));
         let parts: Vec<MetaUpdate> = snapshot_parts(9, items.clone())
             .iter()
-            .map(|part| postcard::from_bytes(part).unwrap())
+            .map(|part| seam_wire::codec::decode(part).unwrap())
             .collect();
         assert_eq!(Vec::from_iter(parts.iter().map(|p| p.version)), [0, 0, 9]);
         assert!(parts.iter().all(|part| part.reset));
@@ -149,7 +149,7 @@ mod tests {
         stream: &mut (impl Stream<Item = Result<WatchUpdate, Status>> + Unpin),
     ) -> Result<u64, Status> {
         let next = stream.next().await.expect("the stream goes on")?;
-        Ok(postcard::from_bytes::<MetaUpdate>(&next.update)
+        Ok(seam_wire::codec::decode::<MetaUpdate>(&next.update)
             .unwrap()
             .version)
     }

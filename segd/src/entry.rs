@@ -6,6 +6,7 @@
 
 use bytes::Bytes;
 use seam_wire::batch;
+use seam_wire::codec::{self, CodecError};
 use seam_wire::envelope::{Envelope, EnvelopeError, EnvelopeKind};
 use seam_wire::meta::SegmentSpec;
 use seam_wire::msg::{Decision, SealEntry};
@@ -67,7 +68,7 @@ pub enum EntryError {
     Body {
         segment: SegmentId,
         kind: EnvelopeKind,
-        why: postcard::Error,
+        why: CodecError,
     },
     #[error("a batch of {segment} at {base}: {why}")]
     Batch {
@@ -81,6 +82,20 @@ pub enum EntryError {
         base: Offset,
         found: Offset,
     },
+}
+
+impl EntryError {
+    /// Returns whether a later release wrote the envelope. It is not damaged then.
+    pub fn is_newer(&self) -> bool {
+        matches!(
+            self,
+            EntryError::Envelope(EnvelopeError::Newer { .. })
+                | EntryError::Body {
+                    why: CodecError::Newer { .. },
+                    ..
+                }
+        )
+    }
 }
 
 /// Encodes one write. `Write::Records` yields an envelope for each batch, any other write yields
@@ -150,7 +165,7 @@ fn wrap(
 }
 
 fn serialize<T: Serialize>(value: &T) -> Vec<u8> {
-    postcard::to_allocvec(value).expect("plain data always encodes")
+    codec::store(value)
 }
 
 /// Decodes the envelope at the start of `bytes`. Returns its segment, its content and its size in
@@ -191,7 +206,7 @@ pub fn decode(bytes: &Bytes) -> Result<(SegmentId, Content, usize), EntryError> 
 }
 
 fn read<T: DeserializeOwned>(envelope: &Envelope, body: &[u8]) -> Result<T, EntryError> {
-    postcard::from_bytes(body).map_err(|why| EntryError::Body {
+    codec::load(body).map_err(|why| EntryError::Body {
         segment: envelope.segment,
         kind: envelope.kind,
         why,

@@ -133,6 +133,7 @@ impl MetadLink {
     fn heartbeat(&self, round_trip: Duration) -> HeartbeatRequest {
         let load = *self.health.load.lock();
         HeartbeatRequest {
+            unix_ms: seam_transport::clock::unix_ms(),
             node_id: self.config.id,
             incarnation: self.incarnation.0,
             free_bytes: self.home.free_bytes().unwrap_or(0),

@@ -62,6 +62,10 @@ impl Server {
     /// Like [`Server::start`], with other timeouts and buffer sizes for the core.
     pub async fn start_with(config: SegdConfig, settings: NodeSettings) -> anyhow::Result<Server> {
         config.validate()?;
+        let home = seam_journal::open_shared_dir(&config.data_dir);
+        home.map_err(anyhow::Error::from)
+            .and_then(|home| Ok(seam_journal::folder::claim(&*home)?))
+            .with_context(|| format!("cannot open data_dir {}", config.data_dir.display()))?;
         let data_dir = config.data_dir.clone();
         let limits = config.limits.clone();
         let (store, stored) = seam_work::blocking(move || Store::open(&data_dir, &limits))

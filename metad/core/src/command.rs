@@ -78,8 +78,10 @@ pub struct RollDecision {
     pub recovery: Option<Box<RecoveryStats>>,
     /// Total size of the old segment's batches.
     pub bytes: u64,
-    /// Unix time on the proposing leader. Retention by age counts from here.
+    /// Unix time on the proposing leader. Only operators read it.
     pub sealed_at_ms: u64,
+    /// The cluster's uptime on the proposing leader. Retention by age counts from here.
+    pub sealed_uptime_ms: u64,
 }
 
 impl RollDecision {
@@ -95,6 +97,7 @@ impl RollDecision {
             recovery: None,
             bytes: 0,
             sealed_at_ms: 0,
+            sealed_uptime_ms: 0,
         }
     }
 
@@ -181,6 +184,8 @@ pub enum Command {
         first: SegmentId,
         keep: SegmentId,
     },
+    /// Raises the cluster's uptime to this value, unless it is higher already.
+    AdvanceUptime { uptime_ms: u64 },
     /// Records that `node` has deleted its replica of a reclaimed or trimmed segment.
     ConfirmReclaimed { segment: SegmentId, node: NodeId },
     /// Asks the head's primary to roll, by raising the segment's count of roll requests from
@@ -207,6 +212,7 @@ impl Command {
             RegisterNode(_) | SetNodeState { .. } => None,
             CreateTopic { .. } | AlterTopic { .. } | DeleteTopic { .. } => None,
             PrepareRoot { range, .. } | Trim { range, .. } => Some(*range),
+            AdvanceUptime { .. } => None,
             Prepare { prior: segment, .. }
             | MarkReady { segment, .. }
             | AskRelease { segment }

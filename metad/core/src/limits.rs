@@ -49,6 +49,8 @@ pub struct PlannerTiming {
     pub recoveries: u32,
     /// The interval at which the leader rechecks every range and applies retention.
     pub sweep_ms: u64,
+    /// The leader commits the cluster's uptime when the committed one is this far behind.
+    pub uptime_commit_ms: u64,
     /// Time for the log to apply a proposal before the leader tells the waiting callers to retry.
     pub propose_timeout_ms: u64,
 }
@@ -63,6 +65,7 @@ impl Default for PlannerTiming {
             recovery_patience_ms: 3000,
             recoveries: 16,
             sweep_ms: 1000,
+            uptime_commit_ms: 60_000,
             propose_timeout_ms: 5000,
         }
     }

@@ -18,7 +18,8 @@ use tokio::task::JoinSet;
 /// The pause before the next endpoint is tried.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Why the task stopped using an endpoint. `Restore` and `WentBack` stop the log for good.
+/// Why the task stopped using an endpoint. `Restore`, `WentBack` and another format stop the log
+/// for good.
 #[derive(Debug, Error)]
 enum SessionEnd {
     /// A call to etcd failed, or returned unusable data.
@@ -80,7 +81,12 @@ impl LogWatcher {
         for endpoint in endpoints.iter().cycle() {
             let Err(why) = self.session(endpoint).await;
             self.shared.store.send_replace(None);
-            if matches!(why, SessionEnd::Restore(_) | SessionEnd::WentBack) {
+            if matches!(
+                why,
+                SessionEnd::Restore(_)
+                    | SessionEnd::EtcdStore(StoreError::Format(_))
+                    | SessionEnd::WentBack
+            ) {
                 tracing::error!(%why, "the metadata log stops");
                 *self.shared.last_error.lock() = Some(why.to_string());
                 self.shared.status.lock().failed = Some(why.to_string());

@@ -10,6 +10,7 @@ use etcd_client::{
     Identity, KeyValue, PutOptions, TlsOptions, Txn, TxnOp, TxnOpResponse, TxnResponse,
     WatchOptions, WatchStream,
 };
+use seam_wire::codec::{self, CodecError};
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::sync::Arc;
@@ -48,6 +49,8 @@ pub enum StoreError {
     DamagedSnapshot(u64),
     #[error("etcd sent an unexpected response")]
     Malformed,
+    #[error("cannot read the log in etcd: {0}")]
+    Format(#[from] CodecError),
 }
 
 /// Returns etcd's message without connection details, and with a remedy if etcd is full.
@@ -96,9 +99,9 @@ pub struct SnapshotKey {
 }
 
 impl SnapshotKey {
-    /// Decodes the key's value. Fails with `Malformed`.
+    /// Decodes the key's value. Fails with `Format`.
     pub fn of(kv: &KeyValue) -> Result<SnapshotKey, StoreError> {
-        postcard::from_bytes(kv.value()).map_err(|_| StoreError::Malformed)
+        Ok(codec::load(kv.value())?)
     }
 }
 
@@ -327,7 +330,7 @@ impl EtcdStore {
             bytes: image.len() as u64,
             crc32c: crc32c::crc32c(image),
         };
-        let value = postcard::to_allocvec(&snapshot).expect("three numbers always encode");
+        let value = codec::store(&snapshot);
         let delete = |from, to| TxnOp::delete(from, Some(DeleteOptions::new().with_range(to)));
         let operations = [
             TxnOp::put(&*self.keys.snapshot, value, None),

@@ -109,7 +109,7 @@ async fn an_idle_watch_sends_keep_alives() {
             .unwrap()
             .unwrap()
             .unwrap();
-        seen.push(postcard::from_bytes::<MetaUpdate>(&message.update).unwrap());
+        seen.push(seam_wire::codec::decode::<MetaUpdate>(&message.update).unwrap());
     }
     assert!(seen[0].reset);
     assert!(

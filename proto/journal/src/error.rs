@@ -32,6 +32,9 @@ pub enum OpenError {
     /// Another open journal, in this process or another, has locked the directory.
     #[error("journal directory is in use; stop the other process that holds it")]
     InUse,
+    /// A later release wrote the file. It is not damaged, and the open changed nothing.
+    #[error("journal file {file} has the newer version {version}; start a later release")]
+    Newer { file: String, version: u32 },
     /// The disk refused an operation.
     #[error("journal could not {action} {file}: {source}; check the disk, then open again")]
     Io {

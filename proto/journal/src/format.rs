@@ -87,6 +87,8 @@ pub(crate) enum FirstSector {
     /// All zeroes: the creation of the file did not finish.
     Blank,
     Header(FileHeader),
+    /// A header with a right checksum and this later version.
+    Newer(u32),
     /// Neither zero nor a valid header: corruption.
     Unreadable,
 }
@@ -153,7 +155,11 @@ impl FileHeader {
             return FirstSector::Unreadable;
         };
         let kind = fields.get_u32_le();
-        if fields.get_u32_le() != VERSION || !(KIND_FREE..=KIND_LIVE).contains(&kind) {
+        let version = fields.get_u32_le();
+        if version > VERSION {
+            return FirstSector::Newer(version);
+        }
+        if version != VERSION || !(KIND_FREE..=KIND_LIVE).contains(&kind) {
             return FirstSector::Unreadable;
         }
         FirstSector::Header(FileHeader {

@@ -17,6 +17,7 @@
 
 pub mod disk;
 pub mod engine;
+pub mod folder;
 pub mod format;
 pub mod sim;
 pub mod whole;

@@ -181,6 +181,10 @@ fn list_files(disk: &dyn Disk) -> Result<Listing, OpenError> {
         let corrupt = |at, what| Err(OpenError::corrupt(at, &handle.name, what));
         match FileHeader::decode(&sector) {
             FirstSector::Blank => listing.unfinished.push(handle.name),
+            FirstSector::Newer(version) => {
+                let file = handle.name;
+                return Err(OpenError::Newer { file, version });
+            }
             FirstSector::Unreadable => return corrupt(Lsn(0), "the file header is damaged"),
             FirstSector::Header(header) if header.file_bytes != file_bytes => {
                 return corrupt(header.first_lsn, "the file's length changed");

@@ -117,11 +117,7 @@ impl MetaClient {
         report: &Report,
         trace: Option<TraceContext>,
     ) -> Result<rpc::ReportResponse, MetaError> {
-        let body = postcard::to_allocvec(report).map_err(|why| {
-            MetaError::Refused(Status::internal(format!(
-                "the report does not encode: {why}"
-            )))
-        })?;
+        let body = seam_wire::codec::encode(report);
         let request = rpc::ReportRequest {
             node_id: node.0,
             incarnation: incarnation.0,

@@ -75,6 +75,26 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
     Ok(value)
 }
 
+/// Implements `Serialize` and `Deserialize` for a struct as a row of the listed fields, without
+/// their names. Use it for values that are stored by the thousand. The list is the format.
+#[macro_export]
+macro_rules! stored_as_row {
+    ($type:ident: $($field:ident),+) => {
+        impl serde::Serialize for $type {
+            fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+                serde::Serialize::serialize(&($(&self.$field,)+), to)
+            }
+        }
+
+        impl<'de> serde::Deserialize<'de> for $type {
+            fn deserialize<D: serde::Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+                let ($($field,)+) = serde::Deserialize::deserialize(from)?;
+                Ok($type { $($field),+ })
+            }
+        }
+    };
+}
+
 /// Returns the bytes after the version, which must be `known`.
 fn body(bytes: &[u8], known: u8) -> Result<&[u8], CodecError> {
     let Some((&found, body)) = bytes.split_first() else {

@@ -92,8 +92,9 @@ pub enum EnvelopeError {
     BadBodyChecksum { stored: u32, computed: u32 },
     #[error("body of {len} bytes is above the limit of {limit}")]
     TooLarge { len: u64, limit: u64 },
+    /// The header's checksum is right, so a later release wrote it. The envelope is not damaged.
     #[error("unknown version {version}, kind {kind} or flags {reserved}; use a newer release")]
-    Unknown {
+    Newer {
         version: u8,
         kind: u8,
         reserved: u16,
@@ -169,7 +170,7 @@ fn read_fields(bytes: &[u8]) -> Result<Envelope, EnvelopeError> {
             epoch: Epoch(u64::from_le_bytes(field(bytes, 24))),
             kind,
         }),
-        Some(_) | None => Err(EnvelopeError::Unknown {
+        Some(_) | None => Err(EnvelopeError::Newer {
             version,
             kind: kind_byte,
             reserved,

@@ -1,9 +1,9 @@
 //! The types that all tiers share: ids, topic settings, metadata views, messages, frames, batches
 //! and errors.
 //!
-//! This crate holds plain data and codecs and does no I/O, so the pure cores can depend on it. Most
-//! types are encoded with postcard: the order of their fields and variants is part of the wire and
-//! disk formats. `ARCHITECTURE.md` lists who sends which message.
+//! This crate holds plain data and codecs and does no I/O, so the pure cores can depend on it. The
+//! order of fields and variants is part of the message format, and their names are part of the
+//! storage format (see [`codec`]). `ARCHITECTURE.md` lists who sends which message.
 
 pub mod admin;
 mod backoff;

@@ -10,12 +10,14 @@ use serde::{Deserialize, Serialize};
 pub const REMEMBERED_BATCHES: usize = 16;
 
 /// A written batch: the sequences of its first and last record, and its first offset.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RememberedBatch {
     pub base_sequence: i32,
     pub last_sequence: i32,
     pub base_offset: Offset,
 }
+
+crate::stored_as_row!(RememberedBatch: base_sequence, last_sequence, base_offset);
 
 /// A producer's newest epoch and its last batches, oldest first.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -2,8 +2,8 @@
 //!
 //! Each setting is declared once, in the table below. Its bound check, its flag, its help and its
 //! line in `seam topic describe` all come from there. To add a setting, add a row and regenerate
-//! `docs/settings.md` as that page says. metad's log and the segment headers store [`TopicConfig`]
-//! in postcard, so a new row changes the wire and disk formats.
+//! `docs/settings.md` as that page says. Stored settings that lack the row get its default, so the
+//! default must mean what such topics did before. `docs/formats.md` lists the versions to raise.
 
 mod setting;
 
@@ -46,7 +46,8 @@ topic_settings! {
         /// Each range keeps at least this size, such as 10GiB, of its newest sealed segments, and
         /// deletes older segments whole; 0 means no limit.
         retention_bytes: u64 = 0, "retention-bytes", Bytes, ANY;
-        /// How long a segment is kept after it was sealed, such as 7d; 0 means no limit.
+        /// How long a segment is kept after it was sealed, such as 7d; 0 means no limit. Only the
+        /// time during which metad has a leader counts.
         retention_ms: u64 = 0, "retention-age", Millis, ANY;
     }
 }

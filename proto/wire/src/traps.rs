@@ -94,6 +94,8 @@ traps! {
     PlacementInApply = "placement-in-apply",
     /// metad trims segments without raising the log start.
     TrimBeforeStart = "trim-before-start",
+    /// Retention takes a segment's age from the leader's wall clock.
+    AgeByWallClock = "age-by-wall-clock",
     /// A primary switches to a candidate that is not ready.
     BeforeReady = "before-ready",
     /// After an unclean stop, a replica assumes that it lost no unsynced records.

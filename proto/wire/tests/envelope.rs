@@ -47,7 +47,7 @@ fn each_kind_of_damage_has_its_error() {
     // The zeroed end of a file is not a torn entry, however short it is.
     assert_eq!(decode(&[0; 4096]), Err(BadMagic(0)));
     assert_eq!(decode(&[0; 10]), Err(BadMagic(0)));
-    let unknown = |version, kind, reserved| Unknown {
+    let unknown = |version, kind, reserved| Newer {
         version,
         kind,
         reserved,

@@ -58,7 +58,7 @@ fn damage(at: usize, field: &[u8]) -> FrameError {
 #[test]
 fn each_bad_header_field_has_its_error() {
     assert_eq!(damage(0, &[0, 0]), Magic(0));
-    assert_eq!(damage(2, &[2]), Version(2));
+    assert_eq!(damage(2, &[9]), Version(9));
     assert_eq!(damage(3, &[0]), UnknownFamily(0));
     assert_eq!(damage(3, &[6]), UnknownFamily(6));
     let (expected, found) = (Family::ToRouter, Family::Peer);

@@ -39,6 +39,7 @@ fn commit_roll(segment: SegmentId, decision: Decision, by: RollBy) -> Command {
         recovery: None,
         bytes: 0,
         sealed_at_ms: 0,
+        sealed_uptime_ms: 0,
     })
 }
 

@@ -1,19 +1,18 @@
-//! The entries of a group's log. Each is the value of one record: a format byte, then postcard.
+//! The entries of a group's log. Each is the value of one record, in the storage format of
+//! [`seam_wire::codec`].
 //!
 //! A reader stops at an entry of a newer format, because skipping it would give the reader a
 //! different state than newer readers have. All readers skip a value that is not an entry.
 
 use super::state::Group;
+use seam_wire::codec::{self, CodecError, STORAGE_VERSION};
 use seam_wire::{Offset, RangeId};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use thiserror::Error;
 
-/// The format this version writes, and the newest one it reads.
-const FORMAT: u8 = 1;
-
 /// Identifies a member from its join until it leaves or is evicted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MemberId {
     /// A random number that the member's process draws.
     pub session: u64,
@@ -21,6 +20,8 @@ pub struct MemberId {
     /// that the member wrote before.
     pub rejoins: u32,
 }
+
+seam_wire::stored_as_row!(MemberId: session, rejoins);
 
 impl fmt::Display for MemberId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -109,7 +110,7 @@ pub enum GroupEntry {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum GroupEntryError {
     /// A newer version wrote the entry, with this format byte. The reader must stop.
-    #[error("the entry has format {0}, but this client reads formats up to {FORMAT}; update it")]
+    #[error("the entry has format {0}, but this client reads up to {STORAGE_VERSION}; update it")]
     Newer(u8),
     /// The value is not an entry at all. Every reader skips it.
     #[error("the record is not a group entry")]
@@ -118,17 +119,14 @@ pub enum GroupEntryError {
 
 impl GroupEntry {
     pub fn encode(&self) -> Vec<u8> {
-        postcard::to_extend(self, vec![FORMAT]).expect("postcard can encode every entry")
+        codec::store(self)
     }
 
     pub fn decode(value: &[u8]) -> Result<GroupEntry, GroupEntryError> {
-        match value.split_first() {
-            Some((&FORMAT, body)) => {
-                postcard::from_bytes(body).map_err(|_| GroupEntryError::Foreign)
-            }
-            Some((&newer, _)) if newer > FORMAT => Err(GroupEntryError::Newer(newer)),
-            Some(_) | None => Err(GroupEntryError::Foreign),
-        }
+        codec::load(value).map_err(|why| match why {
+            CodecError::Newer { found, .. } => GroupEntryError::Newer(found),
+            CodecError::Older { .. } | CodecError::Malformed(_) => GroupEntryError::Foreign,
+        })
     }
 }
 
@@ -167,7 +165,7 @@ mod tests {
         }
         assert_eq!(GroupEntry::decode(b""), Err(GroupEntryError::Foreign));
         assert_eq!(GroupEntry::decode(&[0, 1]), Err(GroupEntryError::Foreign));
-        assert_eq!(GroupEntry::decode(&[1, 200]), Err(GroupEntryError::Foreign));
-        assert_eq!(GroupEntry::decode(&[2, 0]), Err(GroupEntryError::Newer(2)));
+        assert_eq!(GroupEntry::decode(&[2, 200]), Err(GroupEntryError::Foreign));
+        assert_eq!(GroupEntry::decode(&[9, 0]), Err(GroupEntryError::Newer(9)));
     }
 }

@@ -35,7 +35,7 @@ pub struct MemberInfo {
 }
 
 /// The ownership and the committed offset of one range.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Share {
     /// The member that reads the range. `None` while the topic has no subscriber.
     pub owner: Option<MemberId>,
@@ -52,6 +52,8 @@ pub struct Share {
     /// put it. `None` before the first commit or reset.
     pub committed: Option<Offset>,
 }
+
+seam_wire::stored_as_row!(Share: owner, next_owner, term, handover_generation, committed);
 
 /// The group's state for one topic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -19,6 +19,7 @@ mod recovery;
 mod registration;
 mod reports;
 mod retention;
+mod uptime;
 
 pub use io::*;
 pub use nodes::NodeReport;
@@ -64,6 +65,8 @@ pub struct Planner {
     /// The latest reading of the wall clock: when it was read, and the Unix time in milliseconds.
     /// Both are 0 until the first reading.
     wall_clock: (Tick, u64),
+    /// When this member became the leader, and the committed uptime in milliseconds at that time.
+    uptime_at_election: (Tick, u64),
     liveness: Liveness,
     proposals: Proposals,
     /// Unanswered `RollTopic` requests.
@@ -114,6 +117,7 @@ impl Machine for Planner {
             Input::BecameLeader => {
                 self.stop_leading();
                 self.leads = true;
+                self.uptime_at_election = (now, meta.uptime_ms());
                 self.liveness = Liveness::new(cx);
                 self.next_sweep = now;
             }
@@ -224,6 +228,7 @@ impl Planner {
     /// Does the periodic work: marks all ranges as dirty, trims, and proposes waiting measurements.
     fn sweep(&mut self, cx: Context<'_>) {
         self.next_sweep = cx.now.after_ms(self.timing.sweep_ms);
+        self.commit_uptime(cx);
         self.forget_finished_segments(cx.meta);
         self.dirty.extend(cx.meta.ranges.keys());
         for range in cx.meta.ranges.keys() {

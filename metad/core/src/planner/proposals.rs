@@ -28,6 +28,7 @@ pub(super) enum Subject {
     Released(SegmentId),
     CommitRoll(SegmentId),
     Trim(RangeId),
+    AdvanceUptime,
     /// The confirmation that this node has deleted its replica of this segment.
     ConfirmReclaimed(SegmentId, NodeId),
     RequestRoll(SegmentId),
@@ -51,6 +52,7 @@ impl Subject {
             Released { segment, .. } => Subject::Released(*segment),
             CommitRoll(roll) => Subject::CommitRoll(roll.segment),
             Trim { range, .. } => Subject::Trim(*range),
+            AdvanceUptime { .. } => Subject::AdvanceUptime,
             ConfirmReclaimed { segment, node } => Subject::ConfirmReclaimed(*segment, *node),
             RequestRoll { segment, .. } => Subject::RequestRoll(*segment),
             GateOpened { segment, .. } => Subject::GateOpened(*segment),

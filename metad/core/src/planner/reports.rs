@@ -212,6 +212,7 @@ impl Planner {
         }
         roll.ready_us = self.candidate_times.get(&next).map_or(0, |t| t.ready_us);
         roll.sealed_at_ms = self.unix_ms(cx.now);
+        roll.sealed_uptime_ms = self.uptime_ms(cx.now);
         let next_state = cx.meta.segments.get(&next).map(|next| &next.state);
         if roll.by != RollBy::Planned && next_state == Some(&SegmentState::Planned) {
             self.deferred_commits

@@ -6,6 +6,7 @@
 
 use super::{Context, Planner};
 use crate::Command;
+use seam_wire::traps::{self, Trap};
 use seam_wire::{RangeId, Tick};
 
 /// Limits the work of one log entry. The next sweep trims the rest.
@@ -13,7 +14,7 @@ const MAX_SEGMENTS_PER_TRIM: usize = 64;
 
 impl Planner {
     /// Tells the planner that the wall clock read `unix_ms` at `now`. The clock may jump: it only
-    /// dates seals, so an error makes retention by age early or late by the same amount.
+    /// dates seals for operators to read. Ages count in uptime.
     pub fn set_wall_clock(&mut self, now: Tick, unix_ms: u64) {
         self.wall_clock = (now, unix_ms);
     }
@@ -37,7 +38,12 @@ impl Planner {
         for _ in 0..MAX_SEGMENTS_PER_TRIM {
             let segment = cx.meta.record(keep);
             newer_bytes -= segment.bytes;
-            let age_ms = self.unix_ms(cx.now).saturating_sub(segment.sealed_at_ms);
+            let age_ms = if traps::active(Trap::AgeByWallClock) {
+                self.unix_ms(cx.now).saturating_sub(segment.sealed_at_ms)
+            } else {
+                self.uptime_ms(cx.now)
+                    .saturating_sub(segment.sealed_uptime_ms)
+            };
             let too_old = config.retention_ms > 0 && age_ms >= config.retention_ms;
             let surplus = config.retention_bytes > 0 && newer_bytes >= config.retention_bytes;
             if keep == last_filled || !(too_old || surplus) {

@@ -40,12 +40,14 @@ pub struct CandidateCounts {
     pub open: u64,
 }
 
-/// The cluster's metadata. The order of the fields is part of the snapshot format.
+/// The cluster's metadata.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Meta {
     /// Number of commands applied so far, including refused ones.
     version: u64,
     pub(crate) limits: MetaLimits,
+    /// The highest uptime of the cluster that a leader has committed.
+    uptime_ms: u64,
     /// One above the highest topic id used so far. Starts at 1, as do range and segment ids.
     pub(crate) next_topic: u64,
     /// The id of the next new range.
@@ -109,6 +111,7 @@ impl Meta {
         Meta {
             version: 0,
             limits,
+            uptime_ms: 0,
             next_topic: 1,
             next_range: 1,
             next_segment: 1,
@@ -200,6 +203,10 @@ impl Meta {
             Recover(appointment) => self.recover(appointment),
             CommitRoll(roll) => self.commit_roll(roll),
             Trim { range, first, keep } => self.trim(*range, *first, *keep),
+            AdvanceUptime { uptime_ms } => {
+                self.uptime_ms = self.uptime_ms.max(*uptime_ms);
+                Ok(Outcome::Done)
+            }
             ConfirmReclaimed { segment, node } => self.confirm_reclaimed(*segment, *node),
             RequestRoll {
                 segment,

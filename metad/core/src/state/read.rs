@@ -36,6 +36,12 @@ impl Meta {
         self.version
     }
 
+    /// Returns the committed uptime of the cluster. It lags behind [`crate::Planner::uptime_ms`],
+    /// so a wait that started from this value would end early.
+    pub fn uptime_ms(&self) -> u64 {
+        self.uptime_ms
+    }
+
     /// Resets the version to 0, so that a model checker treats states as equal that differ only in
     /// their version.
     pub fn forget_version(&mut self) {

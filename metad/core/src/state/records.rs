@@ -1,4 +1,4 @@
-//! The stored form of nodes, topics, ranges and segments. The order of the fields is part of the
+//! The stored form of nodes, topics, ranges and segments. The names of the fields are part of the
 //! snapshot format.
 
 use seam_wire::meta::{BeginRight, NodeState, NodeView, Recovery, RollReason, SegmentState};
@@ -105,6 +105,8 @@ pub(crate) struct SegmentRecord {
     pub bytes: u64,
     /// Unix time on the leader that recorded the seal. 0 until the segment is sealed.
     pub sealed_at_ms: u64,
+    /// The cluster's uptime at the seal. 0 until the segment is sealed.
+    pub sealed_uptime_ms: u64,
     /// The incarnation of the primary that opened the segment; no other may write it. `None` until
     /// the segment is ready.
     pub primary_incarnation: Option<Incarnation>,

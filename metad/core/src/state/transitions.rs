@@ -46,6 +46,7 @@ impl Meta {
             chosen: false,
             bytes: 0,
             sealed_at_ms: 0,
+            sealed_uptime_ms: 0,
             primary_incarnation: None,
             recovery: None,
             release_asked: false,
@@ -107,6 +108,8 @@ impl Meta {
         segment.state = SegmentState::Sealed { start, end, next };
         segment.bytes = roll.bytes;
         segment.sealed_at_ms = roll.sealed_at_ms;
+        segment.sealed_uptime_ms = roll.sealed_uptime_ms;
+        self.uptime_ms = self.uptime_ms.max(roll.sealed_uptime_ms);
         let range = self.range_mut(self.record(id).range);
         range.sealed_bytes = range.sealed_bytes.saturating_add(roll.bytes);
         if end > start {

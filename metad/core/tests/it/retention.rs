@@ -93,6 +93,33 @@ fn by_age_each_segment_is_trimmed_when_it_expires() {
     assert_eq!(seal.bytes, SEGMENT_BYTES);
 }
 
+#[test]
+fn no_wall_clock_and_no_change_of_leader_trims_early() {
+    const YEAR_MS: u64 = 365 * 86_400_000;
+    let mut rig = Rig::with_config(5, config_with(|config| config.retention_ms = 200_000));
+    // The seals fall between two commits of the uptime.
+    rig.advance(50_000);
+    roll(&mut rig, 3);
+    rig.planner.set_wall_clock(rig.now, YEAR_MS);
+    rig.advance(130_000);
+    rig.new_leader();
+    rig.planner.set_wall_clock(rig.now, 2 * YEAR_MS);
+    rig.advance(65_000);
+    assert_eq!(sealed(&rig), 3, "H14: no segment is 200 s old");
+    // A clock that goes back keeps nothing, and the new leader does not count from 0.
+    rig.planner.set_wall_clock(rig.now, 0);
+    rig.run_until(20_000, |rig| sealed(rig) == 1);
+}
+
+#[test]
+fn an_idle_cluster_commits_once_a_minute() {
+    let mut rig = Rig::with_topic(3);
+    rig.advance(10_000);
+    let before = rig.log.len();
+    rig.advance(300_000);
+    assert_eq!(rig.log.len() - before, 5);
+}
+
 /// Regression: an agent's report carried no size, so retention counted the segment as empty.
 #[test]
 fn a_recovered_segment_counts_its_bytes() {

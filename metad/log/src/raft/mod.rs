@@ -21,6 +21,7 @@ mod service;
 mod settings;
 mod snapshot;
 mod store;
+mod stored;
 #[cfg(test)]
 mod tests;
 mod types;

@@ -1,8 +1,9 @@
-//! The records in a member's journal, encoded with postcard. The journal adds framing and
-//! checksums.
+//! The records in a member's journal. The journal adds framing and checksums.
 
+use super::stored;
 use super::types::{Entry, LogId, Vote};
 use bytes::Bytes;
+use seam_wire::codec;
 use serde::{Deserialize, Serialize};
 use std::io;
 
@@ -12,31 +13,37 @@ pub enum LogRecord {
     /// Appends `entry`. `committed` is the last entry known to be committed at that time; it lets a
     /// restarted member apply entries without waiting for a leader.
     Entry {
+        #[serde(with = "stored")]
         committed: Option<LogId>,
+        #[serde(with = "stored")]
         entry: Entry,
     },
     /// Replaces the member's vote.
-    Vote(Vote),
+    Vote(#[serde(with = "stored")] Vote),
     /// Removes the entries after `after`, or all for `None`, because they conflict with a leader's.
-    Truncate { after: Option<LogId> },
+    Truncate {
+        #[serde(with = "stored")]
+        after: Option<LogId>,
+    },
     /// Removes the entries up to and including `purged`. Repeats the vote and the committed entry,
     /// so that older journal files can be deleted.
     Base {
+        #[serde(with = "stored")]
         vote: Option<Vote>,
+        #[serde(with = "stored")]
         purged: Option<LogId>,
+        #[serde(with = "stored")]
         committed: Option<LogId>,
     },
 }
 
 impl LogRecord {
     pub fn encode(&self) -> io::Result<Bytes> {
-        postcard::to_allocvec(self)
-            .map(Bytes::from)
-            .map_err(io::Error::other)
+        Ok(codec::store(self).into())
     }
 
     pub fn decode(bytes: &[u8]) -> io::Result<LogRecord> {
-        postcard::from_bytes(bytes).map_err(|why| {
+        codec::load(bytes).map_err(|why| {
             let text = format!("cannot parse a record of the metadata log: {why}");
             io::Error::new(io::ErrorKind::InvalidData, text)
         })

@@ -1,9 +1,11 @@
 //! A member's snapshot file, which is replaced atomically. It holds a header, openraft's metadata,
 //! the serialized state, and a CRC-32C over all three.
 
+use super::stored::Stored;
 use super::types::SnapshotMeta;
 use bytes::Bytes;
 use seam_journal::{Disk, whole};
+use seam_wire::codec;
 use std::io;
 use std::sync::Arc;
 
@@ -27,7 +29,7 @@ impl SnapshotFile {
 
     /// Replaces the snapshot. It is durable when this returns. Blocks on the disk.
     pub fn write(&self, meta: &SnapshotMeta, data: &[u8]) -> io::Result<()> {
-        let meta = postcard::to_allocvec(meta).map_err(io::Error::other)?;
+        let meta = codec::store(&meta.to_twin());
         let meta_bytes = u32::try_from(meta.len()).map_err(io::Error::other)?;
         let mut head = Vec::with_capacity(HEADER_BYTES + meta.len());
         head.extend_from_slice(MAGIC);
@@ -45,7 +47,10 @@ impl SnapshotFile {
         let Some(bytes) = whole::read(&*self.home, NAME)? else {
             return Ok(None);
         };
-        parse(&bytes.into()).map(Some).ok_or_else(damaged)
+        let (meta, state) = parse(&bytes.into()).ok_or_else(damaged)?;
+        let unreadable = |why| io::Error::other(format!("cannot read the snapshot: {why}"));
+        let twin = codec::load(&meta).map_err(|why| unreadable(why.to_string()))?;
+        Ok(Some((Stored::from_twin(twin).map_err(unreadable)?, state)))
     }
 }
 
@@ -56,7 +61,8 @@ fn damaged() -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, text)
 }
 
-fn parse(bytes: &Bytes) -> Option<(SnapshotMeta, Bytes)> {
+/// Returns the encoded metadata and state, if lengths and checksum are right.
+fn parse(bytes: &Bytes) -> Option<(Bytes, Bytes)> {
     let body_end = bytes.len().checked_sub(CHECKSUM_BYTES)?;
     if body_end < HEADER_BYTES || &bytes[..8] != MAGIC {
         return None;
@@ -71,7 +77,7 @@ fn parse(bytes: &Bytes) -> Option<(SnapshotMeta, Bytes)> {
     if data_start.checked_add(data_bytes)? != body_end {
         return None;
     }
-    let meta = postcard::from_bytes(&bytes[HEADER_BYTES..data_start]).ok()?;
+    let meta = bytes.slice(HEADER_BYTES..data_start);
     Some((meta, bytes.slice(data_start..body_end)))
 }
 

@@ -1,5 +1,5 @@
 //! openraft's generic types as this crate uses them, and their encoding between members. Messages
-//! are openraft's own structs in postcard, so all members must run the same version.
+//! are openraft's own structs, so a change in them needs a new message version.
 
 use bytes::Bytes;
 use seam_grpc::RaftMessage;
@@ -56,13 +56,13 @@ pub type VoteResponse = openraft::raft::VoteResponse<Types>;
 
 /// Encodes a message to another member.
 pub fn encode(value: &impl Serialize) -> RaftMessage {
-    let body = postcard::to_allocvec(value).expect("openraft's messages are plain data");
+    let body = seam_wire::codec::encode(value);
     RaftMessage { body: body.into() }
 }
 
 /// Decodes a message from another member. Fails with `InvalidArgument`.
 pub fn decode<T: DeserializeOwned>(message: &RaftMessage) -> Result<T, Status> {
-    postcard::from_bytes(&message.body).map_err(|why| {
+    seam_wire::codec::decode(&message.body).map_err(|why| {
         let text = format!("cannot parse a Raft message: {why}; all members must run one version");
         Status::invalid_argument(text)
     })

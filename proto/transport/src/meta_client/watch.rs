@@ -181,7 +181,7 @@ impl WatchLoop {
                 Ok(Ok(Some(message))) => message,
             };
             *tries = 0;
-            let update = match postcard::from_bytes(&message.update) {
+            let update = match seam_wire::codec::decode(&message.update) {
                 Ok(update) => source.assemble(update),
                 Err(why) => return format!("an update does not parse: {why}"),
             };

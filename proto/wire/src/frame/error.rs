@@ -9,7 +9,7 @@ use thiserror::Error;
 pub enum FrameError {
     #[error("bad frame magic {0:#06x}; does the peer speak Seamlog's protocol?")]
     Magic(u16),
-    #[error("frame version {0} is not 1; bring both ends to the same release")]
+    #[error("frame version {0} is unknown; bring both ends to the same release")]
     Version(u8),
     #[error("frame family {0} is unknown; bring both ends to the same release")]
     UnknownFamily(u8),

@@ -13,7 +13,7 @@ pub const MAX_META_BYTES: usize = 4 << 20;
 pub const MAX_PAYLOAD_BYTES: usize = 16 << 20;
 
 const MAGIC: u16 = 0x4C53;
-const VERSION: u8 = 1;
+const VERSION: u8 = crate::codec::MESSAGE_VERSION;
 const FLAG_TRACE: u8 = 1;
 const AT_FLAGS: usize = 36;
 const AT_TRACE: usize = 37;

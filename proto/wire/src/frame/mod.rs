@@ -6,7 +6,7 @@
 //! | at | field | type | meaning |
 //! | --- | --- | --- | --- |
 //! | 0 | magic | u16 | `0x4C53`, "SL" on the wire |
-//! | 2 | version | u8 | 1 |
+//! | 2 | version | u8 | [`crate::codec::MESSAGE_VERSION`] |
 //! | 3 | family | u8 | see [`Family`] |
 //! | 4 | meta length | u32 | bytes of the message, at most [`MAX_META_BYTES`] |
 //! | 8 | payload length | u32 | bytes, at most [`MAX_PAYLOAD_BYTES`] |

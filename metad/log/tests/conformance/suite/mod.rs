@@ -92,12 +92,12 @@ impl StateMachine for Recorder {
     }
 
     fn snapshot(&self) -> Vec<u8> {
-        postcard::to_allocvec(&self.0.lock().commands).unwrap()
+        seam_wire::codec::encode(&self.0.lock().commands)
     }
 
     fn restore(&mut self, index: u64, snapshot: &[u8]) -> Result<(), RestoreError> {
         let mut state = self.0.lock();
-        state.commands = postcard::from_bytes(snapshot).unwrap();
+        state.commands = seam_wire::codec::decode(snapshot).unwrap();
         state.restored_index = index;
         Ok(())
     }
