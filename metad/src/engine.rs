@@ -29,7 +29,7 @@ pub struct Engine {
     /// Recent updates for watchers.
     pub hub: Hub,
     pub metrics: MetadMetrics,
-pub node_clocks: NodeClocks,
+    pub node_clocks: NodeClocks,
     /// Publishes whether the planner leads.
     pub leads: watch::Sender<bool>,
     /// A random number that marks this process's entries in the log.
@@ -87,7 +87,7 @@ impl Engine {
             }),
             hub,
             metrics: MetadMetrics::new(registry),
-node_clocks: NodeClocks::default(),
+            node_clocks: NodeClocks::default(),
             leads: watch::Sender::new(false),
             proposer: rand::random(),
             clock,
@@ -199,7 +199,7 @@ impl StateMachine for Applier {
     fn apply(&mut self, _index: u64, entry: &[u8]) -> Bytes {
         // Skipping an entry would make this member differ from the others forever (invariant R11).
         let entry =
-            LogEntry::decode(entry).unwrap_or_else(|why| panic!("cannot read a log entry: {why}")); run the build that wrote it");
+            LogEntry::decode(entry).unwrap_or_else(|why| panic!("cannot read a log entry: {why}"));
         let engine = &self.0;
         let mut core = engine.core.lock();
         let applied = core.meta.apply(&entry.command);
