@@ -46,6 +46,10 @@ pub use seam_transport::quic::QuicConfig;
 /// Sets up logs and traces from environment variables, for programs without a tracer provider.
 pub use seam_transport::telemetry;
 pub use seam_wire::batch::Compression;
+pub use seam_wire::health::{
+    CheckAnswer, CheckFor, ClusterHealth, CopyCondition, CopyHealth, HealthState, HolderInfo,
+    NodeCheck, NodeCopies, RangeHealth, SegmentCopies,
+};
 pub use seam_wire::topic::{AckMode, Anticipation, Placement, TopicConfig, is_internal};
 pub use seam_wire::{Certainty, ErrorCode, Offset, WireError};
 

@@ -58,9 +58,9 @@ pub enum CliCommand {
     /// Accept a loss of records so that a stuck range can continue.
     #[command(subcommand)]
     Range(range::RangeCommand),
-    /// List the segd nodes: state, failure domain, load, free space; drain one.
+    /// List the segd nodes; check, drain or remove one.
     Nodes(nodes::Nodes),
-    /// Show the health of metad, the routers, the nodes and the ranges.
+    /// Show the health of metad, the routers and the nodes, and which segments lack copies.
     Status(status::Status),
     /// Run a cluster of real processes on this machine.
     Dev(dev::DevArgs),

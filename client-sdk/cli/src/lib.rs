@@ -6,6 +6,7 @@
 mod args;
 mod cmd;
 mod dev;
+mod exit;
 mod interrupt;
 mod output;
 mod session;
@@ -14,6 +15,7 @@ mod timestamp;
 use anyhow::Result;
 use args::{Cli, CliCommand};
 use clap::Parser;
+use exit::CheckFailed;
 use interrupt::Interrupted;
 use output::{Out, error_line, is_closed_stdout};
 use seam_transport::telemetry;
@@ -21,12 +23,15 @@ use seam_wire::units;
 use std::process::ExitCode;
 
 /// Parses the command line, runs the command and prints any error. Returns 0 on success or if
-/// standard output was closed, 128 plus the number of a caught signal that failed the command, and
-/// otherwise 1.
+/// standard output was closed, 128 plus the number of a caught signal that failed the command, 10
+/// to 12 for a check that did not pass, and otherwise 1.
 #[tokio::main]
 pub async fn main() -> ExitCode {
     match run_with_logs(Cli::parse()).await {
         Err(error) if !is_closed_stdout(&error) => {
+            if let Some(failed) = error.downcast_ref::<CheckFailed>() {
+                return ExitCode::from(*failed as u8);
+            }
             eprintln!("seam: {}", error_line(&error));
             let signal = error.downcast_ref::<Interrupted>();
             signal.map_or(ExitCode::FAILURE, |signal| signal.exit_status.into())

@@ -1,5 +1,7 @@
 //! Administers topics, nodes and rolls. The calls go to metad over gRPC, never to a router.
 
+mod copies;
+
 pub use seam_grpc::StatusResponse as Status;
 pub use seam_wire::admin::{
     AcceptedLoss, NodeInfo, RangeInfo, RecoveryInfo, SegmentInfo, TopicInfo,

@@ -12,7 +12,7 @@ const TIMEOUT: Duration = Duration::from_secs(90);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The shortest time between two roll requests for one range.
 const ROLL_INTERVAL: Duration = Duration::from_secs(3);
-/// Most topics or segments named in an error.
+/// Most topics named in an error.
 const LISTED_MAX: usize = 10;
 
 /// Fails if a topic has more replicas than the number of nodes that would be `staying`.
@@ -29,33 +29,11 @@ pub fn ensure_enough_nodes(topics: &[TopicInfo], staying: usize) -> Result<()> {
     Ok(())
 }
 
-/// Fails if an open or a non-empty sealed segment has all its replicas on the nodes with the ids
-/// `leaving`.
-pub(crate) fn ensure_copies_stay(topics: &[TopicInfo], leaving: &[u32]) -> Result<()> {
-    let lost: Vec<String> = segments(topics, leaving)
-        .filter(|(.., segment)| holds_data(segment))
-        .filter(|(.., segment)| segment.replicas.iter().all(|id| leaving.contains(id)))
-        .map(|(topic, _, segment)| format!("segment {} of topic {topic}", segment.id))
-        .collect();
-    ensure!(
-        lost.is_empty(),
-        "these nodes hold all copies of {}: remove fewer nodes, or delete the topics",
-        abridged(lost)
-    );
-    Ok(())
-}
-
 fn abridged(items: Vec<String>) -> String {
     match items.len().saturating_sub(LISTED_MAX) {
         0 => items.join(", "),
         more => format!("{} and {more} more", items[..LISTED_MAX].join(", ")),
     }
-}
-
-/// Counts the open segments and non-empty sealed segments with a replica on one of `node_ids`.
-pub fn segments_on(topics: &[TopicInfo], node_ids: &[u32]) -> usize {
-    let stored = segments(topics, node_ids);
-    stored.filter(|(.., segment)| holds_data(segment)).count()
 }
 
 /// Marks the nodes as draining and rolls ranges until no unsealed segment is on the nodes. If that
@@ -116,56 +94,19 @@ fn segments<'a>(
     all.filter(|(.., segment)| segment.replicas.iter().any(|id| node_ids.contains(id)))
 }
 
-fn holds_data(segment: &SegmentInfo) -> bool {
-    matches!(&*segment.state, "open" | "sealed") && segment.start != segment.end
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seamlog::RangeInfo;
 
-    fn topic(segments: Vec<SegmentInfo>) -> TopicInfo {
-        TopicInfo {
-            name: "events".into(),
-            ranges: vec![RangeInfo {
-                segments,
-                ..RangeInfo::default()
-            }],
-            ..TopicInfo::default()
-        }
-    }
-
-    fn segment(id: u64, state: &str, replicas: [u32; 3]) -> SegmentInfo {
-        SegmentInfo {
-            id,
-            state: state.into(),
-            start: Some(0),
-            end: (state == "sealed").then_some(9),
-            replicas: replicas.into(),
-            ..SegmentInfo::default()
-        }
-    }
-
-    #[test]
-    fn the_last_copy_of_a_segment_does_not_go() {
-        let topics = [topic(vec![
-            segment(1, "sealed", [5, 6, 7]),
-            segment(2, "open", [1, 2, 7]),
-        ])];
-        ensure_copies_stay(&topics, &[7, 6]).expect("segd-5 keeps a copy");
-        let error = ensure_copies_stay(&topics, &[7, 6, 5]).expect_err("refused");
-        assert!(error.to_string().contains("segment 1 of topic events"));
-        assert_eq!([7, 6, 4].map(|id| segments_on(&topics, &[id])), [2, 1, 0]);
-        let reclaimed = [topic(vec![segment(1, "reclaimed", [5, 6, 7])])];
-        ensure_copies_stay(&reclaimed, &[7, 6, 5]).expect("the segment has no data");
+    fn topic(name: &str, replicas: u8) -> TopicInfo {
+        let mut topic = TopicInfo::default();
+        (topic.name, topic.config.replicas) = (name.into(), replicas);
+        topic
     }
 
     #[test]
     fn a_topic_keeps_as_many_nodes_as_it_wants_replicas() {
-        let mut wide = topic(Vec::new());
-        (wide.name, wide.config.replicas) = ("wide".into(), 5);
-        let topics = [topic(Vec::new()), wide];
+        let topics = [topic("events", 3), topic("wide", 5)];
         ensure_enough_nodes(&topics, 5).expect("enough");
         let error = ensure_enough_nodes(&topics, 2).expect_err("refused");
         for part in ["2 segd", "events wants 3", "wide wants 5", "at least 5"] {

@@ -19,6 +19,7 @@
 //! - Methods, the async ones too, block their thread while a process starts or exits.
 //! - Errors are messages for a person, with a remedy. Callers are not expected to match on them.
 
+mod audit;
 mod certificates;
 mod config;
 mod disks;
@@ -35,11 +36,13 @@ mod process;
 mod progress;
 mod ready;
 pub mod relay;
+pub mod removal;
 mod scale;
 mod signals;
 mod storage;
 mod topology;
 
+pub use audit::CopyAudit;
 pub use disks::{DiskFault, DiskReply};
 pub use files::write_atomically;
 pub use links::Direction;

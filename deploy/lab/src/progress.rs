@@ -30,7 +30,7 @@ impl Progress {
     }
 
     /// Sets the status line to `text`. Ignores write errors.
-    pub(crate) fn show(&self, text: &str) {
+    pub fn show(&self, text: &str) {
         let Some(began) = self.began else { return };
         let line = format!("{:5.1} s  {text}", began.elapsed().as_secs_f64());
         let has_changed = self.shown.replace(text.to_owned()) != text;

@@ -1,9 +1,10 @@
 //! Adds and removes segd nodes and routers under load. New services are ready before `client.toml`
-//! names them. Nodes are drained before they stop, and the last copy of a segment is never removed.
+//! names them. A node stops only after metad has moved all its copies to other nodes.
 
-use crate::{Lab, LabRole, Progress, Service, Topology, drain, ready};
+use crate::{Lab, LabRole, Progress, Service, Topology, drain, files, ready, removal};
 use crate::{files::write_toml, lifecycle::stop_all, topology::COUNT_MAX};
 use anyhow::{Context, Result, bail};
+use seam_transport::pki::DevCa;
 
 /// The desired number of services of one role. Parses from text such as `segd=7`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,11 +37,8 @@ impl std::str::FromStr for ScaleTarget {
 pub struct ScaleReport {
     /// The names of the new services.
     pub added: Vec<String>,
-    /// The names of the removed services. Their data directories stay.
+    /// The names of the removed services. Their data and certificates are deleted.
     pub removed: Vec<String>,
-    /// The number of segments that lost a replica with the removed nodes.
-    #[serde(rename = "thinned_segments")]
-    pub under_replicated_segments: usize,
 }
 
 impl Lab {
@@ -69,13 +67,9 @@ impl Lab {
             } else if count < old.count(role) {
                 let surplus: Vec<_> = old.of(role).skip(count as usize).cloned().collect();
                 if role == LabRole::Segd {
-                    report.under_replicated_segments +=
-                        self.drain(&surplus, count, progress).await?;
+                    self.move_copies_off(&surplus, progress).await?;
                 }
-                new.services.retain(|service| !surplus.contains(service));
-                write_toml(&self.topology_file(), &new)?;
-                self.write_client_file()?;
-                stop_all(&self.processes_of(&surplus))?;
+                self.delete_services(&surplus)?;
                 let names = surplus.iter().rev().map(Service::name);
                 report.removed.extend(names);
             }
@@ -91,29 +85,49 @@ impl Lab {
         let started = self.processes_of(added);
         started.iter().try_for_each(|process| process.start())?;
         let probe = self.probe()?;
-        let admin = probe.client.admin();
-        // metad still lists a node as draining if an earlier node with the same id was removed.
-        for node in added.iter().filter(|service| service.role == LabRole::Segd) {
-            let known = admin.list_nodes().await?;
-            if known.iter().any(|known| known.id == node.id) {
-                admin.drain_node(node.id, false).await?;
-            }
-        }
         probe
             .await_ready(&started, ready::TIMEOUT, progress)
             .await?;
         self.write_client_file()
     }
 
-    /// Drains `nodes` if `staying` other nodes are enough. Returns how many segments keep a replica
-    /// on the drained nodes.
-    async fn drain(&self, nodes: &[Service], staying: u32, progress: &Progress) -> Result<usize> {
+    /// Removes the segd node `name`, running or not, as [`Lab::scale`] removes the newest ones.
+    pub async fn remove_node(&self, name: &str, progress: &Progress) -> Result<()> {
+        let _lock = self.lock()?;
+        let topology = self.topology()?;
+        let node = topology.of(LabRole::Segd).find(|node| node.name() == name);
+        let node = std::slice::from_ref(node.context(format!("there is no node {name:?}"))?);
+        self.move_copies_off(node, progress).await?;
+        self.delete_services(node)
+    }
+
+    /// Waits until metad has removed `nodes`. Fails at once if too few others would stay.
+    async fn move_copies_off(&self, nodes: &[Service], progress: &Progress) -> Result<()> {
         let ids: Vec<_> = nodes.iter().map(|node| node.id).collect();
         let admin = self.probe()?.client.admin();
-        let topics = admin.list_topics().await?;
-        drain::ensure_enough_nodes(&topics, staying as usize)?;
-        drain::ensure_copies_stay(&topics, &ids)?;
-        drain::run(&admin, &ids, progress).await?;
-        Ok(drain::segments_on(&admin.list_topics().await?, &ids))
+        let mut staying = admin.list_nodes().await?;
+        staying.retain(|node| !node.leaving && !ids.contains(&node.id));
+        drain::ensure_enough_nodes(&admin.list_topics().await?, staying.len())?;
+        removal::order(&admin, &ids).await?;
+        removal::wait(&admin, &ids, progress).await
+    }
+
+    /// Takes `services` out of the topology, stops them, and deletes their data and certificates. A
+    /// later service of the same name then starts empty, with a certificate of the current CA.
+    pub(crate) fn delete_services(&self, services: &[Service]) -> Result<()> {
+        let mut topology = self.topology()?;
+        topology
+            .services
+            .retain(|service| !services.contains(service));
+        write_toml(&self.topology_file(), &topology)?;
+        self.write_client_file()?;
+        stop_all(&self.processes_of(services))?;
+        let ca = DevCa::load(self.pki_dir())?;
+        for name in services.iter().map(Service::name) {
+            self.delete_data(&name)?;
+            files::remove(&ca.paths(&name).cert)?;
+            files::remove(&ca.paths(&name).key)?;
+        }
+        Ok(())
     }
 }

@@ -14,9 +14,9 @@ pub struct SegmentFile {
 }
 
 impl SegmentFile {
-    /// Returns whether the name says that the file is a closed copy.
-    pub fn is_closed(&self) -> bool {
-        self.path.extension().is_some_and(|ending| ending == "seg")
+    /// Returns whether the file is a replica or copy, and not an unfinished fill or a marker.
+    pub fn is_log(&self) -> bool {
+        self.path.extension().is_some_and(|ending| ending == "log")
     }
 }
 

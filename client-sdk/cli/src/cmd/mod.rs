@@ -4,6 +4,7 @@
 pub mod completion;
 pub mod consume;
 mod consume_group;
+mod copies_view;
 pub mod group;
 pub mod nodes;
 mod position;

@@ -36,13 +36,14 @@ Examples:
     #[command(after_help = "\
 Examples:
   seam topic describe events
-  seam topic describe events --json | jq '.ranges[].segments[].replicas'")]
+  seam topic describe events --json | jq '.ranges[].segments[].copies'")]
     Describe { topic: String },
-    /// Change settings. Retention changes at once, the rest from the next prepared segment on.
+    /// Change settings. Retention and replicas apply at once, the rest from the next segment on.
     #[command(after_help = "\
 Examples:
   seam topic alter events --segment-bytes 256MiB --max-age 0
-  seam topic alter events --retention-bytes 1GiB")]
+  seam topic alter events --retention-bytes 1GiB
+  seam topic alter events --replicas 5     old segments too; `seam status` shows the progress")]
     Alter {
         topic: String,
         #[command(flatten)]
@@ -93,7 +94,11 @@ impl TopicCommand {
             }
             TopicCommand::Alter { topic, settings } => {
                 let changes = settings.changes()?;
-                topic_view::settings(&admin()?.alter_topic(&topic, changes).await?, out)
+                topic_view::settings(&admin()?.alter_topic(&topic, changes).await?, out)?;
+                if changes.replicas.is_some() && !out.is_json() {
+                    out.line("old segments follow in the background: see `seam status`")?;
+                }
+                Ok(())
             }
             TopicCommand::Delete { topic, yes: _ } => {
                 admin()?.delete_topic(&topic).await?;

@@ -1,11 +1,11 @@
 //! Prints topics as text. With `--json`, each function prints the whole [`TopicInfo`] instead.
 
+use super::copies_view;
 use crate::output::{Out, or_dash, spaced};
 use crate::units;
 use anyhow::Result;
-use seam_wire::NodeId;
 use seam_wire::topic::SettingUnit;
-use seamlog::{RangeInfo, SegmentInfo, TopicConfig, TopicInfo};
+use seamlog::{HealthState, RangeInfo, SegmentInfo, TopicConfig, TopicInfo};
 
 /// Prints a table with one row for each topic.
 pub fn list(topics: &[TopicInfo], out: &mut Out) -> Result<()> {
@@ -24,6 +24,7 @@ pub fn list(topics: &[TopicInfo], out: &mut Out) -> Result<()> {
             config.anticipation.to_string(),
             config.placement.to_string(),
             segments.count().to_string(),
+            copies_cell(topic).to_owned(),
         ]
     };
     let headings = [
@@ -35,11 +36,22 @@ pub fn list(topics: &[TopicInfo], out: &mut Out) -> Result<()> {
         "ANTICIPATION",
         "PLACEMENT",
         "SEGMENTS",
+        "COPIES",
     ];
     out.table(&headings, topics.iter().map(row))
 }
 
-/// Prints a topic's settings and the segments of each range.
+fn copies_cell(topic: &TopicInfo) -> &'static str {
+    match topic.copies.state {
+        HealthState::Healthy if topic.config.replicas == 1 => "unprotected",
+        HealthState::Healthy => "complete",
+        HealthState::Healing => "under-replicated",
+        HealthState::NeedsOperator => "needs an operator",
+        HealthState::Unknown => "unknown",
+    }
+}
+
+/// Prints a topic's settings, the state of its copies, and the segments of each range.
 pub fn describe(topic: &TopicInfo, out: &mut Out) -> Result<()> {
     settings(topic, out)?;
     if out.is_json() {
@@ -62,11 +74,12 @@ pub fn describe(topic: &TopicInfo, out: &mut Out) -> Result<()> {
             "END",
             "RECORDS",
             "BYTES",
-            "REPLICAS, PRIMARY FIRST",
+            "NODES, PRIMARY FIRST WHILE OPEN",
         ];
         out.table(&headings, range.segments.iter().map(segment_row))?;
     }
-    Ok(())
+    out.line(format!("\n{}", copies_view::summary(&topic.copies)))?;
+    copies_view::remedies(&topic.copies).try_for_each(|remedy| out.line(remedy))
 }
 
 /// Prints a topic's name and settings.
@@ -83,19 +96,27 @@ pub fn settings(topic: &TopicInfo, out: &mut Out) -> Result<()> {
         };
         out.line(format!("  {:<16} {value}", setting.flag.replace('-', " ")))?;
     }
+    if topic.config.replicas == 1 {
+        out.line("unprotected: each record has a single copy, and is lost with its disk")?;
+    }
     Ok(())
 }
 
 fn segment_row(segment: &SegmentInfo) -> [String; 7] {
     let offsets = segment.start.zip(segment.end);
+    let warning = match &segment.copies {
+        copies if copies.unreadable => ", UNREADABLE",
+        copies if copies.under_replicated => ", under-replicated",
+        _ => "",
+    };
     [
         format!("  {}", segment.id),
-        segment.state.clone(),
+        segment.state.clone() + warning,
         or_dash(segment.start),
         or_dash(segment.end),
         or_dash(offsets.map(|(start, end)| end.saturating_sub(start))),
         or_dash(segment.end.map(|_| units::bytes_rough(segment.bytes))),
-        spaced(segment.replicas.iter().copied().map(NodeId)),
+        spaced(segment.copies.holders.iter().map(copies_view::holder)),
     ]
 }
 

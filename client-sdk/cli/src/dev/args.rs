@@ -39,7 +39,7 @@ pub enum DevCommand {
     /// Add or remove segd nodes and routers, even under load.
     #[command(after_help = "Examples:
   seam dev scale segd=7 router=3
-  seam dev scale segd=5      drains segd-7 and segd-6, then stops them")]
+  seam dev scale segd=5      moves all copies off segd-6 and segd-7, then deletes the two")]
     Scale {
         /// The new number of services of a role, such as segd=7 or router=3.
         #[arg(required = true, value_name = "ROLE=COUNT")]

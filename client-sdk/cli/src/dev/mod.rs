@@ -228,10 +228,5 @@ fn print_scaled(report: &ScaleReport, out: &mut Out) -> Result<()> {
     if lines.is_empty() {
         lines.push("nothing to do: the cluster already has this size".to_owned());
     }
-    if let count @ 1.. = report.under_replicated_segments {
-        lines.push(format!(
-            "{count} segments are now under-replicated; the removed nodes' files stay in data/"
-        ));
-    }
     out.json_or_line(&json!(report), lines.join("\n"))
 }

@@ -1,39 +1,54 @@
 //! `seam nodes`: lists the segd nodes as metad sees them.
 
+mod check;
 mod drain;
+mod remove;
 
+use super::copies_view;
 use crate::args::Global;
 use crate::output::Out;
 use crate::{session, units};
-use anyhow::Result;
+use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
-use seamlog::{NodeInfo, TopicInfo};
-use std::collections::BTreeSet;
+use seamlog::{Admin, CheckFor, NodeInfo};
 use std::time::Duration;
 
 /// List the segd nodes with their state, failure domain, load and free space.
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "\
+States:
+  live      the node has every copy that it should have
+  filling   it works, but still receives copies: do not take another node away yet
+  draining  it gets no new segments, and keeps its sealed ones
+  leaving   all its copies move away, and then metad forgets it
+  silent    its heartbeats are overdue
+  dead      metad has declared it dead; if it stays away, other nodes get its copies
+
 Examples:
   seam nodes
   seam nodes --json | jq '.[] | select(.state != \"live\" or .disk_failed)'
-  seam nodes drain segd-3")]
+  seam nodes check segd-3 --for stop
+  seam nodes remove segd-3")]
 pub struct Nodes {
     /// `None` lists the nodes.
     #[command(subcommand)]
     command: Option<NodesCommand>,
-    /// Also list dead nodes that hold no replica. The JSON output always includes them.
-    #[arg(long)]
-    all: bool,
 }
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum NodesCommand {
+    /// Ask whether a node can be stopped or wiped now without harm.
+    Check(check::CheckArgs),
+    /// End the reservation that `check --reserve` made.
+    #[command(after_help = "Example:\n  seam nodes release segd-3")]
+    Release { node: String },
+    /// Move all copies away from a node, live or dead, and then forget the node.
+    Remove(remove::RemoveArgs),
     /// Take a node out of use before you stop it. Its open segments roll to other nodes and it gets
     /// no new ones. Sealed segments stay on the node.
     #[command(after_help = "Example:\n  seam nodes drain segd-3")]
     Drain { node: String },
-    /// Take a drained node back into use.
+    /// Take a drained node back into use, or cancel its removal.
     #[command(after_help = "Example:\n  seam nodes undrain segd-3")]
     Undrain { node: String },
 }
@@ -41,6 +56,9 @@ pub enum NodesCommand {
 impl Nodes {
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
         match &self.command {
+            Some(NodesCommand::Check(check)) => check.run(global, out).await,
+            Some(NodesCommand::Release { node }) => check::release(node, global, out).await,
+            Some(NodesCommand::Remove(remove)) => remove.run(global, out).await,
             Some(NodesCommand::Drain { node }) => drain::drain(node, global, out).await,
             Some(NodesCommand::Undrain { node }) => drain::undrain(node, global, out).await,
             None => session::with_hint(global, self.list(global, out)).await,
@@ -49,17 +67,9 @@ impl Nodes {
 
     async fn list(&self, global: &Global, out: &mut Out) -> Result<()> {
         let admin = session::open(global)?.admin();
-        let mut nodes = admin.list_nodes().await?;
+        let nodes = admin.list_nodes().await?;
         if out.is_json() {
             return out.json(&nodes);
-        }
-        let known = nodes.len();
-        let is_dead = |node: &NodeInfo| node.state == "dead";
-        if !self.all && nodes.iter().any(is_dead) {
-            let topics = admin.list_topics().await?;
-            let segments = topics.iter().flat_map(TopicInfo::segments);
-            let holders: BTreeSet<_> = segments.flat_map(|segment| &segment.replicas).collect();
-            nodes.retain(|node| !is_dead(node) || holders.contains(&node.id));
         }
         let headings = [
             "NODE",
@@ -67,25 +77,36 @@ impl Nodes {
             "ZONE",
             "ADDRESS",
             "PRIMARIES",
-            "REPLICAS",
+            "OPEN",
+            "SEALED",
+            "HOLDS",
             "WRITES",
             "FREE",
             "HEARTBEAT",
         ];
         out.table(&headings, nodes.iter().map(row))?;
-        match known - nodes.len() {
-            0 => Ok(()),
-            hidden => out.line(format!("dead nodes without data: {hidden}; see --all")),
-        }
+        let mut notes = nodes.iter().filter_map(copies_view::node_activity);
+        notes.try_for_each(|note| out.line(note))
     }
 }
 
-/// Returns the node's state for a table, with a note if its disk has failed.
+/// Asks metad for the node `name`.
+async fn find(admin: &Admin, name: &str) -> Result<NodeInfo> {
+    let mut nodes = admin.list_nodes().await?.into_iter();
+    let node = nodes.find(|node| node.name == name);
+    node.with_context(|| format!("there is no node {name:?}; `seam nodes` lists the nodes"))
+}
+
+/// Returns the node's state for a table, with notes on its disk, removal and reservation.
 pub(super) fn state_text(node: &NodeInfo) -> String {
-    match node.disk_failed {
-        true => format!("{}, disk failed", node.state),
-        false => node.state.clone(),
-    }
+    let mut parts = vec![node.state.as_str()];
+    parts.extend(node.disk_failed.then_some("disk failed"));
+    parts.extend((node.leaving && node.state != "leaving").then_some("leaving"));
+    parts.extend(node.reserved.map(|purpose| match purpose {
+        CheckFor::Stop => "reserved for stop",
+        CheckFor::Wipe => "reserved for wipe",
+    }));
+    parts.join(", ")
 }
 
 fn row(node: &NodeInfo) -> Vec<String> {
@@ -97,6 +118,8 @@ fn row(node: &NodeInfo) -> Vec<String> {
         node.addr.clone(),
         node.primaries.to_string(),
         node.replicas.to_string(),
+        node.copies.held.to_string(),
+        units::bytes_rough(node.copies.held_bytes),
         format!("{}/s", units::bytes_rough(node.write_bytes_per_s)),
         units::bytes_rough(node.free_bytes),
         format!("{} ago", units::span(heartbeat_age)),

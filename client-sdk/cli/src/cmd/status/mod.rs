@@ -1,56 +1,152 @@
 //! `seam status`: shows the health of the whole cluster.
 
+mod clocks;
 mod survey;
 
+use super::copies_view;
 use super::nodes::state_text;
 use crate::args::Global;
+use crate::exit::{self, CheckFailed};
 use crate::output::{Out, spaced};
 use crate::session;
-use crate::units::count;
+use crate::units::{count, parse_duration};
 use anyhow::Result;
 use clap::Args;
+use lab::Progress;
+use seamlog::{HealthState, RangeHealth};
+use std::time::{Duration, Instant};
 use survey::Survey;
 
-/// Show the state of the metad members, the configured routers and the segd nodes, and list the
-/// ranges that are stuck or under-replicated. Answers within seconds, whatever is down.
+/// The pause between two surveys of `--wait`.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Most ranges that the text lists among those that heal by themselves. The JSON has all.
+const HEALING_RANGES_MAX: usize = 10;
+
+/// Show the state of the metad members, the configured routers and the segd nodes, and whether
+/// every segment has all its copies. Answers within seconds, whatever is down.
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "\
+The last line gives one of four states. With --check or --wait, so does the exit status:
+   0  healthy            every segment has all the copies that its topic asks for
+  10  healing            something is lacking, and the cluster repairs it by itself
+  11  needs an operator  the lines above say what to do
+  12  unknown            metad does not answer, or a new leader is still counting the copies
+
+A segment is under-replicated because a copy is missing (a live node lacks it), damaged (its node
+cannot read it), away (its node is down), or disputed (it differs from another).
+
 Examples:
   seam status
-  seam status --json | jq -e .healthy     fails if a process is down or a replica is missing")]
-pub struct Status {}
+  seam status --check                for monitoring
+  seam status --wait 2h              before you touch the next node
+  seam status --json | jq .copies    the counts, and the bytes and seconds left")]
+pub struct Status {
+    /// Exit with 0 only if the cluster is healthy.
+    #[arg(long)]
+    check: bool,
+    /// Like --check, but first wait up to this time, such as 10m, for the cluster to be healthy.
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    wait: Option<Duration>,
+}
 
 impl Status {
-    /// Prints the status. Fails on a bad config file, but not on an unhealthy cluster.
+    /// Prints the status. An unhealthy cluster is a failure only with `--check` or `--wait`.
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
-        let survey = Survey::take(session::open(global)?.config()).await?;
-        if out.is_json() {
-            return out.json(&survey);
+        let client = session::open(global)?;
+        let (began, progress) = (Instant::now(), Progress::on_stderr());
+        let mut survey = Survey::take(client.config()).await?;
+        while !survey.healthy && began.elapsed() < self.wait.unwrap_or_default() {
+            progress.show(&last_line(&survey));
+            tokio::time::sleep(POLL_INTERVAL).await;
+            survey = Survey::take(client.config()).await?;
         }
-        let peers = || survey.metad.iter().chain(&survey.routers);
-        let rows = peers().map(|peer| [&peer.name, peer.state, &peer.addr].map(String::from));
-        let nodes = survey.nodes.iter().flatten();
-        let nodes = nodes.map(|node| [node.name.clone(), state_text(node), node.addr.clone()]);
-        out.table(&["NAME", "STATE", "ADDRESS"], rows.chain(nodes))?;
-        out.line("")?;
-        for peer in peers() {
-            if let Some(error) = &peer.error {
-                out.line(format!("{}: {error}", peer.name))?;
-            }
-        }
-        for range in &survey.ranges {
-            let segments = count(range.segments_short, "segment");
-            let problem = match &range.stuck {
-                Some(why) => format!("STUCK: {why}"),
-                None => format!("{segments} missing a replica on {}", spaced(&range.missing)),
-            };
-            out.line(format!("{} range {}: {problem}", range.topic, range.range))?;
-        }
-        let total = survey.range_count;
-        out.line(match (&survey.unknown, survey.ranges.len()) {
-            (Some(why), _) => format!("nodes and topics are unknown: {why}"),
-            (None, 0) => format!("{}: every replica is on a live node", count(total, "range")),
-            (None, unhealthy) => format!("ranges that need attention: {unhealthy} of {total}"),
-        })
+        drop(progress);
+        let failure = match survey.state {
+            HealthState::Healthy => None,
+            HealthState::Healing => Some(CheckFailed::Healing),
+            HealthState::NeedsOperator => Some(CheckFailed::No),
+            HealthState::Unknown => Some(CheckFailed::Unknown),
+        };
+        let failure = failure.filter(|_| self.check || self.wait.is_some());
+        exit::finish(print(&survey, out), failure, out)
     }
+}
+
+fn print(survey: &Survey, out: &mut Out) -> Result<()> {
+    if out.is_json() {
+        return out.json(survey);
+    }
+    let peers = || survey.metad.iter().chain(&survey.routers);
+    let nodes = || survey.nodes.iter().flatten();
+    let rows = peers().map(|peer| [&peer.name, peer.state, &peer.addr].map(String::from));
+    let node_rows = nodes().map(|node| [node.name.clone(), state_text(node), node.addr.clone()]);
+    out.table(&["NAME", "STATE", "ADDRESS"], rows.chain(node_rows))?;
+
+    let mut lines = vec![String::new()];
+    lines.extend(
+        peers().filter_map(|peer| Some(format!("{}: {}", peer.name, peer.error.as_ref()?))),
+    );
+    lines.extend(survey.wrong_clocks.iter().map(ToString::to_string));
+    for (label, names) in [
+        ("unprotected, with a single copy", &survey.unprotected),
+        (
+            "nodes that have not listed their copies yet",
+            &survey.unknown_nodes,
+        ),
+    ] {
+        lines.extend((!names.is_empty()).then(|| format!("{label}: {}", spaced(names))));
+    }
+    lines.extend(range_lines(&survey.ranges));
+    lines.extend(nodes().filter_map(copies_view::node_activity));
+    lines.extend(survey.copies.iter().flat_map(copies_view::remedies));
+    lines.push(last_line(survey));
+    out.line(lines.join("\n"))
+}
+
+/// Describes all ranges that need an operator, and the first few of the others.
+fn range_lines(ranges: &[RangeHealth]) -> Vec<String> {
+    let is_urgent = |range: &&RangeHealth| range.stuck.is_some() || range.unreadable > 0;
+    let (urgent, healing): (Vec<_>, Vec<_>) = ranges.iter().partition(is_urgent);
+    let mut lines = Vec::new();
+    for range in urgent.iter().chain(healing.iter().take(HEALING_RANGES_MAX)) {
+        let name = format!("{} range {}", range.topic, range.range);
+        lines.extend(
+            range
+                .stuck
+                .iter()
+                .map(|why| format!("{name}: STUCK: {why}")),
+        );
+        if range.under_replicated > 0 {
+            let segments = count(range.under_replicated, "segment");
+            let mut line = format!("{name}: {segments} under-replicated");
+            if range.unreadable > 0 {
+                line += &format!(", {} UNREADABLE", range.unreadable);
+            }
+            if !range.missing.is_empty() {
+                line += &format!(", lacking on {}", spaced(&range.missing));
+            }
+            lines.push(line);
+        }
+    }
+    if let more @ 1.. = healing.len().saturating_sub(HEALING_RANGES_MAX) {
+        lines.push(format!(
+            "and {}; --json lists all",
+            count(more as u64, "more range")
+        ));
+    }
+    lines
+}
+
+/// Returns the state and its reasons.
+fn last_line(survey: &Survey) -> String {
+    let state = match survey.state {
+        HealthState::Healthy => "healthy",
+        HealthState::Healing => "healing",
+        HealthState::NeedsOperator => "needs an operator",
+        HealthState::Unknown => "unknown",
+    };
+    let mut reasons = Vec::from_iter(survey.troubles().into_iter().map(|(_, reason)| reason));
+    reasons.extend(survey.copies.as_ref().map(copies_view::summary));
+    reasons.extend(survey.unknown.clone());
+    format!("{state}: {}", reasons.join("; "))
 }

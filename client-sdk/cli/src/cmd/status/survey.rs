@@ -1,31 +1,41 @@
 //! Collects the state of a cluster. All processes are queried separately and concurrently, so one
 //! that is down neither hides nor delays the others.
 
+use super::clocks::{WrongClock, wrong_clocks};
+use crate::units::count;
 use anyhow::Result;
 use futures::future::{join, join_all};
-use seamlog::{Client, ClientConfig, NodeInfo, Peer, SegmentInfo, TopicInfo};
+use seamlog::{Client, ClientConfig, CopyHealth, HealthState, NodeInfo, Peer, RangeHealth, Status};
 use serde::Serialize;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// How long each process may take to answer.
 const TIMEOUT_MS: u64 = 3_000;
 
 /// The state of a cluster, as `seam status --json` prints it.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 pub struct Survey {
-    /// True if every metad member and router answers, each member knows a leader, no node is
-    /// `silent`, and `ranges` and `unknown` are empty. A dead node without replicas does no harm.
+    /// True if `state` is healthy.
     pub healthy: bool,
+    /// The worst of the state of the copies and of [`Survey::troubles`]. A wrong clock, an
+    /// unprotected topic and a dead node that holds nothing do not count.
+    pub state: HealthState,
+    /// `None` if `unknown` is set.
+    pub copies: Option<CopyHealth>,
     pub metad: Vec<PeerStatus>,
     /// The routers in the config file; the cluster may have more.
     pub routers: Vec<PeerStatus>,
-    /// `None` if the nodes or the topics could not be listed.
+    /// `None` if `unknown` is set.
     pub nodes: Option<Vec<NodeInfo>>,
     /// Only the ranges that are stuck or under-replicated. Empty if `unknown` is set.
-    pub ranges: Vec<UnhealthyRange>,
+    pub ranges: Vec<RangeHealth>,
     /// Number of ranges of all topics, healthy or not; 0 if `unknown` is set.
     pub range_count: u64,
-    /// The error, if the nodes and topics could not be listed.
+    /// The topics that ask for a single copy.
+    pub unprotected: Vec<String>,
+    /// The nodes that are not dead and have not listed their copies to the leader.
+    pub unknown_nodes: Vec<String>,
+    pub wrong_clocks: Vec<WrongClock>,
+    /// The error, if metad's leader did not answer.
     pub unknown: Option<String>,
 }
 
@@ -40,21 +50,6 @@ pub struct PeerStatus {
     pub error: Option<String>,
 }
 
-/// A range that is stuck or under-replicated.
-#[derive(Debug, PartialEq, Eq, Serialize)]
-pub struct UnhealthyRange {
-    pub topic: String,
-    /// The index of the range in its topic.
-    pub range: u32,
-    /// Why the head cannot be recovered, if that is the case.
-    pub stuck: Option<String>,
-    /// Number of open or sealed segments with a replica on a node that is dead or silent or has a
-    /// failed disk.
-    pub segments_short: u64,
-    /// The names of these nodes.
-    pub missing: BTreeSet<String>,
-}
-
 impl Survey {
     /// Queries the cluster. Fails only if no client can be created from `config`.
     pub async fn take(config: &ClientConfig) -> Result<Survey> {
@@ -66,40 +61,88 @@ impl Survey {
             join_all(bounded.routers.iter().map(|peer| router(&bounded, peer))),
         );
         let admin = whole.admin();
-        let ((metad, routers), (nodes, topics)) =
-            join(processes, join(admin.list_nodes(), admin.list_topics())).await;
-        let known = nodes.and_then(|nodes| topics.map(|topics| (nodes, topics)));
-        let (nodes, topics, unknown) = match known {
-            Ok((nodes, topics)) => (Some(nodes), topics, None),
-            Err(error) => (None, Vec::new(), Some(error.to_string())),
-        };
-        let ranges = unhealthy_ranges(nodes.as_deref().unwrap_or_default(), &topics);
-        let any_silent = nodes.iter().flatten().any(|node| node.state == "silent");
-        let mut peers = metad.iter().chain(&routers);
-        let answered = peers.all(|peer| peer.error.is_none() && peer.state != "no leader");
-        Ok(Survey {
-            healthy: answered && unknown.is_none() && ranges.is_empty() && !any_silent,
-            range_count: topics.iter().map(|topic| topic.ranges.len() as u64).sum(),
+        let ((members, routers), health) = join(processes, admin.health()).await;
+        let (metad, answers): (Vec<_>, Vec<_>) = members.into_iter().unzip();
+        let mut survey = Survey {
             metad,
             routers,
-            nodes,
-            ranges,
-            unknown,
-        })
+            wrong_clocks: wrong_clocks(answers.iter().flatten()),
+            ..Survey::default()
+        };
+        match health {
+            Ok(health) => {
+                survey.copies = Some(health.copies);
+                survey.nodes = Some(health.nodes);
+                survey.ranges = health.ranges;
+                survey.range_count = health.range_count;
+                survey.unprotected = health.unprotected;
+                survey.unknown_nodes = health.unknown_nodes;
+            }
+            Err(error) => survey.unknown = Some(error.to_string()),
+        }
+        survey.state = survey.judge();
+        survey.healthy = survey.state == HealthState::Healthy;
+        Ok(survey)
+    }
+
+    /// Returns what is wrong apart from lacking copies: how bad it is, and a few words.
+    pub fn troubles(&self) -> Vec<(HealthState, String)> {
+        let mut found = Vec::new();
+        for peer in self.metad.iter().chain(&self.routers) {
+            let state = match peer.state {
+                "leader" | "follower" | "answers" => continue,
+                "no answer" => HealthState::NeedsOperator,
+                _ => HealthState::Healing,
+            };
+            found.push((state, format!("{} ({})", peer.name, peer.state)));
+        }
+        for node in self.nodes.iter().flatten() {
+            if node.disk_failed && node.state != "dead" && !node.leaving {
+                found.push((
+                    HealthState::NeedsOperator,
+                    format!("{} (disk failed)", node.name),
+                ));
+            } else if node.state == "silent" {
+                found.push((HealthState::Healing, format!("{} (silent)", node.name)));
+            }
+        }
+        if let stuck @ 1.. = self.ranges.iter().flat_map(|range| &range.stuck).count() {
+            found.push((
+                HealthState::NeedsOperator,
+                count(stuck as u64, "stuck range"),
+            ));
+        }
+        found
+    }
+
+    fn judge(&self) -> HealthState {
+        let Some(copies) = self.copies else {
+            return HealthState::Unknown;
+        };
+        let severity = |state: &HealthState| match state {
+            HealthState::Healthy => 0,
+            HealthState::Healing => 1,
+            HealthState::Unknown => 2,
+            HealthState::NeedsOperator => 3,
+        };
+        let states = self.troubles().into_iter().map(|(state, _)| state);
+        states.fold(copies.state, |a, b| std::cmp::max_by_key(a, b, severity))
     }
 }
 
-async fn member(config: &ClientConfig, peer: &Peer) -> PeerStatus {
+/// Queries one member. Also returns its answer, if it gave one.
+async fn member(config: &ClientConfig, peer: &Peer) -> (PeerStatus, Option<Status>) {
     let mut alone = config.clone();
     alone.metad = vec![peer.clone()];
     alone.routers.clear();
-    let status = async { Client::connect(alone)?.admin().status().await };
-    let state = status.await.map(|status| match status.leader.as_str() {
+    let status = async { Client::connect(alone)?.admin().status().await }.await;
+    let answer = status.as_ref().ok().cloned();
+    let state = status.map(|status| match status.leader.as_str() {
         "" => "no leader",
         leader if leader == peer.name => "leader",
         _ => "follower",
     });
-    peer_status(peer, state)
+    (peer_status(peer, state), answer)
 }
 
 async fn router(config: &ClientConfig, peer: &Peer) -> PeerStatus {
@@ -118,68 +161,42 @@ fn peer_status(peer: &Peer, answer: Result<&'static str, seamlog::Error>) -> Pee
     }
 }
 
-/// Returns whether the node serves no replica. `silent` counts too, because metad declares no node
-/// dead while all are silent.
-fn is_down(node: &NodeInfo) -> bool {
-    matches!(node.state.as_str(), "dead" | "silent") || node.disk_failed
-}
-
-fn unhealthy_ranges(nodes: &[NodeInfo], topics: &[TopicInfo]) -> Vec<UnhealthyRange> {
-    let down = nodes.iter().filter(|node| is_down(node));
-    let down: BTreeMap<_, _> = down.map(|node| (node.id, &node.name)).collect();
-    let is_short = |segment: &&SegmentInfo| segment.replicas.iter().any(|id| down.contains_key(id));
-    let mut found = Vec::new();
-    for topic in topics {
-        for range in &topic.ranges {
-            let replicas = range.chain().flat_map(|segment| &segment.replicas);
-            let missing = replicas.filter_map(|id| down.get(id).copied());
-            found.push(UnhealthyRange {
-                topic: topic.name.clone(),
-                range: range.index,
-                stuck: range.stuck.clone(),
-                segments_short: range.chain().filter(is_short).count() as u64,
-                missing: missing.cloned().collect(),
-            });
-        }
-    }
-    found.retain(|range| range.stuck.is_some() || range.segments_short > 0);
-    found
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    /// Checks one range with `segments`, each given by state and replicas. Node 2 is dead.
-    fn check(segments: &[(&str, [u32; 3])], stuck: Option<&str>) -> Vec<UnhealthyRange> {
-        let nodes = [(1, "live"), (2, "dead"), (3, "draining"), (4, "live")];
-        let nodes = nodes.map(|(id, state)| NodeInfo {
-            id,
-            name: format!("segd-{id}"),
-            state: state.into(),
-            ..NodeInfo::default()
-        });
-        let segments = segments.iter().map(|&(state, replicas)| SegmentInfo {
-            state: state.into(),
-            replicas: replicas.into(),
-            ..SegmentInfo::default()
-        });
-        let mut topic = TopicInfo::default();
-        topic.ranges.push(seamlog::RangeInfo {
-            segments: segments.collect(),
-            stuck: stuck.map(String::from),
-            ..Default::default()
-        });
-        unhealthy_ranges(&nodes, &[topic])
-    }
+    use HealthState::{Healing, Healthy, NeedsOperator, Unknown};
 
     #[test]
-    fn stuck_and_under_replicated_ranges_are_found() {
-        let whole = ("sealed", [1, 3, 4]);
-        assert_eq!(check(&[whole, ("reclaimed", [1, 2, 3])], None), []);
-        let found = check(&[("sealed", [1, 2, 3]), whole, ("open", [2, 1, 4])], None);
-        assert_eq!(found[0].segments_short, 2);
-        assert_eq!(found[0].missing, ["segd-2".to_owned()].into());
-        assert_eq!(check(&[], Some("two replicas are lost")).len(), 1);
+    fn the_worst_of_copies_members_and_nodes_decides() {
+        assert_eq!(Survey::default().judge(), Unknown);
+        let peer = Peer {
+            name: "metad-1".into(),
+            addr: String::new(),
+        };
+        for (copies, member, node, disk_failed, expected) in [
+            (Healthy, "leader", "live", false, Healthy),
+            (Healthy, "leader", "dead", false, Healthy),
+            (Healthy, "leader", "silent", false, Healing),
+            (Healthy, "learner", "live", false, Healing),
+            (Healing, "leader", "live", false, Healing),
+            (Healing, "leader", "live", true, NeedsOperator),
+            (Unknown, "leader", "silent", false, Unknown),
+            (Unknown, "no answer", "live", false, NeedsOperator),
+        ] {
+            let survey = Survey {
+                copies: Some(CopyHealth {
+                    state: copies,
+                    ..CopyHealth::default()
+                }),
+                metad: vec![peer_status(&peer, Ok(member))],
+                nodes: Some(vec![NodeInfo {
+                    state: node.into(),
+                    disk_failed,
+                    ..NodeInfo::default()
+                }]),
+                ..Survey::default()
+            };
+            assert_eq!(survey.judge(), expected, "{survey:?}");
+        }
     }
 }

@@ -1,0 +1,144 @@
+//! Puts the state of copies into words, for `seam status`, `seam nodes` and `seam topic`.
+
+use crate::units::{bytes_rough, count, span};
+use seam_wire::NodeId;
+use seamlog::{CopyCondition, CopyHealth, HealthState, HolderInfo, NodeInfo};
+use std::time::Duration;
+
+/// Returns the counts in one line, such as `9 sealed segments: 2 under-replicated (2 away); …`.
+pub fn summary(copies: &CopyHealth) -> String {
+    let causes = counted(&[
+        (copies.missing, "missing"),
+        (copies.damaged, "damaged"),
+        (copies.away, "away"),
+        (copies.disputed, "disputed"),
+    ]);
+    let lacking = counted(&[
+        (
+            copies.under_replicated,
+            &format!("under-replicated ({causes})"),
+        ),
+        (copies.unreadable, "UNREADABLE"),
+    ]);
+    let sealed = count(copies.sealed, "sealed segment");
+    let mut parts = vec![match copies.state {
+        HealthState::Unknown => format!("{sealed}, whose copies metad is still counting"),
+        _ if copies.sealed == 0 => "no sealed segments".to_owned(),
+        _ if lacking.is_empty() => format!("{sealed}, fully replicated"),
+        _ => format!("{sealed}, {lacking}"),
+    }];
+    if let open @ 1.. = copies.open_under_replicated {
+        parts.push(count(open, "open segment") + " under-replicated");
+    }
+    if copies.moving > 0 {
+        parts.push(format!("{} moving to other nodes", copies.moving));
+    }
+    if copies.bytes_left > 0 {
+        parts.push(work_left(copies.bytes_left, copies.seconds_left));
+    }
+    parts.join("; ")
+}
+
+/// Joins the numbers that are not 0, each with its label.
+fn counted(counts: &[(u64, &str)]) -> String {
+    let present = counts.iter().filter(|(number, _)| *number > 0);
+    Vec::from_iter(present.map(|(number, label)| format!("{number} {label}"))).join(", ")
+}
+
+fn work_left(bytes: u64, seconds: Option<u64>) -> String {
+    let time = seconds.map(|seconds| span(Duration::from_secs(seconds.max(1))));
+    let time = time.map(|time| format!(", about {time}"));
+    format!("{} to copy{}", bytes_rough(bytes), time.unwrap_or_default())
+}
+
+/// Returns one line with the remedy for each problem that the cluster cannot solve by itself.
+pub fn remedies(copies: &CopyHealth) -> impl Iterator<Item = String> {
+    let all = [
+        (
+            copies.unreadable,
+            "with records that no live node can read: bring the absent nodes or their disks back, \
+             or see `seam range accept-loss --help`",
+        ),
+        (
+            copies.disputed,
+            "whose copies differ, so metad deletes none of them: bring the absent nodes back, or \
+             delete the wrong file",
+        ),
+        (
+            copies.blocked,
+            "without a node for another copy: bring a node back, free disk space, or add a node",
+        ),
+    ];
+    let present = all.into_iter().filter(|(segments, _)| *segments > 0);
+    present.map(|(segments, text)| format!("{} {text}", count(segments, "segment")))
+}
+
+/// Says what happens to a node's copies, or what the node needs. `None` if there is nothing to say.
+pub fn node_activity(node: &NodeInfo) -> Option<String> {
+    let (name, copies) = (&node.name, &node.copies);
+    let held = count(copies.held, "sealed segment");
+    Some(if node.leaving {
+        format!(
+            "removing {name}: {held} with {} to move",
+            bytes_rough(copies.held_bytes)
+        )
+    } else if node.state == "dead" {
+        format!("{name} is dead and holds {held}: start it, or run `seam nodes remove {name}`")
+    } else if node.disk_failed {
+        format!("the disk of {name} has failed: repair or replace it, and restart the node")
+    } else if copies.to_fill > 0 {
+        let left = work_left(copies.bytes_left, copies.seconds_left);
+        let pace = bytes_rough(copies.repair_bytes_per_s);
+        format!(
+            "filling {name} at up to {pace}/s: {} of {held}, {left}",
+            copies.to_fill
+        )
+    } else if copies.open_lacking > 0 {
+        format!(
+            "{name} lacks {}, until a roll",
+            count(copies.open_lacking, "open segment")
+        )
+    } else {
+        return None;
+    })
+}
+
+/// Returns the holder's name, followed by the condition of its copy unless that is confirmed.
+pub fn holder(holder: &HolderInfo) -> String {
+    let condition = match holder.condition {
+        CopyCondition::Confirmed => "",
+        CopyCondition::CatchingUp => " (catching up)",
+        CopyCondition::Missing => " (missing)",
+        CopyCondition::Damaged => " (damaged)",
+        CopyCondition::Disputed => " (disputed)",
+        CopyCondition::Away => " (away)",
+        CopyCondition::Unknown => " (unknown)",
+    };
+    format!("{}{condition}", NodeId(holder.node))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_summary_says_why_how_much_and_how_long() {
+        let mut copies = CopyHealth {
+            sealed: 900,
+            ..CopyHealth::default()
+        };
+        assert!(summary(&copies).ends_with("still counting"));
+        copies.state = HealthState::Healthy;
+        assert_eq!(summary(&copies), "900 sealed segments, fully replicated");
+        copies.state = HealthState::Healing;
+        (copies.under_replicated, copies.missing, copies.away) = (5, 3, 2);
+        (copies.bytes_left, copies.seconds_left) = (6 << 30, Some(192));
+        let expected = "900 sealed segments, 5 under-replicated (3 missing, 2 away); \
+                        6 GiB to copy, about 3 min";
+        assert_eq!(summary(&copies), expected);
+        assert_eq!(remedies(&copies).count(), 0);
+        copies.unreadable = 1;
+        assert!(summary(&copies).contains("1 UNREADABLE"));
+        assert!(remedies(&copies).any(|line| line.contains("accept-loss")));
+    }
+}

@@ -1,0 +1,132 @@
+//! `seam nodes check` and `release`: asks metad whether a node may be stopped or wiped now.
+
+use super::find;
+use crate::args::Global;
+use crate::exit::{self, CheckFailed};
+use crate::output::{Out, spaced};
+use crate::{session, units};
+use anyhow::Result;
+use clap::{Args, ValueEnum};
+use lab::Progress;
+use seamlog::{Admin, CheckAnswer, CheckFor, ErrorCode, NodeCheck};
+use serde_json::json;
+use std::time::{Duration, Instant};
+
+/// The pause between two questions of `--wait`.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "\
+The exit status is 0 for yes, 11 for no, and 12 if the answer is not known yet.
+
+A yes holds for this moment. If others may take nodes down too, add --reserve: later checks then
+count your node as absent, until it has restarted or you run `seam nodes release`.
+
+Examples:
+  seam nodes check segd-3 --for stop && systemctl restart segd
+  seam nodes check segd-3 --for wipe --reserve --wait 2h")]
+pub struct CheckArgs {
+    node: String,
+    /// What you want to do to the node.
+    #[arg(long = "for", value_name = "ACTION")]
+    action: NodeAction,
+    /// Let metad record a yes, so that nobody gets one for a node that must not go with this one.
+    #[arg(long)]
+    reserve: bool,
+    /// Ask again until the answer is yes, for up to this time, such as 10m.
+    #[arg(long, value_name = "TIME", value_parser = units::parse_duration)]
+    wait: Option<Duration>,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum NodeAction {
+    /// Stop it, and start it again with its data. Yes if writes and reads go on without it.
+    Stop,
+    /// Destroy its data. Yes if no segment would then lack more than this one copy, or have none.
+    Wipe,
+}
+
+impl CheckArgs {
+    /// Prints the answer with its reasons, and fails unless it is yes.
+    pub async fn run(&self, global: &Global, out: &mut Out) -> Result<()> {
+        let admin = session::open(global)?.admin();
+        let (began, progress) = (Instant::now(), Progress::on_stderr());
+        let mut check = session::with_hint(global, self.ask(&admin))
+            .await
+            .or_else(unknown)?;
+        while check.answer != CheckAnswer::Yes && began.elapsed() < self.wait.unwrap_or_default() {
+            progress.show(check.reasons.first().map_or("waiting", |reason| reason));
+            tokio::time::sleep(POLL_INTERVAL).await;
+            check = self.ask(&admin).await.or_else(unknown)?;
+        }
+        drop(progress);
+        let failure = match check.answer {
+            CheckAnswer::Yes => None,
+            CheckAnswer::No => Some(CheckFailed::No),
+            CheckAnswer::Unknown => Some(CheckFailed::Unknown),
+        };
+        exit::finish(out.json_or_line(&check, self.text(&check)), failure, out)
+    }
+
+    async fn ask(&self, admin: &Admin) -> Result<NodeCheck> {
+        let id = find(admin, &self.node).await?.id;
+        let purpose = match self.action {
+            NodeAction::Stop => CheckFor::Stop,
+            NodeAction::Wipe => CheckFor::Wipe,
+        };
+        Ok(match self.reserve {
+            true => admin.reserve_node(id, purpose).await?,
+            false => admin.check_node(id, purpose).await?,
+        })
+    }
+
+    fn text(&self, check: &NodeCheck) -> String {
+        let name = &self.node;
+        let (verb, fate) = match self.action {
+            NodeAction::Stop => ("stop", "unavailable while it is down"),
+            NodeAction::Wipe => ("wipe", "lost with its disk"),
+        };
+        let mut lines = vec![match check.answer {
+            CheckAnswer::Yes => format!("yes: you can {verb} {name} now"),
+            CheckAnswer::No => format!("no: do not {verb} {name} now"),
+            CheckAnswer::Unknown => format!("unknown: ask again before you {verb} {name}"),
+        }];
+        lines.extend(check.reasons.clone());
+        if !check.unprotected.is_empty() {
+            let topics = spaced(&check.unprotected);
+            lines.push(format!(
+                "records of these unprotected topics are {fate}: {topics}"
+            ));
+        }
+        if let Some(ms) = check.reserved_ms {
+            let time = units::span(Duration::from_millis(ms));
+            lines.push(format!(
+                "reserved until it has restarted, at most {time}; to cancel: `seam nodes release \
+                 {name}`"
+            ));
+        }
+        lines.join("\n  ")
+    }
+}
+
+/// Turns the silence of metad into the answer "unknown". Other errors stay errors.
+fn unknown(error: anyhow::Error) -> Result<NodeCheck> {
+    match error.downcast_ref().and_then(seamlog::Error::code) {
+        Some(ErrorCode::DeadlineExceeded) => Ok(NodeCheck {
+            answer: CheckAnswer::Unknown,
+            reasons: vec![error.to_string()],
+            unprotected: Vec::new(),
+            reserved_ms: None,
+        }),
+        _ => Err(error),
+    }
+}
+
+/// Ends the reservation of the node `name`.
+pub async fn release(name: &str, global: &Global, out: &mut Out) -> Result<()> {
+    let admin = session::open(global)?.admin();
+    let node = session::with_hint(global, find(&admin, name)).await?;
+    admin.release_node(node.id).await?;
+    let text = format!("{name} is not reserved: check again before you stop it");
+    out.json_or_line(&json!({ "released": name }), text)
+}

@@ -1,0 +1,50 @@
+//! `seam nodes remove`: takes a segd node out of the cluster for good.
+
+use super::find;
+use crate::args::Global;
+use crate::output::Out;
+use crate::{interrupt, session};
+use anyhow::{Context, Result};
+use clap::Args;
+use lab::{Progress, removal};
+use serde_json::json;
+
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "\
+Keep a live node running until the removal is complete. For a dead node, the other copies are the
+source. The command changes nothing if a topic would have fewer nodes than replicas.
+
+metad carries the removal out, so it continues if you interrupt the command. Run the command again
+to watch it, or `seam nodes undrain` to cancel it.
+
+Example:
+  seam nodes remove segd-3")]
+pub struct RemoveArgs {
+    node: String,
+    /// Return as soon as metad has recorded the order.
+    #[arg(long)]
+    no_wait: bool,
+}
+
+impl RemoveArgs {
+    /// Orders the removal, and shows its progress until metad has forgotten the node.
+    pub async fn run(&self, global: &Global, out: &mut Out) -> Result<()> {
+        let (admin, name) = (session::open(global)?.admin(), &self.node);
+        let ids = [session::with_hint(global, find(&admin, name)).await?.id];
+        removal::order(&admin, &ids).await?;
+        if self.no_wait {
+            let text = format!("{name} is leaving: keep it running while `seam nodes` lists it");
+            return out.json_or_line(&json!({ "node": name, "state": "leaving" }), text);
+        }
+        let (mut signals, progress) = (interrupt::Signals::watch()?, Progress::on_stderr());
+        tokio::select! {
+            removed = removal::wait(&admin, &ids, &progress) => removed?,
+            signal = signals.next() => {
+                let note = format!("{name} is still leaving (`seam nodes undrain {name}` cancels)");
+                return Err(signal).context(note);
+            }
+        }
+        let text = format!("{name} is removed: you can switch it off and wipe its disk");
+        out.json_or_line(&json!({ "node": name, "state": "removed" }), text)
+    }
+}

@@ -1,0 +1,54 @@
+//! Asks about the copies of segments, and takes nodes out of the cluster without losing any.
+
+use super::Admin;
+use crate::error::Error;
+use seam_wire::NodeId;
+use seam_wire::admin::{AdminChange, AdminRequest};
+use seam_wire::health::{CheckFor, ClusterHealth, NodeCheck};
+
+impl Admin {
+    /// Returns which segments lack copies, why, and how much is left to copy. The size of the
+    /// answer does not depend on the number of segments.
+    pub async fn health(&self) -> Result<ClusterHealth, Error> {
+        self.read("cluster health", AdminRequest::Health).await
+    }
+
+    /// Asks whether the node with this id may be stopped or wiped now. Two callers can each get a
+    /// yes for nodes that must not go together; [`Self::reserve_node`] prevents that.
+    pub async fn check_node(&self, node: u32, purpose: CheckFor) -> Result<NodeCheck, Error> {
+        let check = AdminChange::CheckNode {
+            node: NodeId(node),
+            purpose,
+            reserve: false,
+        };
+        self.read(&format!("check node {node}"), check.into()).await
+    }
+
+    /// Like [`Self::check_node`], but metad records a yes, and later checks count the node as
+    /// absent. The reservation ends when the node has restarted and listed its copies, with
+    /// [`Self::release_node`], or after [`NodeCheck::reserved_ms`].
+    pub async fn reserve_node(&self, node: u32, purpose: CheckFor) -> Result<NodeCheck, Error> {
+        let check = AdminChange::CheckNode {
+            node: NodeId(node),
+            purpose,
+            reserve: true,
+        };
+        self.change(&format!("reserve node {node}"), check).await
+    }
+
+    /// Ends the reservation of the node with this id, if it has one.
+    pub async fn release_node(&self, node: u32) -> Result<(), Error> {
+        let change = AdminChange::EndReservation { node: NodeId(node) };
+        self.change(&format!("release node {node}"), change).await
+    }
+
+    /// Orders metad to move all copies away from the node with this id, live or dead, and then to
+    /// forget it. Does not wait: the removal is complete when [`Self::list_nodes`] no longer has
+    /// the node. Until then [`Self::drain_node`] with `false` cancels it.
+    ///
+    /// Fails if a topic would have fewer nodes than replicas.
+    pub async fn remove_node(&self, node: u32) -> Result<(), Error> {
+        let change = AdminChange::RemoveNode { node: NodeId(node) };
+        self.change(&format!("remove node {node}"), change).await
+    }
+}

@@ -1,0 +1,119 @@
+//! Checks what metad says about copies against the files on the nodes' disks. It reads every byte
+//! and shares no code with segd's store, so it does not rely on what the nodes report.
+
+use crate::files::cannot;
+use crate::{Lab, LabRole};
+use anyhow::{Context, Result, ensure};
+use seam_wire::batch::BatchHeader;
+use seam_wire::envelope::{self, EnvelopeKind};
+use seamlog::{Admin, HealthState, SegmentInfo, TopicInfo};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+use std::{fs, path::Path};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// What a successful audit found.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct CopyAudit {
+    /// Number of sealed segments.
+    pub segments: u64,
+    /// Number of their copies that were read.
+    pub copies: u64,
+    /// Number of files of sealed segments on nodes that are no longer their holders. metad has
+    /// such a spare deleted after `repair.spare_ms`.
+    pub spares: u64,
+}
+
+impl Lab {
+    /// Waits until metad calls the cluster healthy, each sealed segment has as many complete and
+    /// equal files as its topic asks for, and no node has a file that should be gone. After
+    /// `timeout`, fails with one thing that is wrong. The cluster should not be under load.
+    pub async fn audit(&self, admin: &Admin, timeout: Duration) -> Result<CopyAudit> {
+        let began = Instant::now();
+        let attempt = async || {
+            let copies = admin.health().await?.copies;
+            let is_settled = copies.state == HealthState::Healthy && copies.moving == 0;
+            ensure!(is_settled, "metad reports {copies:?}");
+            self.audit_files(&admin.list_topics().await?)
+        };
+        loop {
+            match attempt().await {
+                Err(_) if began.elapsed() < timeout => tokio::time::sleep(POLL_INTERVAL).await,
+                result => return result,
+            }
+        }
+    }
+
+    fn audit_files(&self, topics: &[TopicInfo]) -> Result<CopyAudit> {
+        let listed = topics.iter().flat_map(TopicInfo::segments);
+        let listed = BTreeMap::from_iter(listed.map(|segment| (segment.id, &*segment.state)));
+        let mut files = BTreeMap::new();
+        for node in self.topology()?.of(LabRole::Segd) {
+            for file in self.segment_files(&node.name())? {
+                match listed.get(&file.segment).filter(|_| file.is_log()) {
+                    Some(&"sealed") => files.extend([((file.segment, node.id), file.path)]),
+                    Some(&("planned" | "ready" | "open")) => {}
+                    _ => anyhow::bail!("{} is left over", file.path.display()),
+                }
+            }
+        }
+        let mut audit = CopyAudit::default();
+        for topic in topics {
+            for segment in topic.segments().filter(|one| one.state == "sealed") {
+                let name = format!("segment {} of {}", segment.id, topic.name);
+                let (holders, wanted) = (&segment.copies.holders, topic.config.replicas);
+                ensure!(
+                    holders.len() == usize::from(wanted),
+                    "{name} has the holders {holders:?}"
+                );
+                let mut contents = BTreeSet::new();
+                for node in holders.iter().map(|holder| holder.node) {
+                    let path = files.remove(&(segment.id, node));
+                    let path = path.context(format!("segd-{node} has no file of {name}"))?;
+                    contents.insert(checksums(&path, segment).context(cannot("verify", &path))?);
+                    audit.copies += 1;
+                }
+                ensure!(contents.len() == 1, "the copies of {name} differ");
+                audit.segments += 1;
+            }
+        }
+        audit.spares = files.len() as u64;
+        Ok(audit)
+    }
+}
+
+/// Returns the checksums of the batches in a file. Fails unless the file is undamaged, is closed,
+/// and has every offset of `segment`.
+fn checksums(path: &Path, segment: &SegmentInfo) -> Result<Vec<u32>> {
+    let file = fs::read(path)?;
+    let (mut rest, mut next) = (&file[..], segment.start);
+    let (mut checksums, mut is_closed) = (Vec::new(), false);
+    while !rest.is_empty() {
+        let (envelope, body, length) = envelope::decode(rest)?;
+        ensure!(
+            envelope.segment.0 == segment.id,
+            "it has an entry of {}",
+            envelope.segment
+        );
+        if envelope.kind == EnvelopeKind::Batch && next < segment.end {
+            let batch = BatchHeader::parse(&rest[body])?;
+            let base = batch.base_offset.0;
+            ensure!(
+                Some(base) == next,
+                "the batch at offset {base} is out of place"
+            );
+            next = Some(batch.next_offset().0);
+            checksums.push(batch.crc);
+        }
+        is_closed = envelope.kind as u8 == 10;
+        rest = &rest[length..];
+    }
+    ensure!(
+        next == segment.end,
+        "it ends at {next:?}, not at {:?}",
+        segment.end
+    );
+    ensure!(is_closed, "it has no footer");
+    Ok(checksums)
+}

@@ -1,0 +1,82 @@
+//! Orders metad to remove segd nodes, and follows how their copies move away. This works on any
+//! cluster, not only a local one.
+
+use crate::Progress;
+use anyhow::{Context, Result, bail, ensure};
+use seam_wire::units::{bytes_rough, count, span};
+use seamlog::{Admin, ClusterHealth, HealthState};
+use std::time::{Duration, Instant};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// How long the wait continues while metad is silent, or while nothing moves in a cluster that
+/// needs an operator.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// Orders the removal of the nodes, except for those that are leaving or gone already. If metad
+/// refuses one, cancels the orders that this call has given.
+pub async fn order(admin: &Admin, node_ids: &[u32]) -> Result<()> {
+    let mut nodes = admin.list_nodes().await?;
+    nodes.retain(|node| node_ids.contains(&node.id) && !node.leaving);
+    for (index, node) in nodes.iter().enumerate() {
+        if let Err(error) = admin.remove_node(node.id).await {
+            for earlier in &nodes[..index] {
+                let cancelled = admin.drain_node(earlier.id, false).await;
+                cancelled.context(format!("{error}; cannot take {} back", earlier.name))?;
+            }
+            return Err(error.into());
+        }
+    }
+    Ok(())
+}
+
+/// Waits until metad has forgotten the nodes, however long the copying takes. Fails if somebody
+/// cancels the removal, or if it has stopped and needs an operator.
+pub async fn wait(admin: &Admin, node_ids: &[u32], progress: &Progress) -> Result<()> {
+    let (mut shown, mut give_up) = (String::new(), Instant::now() + PATIENCE);
+    loop {
+        match admin.health().await {
+            Ok(health) => {
+                let Some(left) = describe(&health, node_ids)? else {
+                    progress.clear();
+                    return Ok(());
+                };
+                if left != shown || health.copies.state != HealthState::NeedsOperator {
+                    give_up = Instant::now() + PATIENCE;
+                }
+                ensure!(
+                    Instant::now() < give_up,
+                    "{left}, but nothing moves: `seam status` says why; the order stays"
+                );
+                progress.show(&left);
+                shown = left;
+            }
+            Err(_) if Instant::now() < give_up => progress.show("waiting for metad"),
+            Err(error) => bail!("cannot follow the removal, whose order stays: {error}"),
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Says what the nodes still hold. Returns `None` when all are gone.
+fn describe(health: &ClusterHealth, node_ids: &[u32]) -> Result<Option<String>> {
+    let (mut names, mut segments, mut bytes) = (Vec::new(), 0, 0);
+    for node in health.nodes.iter().filter(|one| node_ids.contains(&one.id)) {
+        ensure!(
+            node.leaving,
+            "{} is in use again: its removal was cancelled",
+            node.name
+        );
+        names.push(&*node.name);
+        segments += node.copies.held + u64::from(node.replicas);
+        bytes += node.copies.held_bytes;
+    }
+    let (segments, bytes) = (count(segments, "segment"), bytes_rough(bytes));
+    let mut text = format!(
+        "removing {}: {segments} with {bytes} to move",
+        names.join(" ")
+    );
+    if let Some(seconds @ 1..) = health.copies.seconds_left {
+        text += &format!(", about {}", span(Duration::from_secs(seconds)));
+    }
+    Ok((!names.is_empty()).then_some(text))
+}
