@@ -42,7 +42,7 @@ pub struct SimDisk {
 }
 
 /// The contents of one file.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Inode {
     /// The bytes that reads see: the page cache.
     current: Vec<u8>,
@@ -52,6 +52,7 @@ struct Inode {
     unsynced: Vec<(usize, Vec<u8>)>,
 }
 
+#[derive(Clone)]
 struct SimDirectory {
     /// By inode number.
     inodes: BTreeMap<u64, Inode>,
@@ -89,6 +90,15 @@ impl SimDisk {
             capacity_bytes: u64::MAX,
             random: SplitMix64(seed),
         };
+        let sim = Arc::new(Mutex::new(sim));
+        SimDisk { sim }
+    }
+
+    /// Returns an independent directory with the same files, synced or not, as a snapshot of the
+    /// disk would. It has no planned fault.
+    pub fn duplicate(&self) -> SimDisk {
+        let mut sim = self.sim.lock().clone();
+        sim.restart();
         let sim = Arc::new(Mutex::new(sim));
         SimDisk { sim }
     }

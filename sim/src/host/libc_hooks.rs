@@ -18,6 +18,8 @@ const START_S: u64 = 1_893_456_000;
 thread_local! {
     /// The running process's clock, in microseconds; `None` on threads that do not simulate.
     pub static CLOCK_US: Cell<Option<u64>> = const { Cell::new(None) };
+    /// The number of seconds by which the running process's wall clock is ahead.
+    pub static WALL_CLOCK_AHEAD_S: Cell<i64> = const { Cell::new(0) };
     pub static RANDOM: RefCell<SplitMix64> = const { RefCell::new(SplitMix64(0)) };
     /// The eventfds of the runtimes that have new work, in the order in which they got it.
     pub static WOKEN: RefCell<Vec<c_int>> = const { RefCell::new(Vec::new()) };
@@ -76,7 +78,8 @@ unsafe extern "C" fn clock_gettime(clock: libc::clockid_t, time: *mut libc::time
         // SAFETY: the arguments are the caller's own.
         return unsafe { libc::syscall(libc::SYS_clock_gettime, clock, time) } as c_int;
     };
-    let tv_sec = (START_S + us / 1_000_000) as _;
+    let ahead_s = i64::from(clock == libc::CLOCK_REALTIME) * WALL_CLOCK_AHEAD_S.get();
+    let tv_sec = (START_S + us / 1_000_000).saturating_add_signed(ahead_s) as _;
     let tv_nsec = (us % 1_000_000 * 1_000) as _;
     // SAFETY: the caller passes room for one `timespec`.
     unsafe { time.write(libc::timespec { tv_sec, tv_nsec }) };

@@ -12,7 +12,7 @@ mod process;
 
 pub use disks::{data_dir, each_disk, set_disk_slowdown, wipe_disk};
 pub use net::{NetCounters, addr, break_connections, counters, cut, heal, is_cut, tls, uncut};
-pub use process::{crash, current, pause, resume, set_probe, spawn, start};
+pub use process::{crash, current, pause, resume, set_probe, set_wall_clock, spawn, start};
 pub use seam_transport::memory::Seen;
 
 use crate::world::plan::Plan;

@@ -1,6 +1,6 @@
 //! Starts, schedules, pauses and crashes the simulated processes.
 
-use super::libc_hooks::{CLOCK_US, WOKEN, idle};
+use super::libc_hooks::{CLOCK_US, WALL_CLOCK_AHEAD_S, WOKEN, idle};
 use super::{Cluster, Seen, now_us, with};
 use crate::world::plan::{Drift, Plan};
 use crate::world::process::Proc;
@@ -23,6 +23,8 @@ pub(super) struct Host {
     muted: bool,
     /// How much faster than true time this host's clock runs.
     drift: Drift,
+    /// The number of seconds by which the wall clock is ahead; negative if it is behind.
+    wall_clock_ahead_s: i64,
     /// The true time at which the process's next timer is due, if it has one.
     timer_us: Option<u64>,
     /// Draws the disk's latencies.
@@ -85,6 +87,7 @@ pub(super) fn hosts(plan: &Plan) -> Vec<Host> {
             paused: false,
             muted: false,
             drift: drift.copied().unwrap_or_default(),
+            wall_clock_ahead_s: 0,
             timer_us: None,
             disk_rng: Rng::new(plan.seed, !who.map_or(0, lane)),
             disk_slowdown: 1,
@@ -124,6 +127,7 @@ pub(super) fn run_until_idle() {
 fn run_host(index: usize) {
     let (process, drift) = with(|cluster| {
         let host = &cluster.hosts[index];
+        WALL_CLOCK_AHEAD_S.set(host.wall_clock_ahead_s);
         (host.process.clone().expect("it was woken"), host.drift)
     });
     let uptime_us = drift.local_us(now_us() - process.started_us);
@@ -195,6 +199,11 @@ pub fn resume(who: Proc) {
         cluster.host(who).paused = false;
         cluster.host(who).wake();
     });
+}
+
+/// Sets the wall clock of `who` to `ahead_s` seconds after the true time. Its timers do not notice.
+pub fn set_wall_clock(who: Proc, ahead_s: i64) {
+    with(|cluster| cluster.host(who).wall_clock_ahead_s = ahead_s);
 }
 
 /// Shows `probe` each core with its inputs and effects. Once `probe` returns false, all further

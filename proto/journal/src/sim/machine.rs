@@ -32,3 +32,25 @@ pub fn each_below(path: &Path, strike: impl FnMut(&SimDisk)) {
 pub fn remove_below(path: &Path) {
     DIRS.with_borrow_mut(|dirs| dirs.retain(|dir, _| !dir.starts_with(path)));
 }
+
+/// A copy of a tree of directories, each under its path within the tree.
+#[derive(Clone)]
+pub struct Image(Vec<(PathBuf, SimDisk)>);
+
+impl Image {
+    /// Copies every directory at or below `path`.
+    pub fn of(path: &Path) -> Image {
+        let copy = |(dir, disk): (&PathBuf, &SimDisk)| {
+            Some((dir.strip_prefix(path).ok()?.to_owned(), disk.duplicate()))
+        };
+        Image(DIRS.with_borrow(|dirs| dirs.iter().filter_map(copy).collect()))
+    }
+
+    /// Replaces everything at or below `path` with a copy of this image.
+    pub fn restore(&self, path: &Path) {
+        remove_below(path);
+        for (within, disk) in &self.0 {
+            DIRS.with_borrow_mut(|dirs| dirs.insert(path.join(within), disk.duplicate()));
+        }
+    }
+}
