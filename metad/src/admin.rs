@@ -5,7 +5,7 @@
 
 use crate::engine::{Engine, EngineGuard};
 use crate::status::{authorize, bad_request, name_leader, not_leader, read_failed, rejection};
-use crate::views::{node_info, topic_info};
+use crate::views::{cluster_health, node_infos, topic_info};
 use metad_core::{Answer, Input};
 use seam_grpc::admin_server::Admin;
 use seam_grpc::{AdminMessage, StatusRequest, StatusResponse};
@@ -35,6 +35,10 @@ impl AdminService {
 
     /// Hands a change to the planner and waits for the outcome.
     async fn change(&self, change: AdminChange) -> Result<AdminMessage, Status> {
+        // These may be answered without a commit, which a deposed leader must not do.
+        if let AdminChange::CheckNode { .. } | AdminChange::EndReservation { .. } = change {
+            drop(self.lock_current().await?);
+        }
         let request = change.clone();
         let answer = self.engine.ask(|reply| Input::Admin { request, reply });
         Ok(match answer.await {
@@ -45,6 +49,7 @@ impl AdminService {
                 AdminMessage::pack(&topic_info(&guard, topic))
             }
             Answer::Deleted | Answer::Drained => AdminMessage::pack(&()),
+            Answer::Checked(check) => AdminMessage::pack(&check),
             Answer::Rolling(segments) => AdminMessage::pack(&segments),
             Answer::LossAccepted { epoch, candidate } => {
                 tracing::warn!(?change, %epoch, %candidate, "an operator accepted a loss");
@@ -78,10 +83,9 @@ impl Admin for AdminService {
                 let guard = self.lock_current().await?;
                 AdminMessage::pack(&topic_info(&guard, find_topic(&guard, &name)?))
             }
-            AdminRequest::ListNodes => {
-                let guard = self.lock_current().await?;
-                let nodes = guard.planner().nodes(guard.now, guard.meta());
-                AdminMessage::pack(&Vec::from_iter(nodes.into_iter().map(node_info)))
+            AdminRequest::ListNodes => AdminMessage::pack(&node_infos(&self.lock_current().await?)),
+            AdminRequest::Health => {
+                AdminMessage::pack(&cluster_health(&self.lock_current().await?))
             }
             AdminRequest::RollHistory { name, last } => {
                 let guard = self.lock_current().await?;

@@ -4,7 +4,7 @@ mod etcd;
 
 pub use etcd::EtcdConfig;
 
-use metad_core::PlannerTiming;
+use metad_core::{PlannerTiming, RepairSettings};
 use metad_log::LogLimits;
 use metad_log::raft::{RaftMember, RaftSettings, RaftStorageLimits, RaftTiming};
 use seam_transport::TlsPaths;
@@ -40,6 +40,9 @@ pub struct MetadConfig {
     /// Timeouts and intervals.
     #[serde(default)]
     pub timing: TimingConfig,
+    /// Waits and limits for repairing and moving copies.
+    #[serde(default)]
+    pub repair: RepairSettings,
     /// Bounds on the log and on watch streams.
     #[serde(default)]
     pub limits: LimitsConfig,
@@ -173,6 +176,7 @@ impl MetadConfig {
             ready_timeout_ms: timing.ready_timeout_ms,
             recovery_patience_ms: timing.recovery_patience_ms,
             sweep_ms: timing.sweep_ms,
+            repair: self.repair,
             uptime_commit_ms: timing.uptime_commit_ms,
             propose_timeout_ms: timing.propose_timeout_ms,
             ..PlannerTiming::default()

@@ -167,6 +167,9 @@ impl Engine {
                 }
             }
         }
+        let [filled, failed] = runner.machine.take_fill_counts();
+        self.metrics.repair_copies.inc_by(filled);
+        self.metrics.repair_failures.inc_by(failed);
         let leads = runner.machine.leads();
         self.leads
             .send_if_modified(|known| std::mem::replace(known, leads) != leads);
@@ -204,6 +207,7 @@ impl StateMachine for Applier {
         let mut core = engine.core.lock();
         let applied = core.meta.apply(&entry.command);
         engine.metrics.applied.inc();
+        let segments = applied.segments();
         // Publish first: a caller that gets an answer may expect watchers to have the change.
         engine.hub.publish(core.meta.version(), applied.items);
         if core.runner.machine.leads() {
@@ -216,6 +220,7 @@ impl StateMachine for Applier {
             token: entry.token_of(engine.proposer),
             command: entry.command,
             outcome: applied.outcome,
+            segments,
         };
         engine.step(&mut core, input);
         // The planner answers the caller, so the log has nothing to return.
@@ -244,6 +249,9 @@ fn log_event(command: &Command, outcome: &Outcome) {
         }
         Command::SetNodeState { id, state, .. } => {
             tracing::info!(node = %id, ?state, "a node's state changed");
+        }
+        Command::Depart { node, departure } => {
+            tracing::info!(%node, ?departure, "a node's availability changed");
         }
         Command::Recover(appointment) => {
             let (segment, agent) = (appointment.segment, appointment.agent);

@@ -11,6 +11,8 @@
 mod admin;
 mod clocks;
 pub mod config;
+mod copies;
+mod copy_metrics;
 mod engine;
 mod entry;
 mod hub;

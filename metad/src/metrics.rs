@@ -17,6 +17,10 @@ seam_transport::metric_struct! {
         pub applied: Counter,
         /// Requests refused as invalid or unauthorized
         pub bad_requests: Counter,
+        /// Copies that nodes have filled on this member's orders
+        pub repair_copies: Counter,
+        /// Fills that this member ordered and that failed
+        pub repair_failures: Counter,
         /// Open watch streams
         pub watchers: Gauge,
         /// Watch streams closed because the watcher fell too far behind
@@ -60,12 +64,14 @@ impl Drop for GaugeGuard {
     }
 }
 
-fn set(gauge: &Gauge, value: impl TryInto<i64>) {
+/// Sets a gauge, to its maximum if `value` does not fit.
+pub fn set(gauge: &Gauge, value: impl TryInto<i64>) {
     gauge.set(value.try_into().unwrap_or(i64::MAX));
 }
 
 /// Registers the labelled gauges, and refreshes all gauges of the log and the state at each scrape.
 pub fn register(registry: &Registry, engine: Arc<Engine>, log: Log) {
+    crate::copy_metrics::register(registry, engine.clone());
     // The gauges are created here because a callback that held its own registry would leak both.
     let by_state = |name, help, state| registry.gauge_with(name, help, &[("state", state)]);
     let candidates = ["made", "used", "reclaimed", "open"]

@@ -29,7 +29,7 @@ pub async fn serve(
     let session = SessionId(engine.unique_number());
     let clock = engine.node_clocks.of(session.0);
     let mut leads = engine.leads.subscribe();
-    loop {
+    for number in 0.. {
         let beat = tokio::select! {
             beat = beats.message() => beat,
             () = answers.closed() => break,
@@ -41,7 +41,7 @@ pub async fn serve(
         };
         let Ok(Some(beat)) = beat else { break };
         clock.note(&identity.name, beat.unix_ms);
-        let answer = answer_heartbeat(&engine, &identity, session, beat).await;
+        let answer = answer_heartbeat(&engine, &identity, session, number, beat).await;
         let refused = answer.is_err();
         if answers.send(answer).await.is_err() {
             break;
@@ -59,6 +59,7 @@ async fn answer_heartbeat(
     engine: &Arc<Engine>,
     identity: &Identity,
     session: SessionId,
+    number: u64,
     beat: HeartbeatRequest,
 ) -> Result<HeartbeatResponse, Status> {
     check_identity(engine, identity, NodeId(beat.node_id))?;
@@ -72,6 +73,10 @@ async fn answer_heartbeat(
         round_trip_us: beat.round_trip_us,
     };
     match engine.ask(|reply| Input::Heartbeat(heartbeat, reply)).await {
+        Answer::Heartbeat { known: true } => Ok(HeartbeatResponse {
+            known: true,
+            orders: crate::copies::exchange(engine, session, number, &beat).await?,
+        }),
         Answer::Heartbeat { known } => Ok(HeartbeatResponse {
             known,
             ..Default::default()

@@ -1,9 +1,10 @@
 //! Builds the admin service's descriptions of topics and nodes from the leader's state.
 
 use crate::engine::EngineGuard;
-use metad_core::{Meta, NodeReport};
+use metad_core::NodeReport;
 use seam_wire::SegmentId;
 use seam_wire::admin::{NodeInfo, RangeInfo, RecoveryInfo, SegmentInfo, TopicInfo};
+use seam_wire::health::{ClusterHealth, NodeCopies};
 use seam_wire::meta::{NodeState, TopicView};
 
 /// Describes a topic with the chain and the candidates of each range.
@@ -15,7 +16,7 @@ pub fn topic_info(view: &EngineGuard<'_>, topic: TopicView) -> TopicInfo {
         RangeInfo {
             id: range.id.0,
             index: range.index,
-            segments: ids.filter_map(|id| segment_info(meta, id)).collect(),
+            segments: ids.filter_map(|id| segment_info(view, id)).collect(),
             start: range.start.0,
             sealed_bytes: range.sealed_bytes,
             stuck: view.planner().stuck(view.now, meta, range.id),
@@ -23,6 +24,7 @@ pub fn topic_info(view: &EngineGuard<'_>, topic: TopicView) -> TopicInfo {
         }
     });
     TopicInfo {
+        copies: view.planner().copy_health(view.now, meta, Some(&topic)),
         id: topic.id.0,
         name: topic.name,
         config: topic.config,
@@ -30,7 +32,8 @@ pub fn topic_info(view: &EngineGuard<'_>, topic: TopicView) -> TopicInfo {
     }
 }
 
-fn segment_info(meta: &Meta, id: SegmentId) -> Option<SegmentInfo> {
+fn segment_info(guard: &EngineGuard<'_>, id: SegmentId) -> Option<SegmentInfo> {
+    let meta = guard.meta();
     let view = meta.segment(id)?;
     let kept = meta.seal_info(id).unwrap_or_default();
     Some(SegmentInfo {
@@ -41,6 +44,7 @@ fn segment_info(meta: &Meta, id: SegmentId) -> Option<SegmentInfo> {
         next: view.state.decision().map(|decision| decision.next.0),
         prior: view.spec.prior.map(|prior| prior.0),
         replicas: view.spec.replicas.iter().map(|node| node.0).collect(),
+        copies: guard.planner().segment_copies(guard.now, meta, id),
         ack_quorum: view.spec.ack_quorum.into(),
         attempt: view.spec.attempt,
         recovery: view.recovery.map(|recovery| RecoveryInfo {
@@ -54,11 +58,37 @@ fn segment_info(meta: &Meta, id: SegmentId) -> Option<SegmentInfo> {
     })
 }
 
+/// Describes the copies of the whole cluster.
+pub fn cluster_health(guard: &EngineGuard<'_>) -> ClusterHealth {
+    let (planner, now, meta) = (guard.planner(), guard.now, guard.meta());
+    let unprotected = meta.topics().filter(|topic| topic.config.replicas == 1);
+    ClusterHealth {
+        copies: planner.copy_health(now, meta, None),
+        nodes: node_infos(guard),
+        unknown_nodes: planner.unknown_nodes(now, meta),
+        ranges: planner.unhealthy_ranges(now, meta),
+        range_count: meta.topics().map(|topic| topic.ranges.len() as u64).sum(),
+        unprotected: unprotected.map(|topic| topic.name).collect(),
+    }
+}
+
+/// Describes all nodes, in id order.
+pub fn node_infos(guard: &EngineGuard<'_>) -> Vec<NodeInfo> {
+    let copies = guard.planner().node_copies(guard.now, guard.meta());
+    let reports = guard.planner().nodes(guard.now, guard.meta()).into_iter();
+    reports
+        .map(|report| node_info(guard, copies[&report.view.id], report))
+        .collect()
+}
+
 /// Describes a node. Figures that this leader has not received yet become 0. The state is `silent`
 /// if the node's heartbeats have timed out but it is not marked dead.
-pub fn node_info(report: NodeReport) -> NodeInfo {
+fn node_info(guard: &EngineGuard<'_>, copies: NodeCopies, report: NodeReport) -> NodeInfo {
+    let (meta, id) = (guard.meta(), report.view.id);
     let state = match report.view.state {
         NodeState::Live | NodeState::Draining if report.silent => "silent",
+        NodeState::Live if guard.planner().is_filling(meta, id, &copies) => "filling",
+        NodeState::Draining if meta.is_leaving(id) => "leaving",
         NodeState::Live => "live",
         NodeState::Draining => "draining",
         NodeState::Dead => "dead",
@@ -76,5 +106,8 @@ pub fn node_info(report: NodeReport) -> NodeInfo {
         replicas: report.replicas,
         heartbeat_age_ms: report.heartbeat_age_ms.unwrap_or(0),
         disk_failed: report.disk_failed,
+        leaving: meta.is_leaving(id),
+        reserved: meta.reservation(id).map(|reserved| reserved.purpose),
+        copies,
     }
 }

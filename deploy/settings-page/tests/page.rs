@@ -55,9 +55,10 @@ struct Field {
     meaning: String,
 }
 
-/// Lists all fields of `value`, whose types are declared in `folder` or in the transport crate.
+/// Lists all fields of `value`, whose types are declared in `folder` or in a shared crate.
 fn fields(value: &impl Debug, folder: &str) -> Vec<Field> {
-    let folders = [folder, "proto/transport/src"].map(|folder| Path::new(ROOT).join(folder));
+    let folders = [folder, "proto/transport/src", "metad/core/src"]
+        .map(|folder| Path::new(ROOT).join(folder));
     let source = folders.map(|folder| read_all(&folder)).concat();
     let text = format!("{value:#?}")
         .replace("(\n", "(")

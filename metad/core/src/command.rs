@@ -7,7 +7,7 @@
 //! Every list of replicas starts with the primary. Attempts count from 1, separately for each old
 //! segment.
 
-use crate::{Meta, OpeningStats, RecoveryStats, Refusal};
+use crate::{CopyChange, Departure, Meta, OpeningStats, RecoveryStats, Refusal};
 use seam_wire::meta::{NodeState, RollReason};
 use seam_wire::msg::Decision;
 use seam_wire::report::{GateStats, RollStats};
@@ -130,7 +130,8 @@ pub enum Command {
         config: TopicConfig,
         placements: Vec<Vec<NodeId>>,
     },
-    /// Replaces the settings `expected` with `config`. Retention changes immediately; all else
+    /// Replaces the settings `expected` with `config`. Retention and the number of copies
+    /// change immediately; all else
     /// applies to segments prepared later. The number of ranges cannot change.
     AlterTopic {
         topic: TopicId,
@@ -186,6 +187,11 @@ pub enum Command {
     },
     /// Raises the cluster's uptime to this value, unless it is higher already.
     AdvanceUptime { uptime_ms: u64 },
+    /// Changes the digests and holders of sealed segments. Skips each change whose conditions no
+    /// longer hold.
+    ChangeCopies(Vec<CopyChange>),
+    /// Records that a node is absent, reserved, leaving or gone.
+    Depart { node: NodeId, departure: Departure },
     /// Records that `node` has deleted its replica of a reclaimed or trimmed segment.
     ConfirmReclaimed { segment: SegmentId, node: NodeId },
     /// Asks the head's primary to roll, by raising the segment's count of roll requests from
@@ -211,6 +217,7 @@ impl Command {
         match self {
             RegisterNode(_) | SetNodeState { .. } => None,
             CreateTopic { .. } | AlterTopic { .. } | DeleteTopic { .. } => None,
+            ChangeCopies(_) | Depart { .. } => None,
             PrepareRoot { range, .. } | Trim { range, .. } => Some(*range),
             AdvanceUptime { .. } => None,
             Prepare { prior: segment, .. }

@@ -13,6 +13,7 @@ mod placement;
 mod planner;
 mod refusal;
 mod state;
+mod tally;
 
 pub use command::{Appointment, Command, Outcome, Registration, RollBy, RollDecision};
 pub use limits::{MetaLimits, PlannerTiming};
@@ -20,5 +21,6 @@ pub use planner::*;
 pub use refusal::Refusal;
 pub use seam_wire::roll::{OpeningStats, RecoveryCause, RecoveryStats, RollRecord};
 pub use state::{
-    Applied, BrokenInvariant, CandidateCounts, Meta, RangeView, RestoreError, SealInfo,
+    Applied, BrokenInvariant, CandidateCounts, CopyChange, CopyStep, Departure, Meta, RangeView,
+    Reservation, RestoreError, SealInfo,
 };

@@ -1,5 +1,6 @@
 //! Settings of the replicated state and of the planner.
 
+use crate::RepairSettings;
 use serde::{Deserialize, Serialize};
 
 /// Bounds on the size of the replicated state. They are part of its snapshot, so every member must
@@ -47,6 +48,7 @@ pub struct PlannerTiming {
     pub recovery_patience_ms: u64,
     /// Maximum number of concurrent recoveries. Those whose agent has run out of time do not count.
     pub recoveries: u32,
+    pub repair: RepairSettings,
     /// The interval at which the leader rechecks every range and applies retention.
     pub sweep_ms: u64,
     /// The leader commits the cluster's uptime when the committed one is this far behind.
@@ -64,6 +66,7 @@ impl Default for PlannerTiming {
             ready_timeout_ms: 2000,
             recovery_patience_ms: 3000,
             recoveries: 16,
+            repair: RepairSettings::default(),
             sweep_ms: 1000,
             uptime_commit_ms: 60_000,
             propose_timeout_ms: 5000,

@@ -9,7 +9,7 @@ use thiserror::Error;
 /// command.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Refusal {
-    #[error("{0} never registered")]
+    #[error("{0} is not a node of this cluster")]
     UnknownNode(NodeId),
     #[error("{0} does not exist")]
     UnknownTopic(TopicId),
@@ -33,6 +33,22 @@ pub enum Refusal {
     /// node that is registered already.
     #[error("node name {name:?} belongs to {holder}: give each node its own id and name")]
     NodeNameConflict { name: String, holder: NodeId },
+    #[error("{0} was removed from the cluster: stop it, or restart it to join as a new node")]
+    NodeRemoved(NodeId),
+    #[error("{0} is not leaving, or still has segments")]
+    NodeInUse(NodeId),
+    #[error("{0} was reserved meanwhile: ask again")]
+    ReservedMeanwhile(NodeId),
+    /// `left` counts the nodes that would be neither dead nor leaving.
+    #[error(
+        "topic {topic:?} would need {replicas} nodes for its copies, with only {left} that run and \
+         stay: add a node first, or ask for fewer replicas; nothing was changed"
+    )]
+    TooFewNodes {
+        topic: String,
+        replicas: u8,
+        left: usize,
+    },
     #[error("topic {name:?} exists already")]
     TopicExists { name: String },
     /// The id is taken, or lies implausibly far above `next`.
@@ -97,9 +113,12 @@ impl Refusal {
             StaleIncarnation { current, given, .. } => given > current,
             // Nodes may register or return.
             UnknownNode(_) | NodeDead(_) | BadReplicas(_) => true,
+            // A process that gave up would be restarted by its supervisor, and join again.
+            NodeRemoved(_) => true,
             // Another command won the compare-and-set.
             StaleTopicId { .. }
             | StaleConfig(_)
+            | ReservedMeanwhile(_)
             | StaleRollRequest { .. }
             | WrongAttempt { .. }
             | WrongFirst { .. } => true,

@@ -249,8 +249,10 @@ pub enum RollReason {
     Operator,
     /// One of the segment's nodes is draining.
     Drain,
-    /// One of the segment's nodes is dead or has a failed disk.
+    /// One of the segment's nodes is dead, has a failed disk, or has lost its replica.
     ReplicaLost,
+    /// The topic's replica count or ack quorum has changed.
+    ReplicaCount,
 }
 
 /// Whether a segd node is alive and takes new segments.

@@ -131,6 +131,7 @@ impl RollCause {
             Self::Asked(RollReason::Operator) => "operator",
             Self::Asked(RollReason::Drain) => "drain",
             Self::Asked(RollReason::ReplicaLost) => "replica-lost",
+            Self::Asked(RollReason::ReplicaCount) => "replica-count",
         }
     }
 }

@@ -94,6 +94,12 @@ traps! {
     PlacementInApply = "placement-in-apply",
     /// metad trims segments without raising the log start.
     TrimBeforeStart = "trim-before-start",
+    /// metad counts the copies that a node listed on an earlier session.
+    OldInventoryCounts = "old-inventory-counts",
+    /// metad drops a holder although too few of the witnesses still count at the commit.
+    WitnessesNotRechecked = "witnesses-not-rechecked",
+    /// metad has a spare deleted although a holder lacks its copy.
+    SpareDeletedBlindly = "spare-deleted-blindly",
     /// Retention takes a segment's age from the leader's wall clock.
     AgeByWallClock = "age-by-wall-clock",
     /// A primary switches to a candidate that is not ready.

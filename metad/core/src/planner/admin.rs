@@ -2,11 +2,11 @@
 
 use super::proposals::Waiter;
 use super::{Answer, Context, Planner, ReplyId};
-use crate::{Command, Meta, Refusal};
+use crate::{Command, Departure, Meta, Refusal};
 use seam_wire::admin::AdminChange;
 use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::meta::{NodeState, RollReason, TopicView};
-use seam_wire::topic::validate_name;
+use seam_wire::topic::{AlterTopic, TopicConfig, validate_name};
 use seam_wire::{SegmentId, TopicId};
 
 impl Planner {
@@ -39,8 +39,7 @@ impl Planner {
             }
             AdminChange::AlterTopic { name, patch } => {
                 let topic = find_topic(cx.meta, &name)?;
-                let config = patch.applied_to(&topic.config);
-                config.validate().map_err(invalid)?;
+                let config = altered_config(cx.meta, &topic, patch)?;
                 Command::AlterTopic {
                     topic: topic.id,
                     expected: topic.config,
@@ -63,6 +62,25 @@ impl Planner {
                     incarnation,
                     state,
                 }
+            }
+            AdminChange::RemoveNode { node } => {
+                let unknown = || invalid(Refusal::UnknownNode(node));
+                cx.meta.node(node).ok_or_else(unknown)?;
+                let departure = Departure::Leave;
+                Command::Depart { node, departure }
+            }
+            AdminChange::CheckNode {
+                node,
+                purpose,
+                reserve,
+            } => return self.on_check(cx, node, purpose, reserve, reply),
+            AdminChange::EndReservation { node } => {
+                let Some(departure) = cx.meta.reservation(node).map(Departure::EndReservation)
+                else {
+                    self.reply(reply, Answer::Drained);
+                    return Ok(());
+                };
+                Command::Depart { node, departure }
             }
             AdminChange::AcceptLoss {
                 name,
@@ -101,6 +119,31 @@ impl Planner {
         }
         TopicId(next)
     }
+}
+
+/// Returns the topic's settings with `patch` applied. An ack quorum that was a majority stays one,
+/// unless the patch sets it. Fails if the replica count rises above the number of nodes.
+fn altered_config(
+    meta: &Meta,
+    topic: &TopicView,
+    patch: AlterTopic,
+) -> Result<TopicConfig, WireError> {
+    let (old, mut new) = (&topic.config, patch.applied_to(&topic.config));
+    let majority = |config: &TopicConfig| config.replicas / 2 + 1;
+    if patch.ack_quorum.is_none() && old.ack_quorum == majority(old) {
+        new.ack_quorum = majority(&new);
+    }
+    new.validate().map_err(invalid)?;
+    let (replicas, left) = (new.replicas, meta.staying_nodes().count());
+    if replicas > old.replicas && usize::from(replicas) > left {
+        let topic = topic.name.clone();
+        return Err(invalid(Refusal::TooFewNodes {
+            topic,
+            replicas,
+            left,
+        }));
+    }
+    Ok(new)
 }
 
 /// Returns the command that asks the primary of `head` to roll. Panics if the segment is unknown.

@@ -1,8 +1,10 @@
 //! The planner's inputs, effects and answers.
 
-use crate::{Command, Outcome, Registration};
+use crate::{Command, InventoryPage, Outcome, Registration};
 use seam_wire::admin::AdminChange;
+use seam_wire::copies::CopyOrder;
 use seam_wire::error::WireError;
+use seam_wire::health::NodeCheck;
 use seam_wire::report::Report;
 use seam_wire::{Epoch, Incarnation, NodeId, SegmentId, Tick, TopicId, TraceContext};
 
@@ -51,6 +53,9 @@ pub enum Input {
     Register(Registration, ReplyId),
     /// A node shows that it is alive. The planner answers immediately.
     Heartbeat(Heartbeat, ReplyId),
+    /// A node lists copies, right after the heartbeat that carried the list. The planner answers
+    /// immediately.
+    Inventory(InventoryPage, ReplyId),
     /// A node's heartbeat stream ended, and the leader did not close it.
     SessionBroken { session: SessionId },
     /// This incarnation of `node` reports on one segment.
@@ -71,6 +76,8 @@ pub enum Input {
         token: Option<ProposalId>,
         command: Command,
         outcome: Outcome,
+        /// The segments whose views the command changed.
+        segments: Vec<SegmentId>,
     },
     /// The log refused the proposal, or its outcome is unknown.
     Lost { token: ProposalId },
@@ -95,11 +102,16 @@ pub enum Answer {
     /// If `done` is false, the node must repeat the report later. `why` explains a refusal or
     /// delay, and is empty on success.
     Report { done: bool, why: String },
+    /// What the node should do with its copies. The shell must prove that this member still leads
+    /// before it sends a `DeleteSpare`, and end the session if it cannot.
+    Orders(Vec<CopyOrder>),
+    /// Whether the node may be stopped or wiped.
+    Checked(NodeCheck),
     /// The topic was created or altered.
     Topic(TopicId),
     /// The topic was deleted.
     Deleted,
-    /// The order to drain, or to stop draining, is recorded. Segments may not have moved yet.
+    /// The operator's order about a node is recorded. Segments may not have moved yet.
     Drained,
     /// The head segments that were asked to roll. Heads that were sealed meanwhile are left out.
     Rolling(Vec<SegmentId>),

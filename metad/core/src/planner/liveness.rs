@@ -60,6 +60,11 @@ impl NodeLiveness {
         self.heartbeat.is_some_and(|beat| beat.disk_failed)
     }
 
+    /// Returns the node's newest session, unless it is broken.
+    pub fn open_session(&self) -> Option<SessionId> {
+        Some(self.session.filter(|_| !self.session_is_broken())?.id)
+    }
+
     /// Returns whether the node's session broke and the node has not opened a new one.
     pub fn session_is_broken(&self) -> bool {
         self.session.is_some_and(|s| s.grace_ends_at.is_some())

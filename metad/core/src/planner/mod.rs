@@ -9,6 +9,7 @@
 
 mod admin;
 mod applied;
+mod copies;
 mod io;
 mod liveness;
 mod loss;
@@ -21,10 +22,12 @@ mod reports;
 mod retention;
 mod uptime;
 
+pub use copies::{InventoryPage, RepairSettings};
 pub use io::*;
 pub use nodes::NodeReport;
 
 use crate::{Command, Meta, PlannerTiming};
+use copies::Copies;
 use liveness::Liveness;
 use proposals::{Proposals, RollCall};
 use range::{CandidateTimes, SuccessorRequest};
@@ -69,6 +72,7 @@ pub struct Planner {
     uptime_at_election: (Tick, u64),
     liveness: Liveness,
     proposals: Proposals,
+    copies: Copies,
     /// Unanswered `RollTopic` requests.
     roll_calls: BTreeMap<ReplyId, RollCall>,
     /// Primaries' requests for a successor, by the old segment.
@@ -125,6 +129,7 @@ impl Machine for Planner {
             Input::Tick => {}
             Input::Register(_, reply)
             | Input::Heartbeat(_, reply)
+            | Input::Inventory(_, reply)
             | Input::Report { reply, .. }
             | Input::Admin { reply, .. }
                 if !self.leads =>
@@ -135,6 +140,7 @@ impl Machine for Planner {
             Input::SessionBroken { session } => self.on_session_broken(now, session),
             Input::Register(registration, reply) => self.on_register(cx, registration, reply),
             Input::Heartbeat(heartbeat, reply) => self.on_heartbeat(cx, heartbeat, reply),
+            Input::Inventory(page, reply) => self.on_inventory(cx, page, reply),
             Input::Report {
                 node,
                 incarnation,
@@ -146,7 +152,11 @@ impl Machine for Planner {
                 token,
                 command,
                 outcome,
-            } => self.on_applied(cx, token, &command, &outcome),
+                segments,
+            } => {
+                self.note_copy_changes(cx, &command, &segments);
+                self.on_applied(cx, token, &command, &outcome);
+            }
             Input::Lost { token } => self.abandon_proposal(token),
         }
         out.append(&mut self.out);
@@ -163,6 +173,7 @@ impl Machine for Planner {
         if now >= self.liveness.next_check {
             self.detect_dead_nodes(cx);
         }
+        self.count_copies(cx);
         if now >= self.next_sweep {
             self.sweep(cx);
         }
@@ -180,7 +191,8 @@ impl Machine for Planner {
         let periodic = self.next_sweep.min(self.liveness.next_check);
         let timeout = self.next_proposal_timeout().map(|(at, _)| at);
         let wakeup = self.wakeups.first().map(|(at, _)| *at);
-        let earliest = timeout.into_iter().chain(wakeup).fold(periodic, Tick::min);
+        let timers = [timeout, wakeup, self.copies.next_step];
+        let earliest = timers.into_iter().flatten().fold(periodic, Tick::min);
         self.leads.then_some(earliest)
     }
 }
@@ -236,6 +248,7 @@ impl Planner {
                 self.propose(cx, trim);
             }
         }
+        self.sweep_copies(cx);
         for (segment, record_us) in std::mem::take(&mut self.commit_durations_us) {
             self.propose(cx, Command::RollRecorded { segment, record_us });
         }

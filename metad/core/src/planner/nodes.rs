@@ -91,8 +91,13 @@ impl Planner {
                 Fitness::Usable | Fitness::Unresponsive
             )
         };
+        !segment.replicas.iter().all(can_stay) && self.can_place_fully(cx, segment)
+    }
+
+    /// Returns whether a successor of the segment could have all its replicas on usable nodes.
+    pub(super) fn can_place_fully(&self, cx: Context<'_>, segment: &SegmentRecord) -> bool {
         let request = PlacementRequest::new(cx.meta.config_of(segment), &segment.replicas);
-        !segment.replicas.iter().all(can_stay) && place(&self.node_loads(cx), &request).is_ok()
+        place(&self.node_loads(cx), &request).is_ok()
     }
 
     /// Chooses the replicas of a candidate, primary first. Only the quorum that opens the candidate
@@ -134,6 +139,7 @@ impl Planner {
             _ if health.declared_dead => Fitness::Dead,
             Some(NodeState::Dead) | None => Fitness::Dead,
             Some(NodeState::Draining) => Fitness::Draining,
+            _ if cx.meta.reservation(id).is_some() => Fitness::Draining,
             Some(NodeState::Live) if self.is_responsive(cx, id) => Fitness::Usable,
             Some(NodeState::Live) => Fitness::Unresponsive,
         }

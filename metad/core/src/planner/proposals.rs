@@ -28,6 +28,8 @@ pub(super) enum Subject {
     Released(SegmentId),
     CommitRoll(SegmentId),
     Trim(RangeId),
+    ChangeCopies,
+    Depart(NodeId),
     AdvanceUptime,
     /// The confirmation that this node has deleted its replica of this segment.
     ConfirmReclaimed(SegmentId, NodeId),
@@ -52,6 +54,8 @@ impl Subject {
             Released { segment, .. } => Subject::Released(*segment),
             CommitRoll(roll) => Subject::CommitRoll(roll.segment),
             Trim { range, .. } => Subject::Trim(*range),
+            ChangeCopies(_) => Subject::ChangeCopies,
+            Depart { node, .. } => Subject::Depart(*node),
             AdvanceUptime { .. } => Subject::AdvanceUptime,
             ConfirmReclaimed { segment, node } => Subject::ConfirmReclaimed(*segment, *node),
             RequestRoll { segment, .. } => Subject::RequestRoll(*segment),
@@ -255,6 +259,7 @@ impl Planner {
             (Command::AlterTopic { topic, .. }, _) => Answer::Topic(*topic),
             (Command::DeleteTopic { .. }, _) => Answer::Deleted,
             (Command::SetNodeState { .. }, _) => Answer::Drained,
+            (Command::Depart { node, departure }, _) => self.departure_answer(cx, *node, departure),
             (_, Outcome::Created { topic }) => Answer::Topic(*topic),
             (_, &Outcome::Appointed { epoch, candidate }) => {
                 Answer::LossAccepted { epoch, candidate }

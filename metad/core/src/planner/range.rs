@@ -67,6 +67,7 @@ impl Planner {
         if self.needs_recovery(cx, id) {
             self.ensure_recovery(cx, id);
         } else {
+            self.renew_unsealed(cx, id);
             // One request is enough: it stays in the segment's view until the segment is sealed.
             if head.roll_requested == 0 && self.should_move(cx, head) {
                 let lost = head.replicas.iter().any(|node| self.is_lost(cx, *node));

@@ -3,6 +3,7 @@
 //! After every command, the segments that it changed are checked. The whole state is checked while
 //! it is small, after a restore, and on demand.
 
+use super::holdings::Holdings;
 use super::records::SegmentRecord;
 use super::{CandidateCounts, Meta};
 use seam_wire::meta::{BeginRight, SegmentState};
@@ -84,8 +85,7 @@ impl Meta {
                 && agent_candidate.is_none_or(|c| resolves(c, s.open_start().is_none()))
                 && topic.is_some_and(|topic| (s.config_index as usize) < topic.configs.len())
                 && topic.is_some_and(|topic| topic.ranges.contains(&s.range))
-                && self.ranges.contains_key(&s.range)
-                && s.replicas.iter().all(|node| self.nodes.contains_key(node));
+                && self.ranges.contains_key(&s.range);
             checker((id, s))(valid, RULE)?;
         }
         for (id, range) in &self.ranges {
@@ -110,6 +110,11 @@ impl Meta {
         let (replicas, ack_quorum) = (s.replicas.len(), usize::from(s.ack_quorum));
         let distinct = BTreeSet::from_iter(&s.replicas).len() == replicas;
         check(distinct, "R1: replicas are on distinct nodes")?;
+        let holders = s.holders();
+        let distinct = !holders.is_empty() && BTreeSet::from_iter(holders).len() == holders.len();
+        check(distinct, "H3: a segment keeps holders, on distinct nodes")?;
+        let known = s.state.is_discarded() || holders.iter().all(|n| self.nodes.contains_key(n));
+        check(known, "H10: no segment names a removed node as a holder")?;
         let fits = (replicas.clamp(1, 2)..=replicas).contains(&ack_quorum);
         check(fits, "R1: 2 <= ack quorum <= replicas, or both are 1")?;
         let allowed = s.epoch() == Epoch::PRIMARY || s.chosen;
@@ -200,6 +205,7 @@ impl Meta {
     /// Recomputes the counts and indexes from the records, and compares them with the stored ones.
     fn check_totals(&self) -> Result<(), BrokenInvariant> {
         let mut loads: BTreeMap<NodeId, (u32, u32)> = BTreeMap::new();
+        let mut holdings = Holdings::default();
         let mut discarded = BTreeSet::new();
         let mut counts = CandidateCounts {
             made: self.removed_chosen + self.removed_unchosen,
@@ -208,6 +214,7 @@ impl Meta {
             open: 0,
         };
         for (id, s) in &self.segments {
+            holdings.add(s);
             counts.made += 1;
             counts.used += u64::from(s.chosen);
             counts.open += u64::from(!s.chosen);
@@ -220,6 +227,8 @@ impl Meta {
         }
         let (scanned, stored) = ((counts, &discarded), (self.counters, &self.discarded));
         checker((scanned, stored))(scanned == stored, "R10: the totals match the segments")?;
+        let check = checker((&holdings, &self.holdings));
+        check(holdings == self.holdings, "the holdings match the segments")?;
         self.nodes.iter().try_for_each(|(id, node)| {
             let scanned = loads.get(id).copied().unwrap_or_default();
             let equal = scanned == (node.primaries, node.replicas);

@@ -4,6 +4,9 @@
 //! Each command's handler checks first and changes afterwards, so a refused command changes only
 //! the version.
 
+mod departures;
+mod holders;
+mod holdings;
 mod invariants;
 mod nodes;
 mod prepare;
@@ -16,13 +19,17 @@ mod topics;
 mod transitions;
 mod trim;
 
+pub use departures::{Departure, Reservation};
+pub use holders::{CopyChange, CopyStep};
 pub use invariants::BrokenInvariant;
 pub use read::{RangeView, SealInfo};
 pub use snapshot::RestoreError;
 
 use crate::{Command, MetaLimits, Outcome, Refusal};
+use departures::Departures;
+use holdings::Holdings;
 use records::{NodeRecord, RangeRecord, SegmentRecord, TopicRecord};
-use seam_wire::meta::{MetaItem, SegmentView};
+use seam_wire::meta::{MetaItem, NodeView, SegmentView};
 use seam_wire::{NodeId, RangeId, SegmentId, TopicId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -54,7 +61,7 @@ pub struct Meta {
     next_range: u64,
     /// The id of the next new segment.
     next_segment: u64,
-    /// Every node that ever registered.
+    /// Every node that has registered and was not removed.
     pub(crate) nodes: BTreeMap<NodeId, NodeRecord>,
     /// Every topic, including deleted ones.
     topics: BTreeMap<TopicId, TopicRecord>,
@@ -69,6 +76,8 @@ pub struct Meta {
     /// them.
     discarded: BTreeSet<SegmentId>,
     counters: CandidateCounts,
+    pub(crate) holdings: Holdings,
+    pub(crate) departures: Departures,
     /// Number of segments removed from `segments` that had been in a chain.
     removed_chosen: u64,
     /// Number of segments removed from `segments` that had never been in a chain.
@@ -87,10 +96,23 @@ pub struct Applied {
     pub items: Vec<MetaItem>,
 }
 
+impl Applied {
+    /// Returns the segments whose views changed.
+    pub fn segments(&self) -> Vec<SegmentId> {
+        let ids = self.items.iter().filter_map(|item| match item {
+            MetaItem::Segment(view) => Some(view.spec.id),
+            _ => None,
+        });
+        ids.collect()
+    }
+}
+
 /// The views that the current command has changed, and that watchers must receive.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct ChangedViews {
     node: Option<NodeId>,
+    /// The final view of a node that was removed.
+    forgotten_node: Option<NodeView>,
     topic: Option<TopicId>,
     /// The value is the final view of a segment that was removed, and `None` for all others.
     segments: BTreeMap<SegmentId, Option<Box<SegmentView>>>,
@@ -122,6 +144,8 @@ impl Meta {
             segments: BTreeMap::new(),
             discarded: BTreeSet::new(),
             counters: CandidateCounts::default(),
+            holdings: Holdings::default(),
+            departures: Departures::default(),
             removed_chosen: 0,
             removed_unchosen: 0,
             changed: ChangedViews::default(),
@@ -145,6 +169,7 @@ impl Meta {
             panic!("after {command:?}: {violation}");
         }
         let node = changed.node.and_then(|id| self.node(id).cloned());
+        let node = node.or(changed.forgotten_node);
         let topic = changed.topic.and_then(|id| self.topic(id));
         let mut items = Vec::from_iter(node.map(MetaItem::Node));
         items.extend(topic.map(MetaItem::Topic));
@@ -207,6 +232,8 @@ impl Meta {
                 self.uptime_ms = self.uptime_ms.max(*uptime_ms);
                 Ok(Outcome::Done)
             }
+            ChangeCopies(changes) => self.change_copies(changes),
+            Depart { node, departure } => self.depart(*node, departure),
             ConfirmReclaimed { segment, node } => self.confirm_reclaimed(*segment, *node),
             RequestRoll {
                 segment,

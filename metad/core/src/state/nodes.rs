@@ -36,6 +36,9 @@ impl Meta {
     /// Checks that id and name conflict with no other node, and that the incarnation is at least
     /// the registered one. A refusal is final.
     pub(crate) fn check_registration(&self, new: &Registration) -> Result<(), Refusal> {
+        if self.departures.removed.get(&new.id) == Some(&new.incarnation) {
+            return Err(Refusal::NodeRemoved(new.id));
+        }
         // Two machines with one id would each answer for the other's replicas.
         let conflicts = |node: &&NodeView| (node.name == new.name) != (node.id == new.id);
         if let Some(other) = self.nodes().find(conflicts) {
@@ -75,7 +78,7 @@ impl Meta {
     }
 
     /// Marks the node dead, or sets (`Draining`) or clears (`Live`) its drain order. Never revives
-    /// a dead node. Refuses any incarnation but the registered one.
+    /// a dead node. Refuses any incarnation but the registered one. `Live` also cancels a removal.
     ///
     /// A dead node counts as having confirmed all deletions, because it cleans up its disk when it
     /// returns.
@@ -90,6 +93,9 @@ impl Meta {
         let before = (node.draining, node.view.state);
         if state != NodeState::Dead {
             node.draining = state == NodeState::Draining;
+        }
+        if state == NodeState::Live {
+            self.departures.leaving.remove(&id);
         }
         // Only a registration brings a dead node back.
         if node.view.state != NodeState::Dead {

@@ -1,6 +1,7 @@
 //! The stored form of nodes, topics, ranges and segments. The names of the fields are part of the
 //! snapshot format.
 
+use seam_wire::copies::Digest;
 use seam_wire::meta::{BeginRight, NodeState, NodeView, Recovery, RollReason, SegmentState};
 use seam_wire::report::GateStats;
 use seam_wire::roll::{OpeningStats, RollRecord};
@@ -10,6 +11,7 @@ use seam_wire::{
 };
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
+use std::ops::Range;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct NodeRecord {
@@ -91,6 +93,14 @@ pub(crate) struct SegmentRecord {
     pub attempt: u32,
     /// The primary first, then the followers.
     pub replicas: Vec<NodeId>,
+    /// The holders of a sealed segment, if they differ from `replicas`.
+    pub moved_to: Option<Box<[NodeId]>>,
+    /// Counts the changes of the holders.
+    pub holders_version: u32,
+    /// The digest of a good copy. `None` until enough holders of the sealed segment agree on it.
+    pub digest: Option<Digest>,
+    /// The offsets of the sealed segment whose loss an operator accepted, in order.
+    pub holes: Vec<Range<Offset>>,
     /// The number of replicas that must hold a record before it is acknowledged.
     pub ack_quorum: u8,
     /// Who may give the segment its start offset.
@@ -127,7 +137,7 @@ pub(crate) struct SegmentRecord {
     /// Candidates to follow this segment that are not chosen and not yet fully deleted, oldest
     /// first.
     pub candidates: Vec<SegmentId>,
-    /// While the segment is reclaiming or trimmed: the replicas that have not confirmed its
+    /// While the segment is reclaiming or trimmed: the holders that have not confirmed its
     /// deletion. Nodes that were marked dead are left out.
     pub unconfirmed: Vec<NodeId>,
     /// How long the segment took to open. `CommitRoll` copies this into the roll's record.
@@ -138,6 +148,16 @@ pub(crate) struct SegmentRecord {
 }
 
 impl SegmentRecord {
+    /// Returns the nodes that should have the segment's records.
+    pub fn holders(&self) -> &[NodeId] {
+        self.moved_to.as_deref().unwrap_or(&self.replicas)
+    }
+
+    /// Returns whether the segment is sealed and not trimmed.
+    pub fn is_sealed(&self) -> bool {
+        matches!(self.state, SegmentState::Sealed { .. })
+    }
+
     pub fn primary(&self) -> NodeId {
         self.replicas[0]
     }

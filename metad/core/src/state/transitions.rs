@@ -39,6 +39,10 @@ impl Meta {
             prior,
             attempt,
             replicas,
+            moved_to: None,
+            holders_version: 0,
+            digest: None,
+            holes: Vec::new(),
             ack_quorum: self.topics[&topic].config().ack_quorum,
             begin_right,
             config_index: self.topics[&topic].configs.len() as u32 - 1,
@@ -115,6 +119,7 @@ impl Meta {
         if end > start {
             range.last_filled = Some(id);
         }
+        self.holdings.add(&self.segments[&id]);
     }
 
     /// Starts reclaiming `segments` and, recursively, their candidates and successors. Skips
@@ -134,11 +139,12 @@ impl Meta {
         }
     }
 
-    /// Sets `state`, `Reclaiming` or `Trimmed`, which tells the replicas to delete the segment.
-    /// Only live replicas must confirm; a dead node cleans up its disk when it returns. Removes the
-    /// segment immediately if it has no live replica and no candidates.
+    /// Sets `state`, `Reclaiming` or `Trimmed`, which tells the holders to delete the segment.
+    /// Only live holders must confirm; a dead node cleans up its disk when it returns. Removes the
+    /// segment immediately if it has no live holder and no candidates.
     pub(super) fn discard(&mut self, id: SegmentId, state: SegmentState) {
-        let mut unconfirmed = self.record(id).replicas.clone();
+        self.holdings.remove(&self.segments[&id]);
+        let mut unconfirmed = self.record(id).holders().to_vec();
         unconfirmed.retain(|node| self.is_alive(*node));
         let segment = self.change(id);
         segment.state = state;
@@ -194,7 +200,7 @@ impl Meta {
     /// Calls `update` on each load counter in which the segment counts.
     fn update_loads(&mut self, id: SegmentId, update: fn(&mut u32)) {
         for (position, node) in self.segments[&id].replicas.iter().enumerate() {
-            let node = self.nodes.get_mut(node).expect("nodes are never removed");
+            let node = self.nodes.get_mut(node).expect("H10: a used node stays");
             update(&mut node.replicas);
             if position == 0 {
                 update(&mut node.primaries);

@@ -288,6 +288,7 @@ impl Rig {
         self.input(Input::Applied {
             token,
             command,
+            segments: applied.segments(),
             outcome: applied.outcome,
         });
     }

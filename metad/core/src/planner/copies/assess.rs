@@ -1,0 +1,134 @@
+//! Concludes from the survey of a sealed segment what is wrong with it, and what to do next.
+
+use super::ledger::{Assessment, Finding, Task};
+use super::survey::{NodeCopy, Survey};
+use seam_wire::Tick;
+use seam_wire::copies::CopyState;
+use seam_wire::health::CopyCondition::*;
+use seam_wire::traps::{self, Trap};
+
+impl Assessment {
+    /// Asks for another assessment at `at`, if that is in the future.
+    fn review(&mut self, now: Tick, at: Option<Tick>) {
+        let at = at.filter(|at| now < *at);
+        self.review_at = self.review_at.into_iter().chain(at).min();
+    }
+
+    /// Makes `task` due from `at` on.
+    fn schedule(&mut self, now: Tick, at: Tick, task: Task) {
+        self.findings
+            .extend((at <= now).then_some(Finding::Due(task)));
+        self.review(now, Some(at));
+    }
+}
+
+impl Survey<'_> {
+    /// Returns whether the segment has exactly the copies that it should, on nodes that stay.
+    pub(super) fn is_settled(&self) -> bool {
+        self.is_vouched_for() && self.holders.len() == self.wanted
+    }
+
+    /// Returns whether `task` is due now, whatever the ledger says.
+    pub(super) fn is_due(&self, task: Task) -> bool {
+        self.assess().findings.contains(&Finding::Due(task))
+    }
+
+    pub(super) fn assess(&self) -> Assessment {
+        // The fewest copies go first. Moves and hopeless repairs must not delay the others.
+        let is_urgent = self.good() < self.wanted && !self.is_unreadable();
+        let mut found = Assessment {
+            range: self.segment.range,
+            bytes: self.segment.bytes,
+            rank: if is_urgent {
+                self.good() as u8
+            } else {
+                u8::MAX
+            },
+            findings: Vec::new(),
+            review_at: None,
+        };
+        if !self.is_settled() {
+            self.describe(&mut found.findings);
+            self.find_needed_nodes(&mut found.findings);
+            self.plan_fills(&mut found);
+            found
+                .findings
+                .extend(self.next_change().map(|_| Finding::Due(Task::Change)));
+            if self.count(CatchingUp) > 0 {
+                found.review(self.cx.now, self.planner.catch_up_deadline(self.id));
+            }
+        }
+        self.plan_deletions(&mut found);
+        found
+    }
+
+    fn describe(&self, findings: &mut Vec<Finding>) {
+        let holders = || self.holders.iter();
+        if self.good() < self.wanted {
+            let causes = [
+                (Disputed, Finding::Disputed),
+                (Damaged, Finding::Damaged),
+                (Away, Finding::Away),
+            ];
+            let cause = causes
+                .iter()
+                .find(|(condition, _)| self.count(*condition) > 0);
+            findings.push(cause.map_or(Finding::Missing, |(_, cause)| *cause));
+            let lacking = holders().filter(|copy| !copy.condition.is_good());
+            findings.extend(lacking.map(|copy| Finding::LackingOn(copy.node)));
+        } else if self.holders.len() > self.wanted || holders().any(|copy| copy.standing.leaving) {
+            findings.push(Finding::Moving);
+        }
+        findings.extend(self.is_unreadable().then_some(Finding::Unreadable));
+        findings.extend(self.is_blocked().then_some(Finding::Blocked));
+        let placed = holders().filter(|copy| self.keeps_copy(copy)).count();
+        findings.extend((placed..self.wanted).map(|_| Finding::Unplaced));
+    }
+
+    /// Returns whether the holder is present and should have its copy. A leaving one should only
+    /// while no other node can take over.
+    fn keeps_copy(&self, copy: &NodeCopy<'_>) -> bool {
+        copy.standing.is_present() && (!copy.standing.leaving || self.is_blocked())
+    }
+
+    fn plan_fills(&self, found: &mut Assessment) {
+        // A fill should not start from unfinished replicas when a closed copy is moments away.
+        let too_early = self.count(Confirmed) == 0 && self.count(CatchingUp) > 0;
+        for copy in self.holders.iter().filter(|copy| self.keeps_copy(copy)) {
+            if !matches!(copy.condition, Missing | Damaged) {
+                continue;
+            }
+            found.findings.push(Finding::ToFill(copy.node));
+            found.review(self.cx.now, self.patience_ends_at(copy));
+            // Only a committed digest may condemn a closed copy.
+            let outvoted =
+                matches!(copy.state, CopyState::Closed(_)) && self.segment.digest.is_none();
+            if !too_early && !outvoted {
+                let at = copy
+                    .failure
+                    .map_or(Tick(0), |failure| failure.retry_at(self.segment));
+                found.schedule(self.cx.now, at, Task::Fill(copy.node));
+            }
+        }
+    }
+
+    /// Schedules the deletion of spares, while the holders have all copies (invariant H2).
+    fn plan_deletions(&self, found: &mut Assessment) {
+        if !self.is_vouched_for() && !traps::active(Trap::SpareDeletedBlindly) {
+            return;
+        }
+        for spare in self
+            .spares
+            .iter()
+            .filter(|spare| spare.standing.is_present())
+        {
+            // After an accepted loss, any other copy may have records that the holders lack.
+            let has_loss = !self.segment.holes.is_empty() || self.segment.loss_accepted();
+            if spare.condition == Confirmed || !has_loss {
+                let since = self.planner.copies.spares[&(self.id, spare.node)];
+                let at = since.after_ms(self.planner.timing.repair.spare_ms);
+                found.schedule(self.cx.now, at, Task::DeleteSpare(spare.node));
+            }
+        }
+    }
+}

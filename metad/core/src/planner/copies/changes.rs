@@ -1,0 +1,152 @@
+//! Decides when a sealed segment gets its digest, another holder, or one holder fewer.
+//!
+//! A copy moves in two independent steps. First the segment gets one holder too many. When that
+//! holder has its copy, the least useful holder is dropped. So a new leader needs no record of the
+//! moves that are under way.
+
+use super::ledger::Task;
+use super::spread::Spread;
+use super::standing::Presence;
+use super::survey::{NodeCopy, Survey};
+use crate::planner::proposals::Subject;
+use crate::planner::{Context, Planner};
+use crate::{Command, CopyChange, CopyStep};
+use seam_wire::copies::Digest;
+use seam_wire::health::CopyCondition::*;
+use seam_wire::{NodeId, Tick};
+
+/// Limits the size and the work of one log entry. The next sweep proposes the rest.
+pub(super) const MAX_CHANGES: usize = 1024;
+
+/// The next change that a segment needs.
+#[derive(Clone, Copy)]
+pub(super) enum Change {
+    SetDigest(Digest),
+    /// Make the node with this good spare a holder again.
+    TakeBack(NodeId),
+    AddBest,
+    /// Drop this holder, which is no witness.
+    Drop(NodeId),
+    DropLeastUseful,
+}
+
+impl Survey<'_> {
+    pub(super) fn next_change(&self) -> Option<Change> {
+        // One node's memory error must not make all good copies wrong, so two must agree.
+        let votes = self.holders.len().min(self.wanted).min(2);
+        if self.segment.digest.is_none() && self.count(Confirmed) >= votes {
+            return self.digest.map(Change::SetDigest);
+        }
+        if self.is_vouched_for() {
+            let useless =
+                |copy: &&NodeCopy<'_>| copy.condition == Away || !self.is_counted_on(copy);
+            let surplus =
+                (self.witnesses().count() > self.wanted).then_some(Change::DropLeastUseful);
+            let useless = self.holders.iter().find(useless);
+            return useless.map(|copy| Change::Drop(copy.node)).or(surplus);
+        }
+        if !self.can_get_holder() {
+            return None;
+        }
+        let spare = self.spares.iter().find(|spare| spare.is_witness());
+        let spare = spare.filter(|_| self.good() < self.wanted);
+        let new = self.needs_holder().then_some(Change::AddBest);
+        spare.map(|spare| Change::TakeBack(spare.node)).or(new)
+    }
+
+    /// Returns whether the segment needs another holder and cannot get one.
+    pub(super) fn is_blocked(&self) -> bool {
+        self.needs_holder() && !self.can_get_holder()
+    }
+
+    fn needs_holder(&self) -> bool {
+        let counted = || self.holders.iter().filter(|copy| self.is_counted_on(copy));
+        let outside_outage = counted().filter(|copy| copy.standing.presence != Presence::InOutage);
+        let can_be_filled = self.copies().any(NodeCopy::is_source) || !self.has_records();
+        can_be_filled
+            && (counted().count() < self.wanted || outside_outage.count() < self.wanted.min(2))
+    }
+
+    fn can_get_holder(&self) -> bool {
+        self.cx.meta.takes_holder(self.segment) && self.possible_holders().next().is_some()
+    }
+
+    /// Iterates over the nodes that could become a holder.
+    pub(super) fn possible_holders(&self) -> impl Iterator<Item = NodeId> {
+        let standings = self.planner.copies.standings.iter();
+        let nodes = standings.filter_map(|(id, node)| node.is_dependable().then_some(*id));
+        nodes.filter(|id| !self.segment.holders().contains(id))
+    }
+
+    /// Returns whether the holder has its copy or can be expected to get it, and will stay.
+    fn is_counted_on(&self, copy: &NodeCopy<'_>) -> bool {
+        !copy.standing.leaving
+            && copy.standing.presence != Presence::Gone
+            && self
+                .patience_ends_at(copy)
+                .is_none_or(|at| self.cx.now < at)
+    }
+
+    /// Returns when the leader gives up on a holder whose fills fail. `None` if they do not, or if
+    /// no other node would do better.
+    pub(super) fn patience_ends_at(&self, copy: &NodeCopy<'_>) -> Option<Tick> {
+        let fails = matches!(copy.condition, Missing | Damaged) && self.good() > 0;
+        let since = copy.failure.filter(|_| fails)?.failing_since?;
+        Some(since.after_ms(self.planner.timing.repair.fill_patience_ms))
+    }
+
+    /// Chooses the node for the next change, and books the change in `spread`.
+    fn next_step(&self, spread: &mut Spread<'_>) -> Option<CopyStep> {
+        let add = |spread: &mut Spread<'_>, node| {
+            spread.add(node, self.segment.bytes);
+            CopyStep::AddHolder(node)
+        };
+        let node = match self.next_change()? {
+            Change::SetDigest(digest) => return Some(CopyStep::SetDigest(digest)),
+            Change::TakeBack(node) => return Some(add(spread, node)),
+            Change::AddBest => {
+                let staying = self.holders.iter().filter(|copy| self.is_counted_on(copy));
+                let staying: Vec<_> = staying.map(|copy| copy.node).collect();
+                let node = spread.best_addition(&staying, self.possible_holders())?;
+                return Some(add(spread, node));
+            }
+            Change::Drop(node) => node,
+            Change::DropLeastUseful => spread.least_useful(&Vec::from_iter(self.witnesses()))?,
+        };
+        spread.remove(node, self.segment.bytes);
+        let witnesses = self.witnesses().filter(|witness| *witness != node);
+        let witnesses = witnesses.map(|id| (id, self.planner.copies.inventories[&id].incarnation));
+        Some(CopyStep::DropHolder {
+            node,
+            witnesses: witnesses.collect(),
+        })
+    }
+
+    /// Returns the change that applies `step` to the segment as it is now.
+    pub(super) fn change(&self, step: CopyStep) -> CopyChange {
+        CopyChange {
+            segment: self.id,
+            holders_version: self.segment.holders_version,
+            step,
+        }
+    }
+}
+
+impl Planner {
+    /// Proposes the most urgent changes as one command, unless such a command is in flight.
+    pub(super) fn propose_copy_changes(&mut self, cx: Context<'_>) {
+        if self.copies.awaits_inventory() || self.proposals.contains(&Subject::ChangeCopies) {
+            return;
+        }
+        let mut spread = self.spread(cx);
+        let due = self.copies.ledger.queue(Task::Change).take(MAX_CHANGES);
+        let mut changes: Vec<_> = due
+            .filter_map(|id| self.survey(cx, id))
+            .filter_map(|survey| Some(survey.change(survey.next_step(&mut spread)?)))
+            .collect();
+        changes.extend(self.rebalance(cx, &mut spread, MAX_CHANGES - changes.len()));
+        if !changes.is_empty() {
+            self.propose(cx, Command::ChangeCopies(changes));
+        }
+    }
+}

@@ -1,0 +1,154 @@
+//! Answers whether a node may be stopped or wiped. Reserved nodes count as absent, so a reserved
+//! yes stays true whatever other operators ask (invariant H10).
+
+use super::ledger::Finding;
+use super::survey::Survey;
+use super::unsealed::unsealed_segments;
+use crate::Meta;
+use crate::planner::{Context, Planner};
+use seam_wire::health::CopyCondition::{self, *};
+use seam_wire::health::{CheckAnswer, CheckFor, NodeCheck};
+use seam_wire::{NodeId, SegmentId, Tick};
+
+impl Survey<'_> {
+    /// Finds the nodes that the segment cannot do without.
+    pub(super) fn find_needed_nodes(&self, findings: &mut Vec<Finding>) {
+        for copy in self.copies().filter(|_| self.has_records()) {
+            let others = |condition: CopyCondition| {
+                let others = self.holders.iter().filter(|other| other.node != copy.node);
+                others
+                    .filter(|other| other.condition == condition && !other.standing.reserved)
+                    .count()
+            };
+            let good = others(Confirmed) + others(CatchingUp);
+            // A recovery quorum of unfinished replicas has every acknowledged record.
+            let survives = others(Confirmed) > 0 || good >= self.segment.quorum().recovery();
+            if copy.is_source() && !survives && self.wanted > 1 {
+                findings.push(Finding::ForbidsStop(copy.node));
+            }
+            let may_have_data = copy.is_source() || !copy.standing.is_present();
+            if may_have_data && (!survives || good + 1 < self.wanted) {
+                findings.push(Finding::ForbidsWipe(copy.node));
+            }
+        }
+    }
+}
+
+impl Planner {
+    /// Checks whether the cluster can do without `node` now. Reserves nothing.
+    pub fn check_node(&self, now: Tick, meta: &Meta, node: NodeId, purpose: CheckFor) -> NodeCheck {
+        let cx = Context { now, meta };
+        let unprotected = unprotected_on(meta, node);
+        let (answer, reasons) = match self.doubt(cx, node) {
+            Some(doubt) => (CheckAnswer::Unknown, vec![doubt]),
+            None => match self.objections(cx, node, purpose, &unprotected) {
+                none if none.is_empty() => (CheckAnswer::Yes, none),
+                objections => (CheckAnswer::No, objections),
+            },
+        };
+        NodeCheck {
+            answer,
+            reasons,
+            unprotected,
+            reserved_ms: None,
+        }
+    }
+
+    /// Returns why the leader cannot answer yet, if it cannot.
+    fn doubt(&self, cx: Context<'_>, node: NodeId) -> Option<String> {
+        let unheard = cx.meta.nodes().find(|other| {
+            let standing = self.standing(other.id);
+            let is_late = standing.is_present() && !self.is_responsive(cx, other.id);
+            standing.is_unknown() || (is_late && other.id != node)
+        });
+        let what = match unheard {
+            Some(other) => format!("waits for {} to report its copies", other.name),
+            None if self.copies.is_counting() => "is counting copies".to_owned(),
+            None => return None,
+        };
+        Some(format!("metad's leader {what}: ask again in a moment"))
+    }
+
+    fn objections(
+        &self,
+        cx: Context<'_>,
+        node: NodeId,
+        purpose: CheckFor,
+        unprotected: &[String],
+    ) -> Vec<String> {
+        let mut reasons = Vec::new();
+        let (finding, harm) = match purpose {
+            CheckFor::Stop => (Finding::ForbidsStop(node), "be unreadable"),
+            CheckFor::Wipe => (Finding::ForbidsWipe(node), "keep too few copies"),
+        };
+        let sealed = self.copies.ledger.total(finding).count;
+        if sealed > 0 {
+            reasons.push(format!(
+                "{sealed} of the sealed segments would {harm}: wait for the repairs and absent \
+                 nodes that `seam status` shows"
+            ));
+        }
+        let needs = |id: &SegmentId| self.unsealed_needs(cx, *id, node, purpose);
+        let open = unsealed_segments(cx.meta).filter(needs).count();
+        if open > 0 {
+            reasons.push(format!(
+                "{open} of the open segments would keep too few replicas: bring their other nodes \
+                 back, or move them with `seam nodes drain`"
+            ));
+        }
+        if !reasons.is_empty() {
+            let others = cx.meta.nodes().filter(|other| other.id != node);
+            let reserved = others.filter(|other| self.standing(other.id).reserved);
+            reasons.extend(reserved.map(|other| {
+                format!(
+                    "{} is reserved, and counts as absent until it has restarted",
+                    other.name
+                )
+            }));
+        }
+        if purpose == CheckFor::Wipe && !unprotected.is_empty() {
+            let why = "topics with a single copy would lose records: give them more with `seam topic \
+                       alter --replicas`, or move them with `seam nodes remove`";
+            reasons.push(why.to_owned());
+        }
+        reasons
+    }
+
+    /// Returns whether an unsealed segment cannot do without `node`.
+    fn unsealed_needs(
+        &self,
+        cx: Context<'_>,
+        id: SegmentId,
+        node: NodeId,
+        purpose: CheckFor,
+    ) -> bool {
+        let (segment, replicas) = (cx.meta.record(id), self.replicas(cx, id));
+        let own = replicas.iter().find(|(other, _)| *other == node);
+        let Some(&(_, own)) =
+            own.filter(|_| replicas.len().max(cx.meta.wanted_copies(segment)) > 1)
+        else {
+            return false;
+        };
+        // The planner replaces a candidate with failed replicas, so only reservations count there.
+        let stays = |(other, condition): &&(NodeId, CopyCondition)| {
+            let is_good = condition.is_good() || segment.state.is_candidate();
+            *other != node && is_good && !self.standing(*other).reserved
+        };
+        let left = replicas.iter().filter(stays).count();
+        let loses_quorum = own.is_good() && left < segment.quorum().open();
+        let loses_data =
+            purpose == CheckFor::Wipe && own != Missing && left < (replicas.len() - 1).max(1);
+        loses_quorum || loses_data
+    }
+}
+
+/// Returns the names of the topics with a single copy that have a segment on `node`.
+pub(super) fn unprotected_on(meta: &Meta, node: NodeId) -> Vec<String> {
+    let topics = meta.topics().filter(|topic| topic.config.replicas == 1);
+    let on_node = topics.filter(|topic| {
+        let mut heads = topic.ranges.iter().filter_map(|id| meta.ranges[id].head);
+        meta.holdings.by_node_and_topic.get((node, topic.id)).count > 0
+            || heads.any(|head| meta.has_replica(head, node))
+    });
+    on_node.map(|topic| topic.name).collect()
+}

@@ -1,0 +1,94 @@
+//! Makes and ends reservations, records absences, and forgets nodes that have left.
+
+use super::standing::Presence;
+use crate::planner::admin::invalid;
+use crate::planner::proposals::Waiter;
+use crate::planner::{Answer, Context, Planner, ReplyId};
+use crate::{Command, Departure, Refusal, Reservation};
+use seam_wire::health::{CheckAnswer, CheckFor, NodeCheck};
+use seam_wire::{NodeId, WireError};
+
+impl Planner {
+    /// Answers an operator's check. A yes with `reserve` is answered once it is committed.
+    pub(in crate::planner) fn on_check(
+        &mut self,
+        cx: Context<'_>,
+        node: NodeId,
+        purpose: CheckFor,
+        reserve: bool,
+        reply: ReplyId,
+    ) -> Result<(), WireError> {
+        let unknown = || invalid(Refusal::UnknownNode(node));
+        let incarnation = cx.meta.incarnation(node).ok_or_else(unknown)?;
+        self.count_copies(cx);
+        let check = self.check_node(cx.now, cx.meta, node, purpose);
+        if !reserve || check.answer != CheckAnswer::Yes {
+            self.reply(reply, Answer::Checked(check));
+            return Ok(());
+        }
+        let until_uptime_ms = self
+            .uptime_ms(cx.now)
+            .saturating_add(self.timing.repair.reservation_ms);
+        let departure = Departure::Reserve {
+            reservation: Reservation {
+                purpose,
+                incarnation,
+                until_uptime_ms,
+            },
+            counted: cx.meta.departures.reservations.keys().copied().collect(),
+        };
+        self.propose_for(
+            cx,
+            Command::Depart { node, departure },
+            Waiter::Request(reply),
+        );
+        Ok(())
+    }
+
+    /// Returns the answer for the operator whose `departure` was committed.
+    pub(in crate::planner) fn departure_answer(
+        &self,
+        cx: Context<'_>,
+        node: NodeId,
+        departure: &Departure,
+    ) -> Answer {
+        if !matches!(departure, Departure::Reserve { .. }) {
+            return Answer::Drained;
+        }
+        Answer::Checked(NodeCheck {
+            answer: CheckAnswer::Yes,
+            reasons: Vec::new(),
+            unprotected: super::check::unprotected_on(cx.meta, node),
+            reserved_ms: Some(self.timing.repair.reservation_ms),
+        })
+    }
+
+    pub(super) fn propose_departures(&mut self, cx: Context<'_>) {
+        for &node in cx.meta.nodes.keys() {
+            let standing = self.standing(node);
+            if standing.leaving || standing.presence == Presence::Gone {
+                self.copies.rebalancing.forget(node);
+            }
+            if let Some(departure) = self.due_departure(cx, node) {
+                self.propose(cx, Command::Depart { node, departure });
+            }
+        }
+    }
+
+    fn due_departure(&self, cx: Context<'_>, node: NodeId) -> Option<Departure> {
+        let standing = self.standing(node);
+        if cx.meta.may_forget(node) {
+            return Some(Departure::Forget);
+        }
+        if let Some(reservation) = cx.meta.reservation(node) {
+            let restarted = cx.meta.incarnation(node) != Some(reservation.incarnation);
+            let expired = self.uptime_ms(cx.now) >= reservation.until_uptime_ms;
+            if expired || (restarted && standing.is_present()) {
+                return Some(Departure::EndReservation(reservation));
+            }
+        }
+        let committed = cx.meta.departures.absent_since_ms.get(&node).copied();
+        let differs = !standing.is_unknown() && standing.absent_since_ms != committed;
+        differs.then_some(Departure::AbsentSince(standing.absent_since_ms))
+    }
+}

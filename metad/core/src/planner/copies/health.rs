@@ -1,0 +1,203 @@
+//! Describes the copies of the cluster, a topic, a node or a segment for operators. The work
+//! depends on the numbers of nodes and ranges, not on that of sealed segments.
+
+use super::ledger::Finding;
+use super::unsealed::unsealed_segments;
+use crate::Meta;
+use crate::planner::{Context, Planner};
+use crate::tally::Amount;
+use seam_wire::health::CopyCondition::{Damaged, Missing, Unknown};
+use seam_wire::health::{
+    CopyHealth, HealthState, HolderInfo, NodeCopies, RangeHealth, SegmentCopies,
+};
+use seam_wire::meta::TopicView;
+use seam_wire::{NodeId, RangeId, SegmentId, Tick};
+use std::collections::BTreeMap;
+
+impl Planner {
+    /// Sums up the copies of one topic, or of the cluster for `None`.
+    pub fn copy_health(&self, now: Tick, meta: &Meta, topic: Option<&TopicView>) -> CopyHealth {
+        let (cx, ledger) = (Context { now, meta }, &self.copies.ledger);
+        let sum = |finding| -> Amount {
+            match topic {
+                Some(topic) => topic
+                    .ranges
+                    .iter()
+                    .map(|id| ledger.in_range(*id, finding))
+                    .sum(),
+                None => ledger.total(finding),
+            }
+        };
+        let sealed = &meta.holdings.by_topic;
+        let (sealed, ranges) = match topic {
+            Some(topic) => (sealed.get(topic.id), topic.ranges.clone()),
+            None => (
+                sealed.range(..).map(|(_, amount)| amount).sum(),
+                Vec::from_iter(meta.ranges.keys().copied()),
+            ),
+        };
+        let heads = ranges.iter().filter_map(|id| meta.ranges[id].head);
+        let to_fill = meta.nodes.keys().map(|node| sum(Finding::ToFill(*node)));
+        let mut health = CopyHealth {
+            sealed: sealed.count,
+            missing: sum(Finding::Missing).count,
+            damaged: sum(Finding::Damaged).count,
+            away: sum(Finding::Away).count,
+            disputed: sum(Finding::Disputed).count,
+            unreadable: sum(Finding::Unreadable).count,
+            blocked: sum(Finding::Blocked).count,
+            moving: sum(Finding::Moving).count,
+            open_under_replicated: heads.filter(|id| self.lacks_replica(cx, *id)).count() as u64,
+            bytes_left: to_fill
+                .chain([sum(Finding::Unplaced)])
+                .sum::<Amount>()
+                .bytes,
+            seconds_left: self.seconds_left(cx, sum),
+            ..CopyHealth::default()
+        };
+        health.under_replicated = health.missing + health.damaged + health.away + health.disputed;
+        let is_stuck = ranges.iter().any(|id| self.stuck(now, meta, *id).is_some());
+        health.state = if !self.leads || self.copies.is_counting() {
+            HealthState::Unknown
+        } else if is_stuck || health.unreadable + health.disputed + health.blocked > 0 {
+            HealthState::NeedsOperator
+        } else if health.under_replicated + health.open_under_replicated > 0 {
+            HealthState::Healing
+        } else {
+            HealthState::Healthy
+        };
+        health
+    }
+
+    /// Estimates the time for the fills in `sum`: that of the slowest node, plus the time in which
+    /// all nodes together fill the copies that have no node yet.
+    fn seconds_left(&self, cx: Context<'_>, sum: impl Fn(Finding) -> Amount) -> Option<u64> {
+        let (mut slowest, mut joint_rate) = (0, 0u64);
+        for (&node, standing) in &self.copies.standings {
+            if let Some(rate) = self.fill_rate(cx.now, node) {
+                slowest = slowest.max(sum(Finding::ToFill(node)).bytes.div_ceil(rate));
+                joint_rate = joint_rate.saturating_add(if standing.leaving { 0 } else { rate });
+            }
+        }
+        let can_copy = joint_rate > 0 && sum(Finding::Blocked).count == 0;
+        let shared = can_copy.then(|| sum(Finding::Unplaced).bytes.div_ceil(joint_rate))?;
+        Some(slowest.saturating_add(shared)).filter(|seconds| *seconds > 0)
+    }
+
+    /// Returns the bytes per second that a present node fills: its limit, or the measured rate if
+    /// that is lower. Never 0.
+    fn fill_rate(&self, now: Tick, node: NodeId) -> Option<u64> {
+        let inventory = self.present_inventory(node)?;
+        let measured = inventory.progress.and_then(|progress| {
+            let elapsed_ms = now.since(progress.since) / 1000;
+            progress.bytes.saturating_mul(1000).checked_div(elapsed_ms)
+        });
+        let rates = measured.into_iter().chain([inventory.repair_bytes_per_s]);
+        rates.filter(|rate| *rate > 0).min()
+    }
+
+    /// Describes the ranges that are stuck or have an under-replicated segment.
+    pub fn unhealthy_ranges(&self, now: Tick, meta: &Meta) -> Vec<RangeHealth> {
+        let ranges = meta.ranges.keys();
+        ranges
+            .filter_map(|id| self.range_health(Context { now, meta }, *id))
+            .collect()
+    }
+
+    fn range_health(&self, cx: Context<'_>, id: RangeId) -> Option<RangeHealth> {
+        let (range, ledger) = (&cx.meta.ranges[&id], &self.copies.ledger);
+        let (head, stuck) = (range.head?, self.stuck(cx.now, cx.meta, id));
+        let under_replicated =
+            ledger.under_replicated(Some(id)) + u64::from(self.lacks_replica(cx, head));
+        if under_replicated == 0 && stuck.is_none() {
+            return None;
+        }
+        let mut lacking = self.replicas(cx, head);
+        lacking.retain(|(_, condition)| !condition.is_good());
+        let missing = cx.meta.nodes().filter(|node| {
+            ledger.in_range(id, Finding::LackingOn(node.id)).count > 0
+                || lacking.iter().any(|(other, _)| *other == node.id)
+        });
+        Some(RangeHealth {
+            topic: cx.meta.topic(range.topic)?.name,
+            range: range.index,
+            stuck,
+            under_replicated,
+            unreadable: ledger.in_range(id, Finding::Unreadable).count,
+            missing: missing.map(|node| node.name.clone()).collect(),
+        })
+    }
+
+    /// Describes the copies of every node.
+    pub fn node_copies(&self, now: Tick, meta: &Meta) -> BTreeMap<NodeId, NodeCopies> {
+        let describe = |&node: &NodeId| {
+            let held = meta.holdings.by_node.get(node);
+            let left = self.copies.ledger.total(Finding::ToFill(node));
+            let rate = self.fill_rate(now, node).filter(|_| left.count > 0);
+            let copies = NodeCopies {
+                held: held.count,
+                held_bytes: held.bytes,
+                to_fill: left.count,
+                bytes_left: left.bytes,
+                open_lacking: 0,
+                repair_bytes_per_s: self
+                    .present_inventory(node)
+                    .map_or(0, |i| i.repair_bytes_per_s),
+                seconds_left: rate.map(|rate| left.bytes.div_ceil(rate)),
+            };
+            (node, copies)
+        };
+        let mut nodes: BTreeMap<_, _> = meta.nodes.keys().map(describe).collect();
+        for id in unsealed_segments(meta) {
+            for (node, condition) in self.replicas(Context { now, meta }, id) {
+                let lacks = matches!(condition, Missing | Damaged);
+                nodes.entry(node).or_default().open_lacking += u64::from(lacks);
+            }
+        }
+        nodes
+    }
+
+    /// Returns whether the node, described by `copies`, has yet to show all that it should have.
+    pub fn is_filling(&self, meta: &Meta, node: NodeId, copies: &NodeCopies) -> bool {
+        let is_used = copies.held > 0 || meta.nodes.get(&node).is_some_and(|n| n.replicas > 0);
+        let counted = self.present_inventory(node).is_some_and(|i| i.counted);
+        copies.to_fill + copies.open_lacking > 0 || (is_used && !counted)
+    }
+
+    /// Returns the names of the nodes that have not failed, and have not listed their copies.
+    pub fn unknown_nodes(&self, now: Tick, meta: &Meta) -> Vec<String> {
+        let working = meta
+            .nodes()
+            .filter(|node| !self.is_lost(Context { now, meta }, node.id));
+        let unknown = working.filter(|node| !self.standing(node.id).is_present());
+        unknown.map(|node| node.name.clone()).collect()
+    }
+
+    /// Describes the copies of a segment.
+    pub fn segment_copies(&self, now: Tick, meta: &Meta, id: SegmentId) -> SegmentCopies {
+        let cx = Context { now, meta };
+        let info = |(NodeId(node), condition)| HolderInfo { node, condition };
+        match self.survey(cx, id) {
+            Some(survey) => SegmentCopies {
+                holders: survey
+                    .holders
+                    .iter()
+                    .map(|copy| info((copy.node, copy.condition)))
+                    .collect(),
+                under_replicated: survey.good() + survey.count(Unknown) < survey.wanted,
+                unreadable: survey.is_unreadable(),
+            },
+            None if meta.try_record(id).is_ok_and(|s| s.state.is_unsealed()) => SegmentCopies {
+                holders: self.replicas(cx, id).into_iter().map(info).collect(),
+                under_replicated: self.lacks_replica(cx, id),
+                unreadable: false,
+            },
+            None => SegmentCopies::default(),
+        }
+    }
+
+    /// Returns how many fills have succeeded and how many have failed since the last call.
+    pub fn take_fill_counts(&mut self) -> [u64; 2] {
+        [&mut self.copies.fills_done, &mut self.copies.fills_failed].map(std::mem::take)
+    }
+}

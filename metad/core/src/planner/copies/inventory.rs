@@ -1,0 +1,197 @@
+//! Keeps what each node has said about its copies on its newest session. None of it is replicated.
+
+use super::copies_of;
+use super::copy_map::CopyMap;
+use super::orders::{FillOrder, FillProgress};
+use crate::planner::admin::{invalid, unavailable};
+use crate::planner::{Answer, Context, Planner, ReplyId, SessionId};
+use seam_wire::copies::{CopyState, Inventory, MAX_INVENTORY_COPIES};
+use seam_wire::traps::{self, Trap};
+use seam_wire::{Incarnation, NodeId, SegmentId, Tick, WireError};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// An inventory may have this many more entries than the cluster has segments. Beyond that, the
+/// leader ignores unknown segments until the node's next session (invariant H13).
+const MAX_SURPLUS_COPIES: usize = 1 << 20;
+
+/// The inventory of one heartbeat.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct InventoryPage {
+    pub node: NodeId,
+    pub incarnation: Incarnation,
+    pub session: SessionId,
+    /// Counts the session's heartbeats from 0. The planner refuses a page after a gap.
+    pub number: u64,
+    pub inventory: Inventory,
+}
+
+/// The sum of the pages of one session.
+#[derive(Clone, Debug, Default)]
+pub(in crate::planner) struct NodeInventory {
+    pub incarnation: Incarnation,
+    pub session: SessionId,
+    next_page: u64,
+    /// When the first page arrived.
+    pub began_at: Tick,
+    /// The segments from this id on were created during the session.
+    pub first_new_segment: SegmentId,
+    /// The node has listed all its copies.
+    pub complete: bool,
+    /// The ledger has taken the complete list into account.
+    pub counted: bool,
+    pub copies: CopyMap,
+    /// The copies of segments that this cluster has deleted.
+    pub discarded: BTreeSet<SegmentId>,
+    /// The fills that the node is working on.
+    pub ordered: BTreeMap<SegmentId, FillOrder>,
+    /// `None` while the node has no fills.
+    pub progress: Option<FillProgress>,
+    pub repair_bytes_per_s: u64,
+    pub disk_bytes: u64,
+}
+
+impl Planner {
+    /// Records a page and answers with the node's orders.
+    pub(in crate::planner) fn on_inventory(
+        &mut self,
+        cx: Context<'_>,
+        page: InventoryPage,
+        reply: ReplyId,
+    ) {
+        if let Err(error) = self.accept_page(cx, &page) {
+            return self.reply(reply, Answer::Failed(error));
+        }
+        let InventoryPage {
+            node, inventory, ..
+        } = page;
+        for (id, state) in inventory.copies {
+            self.note_copy(cx, node, id, state);
+        }
+        for failed in inventory.failed {
+            self.note_failed_fill(cx, node, failed);
+        }
+        let known = self.inventory_mut(node);
+        known.complete |= inventory.complete;
+        known.repair_bytes_per_s = inventory.repair_bytes_per_s;
+        known.disk_bytes = inventory.disk_bytes;
+        self.count_copies(cx);
+        let orders = self.orders_for(cx, node, &BTreeSet::from_iter(inventory.filling));
+        self.reply(reply, Answer::Orders(orders));
+    }
+
+    /// Checks that the page starts a new session or continues the newest one.
+    fn accept_page(&mut self, cx: Context<'_>, page: &InventoryPage) -> Result<(), WireError> {
+        let Inventory {
+            copies,
+            filling,
+            failed,
+            ..
+        } = &page.inventory;
+        if copies.len().max(filling.len()).max(failed.len()) > MAX_INVENTORY_COPIES {
+            return Err(invalid(format!(
+                "a heartbeat may list at most {MAX_INVENTORY_COPIES} copies"
+            )));
+        }
+        let alive = cx.meta.check_alive(page.node, page.incarnation);
+        alive.map_err(unavailable)?;
+        let known = self.copies.inventories.get_mut(&page.node);
+        if page.number == 0
+            && known
+                .as_ref()
+                .is_none_or(|known| known.session < page.session)
+        {
+            let mut new = NodeInventory {
+                incarnation: page.incarnation,
+                session: page.session,
+                next_page: 1,
+                began_at: cx.now,
+                first_new_segment: cx.meta.next_segment(),
+                ..NodeInventory::default()
+            };
+            if let Some(old) = known.filter(|_| traps::active(Trap::OldInventoryCounts)) {
+                new.copies = std::mem::take(&mut old.copies);
+            }
+            self.forget_inventory(page.node);
+            self.copies.inventories.insert(page.node, new);
+            return Ok(());
+        }
+        let expected = (page.incarnation, page.session, page.number);
+        let known =
+            known.filter(|known| (known.incarnation, known.session, known.next_page) == expected);
+        let why = "the leader has missed a part of this session: open a new one";
+        known.ok_or_else(|| unavailable(why))?.next_page += 1;
+        Ok(())
+    }
+
+    pub(super) fn forget_inventory(&mut self, node: NodeId) {
+        self.copies.inventories.remove(&node);
+        self.copies.spares.retain(|(_, on), _| *on != node);
+        self.copies.failures.retain(|(_, on), _| *on != node);
+    }
+
+    /// Returns the inventory of a node whose page was just accepted.
+    pub(super) fn inventory_mut(&mut self, node: NodeId) -> &mut NodeInventory {
+        let inventory = self.copies.inventories.get_mut(&node);
+        inventory.expect("the first page of a session creates the inventory")
+    }
+
+    /// Records what `node` has of a segment now.
+    pub(super) fn note_copy(
+        &mut self,
+        cx: Context<'_>,
+        node: NodeId,
+        id: SegmentId,
+        state: CopyState,
+    ) {
+        let inventory = self.inventory_mut(node);
+        let is_full = inventory.copies.len() >= cx.meta.segments.len() + MAX_SURPLUS_COPIES;
+        let is_known = cx.meta.segments.contains_key(&id);
+        if is_full && !is_known && state != CopyState::Absent {
+            return;
+        }
+        inventory.copies.set(id, state);
+        // A scan follows the complete list, so its pages mark no segments.
+        if inventory.complete && is_known {
+            self.copies.dirty.insert(id);
+            match state {
+                CopyState::Closed(_) => self.note_closed_copy(cx, node, id),
+                // The copy is not late but gone.
+                CopyState::Absent => _ = self.copies.sealed_at.remove(&id),
+                CopyState::Open | CopyState::Damaged => {}
+            }
+        }
+        self.index_copy(cx, node, id);
+    }
+
+    /// Updates the indexes of spares, discarded copies and failures after a segment has changed.
+    pub(super) fn index_copies(&mut self, cx: Context<'_>, id: SegmentId) {
+        for &node in cx.meta.nodes.keys() {
+            self.index_copy(cx, node, id);
+        }
+        let holders = cx
+            .meta
+            .sealed(id)
+            .map_or(&[][..], |segment| segment.holders());
+        let failures = &mut self.copies.failures;
+        let obsolete = failures.extract_if(copies_of(id), |(_, node), _| !holders.contains(node));
+        obsolete.for_each(drop);
+    }
+
+    fn index_copy(&mut self, cx: Context<'_>, node: NodeId, id: SegmentId) {
+        let Some(inventory) = self.copies.inventories.get_mut(&node) else {
+            return;
+        };
+        let exists = inventory.copies.get(id) != CopyState::Absent;
+        let sealed = exists.then(|| cx.meta.sealed(id)).flatten();
+        if exists && sealed.is_none() && cx.meta.was_removed(id) {
+            inventory.discarded.insert(id);
+        } else {
+            inventory.discarded.remove(&id);
+        }
+        if sealed.is_some_and(|segment| !segment.holders().contains(&node)) {
+            self.copies.spares.entry((id, node)).or_insert(cx.now);
+        } else {
+            self.copies.spares.remove(&(id, node));
+        }
+    }
+}

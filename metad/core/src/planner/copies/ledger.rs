@@ -1,0 +1,129 @@
+//! Keeps the findings of all sealed segments, with their sums, task queues and timers.
+
+use crate::tally::{Amount, Tally};
+use seam_wire::{NodeId, RangeId, SegmentId, Tick};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// One fact about a sealed segment. An under-replicated segment has exactly one of the first four.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Finding {
+    Missing,
+    Damaged,
+    Away,
+    Disputed,
+    /// Some records are readable on no live node.
+    Unreadable,
+    /// The segment needs another holder and cannot get one.
+    Blocked,
+    /// The segment has all its copies, and one holder is to be dropped.
+    Moving,
+    /// A copy has no present node yet. The finding appears once for each such copy.
+    Unplaced,
+    /// The segment is under-replicated, and this holder has no good copy.
+    LackingOn(NodeId),
+    /// This present holder has to fill its copy, now or after a wait.
+    ToFill(NodeId),
+    /// The segment would be unreadable while this node is stopped.
+    ForbidsStop(NodeId),
+    /// The segment would keep too few copies if this node were wiped.
+    ForbidsWipe(NodeId),
+    /// The leader can act now.
+    Due(Task),
+}
+
+/// Something that the leader does for a segment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Task {
+    Fill(NodeId),
+    DeleteSpare(NodeId),
+    /// Commit the digest or a change of holders.
+    Change,
+}
+
+/// The findings of one segment.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Assessment {
+    pub range: RangeId,
+    pub bytes: u64,
+    /// Tasks with a lower rank run first.
+    pub rank: u8,
+    pub findings: Vec<Finding>,
+    /// When the earliest wait ends, so that the findings may change without any event.
+    pub review_at: Option<Tick>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Ledger {
+    /// Only the segments with a finding or a timer.
+    segments: BTreeMap<SegmentId, Assessment>,
+    /// The sums of each range, and under `None` those of the cluster. Tasks are not summed.
+    sums: Tally<(Option<RangeId>, Finding)>,
+    tasks: BTreeSet<(Task, u8, SegmentId)>,
+    reviews: BTreeSet<(Tick, SegmentId)>,
+}
+
+impl Ledger {
+    /// Replaces the findings of a segment. `None` removes them.
+    pub fn replace(&mut self, id: SegmentId, new: Option<Assessment>) {
+        let new = new.filter(|new| !new.findings.is_empty() || new.review_at.is_some());
+        if self.segments.get(&id) == new.as_ref() {
+            return;
+        }
+        if let Some(old) = self.segments.remove(&id) {
+            for finding in old.findings {
+                if let Finding::Due(task) = finding {
+                    self.tasks.remove(&(task, old.rank, id));
+                } else {
+                    self.sums.remove((None, finding), old.bytes);
+                    self.sums.remove((Some(old.range), finding), old.bytes);
+                }
+            }
+            if let Some(at) = old.review_at {
+                self.reviews.remove(&(at, id));
+            }
+        }
+        if let Some(new) = new {
+            for &finding in &new.findings {
+                if let Finding::Due(task) = finding {
+                    self.tasks.insert((task, new.rank, id));
+                } else {
+                    self.sums.add((None, finding), new.bytes);
+                    self.sums.add((Some(new.range), finding), new.bytes);
+                }
+            }
+            self.reviews.extend(new.review_at.map(|at| (at, id)));
+            self.segments.insert(id, new);
+        }
+    }
+
+    /// Returns a segment whose wait has ended.
+    pub fn due_review(&self, now: Tick) -> Option<SegmentId> {
+        let &(at, id) = self.reviews.first()?;
+        (at <= now).then_some(id)
+    }
+
+    /// Iterates over the segments for which `task` was due at their last assessment, the most
+    /// urgent first.
+    pub fn queue(&self, task: Task) -> impl Iterator<Item = SegmentId> {
+        let all = (task, 0, SegmentId(0))..=(task, u8::MAX, SegmentId(u64::MAX));
+        self.tasks.range(all).map(|(_, _, id)| *id)
+    }
+
+    /// Sums a finding over the cluster.
+    pub fn total(&self, finding: Finding) -> Amount {
+        self.sums.get((None, finding))
+    }
+
+    /// Sums a finding over one range.
+    pub fn in_range(&self, range: RangeId, finding: Finding) -> Amount {
+        self.sums.get((Some(range), finding))
+    }
+
+    /// Counts the under-replicated segments of a range, or of the cluster for `None`.
+    pub fn under_replicated(&self, range: Option<RangeId>) -> u64 {
+        let causes = self
+            .sums
+            .range((range, Finding::Missing)..=(range, Finding::Disputed));
+        causes.map(|(_, amount)| amount.count).sum()
+    }
+}

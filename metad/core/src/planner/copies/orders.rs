@@ -1,0 +1,218 @@
+//! Tells a node which copies to fill and to delete, and follows up on its fills.
+//!
+//! The ledger only suggests segments. Each order rests on a fresh survey.
+
+use super::copies_of;
+use super::ledger::Task;
+use crate::planner::{Context, Planner};
+use crate::state::records::SegmentRecord;
+use seam_wire::copies::{CopyOrder, CopyState, FailedFill, Fill};
+use seam_wire::{NodeId, SegmentId, Tick, backoff};
+use std::collections::BTreeSet;
+
+/// A node gets this many fills whatever their size, so that it never idles between heartbeats.
+const MIN_QUEUED_FILLS: usize = 4;
+/// One answer orders at most this many deletions of each kind.
+const MAX_DELETIONS: usize = 256;
+
+/// What a fill was ordered with.
+#[derive(Clone, Debug)]
+pub(in crate::planner) struct FillOrder {
+    holders_version: u32,
+    pub sources: Vec<NodeId>,
+    /// A node or a closed copy has appeared since, so a failure proves no loss.
+    outdated: bool,
+}
+
+/// How much a node has filled since it last had no fills.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::planner) struct FillProgress {
+    pub since: Tick,
+    pub bytes: u64,
+}
+
+/// The failed fills of one holder for one segment.
+#[derive(Clone, Debug)]
+pub(in crate::planner) struct FillFailure {
+    /// Number of failures in a row.
+    pub count: u32,
+    /// Since when the fills fail although the records may be readable. `None` if they are not.
+    pub failing_since: Option<Tick>,
+    backoff_ends_at: Tick,
+    /// The order of the latest failure.
+    pub order: FillOrder,
+    report: FailedFill,
+}
+
+impl FillFailure {
+    fn is_current(&self, segment: &SegmentRecord) -> bool {
+        !self.order.outdated && self.order.holders_version == segment.holders_version
+    }
+
+    /// Returns when to fill again: at once if the circumstances have changed.
+    pub fn retry_at(&self, segment: &SegmentRecord) -> Tick {
+        if self.is_current(segment) {
+            self.backoff_ends_at
+        } else {
+            Tick(0)
+        }
+    }
+
+    /// Returns the node's report if it found unreadable offsets, and nothing has appeared since
+    /// that may have them.
+    pub fn holes_in(&self, segment: &SegmentRecord) -> Option<&FailedFill> {
+        (self.is_current(segment) && !self.report.holes.is_empty()).then_some(&self.report)
+    }
+}
+
+impl Planner {
+    /// Returns the orders for a node that has the fills `filling` already.
+    pub(super) fn orders_for(
+        &mut self,
+        cx: Context<'_>,
+        node: NodeId,
+        filling: &BTreeSet<SegmentId>,
+    ) -> Vec<CopyOrder> {
+        let inventory = self.inventory_mut(node);
+        inventory.ordered.retain(|id, _| filling.contains(id));
+        let discarded = inventory.discarded.iter().take(MAX_DELETIONS);
+        let mut orders: Vec<_> = discarded
+            .map(|&segment| CopyOrder::DeleteDiscarded { segment })
+            .collect();
+        if !self.copies.awaits_inventory() {
+            orders.extend(self.due_deletions(cx, node));
+            orders.extend(self.due_fills(cx, node, filling));
+        }
+        for order in &orders {
+            match *order {
+                CopyOrder::Fill(Fill {
+                    segment,
+                    ref sources,
+                    ..
+                }) => {
+                    let order = FillOrder {
+                        holders_version: cx.meta.record(segment).holders_version,
+                        sources: sources.clone(),
+                        outdated: false,
+                    };
+                    self.inventory_mut(node).ordered.insert(segment, order);
+                }
+                // From now on the copy may vanish at any time. A node that keeps it lists it again.
+                CopyOrder::DeleteSpare { segment, .. } | CopyOrder::DeleteDiscarded { segment } => {
+                    self.note_copy(cx, node, segment, CopyState::Absent);
+                }
+            }
+        }
+        let inventory = self.inventory_mut(node);
+        let progress = inventory.progress.unwrap_or(FillProgress {
+            since: cx.now,
+            bytes: 0,
+        });
+        inventory.progress = (!inventory.ordered.is_empty()).then_some(progress);
+        orders
+    }
+
+    fn due_deletions(&self, cx: Context<'_>, node: NodeId) -> Vec<CopyOrder> {
+        let task = Task::DeleteSpare(node);
+        let due = self.copies.ledger.queue(task).take(MAX_DELETIONS);
+        due.filter_map(|id| self.survey(cx, id))
+            .filter(|survey| survey.is_due(task))
+            .filter(|survey| survey.witnesses().all(|id| self.is_responsive(cx, id)))
+            .map(|survey| CopyOrder::DeleteSpare {
+                segment: survey.id,
+                holders_version: survey.segment.holders_version,
+            })
+            .collect()
+    }
+
+    fn due_fills(
+        &self,
+        cx: Context<'_>,
+        node: NodeId,
+        filling: &BTreeSet<SegmentId>,
+    ) -> Vec<CopyOrder> {
+        let (settings, task) = (&self.timing.repair, Task::Fill(node));
+        let sizes = filling
+            .iter()
+            .filter_map(|id| Some(cx.meta.sealed(*id)?.bytes));
+        let mut queued_bytes = sizes.fold(0, u64::saturating_add);
+        let due = self
+            .copies
+            .ledger
+            .queue(task)
+            .filter(|id| !filling.contains(id));
+        let due = due.take(settings.queued_fills.max(1).saturating_sub(filling.len()));
+        let mut orders = Vec::new();
+        for survey in due.filter_map(|id| self.survey(cx, id)) {
+            let queued = filling.len() + orders.len();
+            if queued >= MIN_QUEUED_FILLS && queued_bytes >= settings.queued_fill_bytes {
+                break;
+            }
+            if survey.is_due(task) {
+                queued_bytes = queued_bytes.saturating_add(survey.segment.bytes);
+                orders.push(CopyOrder::Fill(Fill {
+                    segment: survey.id,
+                    sources: survey.sources(node),
+                    digest: survey.segment.digest,
+                    holes: survey.segment.holes.to_vec(),
+                }));
+            }
+        }
+        orders
+    }
+
+    /// Starts the wait before the next try. Ignores a fill that this session did not order.
+    pub(super) fn note_failed_fill(&mut self, cx: Context<'_>, node: NodeId, report: FailedFill) {
+        let id = report.segment;
+        let Some(order) = self.inventory_mut(node).ordered.remove(&id) else {
+            return;
+        };
+        let earlier = self.copies.failures.get(&(id, node));
+        let count = earlier.map_or(0, |earlier| earlier.count);
+        let since = earlier.and_then(|earlier| earlier.failing_since);
+        let doublings = count.min(if report.holes.is_empty() { 5 } else { 10 });
+        let wait_ms = backoff(self.timing.repair.fill_retry_ms, u64::MAX, doublings);
+        let failure = FillFailure {
+            count: count.saturating_add(1),
+            failing_since: report.holes.is_empty().then(|| since.unwrap_or(cx.now)),
+            backoff_ends_at: cx.now.after_ms(wait_ms),
+            order,
+            report,
+        };
+        self.copies.failures.insert((id, node), failure);
+        self.copies.fills_failed += 1;
+        self.copies.dirty.insert(id);
+    }
+
+    /// Ends the node's fill of a known segment, and lets the other holders try again at once.
+    pub(super) fn note_closed_copy(&mut self, cx: Context<'_>, node: NodeId, id: SegmentId) {
+        let inventory = self.inventory_mut(node);
+        if inventory.ordered.remove(&id).is_some()
+            && let Some(progress) = &mut inventory.progress
+        {
+            progress.bytes = progress.bytes.saturating_add(cx.meta.record(id).bytes);
+            self.copies.fills_done += 1;
+        }
+        self.copies.failures.remove(&(id, node));
+        for (_, failure) in self.copies.failures.range_mut(copies_of(id)) {
+            failure.order.outdated = true;
+        }
+    }
+
+    /// Ends all waits after failed fills, because a node has arrived that may have the records.
+    pub(super) fn retry_all_fills(&mut self) {
+        let failed = self
+            .copies
+            .failures
+            .values_mut()
+            .map(|failure| &mut failure.order);
+        let running = self
+            .copies
+            .inventories
+            .values_mut()
+            .flat_map(|i| i.ordered.values_mut());
+        failed
+            .chain(running)
+            .for_each(|order| order.outdated = true);
+    }
+}

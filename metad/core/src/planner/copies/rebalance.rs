@@ -1,0 +1,118 @@
+//! Moves copies to emptier nodes and to unused zones, while no segment needs a repair.
+//!
+//! A search walks over the sealed segments, a part at each sweep, and waits until the moves of that
+//! part are done. It starts with the newest segments, which retention keeps longest.
+
+use super::ledger::Finding;
+use super::spread::Spread;
+use crate::planner::{Context, Planner};
+use crate::{CopyChange, CopyStep};
+use seam_wire::{NodeId, SegmentId, Tick};
+use std::collections::BTreeSet;
+
+/// One sweep weighs at most this many pairs of a segment and a node.
+const PAIRS_PER_SWEEP: usize = 4096;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Rebalancing {
+    /// The nodes that earlier searches could use. Any other node starts a new search.
+    nodes: BTreeSet<NodeId>,
+    /// When the next search starts, if none is running.
+    next_at: Tick,
+    search: Option<Search>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Search {
+    /// The search covers the segments below this id, so that it ends even under constant writes.
+    end: SegmentId,
+    /// The segments below this id are still to be visited.
+    cursor: SegmentId,
+    /// The search has moved a copy. It is then repeated, because a visit moves only one copy.
+    moved: bool,
+}
+
+impl Search {
+    fn below(end: SegmentId) -> Search {
+        Search {
+            end,
+            cursor: end,
+            moved: false,
+        }
+    }
+}
+
+impl Planner {
+    /// Continues the search, and returns at most `limit` new holders.
+    pub(super) fn rebalance(
+        &mut self,
+        cx: Context<'_>,
+        spread: &mut Spread<'_>,
+        limit: usize,
+    ) -> Vec<CopyChange> {
+        let (settings, mut changes) = (self.timing.repair, Vec::new());
+        let Some(mut search) = self.due_search(cx) else {
+            return changes;
+        };
+        let visits = limit.min(PAIRS_PER_SWEEP.div_ceil(cx.meta.nodes.len().max(1)));
+        let mut ids = cx
+            .meta
+            .segments
+            .range(..search.cursor)
+            .rev()
+            .map(|(id, _)| *id);
+        for id in ids.by_ref().take(visits) {
+            search.cursor = id;
+            let Some(survey) = self
+                .survey(cx, id)
+                .filter(|s| s.is_settled() && s.has_records())
+            else {
+                continue;
+            };
+            let (holders, bytes) = (survey.segment.holders(), survey.segment.bytes);
+            let nodes = survey.possible_holders();
+            if let Some((from, to)) =
+                spread.best_move(holders, nodes, bytes, settings.rebalance_percent)
+            {
+                spread.remove(from, bytes);
+                spread.add(to, bytes);
+                changes.push(survey.change(CopyStep::AddHolder(to)));
+                search.moved = true;
+            }
+        }
+        let state = &mut self.copies.rebalancing;
+        state.next_at = cx.now.after_ms(settings.rebalance_ms);
+        state.search = match ids.next() {
+            Some(_) => Some(search),
+            None => search.moved.then_some(Search::below(search.end)),
+        };
+        changes
+    }
+
+    /// Returns the search to continue or start now, if any.
+    fn due_search(&mut self, cx: Context<'_>) -> Option<Search> {
+        let copies = &mut self.copies;
+        let is_busy = copies.is_counting()
+            || copies.ledger.under_replicated(None) > 0
+            || copies.ledger.total(Finding::Moving).count > 0
+            || !cx.meta.departures.reservations.is_empty();
+        if is_busy || self.timing.repair.rebalance_ms == 0 {
+            return None;
+        }
+        let state = &mut copies.rebalancing;
+        let mut starts = state.search.is_none() && cx.now >= state.next_at;
+        for (id, node) in &copies.standings {
+            starts |= node.is_dependable() && state.nodes.insert(*id);
+        }
+        starts
+            .then(|| Search::below(cx.meta.next_segment()))
+            .or(state.search)
+    }
+}
+
+impl Rebalancing {
+    /// Notes that the node is losing its copies, so that its return starts a search.
+    pub fn forget(&mut self, node: NodeId) {
+        self.nodes.remove(&node);
+    }
+}

@@ -1,0 +1,112 @@
+//! Chooses among nodes so that a segment's copies lie in different zones and the disks fill evenly.
+//!
+//! A disk's fill is the size of the node's sealed segments divided by the size of the disk. Free
+//! space would mislead: it lags behind each move, and nodes may share a file system.
+
+use crate::planner::{Context, Planner};
+use seam_wire::NodeId;
+use std::collections::BTreeMap;
+
+struct Disk<'a> {
+    zone: &'a str,
+    held_bytes: u64,
+    disk_bytes: u64,
+    /// The node is draining or low on space, so it gets a copy only if no other node can.
+    last_choice: bool,
+}
+
+/// The disks of all nodes, as they will be after the changes that are planned so far.
+pub(super) struct Spread<'a>(BTreeMap<NodeId, Disk<'a>>);
+
+impl Planner {
+    pub(super) fn spread<'a>(&self, cx: Context<'a>) -> Spread<'a> {
+        let disks = cx.meta.nodes.iter().map(|(&id, node)| {
+            let disk_bytes = self.present_inventory(id).map_or(0, |i| i.disk_bytes);
+            let free_bytes = self
+                .health(cx, id)
+                .heartbeat
+                .map_or(0, |beat| beat.free_bytes);
+            let is_low = free_bytes < self.timing.repair.low_free_bytes.min(disk_bytes / 10);
+            let disk = Disk {
+                zone: &node.view.zone,
+                held_bytes: cx.meta.holdings.by_node.get(id).bytes,
+                disk_bytes,
+                last_choice: node.draining || is_low,
+            };
+            (id, disk)
+        });
+        Spread(disks.collect())
+    }
+}
+
+impl Spread<'_> {
+    pub fn add(&mut self, node: NodeId, bytes: u64) {
+        if let Some(disk) = self.0.get_mut(&node) {
+            disk.held_bytes = disk.held_bytes.saturating_add(bytes);
+        }
+    }
+
+    pub fn remove(&mut self, node: NodeId, bytes: u64) {
+        if let Some(disk) = self.0.get_mut(&node) {
+            disk.held_bytes = disk.held_bytes.saturating_sub(bytes);
+        }
+    }
+
+    /// Returns the fill of the node's disk with `more_bytes` on it. A full disk has 2^56.
+    fn fill(&self, node: NodeId, more_bytes: u64) -> u128 {
+        let disk = &self.0[&node];
+        let bytes = u128::from(disk.held_bytes.saturating_add(more_bytes));
+        (bytes << 56) / u128::from(disk.disk_bytes.max(1))
+    }
+
+    /// Counts the other `holders` in the zone of `node`.
+    fn neighbours(&self, node: NodeId, holders: &[NodeId]) -> usize {
+        let zone = self.0[&node].zone;
+        holders
+            .iter()
+            .filter(|id| **id != node && self.0[id].zone == zone)
+            .count()
+    }
+
+    /// Returns the emptiest of `nodes` in the zone with the fewest `holders`.
+    pub fn best_addition(
+        &self,
+        holders: &[NodeId],
+        nodes: impl Iterator<Item = NodeId>,
+    ) -> Option<NodeId> {
+        nodes.min_by_key(|&id| {
+            (
+                self.0[&id].last_choice,
+                self.neighbours(id, holders),
+                self.fill(id, 0),
+            )
+        })
+    }
+
+    /// Returns the fullest holder in the zone with the most `holders`.
+    pub fn least_useful(&self, holders: &[NodeId]) -> Option<NodeId> {
+        let nodes = holders.iter().copied();
+        nodes.max_by_key(|&id| (self.neighbours(id, holders), self.fill(id, 0)))
+    }
+
+    /// Returns the holder from which a copy of size `bytes` should move, and the one of `nodes` to
+    /// which. A move must spread the copies over more zones, or keep their spread and leave a disk
+    /// that is `percent` fuller than the new one gets.
+    pub fn best_move(
+        &self,
+        holders: &[NodeId],
+        nodes: impl Iterator<Item = NodeId>,
+        bytes: u64,
+        percent: u32,
+    ) -> Option<(NodeId, NodeId)> {
+        let moves = nodes.filter(|to| !self.0[to].last_choice).filter_map(|to| {
+            let all = [holders, &[to]].concat();
+            let from = self.least_useful(&all).filter(|from| *from != to)?;
+            let same_spread = self.neighbours(to, &all) == self.neighbours(from, &all);
+            let fill = self.fill(to, bytes);
+            let bar = fill.saturating_mul(100 + u128::from(percent)) / 100;
+            (!same_spread || self.fill(from, 0) > bar).then_some((same_spread, fill, from, to))
+        });
+        moves.min().map(|(_, _, from, to)| (from, to))
+    }
+}

@@ -1,0 +1,139 @@
+//! Condenses all that the assessment of a segment needs to know about a node. While no standing
+//! changes, the findings of an unchanged segment stay true.
+
+use super::inventory::NodeInventory;
+use crate::planner::{Context, Planner, SessionId};
+use seam_wire::NodeId;
+use std::collections::BTreeMap;
+
+/// Whether the leader can count on a node's copies.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Presence {
+    /// The node works, and has listed all its copies on this session.
+    Present(SessionId),
+    /// The node is not known to have failed, and the leader waits for its list.
+    #[default]
+    Unknown,
+    /// The node is dead or silent, its disk failed, or its list is overdue. It may return soon.
+    Away,
+    /// The node has been away for `away_ms`, in an outage of many nodes.
+    InOutage,
+    /// The leader has stopped waiting for the node.
+    Gone,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Standing {
+    pub presence: Presence,
+    /// The cluster's uptime when the node was last present. `None` while it is.
+    pub absent_since_ms: Option<u64>,
+    pub leaving: bool,
+    pub reserved: bool,
+}
+
+impl Standing {
+    pub fn is_present(&self) -> bool {
+        matches!(self.presence, Presence::Present(_))
+    }
+
+    pub fn is_unknown(&self) -> bool {
+        self.presence == Presence::Unknown
+    }
+
+    /// Returns whether the node may become a holder or a witness.
+    pub fn is_dependable(&self) -> bool {
+        self.is_present() && !self.leaving && !self.reserved
+    }
+}
+
+impl Planner {
+    pub(super) fn standing(&self, node: NodeId) -> Standing {
+        self.copies
+            .standings
+            .get(&node)
+            .copied()
+            .unwrap_or_default()
+    }
+
+    /// Returns the inventory of a node that is present.
+    pub(in crate::planner) fn present_inventory(&self, node: NodeId) -> Option<&NodeInventory> {
+        let inventory = self.copies.inventories.get(&node);
+        inventory.filter(|_| self.standing(node).is_present())
+    }
+
+    /// Recomputes all standings, and asks for a scan if one has changed.
+    pub(super) fn update_standings(&mut self, cx: Context<'_>) {
+        let nodes = cx.meta.nodes.keys();
+        let mut standings: BTreeMap<_, _> = nodes.map(|&id| (id, self.observe(cx, id))).collect();
+        self.end_waits(cx, &mut standings);
+        if standings == self.copies.standings {
+            return;
+        }
+        let arrived = |(id, new): (&NodeId, &Standing)| {
+            new.is_present() && new.presence != self.standing(*id).presence
+        };
+        if standings.iter().any(arrived) {
+            self.retry_all_fills();
+        }
+        self.copies.scan_due = true;
+        for node in std::mem::replace(&mut self.copies.standings, standings).into_keys() {
+            if cx.meta.node(node).is_none() {
+                self.forget_inventory(node);
+                self.liveness.nodes.remove(&node);
+            }
+        }
+    }
+
+    /// Returns the node's standing, with `Away` for an absence of any length.
+    fn observe(&self, cx: Context<'_>, id: NodeId) -> Standing {
+        let mut standing = Standing {
+            leaving: cx.meta.is_leaving(id),
+            reserved: cx.meta.reservation(id).is_some(),
+            ..Standing::default()
+        };
+        let failed = self.is_lost(cx, id) || self.is_silent(cx, id);
+        let session = self.health(cx, id).open_session();
+        if let Some(inventory) = self.copies.inventories.get(&id)
+            && Some(inventory.incarnation) == cx.meta.incarnation(id)
+            && Some(inventory.session) == session
+            && inventory.complete
+            && !failed
+        {
+            standing.presence = Presence::Present(inventory.session);
+            return standing;
+        }
+        let (old, uptime_ms) = (self.copies.standings.get(&id), self.uptime_ms(cx.now));
+        let committed = cx.meta.departures.absent_since_ms.get(&id).copied();
+        let since_ms = old
+            .map_or(committed, |old| old.absent_since_ms)
+            .unwrap_or(uptime_ms);
+        standing.absent_since_ms = Some(since_ms);
+        // A node that keeps crashing must not hold up all repairs at each start.
+        let was_away = old.is_some_and(|old| !old.is_present() && !old.is_unknown());
+        let overdue = uptime_ms.saturating_sub(since_ms) >= self.timing.repair.inventory_wait_ms;
+        if failed || was_away || overdue {
+            standing.presence = Presence::Away;
+        }
+        standing
+    }
+
+    /// Marks the nodes that have been away for too long. When many nodes go together, they usually
+    /// return together, and copying all their data would swamp the others.
+    fn end_waits(&self, cx: Context<'_>, standings: &mut BTreeMap<NodeId, Standing>) {
+        let (settings, uptime_ms) = (&self.timing.repair, self.uptime_ms(cx.now));
+        let away_ms = |node: &Standing| {
+            let since_ms = node.absent_since_ms.filter(|_| !node.is_unknown());
+            since_ms.map(|since_ms| uptime_ms.saturating_sub(since_ms))
+        };
+        let counts = |node: &&Standing| !node.leaving && away_ms(node) < Some(settings.outage_ms);
+        let counted = || standings.values().filter(counts);
+        let outage = counted().filter_map(away_ms).count() * 3 > counted().count();
+        for node in standings.values_mut() {
+            match away_ms(node).filter(|ms| *ms >= settings.away_ms) {
+                Some(ms) if outage && ms < settings.outage_ms => node.presence = Presence::InOutage,
+                Some(_) => node.presence = Presence::Gone,
+                None => {}
+            }
+        }
+    }
+}

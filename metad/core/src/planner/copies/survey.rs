@@ -1,0 +1,194 @@
+//! Judges each copy of one sealed segment.
+//!
+//! A copy is confirmed only by the current session of a present node (invariant H1). Until a digest
+//! is committed, the right one is the one that more holders report than any other.
+
+use super::copies_of;
+use super::orders::FillFailure;
+use super::standing::Standing;
+use crate::planner::{Context, Planner};
+use crate::state::records::SegmentRecord;
+use seam_wire::copies::{CopyState, Digest};
+use seam_wire::health::CopyCondition::{self, *};
+use seam_wire::{NodeId, SegmentId, Tick};
+
+/// What one node has, or should have, of a segment.
+#[derive(Clone, Copy)]
+pub(in crate::planner) struct NodeCopy<'a> {
+    pub node: NodeId,
+    pub(super) standing: Standing,
+    /// `Absent` unless the node is present.
+    pub state: CopyState,
+    pub condition: CopyCondition,
+    /// Set if the node's latest fill of the segment failed.
+    pub failure: Option<&'a FillFailure>,
+}
+
+impl NodeCopy<'_> {
+    /// Returns whether the copy may justify dropping or deleting another.
+    pub(super) fn is_witness(&self) -> bool {
+        self.condition == Confirmed && self.standing.is_dependable()
+    }
+
+    /// Returns whether the node is present and may have some of the records.
+    pub(super) fn is_source(&self) -> bool {
+        self.state != CopyState::Absent || self.condition == CatchingUp
+    }
+}
+
+/// All copies of one sealed segment.
+pub(in crate::planner) struct Survey<'a> {
+    pub(super) planner: &'a Planner,
+    pub(super) cx: Context<'a>,
+    pub id: SegmentId,
+    pub segment: &'a SegmentRecord,
+    /// The topic's replica count.
+    pub wanted: usize,
+    /// The right digest. `None` if none is committed and the holders report none or disagree.
+    pub digest: Option<Digest>,
+    pub holders: Vec<NodeCopy<'a>>,
+    pub spares: Vec<NodeCopy<'a>>,
+}
+
+impl Planner {
+    /// Surveys a segment. `None` unless it is sealed and not trimmed.
+    pub(in crate::planner) fn survey<'a>(
+        &'a self,
+        cx: Context<'a>,
+        id: SegmentId,
+    ) -> Option<Survey<'a>> {
+        let segment = cx.meta.sealed(id)?;
+        let reported = |&node: &NodeId| NodeCopy {
+            node,
+            standing: self.standing(node),
+            state: self
+                .present_inventory(node)
+                .map_or(CopyState::Absent, |i| i.copies.get(id)),
+            condition: Unknown,
+            failure: self.copies.failures.get(&(id, node)),
+        };
+        let mut holders: Vec<_> = segment.holders().iter().map(reported).collect();
+        let spares = self
+            .copies
+            .spares
+            .range(copies_of(id))
+            .map(|((_, node), _)| node);
+        let spares = spares.filter(|node| !segment.holders().contains(node));
+        let mut spares: Vec<_> = spares.map(reported).collect();
+        let digest = segment.digest.or_else(|| leading_digest(&holders));
+        for copy in holders.iter_mut().chain(&mut spares) {
+            copy.condition = match copy.state {
+                _ if copy.standing.is_unknown() => Unknown,
+                _ if !copy.standing.is_present() => Away,
+                CopyState::Closed(own) if Some(own) == digest => Confirmed,
+                CopyState::Closed(_) if digest.is_none() => Disputed,
+                CopyState::Closed(_) | CopyState::Damaged => Damaged,
+                CopyState::Open | CopyState::Absent if self.is_catching_up(cx, id, copy) => {
+                    CatchingUp
+                }
+                CopyState::Open | CopyState::Absent => Missing,
+            };
+        }
+        let wanted = cx.meta.wanted_copies(segment);
+        Some(Survey {
+            planner: self,
+            cx,
+            id,
+            segment,
+            wanted,
+            digest,
+            holders,
+            spares,
+        })
+    }
+
+    /// Returns when the replicas of a recently sealed segment must have closed their copies.
+    pub(super) fn catch_up_deadline(&self, id: SegmentId) -> Option<Tick> {
+        let sealed_at = self.copies.sealed_at.get(&id)?;
+        Some(sealed_at.after_ms(self.timing.repair.catch_up_ms))
+    }
+
+    /// Returns whether the node's report of a closed copy may simply be on its way. That needs a
+    /// session from before the seal, so a node that returns with a blank disk never qualifies.
+    fn is_catching_up(&self, cx: Context<'_>, id: SegmentId, copy: &NodeCopy<'_>) -> bool {
+        let inventory = &self.copies.inventories[&copy.node];
+        let segment = cx.meta.record(id);
+        self.catch_up_deadline(id).is_some_and(|at| cx.now < at)
+            && inventory.began_at < self.copies.sealed_at[&id]
+            && (copy.state == CopyState::Open || id >= inventory.first_new_segment)
+            && segment.replicas.contains(&copy.node)
+    }
+}
+
+/// Returns the digest that more of `copies` have than any other.
+fn leading_digest(copies: &[NodeCopy<'_>]) -> Option<Digest> {
+    let digests = || {
+        copies.iter().filter_map(|copy| match copy.state {
+            CopyState::Closed(digest) => Some(digest),
+            CopyState::Open | CopyState::Damaged | CopyState::Absent => None,
+        })
+    };
+    let votes = |digest| digests().filter(|other| *other == digest).count();
+    digests().find(|&one| digests().all(|other| other == one || votes(other) < votes(one)))
+}
+
+impl<'a> Survey<'a> {
+    /// Iterates over the holders, then the spares.
+    pub fn copies(&self) -> impl Iterator<Item = &NodeCopy<'a>> {
+        self.holders.iter().chain(&self.spares)
+    }
+
+    /// Counts the holders in this condition.
+    pub fn count(&self, condition: CopyCondition) -> usize {
+        self.holders
+            .iter()
+            .filter(|copy| copy.condition == condition)
+            .count()
+    }
+
+    /// Counts the holders whose copy is confirmed or catching up.
+    pub fn good(&self) -> usize {
+        self.count(Confirmed) + self.count(CatchingUp)
+    }
+
+    pub(super) fn witnesses(&self) -> impl Iterator<Item = NodeId> {
+        let witnesses = self.holders.iter().filter(|copy| copy.is_witness());
+        witnesses.map(|copy| copy.node)
+    }
+
+    /// Returns whether the segment has so many witnesses that it needs no other copy.
+    pub(super) fn is_vouched_for(&self) -> bool {
+        self.segment.digest.is_some() && self.witnesses().count() >= self.wanted
+    }
+
+    /// Returns whether the segment has records other than those whose loss was accepted.
+    pub(super) fn has_records(&self) -> bool {
+        let (state, holes) = (&self.segment.state, self.segment.holes.iter());
+        let lost: u64 = holes.map(|hole| hole.start.until(hole.end)).sum();
+        state.start().map(|start| start.plus(lost)) < state.decision().map(|decision| decision.end)
+    }
+
+    /// Returns whether some records are known to be readable on no live node.
+    pub fn is_unreadable(&self) -> bool {
+        let may_be_whole =
+            |copy: &NodeCopy<'_>| !matches!(copy.condition, Missing | Damaged | Away);
+        let mut failures = self.holders.iter().filter_map(|copy| copy.failure);
+        self.has_records()
+            && !self.copies().any(may_be_whole)
+            && (!self.copies().any(NodeCopy::is_source)
+                || failures.any(|failure| failure.holes_in(self.segment).is_some()))
+    }
+
+    /// Returns the nodes from which `receiver` can fill its copy, the confirmed ones first. The
+    /// order among equals varies with the segment, to spread the reads, and with each failure.
+    pub fn sources(&self, receiver: NodeId) -> Vec<NodeId> {
+        let others = self.copies().filter(|copy| copy.node != receiver);
+        let mut sources: Vec<_> = others.filter(|copy| copy.is_source()).collect();
+        let failure = self.planner.copies.failures.get(&(self.id, receiver));
+        let turn = self.id.0 + failure.map_or(0, |failure| u64::from(failure.count));
+        let first = turn % sources.len().max(1) as u64;
+        sources.rotate_left(first as usize);
+        sources.sort_by_key(|copy| (copy.condition != Confirmed, copy.condition == Damaged));
+        sources.iter().map(|copy| copy.node).collect()
+    }
+}

@@ -1,0 +1,102 @@
+//! Judges the replicas of heads and candidates. They cannot be filled, so a head that lacks one is
+//! rolled, and a candidate is released. Without that, replaced disks would cost an idle range its
+//! recovery quorum.
+
+use crate::planner::admin::roll_request;
+use crate::planner::{Context, Planner};
+use crate::{Command, Meta};
+use seam_wire::copies::CopyState;
+use seam_wire::health::CopyCondition::{self, *};
+use seam_wire::meta::{BeginRight, RollReason};
+use seam_wire::{NodeId, SegmentId};
+
+/// Iterates over all heads and their planned or ready candidates.
+pub(super) fn unsealed_segments(meta: &Meta) -> impl Iterator<Item = SegmentId> {
+    let heads = meta.ranges.values().filter_map(|range| range.head);
+    let all = meta.with_descendants(heads.collect()).into_iter();
+    all.filter(|id| meta.record(*id).state.is_unsealed())
+}
+
+impl Planner {
+    /// Judges each replica of an unsealed segment.
+    pub(super) fn replicas(&self, cx: Context<'_>, id: SegmentId) -> Vec<(NodeId, CopyCondition)> {
+        let planned_at = self
+            .candidate_times
+            .get(&id)
+            .map_or(cx.now, |t| t.planned_at);
+        let is_young = cx.now < planned_at.after_ms(self.timing.repair.catch_up_ms);
+        let condition = |node| match self.present_inventory(node) {
+            None if self.standing(node).is_unknown() => Unknown,
+            None => Away,
+            Some(inventory) => match inventory.copies.get(id) {
+                CopyState::Open | CopyState::Closed(_) => Confirmed,
+                CopyState::Damaged => Damaged,
+                CopyState::Absent if is_young && id >= inventory.first_new_segment => CatchingUp,
+                CopyState::Absent => Missing,
+            },
+        };
+        let nodes = cx.meta.record(id).replicas.iter();
+        nodes.map(|&node| (node, condition(node))).collect()
+    }
+
+    /// Returns whether an unsealed segment has fewer good replicas than its topic asks for.
+    pub(super) fn lacks_replica(&self, cx: Context<'_>, id: SegmentId) -> bool {
+        let replicas = self.replicas(cx, id).into_iter();
+        let good = replicas.filter(|(_, condition)| condition.is_good() || *condition == Unknown);
+        good.count() < cx.meta.wanted_copies(cx.meta.record(id))
+    }
+
+    /// Releases the head's candidates and rolls the head, where a new segment would be better.
+    pub(in crate::planner) fn renew_unsealed(&mut self, cx: Context<'_>, id: SegmentId) {
+        let head = cx.meta.record(id);
+        for segment in cx
+            .meta
+            .waiting_candidates(&head.candidates, BeginRight::Primary)
+        {
+            let candidate = cx.meta.record(segment);
+            if !candidate.release_asked && self.reason_to_renew(cx, segment).is_some() {
+                self.propose(cx, Command::AskRelease { segment });
+            }
+        }
+        if head.roll_requested == 0
+            && let Some(reason) = self.reason_to_renew(cx, id)
+        {
+            self.propose(cx, roll_request(cx.meta, id, reason));
+        }
+    }
+
+    /// Returns why the segment should be replaced now. Counts that against the range's limit.
+    fn reason_to_renew(&mut self, cx: Context<'_>, id: SegmentId) -> Option<RollReason> {
+        self.times_of(cx.now, id);
+        let segment = cx.meta.record(id);
+        // A node that has just returned may still open the replicas that it missed.
+        let lost_in_session = self
+            .replicas(cx, id)
+            .into_iter()
+            .filter_map(|(node, condition)| {
+                let inventory = self.present_inventory(node)?;
+                let had_time = cx.now >= inventory.began_at.after_ms(self.timing.ready_timeout_ms);
+                let is_lost = condition == Damaged || (condition == Missing && had_time);
+                is_lost.then_some(id >= inventory.first_new_segment)
+            });
+        // What a node lost before its session, one roll mends. What it lost since may recur
+        // forever.
+        let (reason, may_recur) = if segment.quorum() != cx.meta.config_of(segment).quorum() {
+            (RollReason::ReplicaCount, false)
+        } else if segment
+            .replicas
+            .iter()
+            .any(|node| cx.meta.is_departing(*node))
+        {
+            (RollReason::Drain, false)
+        } else {
+            (RollReason::ReplicaLost, lost_in_session.min()?)
+        };
+        if !self.can_place_fully(cx, segment) {
+            return None;
+        }
+        let rerolled = &mut self.copies.rerolled;
+        let allowed = !may_recur || rerolled.entry(segment.range).or_insert((id, cx.now)).0 == id;
+        allowed.then_some(reason)
+    }
+}

@@ -1,0 +1,48 @@
+//! Carries the inventories of one session to the planner, and the planner's orders back.
+
+use crate::engine::Engine;
+use crate::status::{bad_request, read_failed, rejection};
+use bytes::Bytes;
+use metad_core::{Answer, Input, InventoryPage, SessionId};
+use seam_grpc::HeartbeatRequest;
+use seam_wire::copies::CopyOrder;
+use seam_wire::{Incarnation, NodeId, codec};
+use std::sync::Arc;
+use tonic::Status;
+
+/// Gives the planner the inventory of the session's heartbeat `number`, counted from 0, and returns
+/// the encoded orders. After an error the session must end, so that the node lists all copies
+/// again.
+pub async fn exchange(
+    engine: &Arc<Engine>,
+    session: SessionId,
+    number: u64,
+    beat: &HeartbeatRequest,
+) -> Result<Bytes, Status> {
+    // Without an inventory the node has listed nothing, so none of its copies count.
+    let inventory = match &beat.inventory[..] {
+        [] => Default::default(),
+        bytes => codec::decode(bytes)
+            .map_err(|why| bad_request(engine, format!("cannot read the inventory: {why}")))?,
+    };
+    let page = InventoryPage {
+        node: NodeId(beat.node_id),
+        incarnation: Incarnation(beat.incarnation),
+        session,
+        number,
+        inventory,
+    };
+    let orders = match engine.ask(|reply| Input::Inventory(page, reply)).await {
+        Answer::Orders(orders) => orders,
+        answer => return Err(rejection(engine, answer)),
+    };
+    // A newer leader may need the spare again. A discarded segment is gone under every leader.
+    if orders
+        .iter()
+        .any(|order| matches!(order, CopyOrder::DeleteSpare { .. }))
+    {
+        let barrier = engine.log().barrier().await;
+        barrier.map_err(|why| read_failed(engine, &why))?;
+    }
+    Ok(codec::encode(&orders).into())
+}
