@@ -66,6 +66,23 @@ pub struct SegdLimits {
     /// The shortest time between two syncs of segment files, in milliseconds. The pause keeps these
     /// syncs from delaying the journal's.
     pub sync_pause_ms: u64,
+    /// How long records gather before the node writes them to their segment files, in
+    /// milliseconds. Acknowledgements and readers never wait for this.
+    pub write_step_ms: u64,
+    /// How long the node waits before it closes the file of a sealed segment, in milliseconds. The
+    /// wait keeps the file's syncs away from the roll.
+    pub close_delay_ms: u64,
+    /// The interval at which the node looks for deleted segment files, in milliseconds.
+    pub folder_check_ms: u64,
+    /// How fast the node reads its closed copies to find damage, in bytes per second; 0 turns this
+    /// scrub off. The default reads a terabyte in six days.
+    pub scrub_bytes_per_s: u64,
+    /// The pause before each pass of the scrub over all copies, in milliseconds.
+    pub scrub_pause_ms: u64,
+    /// How long the node keeps the file of an interrupted repair to resume it, in milliseconds.
+    pub part_keep_ms: u64,
+    /// The most copies that one heartbeat lists, from 1 to 16,384.
+    pub inventory_copies: usize,
     /// The interval between heartbeats to metad, in milliseconds. Values below 10 count as 10.
     pub heartbeat_ms: u64,
 }
@@ -80,6 +97,13 @@ impl Default for SegdLimits {
             sync_bytes: 16 << 20,
             sync_age_ms: 10_000,
             sync_pause_ms: 200,
+            write_step_ms: 25,
+            close_delay_ms: 500,
+            folder_check_ms: 20_000,
+            scrub_bytes_per_s: 2 << 20,
+            scrub_pause_ms: 30_000,
+            part_keep_ms: 3_600_000,
+            inventory_copies: seam_wire::copies::MAX_INVENTORY_COPIES,
             heartbeat_ms: 500,
         }
     }

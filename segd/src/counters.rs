@@ -21,6 +21,8 @@ seam_transport::metric_struct! {
         pub segments_trimmed: Counter,
         /// Replicas deleted on metad's order, for any reason
         pub segments_gone: Counter,
+        /// Copies in which this process found damage after its start
+        pub damage_found: Counter,
         /// Frames refused: bad length, checksum, version or kind
         pub bad_frames: Counter,
         /// Batches refused: they do not parse or their checksum is wrong

@@ -55,6 +55,8 @@ pub enum Content {
     Decided(Decision),
     /// A tombstone: the replica was deleted. It occurs only in the journal.
     Reclaimed,
+    /// A note of the store about the file. Its place in the file says what it holds.
+    Footer(Bytes),
 }
 
 /// An envelope that cannot be read.
@@ -143,6 +145,33 @@ pub fn tombstone(segment: SegmentId) -> RawEnvelope {
     wrap(kind, segment, Offset(0), Epoch::PRIMARY, Bytes::new())
 }
 
+/// Returns a `Footer` envelope with this body.
+pub fn footer(segment: SegmentId, body: Vec<u8>) -> RawEnvelope {
+    wrap(
+        EnvelopeKind::Footer,
+        segment,
+        Offset(0),
+        Epoch::PRIMARY,
+        body.into(),
+    )
+}
+
+/// Puts a number that no client knows into the unused offset field of a file's first envelope. The
+/// file's footer will repeat it.
+pub fn with_tag(first: RawEnvelope) -> RawEnvelope {
+    let bytes = [&first.header[..], &first.body].concat();
+    let (envelope, ..) = seam_wire::envelope::decode(&bytes).expect("`wrap` has made it");
+    let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
+    let tag = Offset(now.as_nanos() as u64);
+    wrap(
+        envelope.kind,
+        envelope.segment,
+        tag,
+        envelope.epoch,
+        first.body,
+    )
+}
+
 fn wrap(
     kind: EnvelopeKind,
     segment: SegmentId,
@@ -201,6 +230,7 @@ pub fn decode(bytes: &Bytes) -> Result<(SegmentId, Content, usize), EntryError> 
         EnvelopeKind::Fence => Content::Promise(envelope.epoch),
         EnvelopeKind::Decided => Content::Decided(read(&envelope, &body)?),
         EnvelopeKind::Reclaimed => Content::Reclaimed,
+        EnvelopeKind::Footer => Content::Footer(body),
     };
     Ok((segment, item, len))
 }

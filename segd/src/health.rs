@@ -10,6 +10,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 pub struct NodeHealth {
     /// The write rate and open segments, as the node loop last published them.
     pub load: Mutex<Load>,
+    /// The state of each copy. The node loop writes it, and heartbeats list it.
+    pub copies: Mutex<segd_core::inventory::CopyList>,
     /// Set when a disk write or sync has failed. Only a restart clears it.
     pub disk_failed: AtomicBool,
     /// Set once metad has accepted a heartbeat of this process.

@@ -11,6 +11,7 @@ pub mod counters;
 pub mod entry;
 pub mod health;
 pub mod identity;
+pub mod inventory;
 pub mod links;
 pub mod listen;
 pub mod meta;

@@ -2,6 +2,7 @@
 
 use crate::config::SegdConfig;
 use crate::health::NodeHealth;
+use crate::inventory::SentAt;
 use crate::node_loop::Inbox;
 use seam_grpc::{HeartbeatRequest, RegisterRequest};
 use seam_journal::Disk;
@@ -106,17 +107,27 @@ impl MetadLink {
         let mut round_trip = Duration::ZERO;
         loop {
             let since = Instant::now();
+            self.health.copies.lock().rewind();
+            let mut sent = SentAt::now();
             let mut session = self.client.open_session(self.heartbeat(round_trip)).await?;
             let why = loop {
-                match session.answer().await {
+                let orders = match session.answer().await {
                     Ok(answer) if !answer.known => return Ok(()),
-                    Ok(_) => self.health.metad_answered(),
+                    Ok(answer) => answer.orders,
                     Err(why) => break why,
-                }
+                };
+                self.health.metad_answered();
+                self.obey(&orders, sent).await?;
+                let period = if self.has_backlog() {
+                    Duration::ZERO
+                } else {
+                    period
+                };
                 round_trip = session.round_trip();
                 if let Ok(why) = tokio::time::timeout(period, session.over()).await {
                     break why;
                 }
+                sent = SentAt::now();
                 if let Err(why) = session.beat(self.heartbeat(round_trip)).await {
                     break why;
                 }
@@ -141,7 +152,7 @@ impl MetadLink {
             open_segments: load.open_segments,
             disk_failed: self.health.disk_failed.load(Ordering::Relaxed),
             round_trip_us: u64::try_from(round_trip.as_micros()).unwrap_or(u64::MAX),
-            ..Default::default()
+            inventory: seam_wire::codec::encode(&self.inventory()).into(),
         }
     }
 

@@ -4,6 +4,7 @@
 use crate::completions::Completions;
 use crate::counters::NodeMetrics;
 use crate::health::NodeHealth;
+use crate::inventory::SentAt;
 use crate::links::PeerLinks;
 use crate::meta::MetadLink;
 use crate::store::Store;
@@ -13,6 +14,7 @@ use seam_transport::clock::Clock;
 use seam_transport::quic::Connection;
 use seam_transport::runner::Runner;
 use seam_transport::stream::FrameSender;
+use seam_wire::copies::CopyOrder;
 use seam_wire::frame::Frame;
 use seam_wire::meta::{MetaItem, NodeState};
 use seam_wire::msg::FromSegd;
@@ -22,7 +24,7 @@ use segd_core::node::Node;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
 /// The most queued events to handle before the loop awaits again.
@@ -42,6 +44,12 @@ pub enum NodeEvent {
     StreamOpen(StreamId, SegmentId, AppendStream),
     /// The outgoing connection to this node was established (`Some`) or lost (`None`).
     Link(NodeId, Option<Connection>),
+    /// The store has closed this segment's copy, replaced it or found damage in it.
+    CopyChanged(SegmentId),
+    /// metad's leader orders a deletion, in answer to the heartbeat that was sent then.
+    Delete(CopyOrder, SentAt),
+    /// The loop drops this sender when it has handled all earlier internal events.
+    Flush(oneshot::Sender<()>),
 }
 
 /// The node loop's end of an append stream.
@@ -64,6 +72,13 @@ impl Inbox {
     /// Queues network traffic, waiting for room. Returns false if the node loop has stopped.
     pub async fn send(&self, input: Input) -> bool {
         self.network.send(NodeEvent::Input(input)).await.is_ok()
+    }
+
+    /// Waits until the node loop has handled all internal events so far, or has stopped.
+    pub async fn flush(&self) {
+        let (done, handled) = oneshot::channel();
+        let _ = self.internal.send(NodeEvent::Flush(done));
+        let _ = handled.await;
     }
 
     /// Queues an internal input without waiting. Drops it if the node loop has stopped.
@@ -144,6 +159,19 @@ impl NodeLoop {
                 self.streams.insert(stream, handle);
                 Input::StreamOpen { stream, segment }
             }
+            NodeEvent::CopyChanged(segment) => {
+                // Look now, because the core may have had the copy deleted meanwhile.
+                let Some(copy) = self.store.log(segment).and_then(|log| log.copy()) else {
+                    return;
+                };
+                self.counters.damage_found.inc_by(copy.damaged.into());
+                Input::CopyChanged { segment, copy }
+            }
+            NodeEvent::Delete(order, sent) => Input::Delete {
+                order,
+                age_us: sent.age_us(),
+            },
+            NodeEvent::Flush(_done) => return,
             NodeEvent::Link(node, None) => return self.links.set_connection(node, None),
             NodeEvent::Link(node, connection) => {
                 self.links.set_connection(node, connection);
@@ -151,7 +179,16 @@ impl NodeLoop {
             }
         };
         match &input {
-            Input::Meta(update) => update.items.iter().for_each(|item| self.dial_if_peer(item)),
+            Input::Meta(update) => {
+                for item in &update.items {
+                    self.dial_if_peer(item);
+                    if let MetaItem::Segment(view) = item
+                        && view.state.is_discarded()
+                    {
+                        self.store.cancel_part(view.spec.id);
+                    }
+                }
+            }
             Input::StreamClosed { stream } => drop(self.streams.remove(stream)),
             Input::JournalFailed => self.health.disk_failed.store(true, Ordering::Relaxed),
             _ => {}
@@ -268,6 +305,17 @@ impl NodeLoop {
                 let trimmed = u64::from(log_start.is_some());
                 self.counters.segments_trimmed.inc_by(trimmed);
             }
+            Effect::Close {
+                spec,
+                start,
+                decision,
+                table,
+            } => self.store.close(*spec, start, decision, table),
+            Effect::ReadFooter { segment } => {
+                let (store, inbox) = (Arc::clone(&self.store), self.inbox.clone());
+                seam_work::blocking(move || inbox.push(store.read_footer(segment)));
+            }
+            Effect::CopyState { segment, state } => self.health.copies.lock().set(segment, state),
             Effect::Report { id, report, trace } => self.metad.report(id, report, trace),
             Effect::Fresh { segment, trace } => {
                 self.store

@@ -8,7 +8,7 @@ use crate::identity;
 use crate::links::PeerLinks;
 use crate::listen::{StreamContext, accept_loop};
 use crate::meta::MetadLink;
-use crate::node_loop::{Inbox, NodeLoop};
+use crate::node_loop::{Inbox, NodeEvent, NodeLoop};
 use crate::status;
 use crate::store::Store;
 use crate::traces::NodeTraces;
@@ -89,6 +89,7 @@ impl Server {
         let counters = Arc::new(NodeMetrics::new(&registry));
         status::register(&registry, &store);
         let health = Arc::new(NodeHealth::default());
+        status::register_copies(&registry, &health);
         let checked = Arc::clone(&health);
         let check = move || checked.check();
         let status = status::json(config.name.clone(), &store);
@@ -98,11 +99,17 @@ impl Server {
         let (internal, internal_events) = mpsc::unbounded_channel();
         let inbox = Inbox { network, internal };
         let node = NodeId(config.id);
-        let (replicas, lost) = (stored.replicas, stored.lost);
-        tracing::info!(replicas = replicas.len(), lost = lost.len(), %incarnation, "starting");
+        let (replicas, copies) = (stored.replicas, stored.copies);
+        tracing::info!(replicas = replicas.len(), copies = copies.len(), %incarnation, "starting");
         let clock = Clock::new();
         let mut core = Node::new(node, incarnation, settings, birth, replicas);
-        core.set_unreadable(lost);
+        core.set_copies(copies, stored.opened_below);
+        for (segment, state) in core.copy_states() {
+            health.copies.lock().set(segment, state);
+        }
+        let events = inbox.internal.clone();
+        store.on_copy_changed(move |segment| drop(events.send(NodeEvent::CopyChanged(segment))));
+        let scrub = crate::store::scrub(Arc::clone(&store), config.limits.clone());
         let handshake_timeout = config.quic.handshake_timeout();
         let metad = Arc::new(MetadLink {
             client,
@@ -147,6 +154,7 @@ impl Server {
         let node_loop = tokio::spawn(node_loop.run(stop.clone()));
         let (refuse, refusal) = oneshot::channel();
         let mut tasks = JoinSet::new();
+        tasks.spawn(scrub);
         tasks.spawn(accept_loop(acceptor, shared));
         tasks.spawn(Arc::clone(&metad).watch());
         tasks.spawn(async move { drop(refuse.send(metad.stay_registered().await)) });

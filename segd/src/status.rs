@@ -1,6 +1,7 @@
 //! Disk statistics for `/metrics` and `/status`. Both hold the store weakly, so a stopped node
 //! releases its directory.
 
+use crate::health::NodeHealth;
 use crate::store::Store;
 use seam_transport::metrics::Registry;
 use serde_json::json;
@@ -47,6 +48,19 @@ pub fn register(registry: &Registry, store: &Arc<Store>) {
             .set(gauge_value(stats.pinned_bytes));
         disk.segment_files_queued_bytes
             .set(gauge_value(store.unwritten_bytes() as u64));
+    });
+}
+
+/// Registers the gauge `copies`, with the label `state`.
+pub fn register_copies(registry: &Registry, health: &Arc<NodeHealth>) {
+    let gauge = |state| registry.gauge_with("copies", "Segments on this node", &[("state", state)]);
+    let [open, closed, damaged] = ["open", "closed", "damaged"].map(gauge);
+    let health = Arc::clone(health);
+    registry.on_scrape(move || {
+        let counts = health.copies.lock().counts();
+        open.set(counts.open);
+        closed.set(counts.closed);
+        damaged.set(counts.damaged);
     });
 }
 

@@ -59,6 +59,8 @@ pub trait Disk: Send + Sync + 'static {
     fn sync_dir(&self) -> io::Result<()>;
     /// Returns the free space of the file system.
     fn free_bytes(&self) -> io::Result<u64>;
+    /// Returns the size of the file system.
+    fn total_bytes(&self) -> io::Result<u64>;
 }
 
 /// An open file.
@@ -72,4 +74,7 @@ pub trait DiskFile: Send + Sync {
     fn read_exact_at(&self, buf: &mut [u8], offset: u64) -> io::Result<()>;
     /// Makes all earlier writes to this file durable.
     fn sync_data(&self) -> io::Result<()>;
+    /// Lets the disk begin to store these bytes, so that a later sync has less to do. This is only
+    /// a hint: it makes nothing durable, and the sync reports any error.
+    fn start_write_out(&self, _bytes: std::ops::Range<u64>) {}
 }

@@ -103,6 +103,11 @@ impl Disk for RealDisk {
         self.dir.sync_all()
     }
 
+    fn total_bytes(&self) -> io::Result<u64> {
+        let disk = rustix::fs::fstatvfs(&self.dir)?;
+        Ok(disk.f_blocks.saturating_mul(disk.f_frsize))
+    }
+
     fn free_bytes(&self) -> io::Result<u64> {
         let disk = rustix::fs::fstatvfs(&self.dir)?;
         Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
@@ -140,5 +145,15 @@ impl DiskFile for RealFile {
 
     fn sync_data(&self) -> io::Result<()> {
         self.0.sync_data()
+    }
+
+    #[cfg(target_os = "linux")]
+    #[allow(unsafe_code)] // Neither std nor rustix has this call.
+    fn start_write_out(&self, bytes: std::ops::Range<u64>) {
+        let fd = std::os::fd::AsRawFd::as_raw_fd(&self.0);
+        let (start, len) = (bytes.start as i64, (bytes.end - bytes.start) as i64);
+        // SAFETY: the call takes no pointer, and `self` keeps the descriptor open. Without a flag
+        // to wait, it leaves write errors for the next sync.
+        unsafe { libc::sync_file_range(fd, start, len, libc::SYNC_FILE_RANGE_WRITE) };
     }
 }

@@ -342,6 +342,10 @@ impl Disk for SimDisk {
         Ok(())
     }
 
+    fn total_bytes(&self) -> io::Result<u64> {
+        Ok(self.running()?.capacity_bytes)
+    }
+
     fn free_bytes(&self) -> io::Result<u64> {
         let sim = self.running()?;
         Ok(sim.capacity_bytes.saturating_sub(sim.used_bytes()))

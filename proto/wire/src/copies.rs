@@ -3,6 +3,8 @@
 //! Each heartbeat carries an [`Inventory`], and its answer carries [`CopyOrder`]s. A node says only
 //! what it has. The leader knows what the node should have, and closes the difference.
 
+use crate::batch::BatchHeader;
+use crate::mix::SplitMix64;
 use crate::{NodeId, Offset, SegmentId};
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
@@ -11,8 +13,22 @@ use std::ops::Range;
 pub const MAX_INVENTORY_COPIES: usize = 16_384;
 
 /// A hash over the offset, length and checksum of each batch of a sealed segment, in order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Digest(pub u64);
+
+impl Digest {
+    /// The digest of a segment without batches.
+    pub const EMPTY: Digest = Digest(0);
+
+    /// Returns the digest after one more batch. It does not depend on who wrote the batch, or in
+    /// which epoch.
+    #[must_use]
+    pub fn with(self, batch: &BatchHeader) -> Digest {
+        let mix = |hash: u64, word: u64| SplitMix64(hash ^ word).next_u64();
+        let content = u64::from(batch.length) << 32 | u64::from(batch.crc);
+        Digest(mix(mix(self.0, batch.base_offset.0), content))
+    }
+}
 
 /// What one node has of one segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -26,8 +26,10 @@ use thiserror::Error;
 pub const ENVELOPE_HEADER_LEN: usize = 44;
 /// The largest body: twice the default batch limit, so that a full producer table fits.
 pub const MAX_ENVELOPE_BODY_BYTES: usize = 16 << 20;
+/// The first bytes of each envelope.
+pub const ENVELOPE_MAGIC: [u8; 4] = *b"SEGE";
 
-const MAGIC: u32 = u32::from_le_bytes(*b"SEGE");
+const MAGIC: u32 = u32::from_le_bytes(ENVELOPE_MAGIC);
 const VERSION: u8 = 1;
 const AT_HEADER_CRC: usize = 40;
 
@@ -50,6 +52,8 @@ pub enum EnvelopeKind {
     Begun = 6,
     /// A tombstone: the replica was deleted and must never be created again.
     Reclaimed = 8,
+    /// What a node notes about its own files, such as the footer of a closed copy.
+    Footer = 10,
 }
 
 impl EnvelopeKind {
@@ -62,6 +66,7 @@ impl EnvelopeKind {
             5 => EnvelopeKind::Decided,
             6 => EnvelopeKind::Begun,
             8 => EnvelopeKind::Reclaimed,
+            10 => EnvelopeKind::Footer,
             _ => return None,
         })
     }

@@ -106,6 +106,12 @@ traps! {
     BeforeReady = "before-ready",
     /// After an unclean stop, a replica assumes that it lost no unsynced records.
     CleanStopBelieved = "clean-stop-believed",
+    /// A node whose segment file was deleted creates the replica again, empty.
+    DeletedFileIsEmpty = "deleted-file-is-empty",
+    /// A node deletes a spare copy on an order that is old or contradicts its view.
+    StaleDeleteObeyed = "stale-delete-obeyed",
+    /// A running node that finds damage in a copy goes on listing it as sound.
+    DamageUnreported = "damage-unreported",
     /// A restart makes a replica forget the epoch that it promised.
     PromiseForgotten = "promise-forgotten",
     /// A router reports an append with an unknown outcome as not written.

@@ -5,6 +5,7 @@
 
 use bytes::Bytes;
 use seam_wire::batch::BatchHeader;
+use seam_wire::copies::{CopyOrder, CopyState, Digest};
 use seam_wire::error::WireError;
 use seam_wire::meta::{MetaUpdate, SegmentSpec};
 use seam_wire::msg::{Decision, FromSegd, Peer, SealEntry};
@@ -24,6 +25,24 @@ pub struct Token(pub u64);
 /// Matches a report with its answer. Repetitions of a report have the same id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ReportId(pub u64);
+
+/// What the footer of a closed copy says.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ClosedCopy {
+    pub range: RangeId,
+    pub start: Offset,
+    pub decision: Decision,
+    pub digest: Digest,
+}
+
+/// What the shell knows about a segment's file.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct StoredCopy {
+    /// `None` if the file has no readable footer.
+    pub closed: Option<ClosedCopy>,
+    /// A part of the file, or all of it, is unreadable.
+    pub damaged: bool,
+}
 
 #[derive(Clone, Debug)]
 pub enum Input {
@@ -75,6 +94,20 @@ pub enum Input {
         next: Offset,
         payload: Bytes,
     },
+    /// The shell has closed the copy, replaced it with a filled one, or found damage in it.
+    CopyChanged {
+        segment: SegmentId,
+        copy: StoredCopy,
+    },
+    /// The result of [`Effect::ReadFooter`]: the producer table at the segment's end, if it is
+    /// readable, and the total size of the batches.
+    FooterRead {
+        segment: SegmentId,
+        table: Option<TableSnapshot>,
+        bytes: u64,
+    },
+    /// metad's leader orders a deletion, in answer to a heartbeat that is `age_us` old.
+    Delete { order: CopyOrder, age_us: u64 },
     /// metad has answered a report. If `done` is false, the node repeats the report soon.
     ReportAnswered { id: ReportId, done: bool },
     /// The time returned by `next_deadline` has come.
@@ -180,6 +213,21 @@ pub enum Effect {
     Forget {
         segment: SegmentId,
         log_start: Option<Offset>,
+    },
+    /// Close the replica's file at `decision.end`, then send [`Input::CopyChanged`]. `table` is the
+    /// producer table there; `None` if the replica goes on beyond it or never began.
+    Close {
+        spec: Box<SegmentSpec>,
+        start: Offset,
+        decision: Decision,
+        table: Option<TableSnapshot>,
+    },
+    /// Read the footer of a closed copy, and answer with [`Input::FooterRead`].
+    ReadFooter { segment: SegmentId },
+    /// List the copy in the next inventory.
+    CopyState {
+        segment: SegmentId,
+        state: CopyState,
     },
     /// Send a report to metad's leader, and pass the answer back as [`Input::ReportAnswered`].
     Report {

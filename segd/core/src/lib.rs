@@ -13,6 +13,7 @@
 pub mod fence;
 pub mod gate;
 pub mod handoff;
+pub mod inventory;
 pub mod io;
 mod marks;
 pub mod node;

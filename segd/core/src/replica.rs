@@ -361,6 +361,11 @@ impl Replica {
         self.fence.raised()
     }
 
+    /// Takes the replica out of service, because it may have lost records that it confirmed.
+    pub fn distrust(&mut self) {
+        self.tail_known = false;
+    }
+
     /// Returns false if the replica may have lost records that it confirmed.
     pub fn tail_known(&self) -> bool {
         self.tail_known

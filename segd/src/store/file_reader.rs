@@ -1,19 +1,62 @@
-//! Reads the envelopes of a segment file in order, keeping only one chunk in memory.
+//! Reads the envelopes of a segment file in order, keeping only one chunk in memory. It can go on
+//! behind damage.
 
-use super::log::ReadError;
+use super::folder::is_shortage;
 use crate::entry::{self, Content, EntryError};
 use bytes::Bytes;
 use seam_journal::DiskFile;
-use seam_wire::SegmentId;
-use seam_wire::envelope::EnvelopeError;
+use seam_wire::envelope::{self, ENVELOPE_HEADER_LEN, ENVELOPE_MAGIC, EnvelopeError};
+use seam_wire::{Offset, SegmentId, batch};
+use std::io;
 use std::sync::Arc;
 
 /// The size of one read, unless an envelope is larger.
-const CHUNK_BYTES: u64 = 512 << 10;
+const CHUNK_BYTES: u64 = 128 << 10;
+/// The unit in which a disk loses data.
+const SECTOR_BYTES: u64 = 512;
+
+/// Why records could not be read from this node's store.
+#[derive(Debug, thiserror::Error)]
+pub enum ReadError {
+    #[error("this node has no replica of {0}")]
+    Unknown(SegmentId),
+    #[error("this node's replica of {segment} has no sound record at {from}")]
+    Missing { segment: SegmentId, from: Offset },
+    #[error("{segment} at byte {position}: {why}")]
+    Corrupt {
+        segment: SegmentId,
+        position: u64,
+        why: EntryError,
+    },
+    #[error("the file of {0} does not match its footer")]
+    Mismatch(SegmentId),
+    #[error("reading {segment}: {source}")]
+    Io {
+        segment: SegmentId,
+        source: io::Error,
+    },
+}
+
+impl ReadError {
+    pub(super) fn io(segment: SegmentId) -> impl Fn(io::Error) -> ReadError {
+        move |source| ReadError::Io { segment, source }
+    }
+
+    /// Returns false if the file may be sound: the process lacks resources, or a later release
+    /// wrote the file.
+    pub(super) fn is_damage(&self) -> bool {
+        match self {
+            ReadError::Missing { .. } | ReadError::Mismatch(_) => true,
+            ReadError::Corrupt { why, .. } => !why.is_newer(),
+            ReadError::Io { source, .. } => !is_shortage(source),
+            ReadError::Unknown(_) => false,
+        }
+    }
+}
 
 pub struct FileReader {
     /// The segment that every envelope in the file must name.
-    segment: SegmentId,
+    pub segment: SegmentId,
     file: Arc<dyn DiskFile>,
     /// Bytes that are read but not yet decoded. They start at `position`.
     buffer: Bytes,
@@ -21,6 +64,8 @@ pub struct FileReader {
     pub position: u64,
     /// The byte position at which reading stops.
     end: u64,
+    /// Below this byte position the reader reads no more than it needs.
+    read_ahead_from: u64,
 }
 
 impl FileReader {
@@ -32,7 +77,14 @@ impl FileReader {
             buffer: Bytes::new(),
             position,
             end,
+            read_ahead_from: 0,
         }
+    }
+
+    /// Makes the reader read only the envelopes that it returns.
+    pub fn without_read_ahead(mut self) -> Self {
+        self.read_ahead_from = u64::MAX;
+        self
     }
 
     /// Returns the next envelope's byte position and content, or `None` at the end. Fails on a disk
@@ -47,8 +99,15 @@ impl FileReader {
         while position < self.end {
             match entry::decode(&self.buffer) {
                 Ok((owner, item, len)) if owner == segment => {
-                    self.buffer = self.buffer.slice(len..);
-                    self.position += len as u64;
+                    // The envelope's checksum misses a bit that flipped before the write.
+                    if let Content::Batch {
+                        base, ref batch, ..
+                    } = item
+                    {
+                        batch::verify_crc(batch)
+                            .map_err(|why| corrupt(EntryError::Batch { segment, base, why }))?;
+                    }
+                    self.advance(len as u64);
                     return Ok(Some((position, item)));
                 }
                 Ok((found, _, _)) => {
@@ -59,16 +118,127 @@ impl FileReader {
                 Err(EntryError::Envelope(EnvelopeError::Truncated { need, .. }))
                     if need as u64 <= self.end - position =>
                 {
-                    let len = (need as u64).max(CHUNK_BYTES).min(self.end - position);
-                    let mut fresh = vec![0; usize::try_from(len).expect("an envelope fits memory")];
-                    self.file
-                        .read_exact_at(&mut fresh, position)
-                        .map_err(|source| ReadError::Io { segment, source })?;
-                    self.buffer = Bytes::from(fresh);
+                    self.fill(need as u64).map_err(ReadError::io(segment))?;
                 }
                 Err(why) => return Err(corrupt(why)),
             }
         }
         Ok(None)
+    }
+
+    /// Moves on from an envelope on which [`Self::next`] failed, to where the next one may start.
+    pub fn skip_damage(&mut self) {
+        // A sound header tells the length. That keeps the search out of the records' values, which
+        // may look like envelopes.
+        if let Some(header) = self.buffer.get(..ENVELOPE_HEADER_LEN)
+            && let Err(EnvelopeError::Truncated { need, .. }) = envelope::decode(header)
+        {
+            return self.advance(need as u64);
+        }
+        self.advance(1);
+        while self.position < self.end {
+            let rest_of_sector = SECTOR_BYTES - self.position % SECTOR_BYTES;
+            if self.buffer.is_empty() && self.fill(rest_of_sector).is_err() {
+                self.advance(rest_of_sector);
+                continue;
+            }
+            // The magic number may go on in the next chunk.
+            let is_magic = |at: &usize| {
+                self.buffer[*at..]
+                    .iter()
+                    .zip(ENVELOPE_MAGIC)
+                    .all(|(a, b)| *a == b)
+            };
+            match (0..self.buffer.len()).find(is_magic) {
+                Some(at) => return self.advance(at as u64),
+                None => self.advance(self.buffer.len() as u64),
+            }
+        }
+    }
+
+    fn advance(&mut self, bytes: u64) {
+        self.buffer = self.buffer.slice(self.buffer.len().min(bytes as usize)..);
+        self.position += bytes;
+    }
+
+    /// Reads until the buffer has `need` bytes or reaches the end. A bad sector behind these bytes
+    /// does not fail the call.
+    fn fill(&mut self, need: u64) -> io::Result<()> {
+        if self.position >= self.read_ahead_from && need < CHUNK_BYTES {
+            if self.extend_to(CHUNK_BYTES).is_ok() {
+                return Ok(());
+            }
+            self.read_ahead_from = self.position + CHUNK_BYTES;
+        }
+        self.extend_to(need)
+    }
+
+    fn extend_to(&mut self, len: u64) -> io::Result<()> {
+        let mut fresh = vec![0; len.min(self.end - self.position) as usize];
+        let (known, rest) = fresh.split_at_mut(self.buffer.len());
+        known.copy_from_slice(&self.buffer);
+        self.file
+            .read_exact_at(rest, self.position + known.len() as u64)?;
+        self.buffer = Bytes::from(fresh);
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::io::IoSlice;
+    use std::ops::Range;
+
+    /// A file in which each read fails that touches these bytes.
+    struct BadSector(Vec<u8>, Range<usize>);
+
+    impl DiskFile for BadSector {
+        fn bytes(&self) -> io::Result<u64> {
+            Ok(self.0.len() as u64)
+        }
+
+        fn read_exact_at(&self, buf: &mut [u8], at: u64) -> io::Result<()> {
+            let wanted = at as usize..at as usize + buf.len();
+            if overlap(&wanted, &self.1) {
+                return Err(io::Error::other("bad sector"));
+            }
+            buf.copy_from_slice(&self.0[wanted]);
+            Ok(())
+        }
+
+        fn write_all_at(&self, _: &mut [IoSlice<'_>], _: u64) -> io::Result<()> {
+            unreachable!("the test only reads")
+        }
+
+        fn sync_data(&self) -> io::Result<()> {
+            unreachable!("the test only reads")
+        }
+    }
+
+    fn overlap(a: &Range<usize>, b: &Range<usize>) -> bool {
+        a.start < b.end && b.start < a.end
+    }
+
+    #[test]
+    fn a_bad_sector_costs_only_the_envelopes_that_touch_it() {
+        let envelope = entry::footer(SegmentId(3), vec![b'S'; 297]);
+        let size = envelope.size();
+        let bytes = [envelope.header, envelope.body].concat().repeat(40);
+        for bad in (0..bytes.len()).step_by(512).map(|at| at..at + 512) {
+            let file = Arc::new(BadSector(bytes.clone(), bad.clone()));
+            let mut reader = FileReader::new(SegmentId(3), file, 0, bytes.len() as u64);
+            let mut found = Vec::new();
+            while let Some(item) = reader.next().transpose() {
+                match item {
+                    Ok((at, _)) => found.push(at as usize),
+                    Err(_) => reader.skip_damage(),
+                }
+            }
+            let sound = (0..bytes.len())
+                .step_by(size)
+                .filter(|at| !overlap(&(*at..at + size), &bad));
+            assert_eq!(found, Vec::from_iter(sound), "{bad:?}");
+        }
     }
 }

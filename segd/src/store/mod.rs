@@ -4,21 +4,45 @@
 //! A write is durable once the journal has synced it. One thread (`file_writer`) then copies it to
 //! the segment file, and releases journal entries once the files are synced. The append path never
 //! creates or syncs a segment file.
+//!
+//! The file of a sealed segment gets a `footer` and is a closed copy from then on. A repair builds
+//! one in a `part`. Damage that a `read` or the `scrub` finds costs that one copy.
 
+mod checkpoint;
 mod clean_stop;
+mod closing;
+mod contents;
+mod copies;
+mod file_loop;
 mod file_reader;
 mod file_writer;
+mod folder;
+mod footer;
 mod log;
+mod part;
+mod parts;
+mod read;
+mod recovered;
 mod restore;
 mod room;
+mod scan;
+mod scrub;
 
-pub use log::{Batches, Published, ReadError, SegmentLog, file_name, segment_of};
+pub use checkpoint::Checkpoint;
+pub use file_reader::ReadError;
+pub use folder::{file_name, segment_of};
+pub use footer::{Layout, Summary};
+pub use log::{Batches, Published, SegmentLog};
+pub use part::{ClosedPart, Part, PartError};
+pub use read::TableAt;
+pub use scrub::{CopyCheck, scrub};
 
 use crate::completions::Completions;
 use crate::config::SegdLimits;
 use crate::entry::{self, RawEnvelope};
 use file_writer::{FileTask, FileWrite, FileWriter};
-use parking_lot::RwLock;
+use folder::Folder;
+use parking_lot::{Mutex, RwLock};
 use seam_journal::{
     CompleteWhen, Disk, Journal, JournalConfig, JournalError, open_dir, open_shared_dir,
 };
@@ -34,11 +58,16 @@ use std::sync::Arc;
 const BEHIND_BYTES: usize = 64 << 20;
 
 /// The replicas that the store found on disk at the start.
+#[derive(Default)]
 pub struct StoredReplicas {
     pub replicas: Vec<RestoredReplica>,
-    /// Segments that have data here but no readable header. The core must not open them as new
-    /// replicas.
-    pub lost: BTreeSet<SegmentId>,
+    /// The copies that are closed or damaged. A damaged one may also be in `replicas`.
+    pub copies: BTreeMap<SegmentId, io::StoredCopy>,
+    /// All replicas that this disk ever had have lower ids.
+    pub opened_below: SegmentId,
+    /// The folder `segments` lacks entries that the journal has let go of. Any replica that is not
+    /// closed may be too short, and `opened_below` too low.
+    pub forgot_writes: bool,
 }
 
 /// All data of one node, shared by the node loop and the tails (read streams).
@@ -50,8 +79,8 @@ pub struct Store {
     file_writer: FileWriter,
     /// The data directory itself, which holds the small marker files.
     home: Arc<dyn Disk>,
-    /// The directory of the segment files.
-    dir: Arc<dyn Disk>,
+    folder: Arc<Folder>,
+    parts: Mutex<parts::Parts>,
     /// The size limit of each segment's cache.
     cache_bytes: usize,
 }
@@ -68,9 +97,11 @@ impl Store {
         // files.
         let disk = open_dir(&config.dir)?;
         let home = open_shared_dir(data_dir)?;
-        let dir = open_shared_dir(&data_dir.join("segments"))?;
+        let path = data_dir.join("segments");
+        let folder = Folder::new(open_shared_dir(&path)?, path);
+        let found = Checkpoint::read(&*folder.disk)?;
         let last_stop = clean_stop::read(&*home)?;
-        let mut restored = restore::read_files(&dir)?;
+        let mut restored = restore::read_files(&folder)?;
         config.file_bytes = limits.journal_file_bytes;
         // The core cannot take a write back, so the node loop applies the backpressure
         // (`is_behind`).
@@ -83,23 +114,37 @@ impl Store {
             Journal::open_on(disk, config, |lsn, bytes| restored.replay(lsn, bytes))?;
         restored.check()?;
         tracing::info!(entries = report.entries, "journal replayed");
-        let file_writer = FileWriter::start(Arc::clone(&dir), limits, journal.clone())?;
-        let (logs, stored) = restored.finish(&file_writer, &last_stop)?;
+        let checkpoint = Checkpoint {
+            journal_from: report.first_lsn.0,
+            opened_below: found.opened_below.max(restored.opened_below),
+        };
+        let file_writer =
+            FileWriter::start(Arc::clone(&folder), limits, journal.clone(), checkpoint)?;
+        let parts = Mutex::new(std::mem::take(&mut restored.parts));
+        let (logs, mut stored) = restored.finish(&file_writer, &last_stop)?;
+        stored.opened_below = checkpoint.opened_below;
+        stored.forgot_writes = found.journal_from < checkpoint.journal_from;
+        if stored.forgot_writes {
+            tracing::error!("segments/ is older than the journal; only its closed copies count");
+        }
         let store = Store {
             journal,
             segments: RwLock::new(logs),
             log_starts: RwLock::default(),
             file_writer,
             home,
-            dir,
+            folder,
+            parts,
             cache_bytes: limits.cache_bytes,
         };
         Ok((Arc::new(store), stored))
     }
 
     /// Removes the clean-stop marker; call this before the first write. From now on, an exit
-    /// without [`Store::shutdown`] counts as a crash.
+    /// without [`Store::shutdown`] counts as a crash, and no later start reports the same
+    /// [`StoredReplicas::forgot_writes`].
     pub fn begin(&self) -> std::io::Result<()> {
+        self.file_writer.send(FileTask::Begin);
         clean_stop::clear(&*self.home)
     }
 
@@ -120,10 +165,17 @@ impl Store {
         completions: &Arc<Completions>,
     ) -> Result<(), JournalError> {
         let log = self.log_or_new(segment);
-        let envelopes: Vec<RawEnvelope> = writes
-            .iter()
-            .flat_map(|write| entry::encode(segment, write))
-            .collect();
+        let mut envelopes: Vec<RawEnvelope> = Vec::new();
+        for write in writes {
+            let mut encoded = entry::encode(segment, write);
+            if let Write::Header { spec } = write {
+                log.state.lock().range = Some(spec.range);
+                encoded = encoded.into_iter().map(entry::with_tag).collect();
+            } else if let Write::Start { start, .. } = write {
+                log.state.lock().start = Some(*start);
+            }
+            envelopes.append(&mut encoded);
+        }
         log.cache(&envelopes, self.cache_bytes);
         let durability = match durability {
             io::Durability::Synced => CompleteWhen::Synced,
@@ -190,6 +242,7 @@ impl Store {
     /// tombstone is durable. Does not block; errors are only logged. If retention is the cause,
     /// `log_start` is the new log start to tell the open tails.
     pub fn forget(&self, segment: SegmentId, log_start: Option<Offset>) {
+        self.cancel_part(segment);
         let log = self.segments.write().remove(&segment);
         if let Some(log) = log {
             log.publish(|published| published.deleted = Some(log_start));
@@ -222,7 +275,7 @@ impl Store {
             return log;
         }
         let mut segments = self.segments.write();
-        let create = || Arc::new(SegmentLog::new(segment, &self.dir));
+        let create = || Arc::new(SegmentLog::new(segment, &self.folder));
         Arc::clone(segments.entry(segment).or_insert_with(create))
     }
 

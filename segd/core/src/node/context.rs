@@ -53,6 +53,8 @@ pub(crate) struct Context<'a> {
     pub metadata: &'a Metadata,
     /// Tells whether a missing replica never existed, or may have been lost with an earlier disk.
     pub disk_birth: &'a DiskBirth,
+    /// The node's closed and damaged copies.
+    pub copies: &'a mut super::copies::Copies,
     /// Collects the effects for the shell, in order.
     pub out: &'a mut Outbox,
     pub(super) queues: &'a mut SharedQueues,

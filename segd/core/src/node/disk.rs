@@ -5,7 +5,7 @@ use super::Outbox;
 use super::context::Context;
 use crate::io::{Durability, Effect, Token, Write};
 use seam_wire::{Epoch, NodeId, Offset, SegmentId};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 
 /// When this disk came into use, measured in segment ids.
 ///
@@ -19,15 +19,13 @@ pub(crate) struct DiskBirth {
     pub mark: Option<SegmentId>,
     /// This process has emitted [`Effect::MarkDisk`].
     pub mark_requested: bool,
-    /// The segments that this disk held but can no longer read.
-    pub unreadable: BTreeSet<SegmentId>,
 }
 
 impl DiskBirth {
     /// Returns true if a missing replica of `segment` is certain never to have existed: its id is
-    /// at or above the mark, and it is not unreadable. False while there is no mark.
+    /// at or above the mark. False while there is no mark.
     pub fn cannot_have_lost(&self, segment: SegmentId) -> bool {
-        self.mark.is_some_and(|first| segment >= first) && !self.unreadable.contains(&segment)
+        self.mark.is_some_and(|first| segment >= first)
     }
 
     /// Asks the shell to store `first` as the mark, unless a mark exists or is being written.

@@ -6,6 +6,7 @@
 //! messages as segments on different nodes, through a loopback queue.
 
 pub(crate) mod context;
+mod copies;
 pub(crate) mod disk;
 mod metadata;
 pub(crate) mod reports;
@@ -52,6 +53,8 @@ pub struct Node {
     segments: BTreeMap<SegmentId, Segment>,
     /// The keys of `segments` whose primary is this node. Saves a scan of all sealed segments.
     primaries: BTreeSet<SegmentId>,
+    /// The closed and damaged copies. A closed one has no entry in `segments`.
+    copies: copies::Copies,
     /// The node's copy of metad's views.
     metadata: Metadata,
     /// Tells whether a missing replica never existed, or may have been lost with an earlier disk.
@@ -120,6 +123,7 @@ impl Node {
             settings,
             segments: restored.into_iter().map(restore).collect(),
             primaries: BTreeSet::new(),
+            copies: Default::default(),
             metadata: Metadata::default(),
             disk_birth: DiskBirth {
                 mark: disk_mark,
@@ -129,12 +133,6 @@ impl Node {
             journal_failed: false,
             now: Tick::default(),
         }
-    }
-
-    /// Names the replicas that this disk held but cannot read, so that the node never creates them
-    /// again as empty replicas. Call this before the first input.
-    pub fn set_unreadable(&mut self, segments: BTreeSet<SegmentId>) {
-        self.disk_birth.unreadable = segments;
     }
 
     /// Calls `handler` with segment `id` and its context, and discards the result. An id that is
@@ -153,6 +151,7 @@ impl Node {
             settings: &self.settings,
             metadata: &self.metadata,
             disk_birth: &self.disk_birth,
+            copies: &mut self.copies,
             queues: &mut self.queues,
             out,
         };
@@ -162,7 +161,11 @@ impl Node {
         };
         let segment = entry.get_mut();
         let was_primary = segment.role.writer().is_some();
+        let state = segment.replica_state();
         handler(segment, &mut cx);
+        if segment.replica_state() != state {
+            segment.list_copy(&mut cx);
+        }
         match (was_primary, segment.role.writer().is_some()) {
             (false, true) => _ = self.primaries.insert(id),
             (true, false) => _ = self.primaries.remove(&id),
@@ -277,6 +280,21 @@ impl Node {
                     self.visit(report.segment(), out, |_, cx| cx.report_answered(id, done));
                 }
             }
+            Input::CopyChanged { segment, copy } => {
+                self.visit(segment, out, |segment, cx| {
+                    segment.on_copy_changed(copy, cx)
+                });
+            }
+            Input::FooterRead {
+                segment,
+                table,
+                bytes,
+            } => {
+                self.visit(segment, out, |segment, cx| {
+                    segment.on_footer(table, bytes, cx)
+                });
+            }
+            Input::Delete { order, age_us } => self.on_delete_order(&order, age_us, out),
             Input::Tick => {}
         }
     }

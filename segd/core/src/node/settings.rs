@@ -31,6 +31,11 @@ pub struct NodeSettings {
     pub record_delay_us: u64,
     /// The delay before a new segment's timings are reported, so that one report covers several.
     pub measures_delay_us: u64,
+    /// How long the primary goes on sending to its followers after metad has sealed the segment.
+    /// Repairs bring them the rest.
+    pub catch_up_us: u64,
+    /// The node refuses to delete a spare copy if the order answers a heartbeat of this age.
+    pub delete_order_us: u64,
     /// The most bytes of batches that a primary caches for its followers, per segment. Older
     /// batches are read back from disk.
     pub recent_bytes: usize,
@@ -61,6 +66,8 @@ impl Default for NodeSettings {
             stall_patience_us: 2_000_000,
             record_delay_us: 20_000,
             measures_delay_us: 500_000,
+            catch_up_us: 5_000_000,
+            delete_order_us: 2_000_000,
             recent_bytes: 16 << 20,
             follower_window_bytes: 8 << 20,
             held_bytes: 64 << 20,

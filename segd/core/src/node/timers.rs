@@ -27,6 +27,8 @@ pub(crate) enum Timer {
     Recovery,
     /// Check that the segment commits, and report a stall if it does not.
     Stall,
+    /// Stop sending the sealed segment to followers that still lack a part of it.
+    Retire,
 }
 
 /// Identifies a timer. Timers with equal deadlines fire in the order of their keys.
@@ -109,7 +111,7 @@ impl Context<'_> {
     /// Cancels all timers of this segment except those of its reports.
     pub fn cancel_timers(&mut self) {
         use Timer::*;
-        for timer in [Open, Ping, Begin, Subscribe, Roll, Recovery, Stall] {
+        for timer in [Open, Ping, Begin, Subscribe, Roll, Recovery, Stall, Retire] {
             self.cancel_timer(timer);
         }
         for &node in self.view().iter().flat_map(|view| &view.spec.replicas) {

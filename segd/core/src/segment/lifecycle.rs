@@ -55,7 +55,8 @@ impl Segment {
         }
         // The view cannot tell whether a replica was lost: a segment that it shows as planned may
         // have records already. A replica that never existed may be created even during a recovery.
-        if self.role.replica().is_none() && cx.disk_birth.cannot_have_lost(cx.segment) {
+        let is_new = self.role.replica().is_none() && !cx.copies.may_have_held(cx.segment);
+        if is_new && cx.disk_birth.cannot_have_lost(cx.segment) {
             self.role = ReplicaRole::Follower(Box::new(LocalReplica::create(&view.spec, cx)));
         }
         let primary = self.entitled_primary(view, cx)?;
@@ -123,6 +124,9 @@ impl Segment {
             cx.withdraw_report(cx.segment, kind);
         }
         self.recovery = None;
+        if self.serve_closed_copy(cx).is_some() {
+            return;
+        }
         if let Some(replica) = self.role.replica_mut() {
             replica.state.decided_bounds(start, decision.end);
         }
@@ -149,30 +153,39 @@ impl Segment {
         Some(())
     }
 
-    /// Lets tails read from a follower that holds the whole decided segment. A primary publishes as
-    /// it commits instead.
+    /// Lets tails read from a follower that holds the whole decided segment, and closes its copy
+    /// once metad has sealed the segment. A primary publishes as it commits instead.
     pub(super) fn publish_if_complete(&self, cx: &mut Context<'_>) {
         if let ReplicaRole::Follower(replica) = &self.role
             && let Some((start, end)) = replica.state.complete()
         {
             cx.publish(Some(start), end, replica.state.decision());
+            self.close_if_sealed(cx);
         }
     }
 
     /// Frees the primary's cached batches once the segment is sealed, and turns the primary into a
-    /// follower when it has nothing left to send.
+    /// follower when it has nothing left to send, or at the latest after `catch_up_us`.
     pub(super) fn retire_writer_if_done(&mut self, cx: &mut Context<'_>) -> Option<()> {
         cx.view()?.state.decision()?;
         let writer = self.role.writer_mut()?;
         writer.drop_cached_batches();
-        if writer.is_done()
-            && let ReplicaRole::Primary(writer) = std::mem::take(&mut self.role)
-        {
-            self.role = ReplicaRole::Follower(Box::new(writer.replica));
-            cx.cancel_timers();
-            self.publish_if_complete(cx);
+        if writer.is_done() {
+            self.retire_writer(cx);
+        } else {
+            cx.ensure_timer(Timer::Retire, cx.settings.catch_up_us);
         }
         Some(())
+    }
+
+    /// Turns the primary of a sealed segment into a follower.
+    pub(super) fn retire_writer(&mut self, cx: &mut Context<'_>) {
+        self.role = match std::mem::take(&mut self.role) {
+            ReplicaRole::Primary(writer) => ReplicaRole::Follower(Box::new(writer.replica)),
+            other => other,
+        };
+        cx.cancel_timers();
+        self.publish_if_complete(cx);
     }
 
     /// Drops all state of the segment, ends its append streams, and has the shell delete its files.
@@ -187,7 +200,8 @@ impl Segment {
             }
         }
         cx.cancel_timers();
-        if role.replica().is_some() {
+        if cx.copies.remove(segment) || role.replica().is_some() {
+            self.list_copy(cx);
             cx.out.push(Effect::Forget { segment, log_start });
         }
     }
@@ -205,10 +219,10 @@ impl Segment {
     }
 }
 
-/// Reports to metad that this node holds nothing of the segment, if it was one of its replicas.
+/// Reports to metad that this node holds nothing of the segment, if it was a holder or replica.
 fn confirm_deletion(view: &SegmentView, cx: &mut Context<'_>) {
     let (segment, node) = (cx.segment, cx.me);
-    if view.spec.replicas.contains(&node) {
+    if view.holders.contains(&node) || view.spec.replicas.contains(&node) {
         cx.report(Report::Reclaimed { segment, node });
     }
 }

@@ -14,6 +14,7 @@
 
 mod agent;
 mod chunk;
+mod closed;
 mod lifecycle;
 mod local_replica;
 mod writer;
@@ -119,6 +120,12 @@ impl Segment {
         let (from, about) = (frame.from, frame.segment);
         let (role, recovery) = (&mut self.role, self.recovery.as_deref_mut());
         match frame.msg {
+            Peer::TableRequest { .. } | Peer::Fence { .. }
+                if role.replica().is_none() && cx.copies.closed(cx.segment).is_some() =>
+            {
+                closed::on_request(frame, cx)?
+            }
+
             // Messages to a replica.
             Peer::Open => match role.replica_mut() {
                 Some(replica) => replica.on_open(from, cx),
@@ -243,6 +250,10 @@ impl Segment {
             Timer::Resend(follower) => writer?.replicator(follower)?.check_progress(cx),
             Timer::Roll => cx.settle_later(),
             Timer::Recovery => self.recovery.as_mut()?.retry(self.role.replica(), cx),
+            Timer::Retire => {
+                cx.close_streams();
+                self.retire_writer(cx);
+            }
             Timer::Stall => writer?.check_for_stall(cx),
         }
         Some(())

@@ -125,14 +125,6 @@ fn a_new_disk_opens_no_candidate_that_the_old_disk_may_have_held() {
 }
 
 #[test]
-fn a_replica_that_cannot_be_read_is_not_opened_as_a_new_one() {
-    let mut rig = Rig::new(Vec::new());
-    rig.node.set_unreadable([OLD].into());
-    rig.see([old(AS_FOLLOWER, open(START))]);
-    assert!(rig.node.replica(OLD).is_none());
-}
-
-#[test]
 fn a_trim_is_announced_to_readers_then_carried_out_then_reported() {
     let mut rig = Rig::new(vec![on_disk(END, Some(NEW))]);
     let view = MetaItem::Segment(old(AS_FOLLOWER, sealed(START, END, NEW)));

@@ -1,0 +1,115 @@
+//! The node's closed and damaged copies, and the orders of metad's leader to delete a copy.
+//!
+//! A closed copy needs no replica in memory, so the node keeps only a few numbers for it.
+
+use super::{Node, Outbox};
+use crate::io::{ClosedCopy, Effect, StoredCopy};
+use crate::segment::{PeerFrame, Segment};
+use crate::traps::{self, Trap};
+use seam_wire::SegmentId;
+use seam_wire::copies::{CopyOrder, CopyState};
+use std::collections::{BTreeMap, BTreeSet};
+
+#[derive(Debug, Default)]
+pub(crate) struct Copies {
+    /// The copies that are closed, damaged or both.
+    pub stored: BTreeMap<SegmentId, StoredCopy>,
+    /// The replicas that the shell was asked to close.
+    pub closing: BTreeSet<SegmentId>,
+    /// The requests that wait for the footer of a closed copy.
+    pub waiting: BTreeMap<SegmentId, Vec<PeerFrame>>,
+    /// All replicas that earlier processes created on this disk have lower ids.
+    opened_below: SegmentId,
+}
+
+impl Copies {
+    pub fn closed(&self, segment: SegmentId) -> Option<ClosedCopy> {
+        self.stored.get(&segment)?.closed
+    }
+
+    /// Returns whether this disk may have had a replica of `segment`. The node must not create it
+    /// again, or it would tell a recovery that it is empty (invariant H5).
+    pub fn may_have_held(&self, segment: SegmentId) -> bool {
+        let was_opened = segment < self.opened_below && !traps::active(Trap::DeletedFileIsEmpty);
+        was_opened || self.stored.contains_key(&segment)
+    }
+
+    /// Returns the state for the inventory. `replica` is [`Segment::replica_state`].
+    pub fn state(&self, segment: SegmentId, replica: CopyState) -> CopyState {
+        let stored = self.stored.get(&segment).copied().unwrap_or_default();
+        match stored.closed {
+            _ if stored.damaged => CopyState::Damaged,
+            Some(closed) => CopyState::Closed(closed.digest),
+            None => replica,
+        }
+    }
+
+    /// Forgets `segment`, and returns whether it had a closed or damaged copy.
+    pub fn remove(&mut self, segment: SegmentId) -> bool {
+        self.closing.remove(&segment);
+        self.waiting.remove(&segment);
+        self.stored.remove(&segment).is_some()
+    }
+}
+
+impl Node {
+    /// Names the closed and damaged copies on the disk. All replicas that the disk ever had have
+    /// ids below `opened_below`. Call this before the first input.
+    pub fn set_copies(&mut self, stored: BTreeMap<SegmentId, StoredCopy>, opened_below: SegmentId) {
+        self.copies.stored = stored;
+        self.copies.opened_below = opened_below;
+    }
+
+    /// Returns what the node has of `segment`.
+    pub fn copy_state(&self, segment: SegmentId) -> CopyState {
+        let replica = self.segments.get(&segment).map(Segment::replica_state);
+        self.copies
+            .state(segment, replica.unwrap_or(CopyState::Absent))
+    }
+
+    /// Returns all that the node has, in no particular order. [`Effect::CopyState`] tells the
+    /// changes.
+    pub fn copy_states(&self) -> impl Iterator<Item = (SegmentId, CopyState)> {
+        let stored = &self.copies.stored;
+        let others = self.segments.keys().filter(|id| !stored.contains_key(id));
+        stored
+            .keys()
+            .chain(others)
+            .map(|id| (*id, self.copy_state(*id)))
+    }
+
+    /// Deletes a copy if the order agrees with the node's view. Lists the copy again in any case,
+    /// because the leader counts it as gone until it hears otherwise.
+    pub(super) fn on_delete_order(&mut self, order: &CopyOrder, age_us: u64, out: &mut Outbox) {
+        let view = |segment| self.metadata.views.get(&segment);
+        let (segment, obey) = match *order {
+            CopyOrder::Fill(_) => return,
+            CopyOrder::DeleteSpare {
+                segment,
+                holders_version,
+            } => {
+                // A node that slept may be needed as a holder again, and its view is as old as the
+                // order (invariant H2).
+                let is_fresh = age_us < self.settings.delete_order_us;
+                let is_spare = view(segment).is_some_and(|view| {
+                    view.state.decision().is_some()
+                        && view.holders_version == holders_version
+                        && !view.holders.contains(&self.id)
+                });
+                (
+                    segment,
+                    (is_fresh && is_spare) || traps::active(Trap::StaleDeleteObeyed),
+                )
+            }
+            CopyOrder::DeleteDiscarded { segment } => (
+                segment,
+                view(segment).is_none_or(|view| view.state.is_discarded()),
+            ),
+        };
+        if obey {
+            self.visit(segment, out, |segment, cx| segment.delete(None, cx));
+        }
+        let state = self.copy_state(segment);
+        out.push(Effect::CopyState { segment, state });
+    }
+}

@@ -1,0 +1,83 @@
+//! The part of the heartbeats that concerns copies: the inventory goes to metad's leader, and its
+//! orders come back.
+
+use crate::meta::MetadLink;
+use crate::node_loop::NodeEvent;
+use seam_transport::meta_client::MetaError;
+use seam_wire::codec;
+use seam_wire::copies::{CopyOrder, Inventory, MAX_INVENTORY_COPIES};
+use std::time::SystemTime;
+use tokio::time::Instant;
+
+/// When a heartbeat was sent, by two clocks. The monotonic one may stand still while the machine is
+/// suspended, and the wall clock may be set back.
+#[derive(Clone, Copy, Debug)]
+pub struct SentAt(Instant, SystemTime);
+
+impl SentAt {
+    pub fn now() -> SentAt {
+        SentAt(Instant::now(), SystemTime::now())
+    }
+
+    /// Returns the time since then, by the clock that shows more.
+    pub fn age_us(self) -> u64 {
+        let age = self.0.elapsed().max(self.1.elapsed().unwrap_or_default());
+        u64::try_from(age.as_micros()).unwrap_or(u64::MAX)
+    }
+}
+
+impl MetadLink {
+    fn page_copies(&self) -> usize {
+        self.config
+            .limits
+            .inventory_copies
+            .clamp(1, MAX_INVENTORY_COPIES)
+    }
+
+    /// Returns the inventory for the next heartbeat. If that is not sent, the session must end.
+    pub(crate) fn inventory(&self) -> Inventory {
+        let mut inventory = Inventory {
+            disk_bytes: self.home.total_bytes().unwrap_or(0),
+            ..Inventory::default()
+        };
+        // The copies come last, so that a fill which has just ended is listed as closed.
+        let listed = self.health.copies.lock().next_inventory(self.page_copies());
+        (inventory.copies, inventory.complete) = (listed.copies, listed.complete);
+        inventory
+    }
+
+    /// Returns whether so many copies wait to be listed that the next heartbeat should not wait.
+    pub(crate) fn has_backlog(&self) -> bool {
+        self.health.copies.lock().has_backlog(self.page_copies())
+    }
+
+    /// Passes on the orders in the answer to the heartbeat of `sent`. Waits until the core has
+    /// judged each deletion, so that no later heartbeat or session lists a copy that is about to
+    /// go (invariant H1).
+    pub(crate) async fn obey(&self, orders: &[u8], sent: SentAt) -> Result<(), MetaError> {
+        if orders.is_empty() {
+            return Ok(());
+        }
+        let orders: Vec<CopyOrder> = codec::decode(orders).map_err(|error| {
+            let why = format!("cannot decode the leader's orders: {error}");
+            MetaError::Undecodable(std::io::Error::other(why).into())
+        })?;
+        let mut deletes = false;
+        for order in orders {
+            match order {
+                CopyOrder::Fill(_) => {}
+                CopyOrder::DeleteSpare { .. } | CopyOrder::DeleteDiscarded { .. } => {
+                    deletes = self
+                        .inbox
+                        .internal
+                        .send(NodeEvent::Delete(order, sent))
+                        .is_ok();
+                }
+            }
+        }
+        if deletes {
+            self.inbox.flush().await;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,165 @@
+//! The two ways to a closed copy: a footer for a complete replica, or a filled file in its place.
+//! Only the file writer takes them, so no write runs at the same time.
+
+use super::contents::Contents;
+use super::file_reader::{FileReader, ReadError};
+use super::folder::{FileKind, file_name};
+use super::footer::{self, SealedSegment, Summary, Tag};
+use super::log::{LogState, SegmentLog};
+use super::scan::Scan;
+use seam_journal::DiskFile;
+use seam_wire::table::TableSnapshot;
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// The wait after the process lacked memory or a file descriptor.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+
+/// A replica that waits to be closed.
+pub struct Closing {
+    pub log: Arc<SegmentLog>,
+    /// When the core asked for it.
+    pub since: Instant,
+    sealed: SealedSegment,
+    /// The producer table at the segment's end, if the core had it.
+    table: Option<TableSnapshot>,
+    /// Reads a file that goes on beyond the segment's end, as it can after a recovery.
+    scan: Option<Scan>,
+}
+
+impl Closing {
+    pub fn new(log: Arc<SegmentLog>, sealed: SealedSegment, table: Option<TableSnapshot>) -> Self {
+        Closing {
+            log,
+            since: Instant::now(),
+            sealed,
+            table,
+            scan: None,
+        }
+    }
+
+    /// Does a small part of the work, and returns whether none is left. A damaged replica stays
+    /// open. Fails if a write or sync fails.
+    pub fn step(&mut self) -> io::Result<bool> {
+        let log = Arc::clone(&self.log);
+        if log.is_deleted() || log.copy().is_some() {
+            return Ok(true);
+        }
+        let generation = log.state.lock().generation;
+        let (file, tag) = match log.unless_damaged(generation, self.read()) {
+            Ok(Some(Some(ready))) => ready,
+            Ok(Some(None)) => return Ok(false),
+            Ok(None) => return Ok(true),
+            Err(error) => {
+                tracing::warn!(%error, "cannot close a copy yet; retrying");
+                self.since = Instant::now() + RETRY_AFTER;
+                return Ok(false);
+            }
+        };
+        let (contents, data_end, table) = match self.scan.take() {
+            Some(scan) => (
+                scan.contents,
+                scan.position,
+                scan.table.map(|table| table.snapshot()),
+            ),
+            None => {
+                let state = log.state.lock();
+                (state.contents.clone(), state.file_bytes, self.table.take())
+            }
+        };
+        let summary = footer::write(
+            &*file,
+            tag,
+            self.sealed.clone(),
+            (&contents, data_end),
+            table,
+        )?;
+        log.sync_name()?;
+        log.set_closed(&summary);
+        log.folder.notify(log.id);
+        Ok(true)
+    }
+
+    /// Returns the file and its tag, or `None` after a step of a scan that is not finished.
+    fn read(&mut self) -> Result<Option<(Arc<dyn DiskFile>, Tag)>, ReadError> {
+        let (log, offsets) = (&self.log, self.sealed.start..self.sealed.decision.end);
+        // The writer's handle would hide that somebody has deleted the file.
+        let by_name = log
+            .folder
+            .disk
+            .open(&file_name(log.id))
+            .map_err(ReadError::io(log.id))?;
+        let tag = footer::read_tag(&*by_name).map_err(ReadError::io(log.id))?;
+        let state = log.state.lock();
+        let (file, end) = (state.file.clone().unwrap_or(by_name), state.contents.end);
+        let reader = FileReader::new(log.id, Arc::clone(&file), 0, state.file_bytes);
+        drop(state);
+        let is_ready = end.unwrap_or(offsets.start) == offsets.end
+            || self
+                .scan
+                .get_or_insert_with(|| Scan::new(reader, offsets))
+                .step()?;
+        Ok(is_ready.then_some((file, tag)))
+    }
+}
+
+impl SegmentLog {
+    /// Records that the file has this footer. Frees the cache, the index and the file descriptor.
+    pub(super) fn set_closed(&self, summary: &Summary) {
+        let mut state = self.state.lock();
+        let closed = LogState {
+            closed: Some((summary.copy(), summary.layout)),
+            range: Some(summary.spec.range),
+            start: Some(summary.start),
+            file_bytes: summary.layout.data_end,
+            contents: Contents {
+                end: Some(summary.decision.end),
+                ..Contents::default()
+            },
+            reserved_end: state.reserved_end,
+            damaged: state.damaged,
+            generation: state.generation,
+            ..LogState::default()
+        };
+        let _freed_after_unlock = std::mem::replace(&mut *state, closed);
+        drop(state);
+    }
+
+    /// Renames the segment's closed part over its file. Sets the old file aside if `keep_old`, or
+    /// if it is a closed copy with other records. Call [`Self::confirm_install`] next.
+    pub(super) fn install(&self, summary: &Summary, keep_old: bool) -> io::Result<()> {
+        let _renaming = self.renaming.lock();
+        let (disk, name) = (&self.folder.disk, file_name(self.id));
+        let old = self.copy().and_then(|copy| copy.closed);
+        if old.map_or(keep_old, |old| old.digest != summary.digest) {
+            match disk.rename(&name, &FileKind::Kept.name(self.id)) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                renamed => {
+                    renamed.and_then(|()| disk.sync_dir())?;
+                    let file = self.folder.path(FileKind::Kept, self.id);
+                    tracing::warn!(%file, "kept a copy with other records; delete it by hand");
+                }
+            }
+        }
+        disk.rename(&FileKind::Part.name(self.id), &name)?;
+        {
+            let mut state = self.state.lock();
+            state.generation += 1;
+            state.damaged = true; // Nobody may count the copy before its name is durable.
+        }
+        self.set_closed(summary);
+        Ok(())
+    }
+
+    /// Makes the new file's name durable, removes the damage marker and tells the core.
+    pub(super) fn confirm_install(&self) -> io::Result<()> {
+        self.folder.disk.sync_dir()?;
+        if self.folder.remove(FileKind::Damaged, self.id)? {
+            self.folder.disk.sync_dir()?;
+        }
+        self.state.lock().damaged = false;
+        self.folder.notify(self.id);
+        Ok(())
+    }
+}

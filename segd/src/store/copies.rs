@@ -1,0 +1,92 @@
+//! What the core and repairs ask the store about the copies of sealed segments.
+
+use super::closing::Closing;
+use super::file_writer::FileTask;
+use super::footer::SealedSegment;
+use super::{Batches, ReadError, Store, Summary, TableAt};
+use seam_wire::meta::SegmentSpec;
+use seam_wire::msg::Decision;
+use seam_wire::table::TableSnapshot;
+use seam_wire::{Offset, RangeId, SegmentId};
+use segd_core::io::Input;
+
+impl Store {
+    /// Has `listener` called, on any thread, after a copy was closed, replaced or found damaged.
+    /// Only the first listener counts.
+    pub fn on_copy_changed(&self, listener: impl Fn(SegmentId) + Send + Sync + 'static) {
+        let _ = self.folder.listener.set(Box::new(listener));
+    }
+
+    /// Closes a replica that has all records up to `decision.end`, in the background. `table` is
+    /// the producer table there; the store computes it if the replica goes on beyond that end.
+    pub fn close(
+        &self,
+        spec: SegmentSpec,
+        start: Offset,
+        decision: Decision,
+        table: Option<TableSnapshot>,
+    ) {
+        if let Some(log) = self.log(spec.id) {
+            let closing = Closing::new(
+                log,
+                SealedSegment {
+                    spec,
+                    start,
+                    decision,
+                },
+                table,
+            );
+            self.file_writer.send(FileTask::Close(Box::new(closing)));
+        }
+    }
+
+    /// Returns the first run of sound batches that end after `from` and at or below `until`, from
+    /// whatever this node has of the segment. It has one batch, or at most `max_bytes`. If it
+    /// starts after `from`, the offsets in between are unreadable here. Blocks.
+    ///
+    /// Fails only if a later call may succeed, as when the process is out of file descriptors.
+    pub fn read_sound(
+        &self,
+        segment: SegmentId,
+        from: Offset,
+        until: Offset,
+        max_bytes: usize,
+    ) -> Result<Option<Batches>, ReadError> {
+        self.log(segment)
+            .map_or(Ok(None), |log| log.read_sound(from, Some(until), max_bytes))
+    }
+
+    /// Returns the producer table at the end of a closed copy, or else at the start of the replica;
+    /// `None` if neither is readable. Blocks.
+    pub fn table(&self, segment: SegmentId) -> Option<TableAt> {
+        logged(self.log(segment)?.table())
+    }
+
+    /// Returns the summary of a closed copy, if it is readable. Blocks.
+    pub fn summary(&self, segment: SegmentId) -> Option<Summary> {
+        logged(self.log(segment)?.summary())
+    }
+
+    /// Returns the range and the first offset of this node's data of `segment`, if it knows them.
+    pub fn origin(&self, segment: SegmentId) -> Option<(RangeId, Offset)> {
+        self.log(segment)?.origin()
+    }
+
+    /// Returns the answer to `Effect::ReadFooter`. Blocks.
+    pub fn read_footer(&self, segment: SegmentId) -> Input {
+        let closed = self.log(segment).and_then(|log| log.copy()?.closed);
+        let end = closed.map(|closed| closed.decision.end);
+        let table = self.table(segment).filter(|(at, _)| Some(*at) == end);
+        Input::FooterRead {
+            segment,
+            table: table.map(|(_, table)| table),
+            bytes: self.summary(segment).map_or(0, |summary| summary.bytes),
+        }
+    }
+}
+
+fn logged<T>(outcome: Result<Option<T>, ReadError>) -> Option<T> {
+    outcome
+        .inspect_err(|error| tracing::warn!(%error, "cannot read a footer"))
+        .ok()?
+}

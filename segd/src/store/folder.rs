@@ -1,0 +1,131 @@
+//! The folder `segments`, and the names of a segment's files in it.
+
+use seam_journal::{Disk, DiskFile, whole};
+use seam_wire::SegmentId;
+use std::io;
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
+
+/// The files that one segment can have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FileKind {
+    /// The replica or closed copy.
+    Log,
+    /// A copy that is being filled.
+    Part,
+    /// An empty file that says that the `Log` is damaged, so that a restart does not trust it.
+    Damaged,
+    /// A former `Log` with records that its replacement may lack. Only an operator deletes it.
+    Kept,
+}
+
+impl FileKind {
+    fn suffix(self) -> &'static str {
+        match self {
+            FileKind::Log => ".log",
+            FileKind::Part => ".part",
+            FileKind::Damaged => ".damaged",
+            FileKind::Kept => ".kept",
+        }
+    }
+
+    pub fn name(self, segment: SegmentId) -> String {
+        format!("{}{}", segment.0, self.suffix())
+    }
+
+    /// Parses a name made by [`FileKind::name`]; `None` for any other name.
+    pub fn parse(self, name: &str) -> Option<SegmentId> {
+        name.strip_suffix(self.suffix())?
+            .parse()
+            .ok()
+            .map(SegmentId)
+    }
+}
+
+/// Returns the name of a segment's file.
+pub fn file_name(segment: SegmentId) -> String {
+    FileKind::Log.name(segment)
+}
+
+/// Parses a name made by [`file_name`]; `None` for any other name.
+pub fn segment_of(file_name: &str) -> Option<SegmentId> {
+    FileKind::Log.parse(file_name)
+}
+
+/// Returns whether the process lacks memory or file descriptors, which says nothing about a file.
+pub fn is_shortage(error: &io::Error) -> bool {
+    const ENFILE: i32 = 23;
+    const EMFILE: i32 = 24;
+    error.kind() == io::ErrorKind::OutOfMemory
+        || matches!(error.raw_os_error(), Some(ENFILE | EMFILE))
+}
+
+pub struct Folder {
+    pub disk: Arc<dyn Disk>,
+    /// For messages only.
+    path: PathBuf,
+    /// Is called after a copy was closed, replaced or found damaged.
+    pub listener: OnceLock<Box<dyn Fn(SegmentId) + Send + Sync>>,
+}
+
+impl Folder {
+    pub fn new(disk: Arc<dyn Disk>, path: PathBuf) -> Arc<Folder> {
+        let listener = OnceLock::new();
+        Arc::new(Folder {
+            disk,
+            path,
+            listener,
+        })
+    }
+
+    /// Returns the path of a file, for messages.
+    pub fn path(&self, kind: FileKind, segment: SegmentId) -> String {
+        self.path.join(kind.name(segment)).display().to_string()
+    }
+
+    pub fn open_or_create(
+        &self,
+        kind: FileKind,
+        segment: SegmentId,
+    ) -> io::Result<Arc<dyn DiskFile>> {
+        let name = kind.name(segment);
+        match self.disk.open(&name) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => self.disk.create(&name),
+            found => found,
+        }
+    }
+
+    /// Removes a file and returns whether it existed. Does not sync the folder.
+    pub fn remove(&self, kind: FileKind, segment: SegmentId) -> io::Result<bool> {
+        whole::remove(&*self.disk, &kind.name(segment))
+    }
+
+    /// Removes a segment's file and its damage marker. The caller must sync the folder.
+    pub fn remove_copy(&self, segment: SegmentId) -> io::Result<()> {
+        self.remove(FileKind::Log, segment)?;
+        let marker = self.disk.open(&FileKind::Damaged.name(segment));
+        if !marker.is_err_and(|error| error.kind() == io::ErrorKind::NotFound) {
+            // A power cut must not bring the file back without its marker.
+            self.disk.sync_dir()?;
+            self.remove(FileKind::Damaged, segment)?;
+        }
+        Ok(())
+    }
+
+    /// Durably marks a segment's file as damaged.
+    pub fn write_marker(&self, segment: SegmentId) -> io::Result<()> {
+        self.open_or_create(FileKind::Damaged, segment)?;
+        self.disk.sync_dir()
+    }
+
+    pub fn log_damage(&self, segment: SegmentId, why: &dyn std::fmt::Display) {
+        let file = self.path(FileKind::Log, segment);
+        tracing::error!(%file, %why, "a segment file is damaged; metad will have it repaired");
+    }
+
+    pub fn notify(&self, segment: SegmentId) {
+        if let Some(listener) = self.listener.get() {
+            listener(segment);
+        }
+    }
+}

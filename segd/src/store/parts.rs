@@ -1,0 +1,127 @@
+//! Tracks the parts in the folder: gives each to one fill at a time, and removes those that nobody
+//! needs any more.
+
+use super::folder::FileKind;
+use super::{PartError, Store};
+use seam_wire::SegmentId;
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// The segments that may have a part.
+pub type Parts = BTreeMap<SegmentId, PartUse>;
+
+#[derive(Clone, Copy, Debug)]
+pub struct PartUse {
+    /// Since when no fill has had the part; `None` while one has it.
+    pub idle_since: Option<Instant>,
+    /// The part must not be installed, and its file is to be removed.
+    pub deleted: bool,
+}
+
+/// The sole right to a segment's part. It ends when the value is dropped.
+pub struct PartClaim {
+    pub store: Arc<Store>,
+    segment: SegmentId,
+}
+
+impl PartClaim {
+    pub fn new(store: &Arc<Store>, segment: SegmentId) -> Result<PartClaim, PartError> {
+        let mut parts = store.parts.lock();
+        if parts
+            .get(&segment)
+            .is_some_and(|part| part.idle_since.is_none())
+        {
+            return Err(PartError::Busy);
+        }
+        parts.insert(
+            segment,
+            PartUse {
+                idle_since: None,
+                deleted: false,
+            },
+        );
+        let store = Arc::clone(store);
+        Ok(PartClaim { store, segment })
+    }
+
+    /// Calls `action` unless the segment was deleted. No deletion begins during the call.
+    pub fn unless_deleted(&self, action: impl FnOnce(&Store)) -> Result<(), PartError> {
+        let parts = self.store.parts.lock();
+        if parts.get(&self.segment).is_none_or(|part| part.deleted) {
+            return Err(PartError::Deleted);
+        }
+        action(&self.store);
+        Ok(())
+    }
+
+    /// Fails if the segment was deleted.
+    pub fn check(&self) -> Result<(), PartError> {
+        self.unless_deleted(|_| ())
+    }
+
+    /// Removes the file. If that fails, [`Store::remove_unused_parts`] tries again.
+    pub fn discard(&self) {
+        self.store.cancel_part(self.segment);
+        let _ = self.store.folder.remove(FileKind::Part, self.segment);
+    }
+
+    pub fn error(&self, source: io::Error) -> PartError {
+        let file = self.store.folder.path(FileKind::Part, self.segment);
+        PartError::Io { file, source }
+    }
+
+    /// Discards the part after a disk error, because it may read back well and yet not be on disk.
+    pub fn fail(&self, source: io::Error) -> PartError {
+        self.discard();
+        self.error(source)
+    }
+}
+
+impl Drop for PartClaim {
+    fn drop(&mut self) {
+        if let Some(part) = self.store.parts.lock().get_mut(&self.segment) {
+            part.idle_since = Some(Instant::now());
+        }
+    }
+}
+
+impl Store {
+    /// Fails a running fill of `segment`. The next check of the folder removes its part. Does not
+    /// block.
+    pub fn cancel_part(&self, segment: SegmentId) {
+        if let Some(part) = self.parts.lock().get_mut(&segment) {
+            part.deleted = true;
+        }
+    }
+
+    /// Removes the parts that were cancelled or have been idle for `keep`. Blocks.
+    pub(super) fn remove_unused_parts(&self, keep: Duration) {
+        let mut unused = Vec::new();
+        for (segment, part) in self.parts.lock().iter_mut() {
+            // Taking the time claims the part.
+            if let Some(since) = part
+                .idle_since
+                .take_if(|since| part.deleted || since.elapsed() >= keep)
+            {
+                unused.push((*segment, since));
+            }
+        }
+        for (segment, since) in unused {
+            if let Err(error) = self.folder.remove(FileKind::Part, segment) {
+                let file = self.folder.path(FileKind::Part, segment);
+                tracing::warn!(%file, %error, "cannot delete an unused part");
+                self.parts.lock().insert(
+                    segment,
+                    PartUse {
+                        idle_since: Some(since),
+                        deleted: true,
+                    },
+                );
+            } else {
+                self.parts.lock().remove(&segment);
+            }
+        }
+    }
+}

@@ -1,0 +1,249 @@
+//! Reads batches from a segment's file, going on behind damage, and records the damage.
+
+use super::file_reader::{FileReader, ReadError};
+use super::folder::file_name;
+use super::footer::{self, Layout, Summary};
+use super::log::{Batches, SegmentLog};
+use crate::entry::Content;
+use bytes::BytesMut;
+use seam_journal::DiskFile;
+use seam_wire::Offset;
+use seam_wire::table::TableSnapshot;
+use seam_wire::traps::{self, Trap};
+use segd_core::io::ClosedCopy;
+use std::sync::Arc;
+
+/// An offset, and the producer table at that offset.
+pub type TableAt = (Offset, TableSnapshot);
+
+/// A segment's file, with what the log knew about it when it was opened.
+pub(super) struct OpenFile {
+    pub file: Arc<dyn DiskFile>,
+    /// Tells this file from those that replace it.
+    pub generation: u32,
+    pub closed: Option<(ClosedCopy, Layout)>,
+    /// The byte position up to which the file has batches.
+    pub data_end: u64,
+    /// The offset after the last record that the file should have.
+    end: Option<Offset>,
+}
+
+impl SegmentLog {
+    /// Reads whole batches, committed or not, starting with the one that contains `from` and ending
+    /// at or below `until`. Returns at least one batch, and otherwise at most `max_bytes`; fails
+    /// with `Missing` if there is none. Blocks on a cache miss.
+    pub fn read(
+        &self,
+        from: Offset,
+        until: Option<Offset>,
+        max_bytes: usize,
+    ) -> Result<Batches, ReadError> {
+        let (segment, found) = (self.id, self.read_sound(from, until, max_bytes)?);
+        found
+            .filter(|(base, ..)| *base <= from)
+            .ok_or(ReadError::Missing { segment, from })
+    }
+
+    /// Like [`Self::read`], but starts with a later batch if that at `from` is unreadable. Returns
+    /// `None` if there is none. Damage never fails the call.
+    pub(super) fn read_sound(
+        &self,
+        from: Offset,
+        until: Option<Offset>,
+        max_bytes: usize,
+    ) -> Result<Option<Batches>, ReadError> {
+        if let Some(found) = self.state.lock().cached(from, until, max_bytes) {
+            return Ok(Some(found));
+        }
+        let found = match self.open()? {
+            Some(open) => self.read_file(&open, from, until, max_bytes)?,
+            None => None,
+        };
+        // The cache may have batches that a damaged file lacks.
+        let state = self.state.lock();
+        let is_better = |first: &Offset| found.as_ref().is_none_or(|(base, ..)| first < base);
+        let first = state
+            .first_cached()
+            .map(|first| first.max(from))
+            .filter(is_better);
+        Ok(first
+            .and_then(|first| state.cached(first, until, max_bytes))
+            .or(found))
+    }
+
+    fn read_file(
+        &self,
+        open: &OpenFile,
+        from: Offset,
+        until: Option<Offset>,
+        max_bytes: usize,
+    ) -> Result<Option<Batches>, ReadError> {
+        let segment = self.id;
+        let position = self.position_before(open, from)?;
+        let mut reader = FileReader::new(segment, Arc::clone(&open.file), position, open.data_end);
+        let (mut found, mut payload) = (None::<(Offset, Offset)>, BytesMut::new());
+        let mut last_seen = None;
+        loop {
+            let item = reader.next();
+            let (at, base, next, batch) = match self.unless_damaged(open.generation, item)? {
+                Some(Some((at, Content::Batch { base, next, batch }))) if next > from => {
+                    (at, base, next, batch)
+                }
+                Some(Some(_)) => continue,
+                None if found.is_none() => {
+                    reader.skip_damage();
+                    continue;
+                }
+                Some(None) | None => break,
+            };
+            last_seen = Some((base, at));
+            let is_full = payload.len() + batch.len() > max_bytes;
+            if found.is_some_and(|(_, end)| is_full || end != base)
+                || until.is_some_and(|until| next > until)
+            {
+                break;
+            }
+            payload.extend_from_slice(&batch);
+            found = Some((found.map_or(base, |(first, _)| first), next));
+        }
+        let first_seen = found
+            .map(|(base, _)| base)
+            .or(last_seen.map(|(base, _)| base));
+        let should_have =
+            self.origin().is_some_and(|(_, start)| start <= from) && Some(from) < open.end;
+        if should_have && first_seen.is_none_or(|base| base > from) {
+            self.note_damage(open.generation, &ReadError::Missing { segment, from });
+        }
+        let mut state = self.state.lock();
+        if let Some((base, at)) = last_seen
+            && state.damaged
+            && state.generation == open.generation
+        {
+            // The index may end at the damage. This lets the next read go on from here.
+            state.contents.add_to_index(base, at);
+        }
+        Ok(found.map(|(base, next)| (base, next, payload.freeze())))
+    }
+
+    /// Looks `offset` up in the index, which it first loads from the footer if necessary.
+    fn position_before(&self, open: &OpenFile, offset: Offset) -> Result<u64, ReadError> {
+        let mut state = self.state.lock();
+        if let Some((_, layout)) = state.closed
+            && state.generation == open.generation
+            && state.contents.index.is_empty()
+        {
+            drop(state);
+            let index = footer::read_piece(self.id, &open.file, layout.index_at);
+            let index = self.unless_damaged(open.generation, index)?;
+            state = self.state.lock();
+            if state.generation == open.generation {
+                state.contents.index = index.unwrap_or_default();
+            }
+        }
+        let is_current = state.generation == open.generation;
+        Ok(if is_current {
+            state.contents.position_before(offset)
+        } else {
+            0
+        })
+    }
+
+    /// Opens the file for reading. Returns `None` if nothing was written to it or it is lost.
+    pub(super) fn open(&self) -> Result<Option<OpenFile>, ReadError> {
+        let renaming = self.renaming.lock();
+        let state = self.state.lock();
+        if state.file_bytes == 0 && !state.damaged {
+            return Ok(None);
+        }
+        let (file, generation, closed) = (state.file.clone(), state.generation, state.closed);
+        let (file_bytes, end, damaged) = (state.file_bytes, state.contents.end, state.damaged);
+        drop(state);
+        let file = file.map_or_else(|| self.folder.disk.open(&file_name(self.id)), Ok);
+        drop(renaming);
+        let open = file.and_then(|file| {
+            let data_end = if damaged && closed.is_none() {
+                file.bytes()?
+            } else {
+                file_bytes
+            };
+            Ok(OpenFile {
+                file,
+                generation,
+                closed,
+                data_end,
+                end,
+            })
+        });
+        self.unless_damaged(generation, open.map_err(ReadError::io(self.id)))
+    }
+
+    /// Returns the producer table at the end of a closed copy, or else at the replica's start.
+    pub(super) fn table(&self) -> Result<Option<TableAt>, ReadError> {
+        let Some(open) = self.open()? else {
+            return Ok(None);
+        };
+        if let Some((copy, layout)) = open.closed {
+            let table = footer::read_piece(self.id, &open.file, layout.table_at);
+            if let Some(Some(table)) = self.unless_damaged(open.generation, table)? {
+                return Ok(Some((copy.decision.end, table)));
+            }
+        }
+        let mut reader = FileReader::new(self.id, open.file, 0, open.data_end);
+        loop {
+            match self.unless_damaged(open.generation, reader.next())? {
+                Some(Some((_, Content::Start { start, table }))) => {
+                    return Ok(Some((start, table)));
+                }
+                Some(Some((_, Content::Batch { .. })) | None) => return Ok(None),
+                Some(Some(_)) => {}
+                None => reader.skip_damage(),
+            }
+        }
+    }
+
+    /// Reads the summary of a closed copy.
+    pub(super) fn summary(&self) -> Result<Option<Summary>, ReadError> {
+        let Some(open) = self.open()?.filter(|open| open.closed.is_some()) else {
+            return Ok(None);
+        };
+        let summary = footer::read_summary(self.id, &open.file).and_then(|found| {
+            let found = found.filter(|found| Some((found.copy(), found.layout)) == open.closed);
+            found.ok_or(ReadError::Mismatch(self.id))
+        });
+        self.unless_damaged(open.generation, summary)
+    }
+
+    /// If `outcome` shows damage in the file of `generation`, records that and returns `None`.
+    pub(super) fn unless_damaged<T>(
+        &self,
+        generation: u32,
+        outcome: Result<T, ReadError>,
+    ) -> Result<Option<T>, ReadError> {
+        match outcome {
+            Err(error) if error.is_damage() => {
+                self.note_damage(generation, &error);
+                Ok(None)
+            }
+            other => other.map(Some),
+        }
+    }
+
+    /// Logs the damage, tells the core and marks the file, all once. Does nothing if the file of
+    /// `generation` was replaced or deleted meanwhile.
+    pub(super) fn note_damage(&self, generation: u32, why: &ReadError) {
+        let _renaming = self.renaming.lock();
+        if self.is_deleted() || traps::active(Trap::DamageUnreported) {
+            return;
+        }
+        let mut state = self.state.lock();
+        if state.generation != generation || std::mem::replace(&mut state.damaged, true) {
+            return;
+        }
+        drop(state);
+        self.folder.log_damage(self.id, why);
+        self.folder.notify(self.id);
+        if let Err(error) = self.folder.write_marker(self.id) {
+            tracing::warn!(%error, segment = %self.id, "a restart will forget this damage");
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! Reads a file from its beginning in small steps, and computes what a footer says about it.
+
+use super::contents::{Contents, STEP_BYTES};
+use super::file_reader::{FileReader, ReadError};
+use crate::entry::Content;
+use seam_wire::Offset;
+use segd_core::node::claim;
+use segd_core::table::ProducerTable;
+use std::ops::Range;
+
+pub struct Scan {
+    reader: FileReader,
+    /// The offsets that are still to be read.
+    offsets: Range<Offset>,
+    pub contents: Contents,
+    /// The producer table after the batches so far; `None` if that at the start is unknown.
+    pub table: Option<ProducerTable>,
+    /// The byte position after the last envelope that was read and accepted.
+    pub position: u64,
+    /// One of the batches is a gap entry.
+    pub has_gap: bool,
+}
+
+impl Scan {
+    /// Starts a scan of the batches with `offsets`. It ignores later batches.
+    pub fn new(reader: FileReader, offsets: Range<Offset>) -> Scan {
+        Scan {
+            position: reader.position,
+            reader,
+            offsets,
+            contents: Contents::default(),
+            table: None,
+            has_gap: false,
+        }
+    }
+
+    /// Reads about [`STEP_BYTES`], and returns whether the scan is finished. Fails on damage and on
+    /// a missing batch.
+    pub fn step(&mut self) -> Result<bool, ReadError> {
+        let pause_at = self.position + STEP_BYTES;
+        while self.position < pause_at {
+            let (segment, from) = (self.reader.segment, self.offsets.start);
+            match self.reader.next()? {
+                Some((at, Content::Batch { base, next, batch }))
+                    if base == from && next <= self.offsets.end =>
+                {
+                    let header = self.contents.add(&batch, at);
+                    if let Some((table, claim)) = self.table.as_mut().zip(claim(&header)) {
+                        table.record(&claim, base);
+                    }
+                    self.has_gap |= header.gap.is_some();
+                    self.offsets.start = next;
+                }
+                Some((_, Content::Batch { .. })) | None if self.offsets.is_empty() => {
+                    return Ok(true);
+                }
+                Some((_, Content::Batch { .. })) | None => {
+                    return Err(ReadError::Missing { segment, from });
+                }
+                Some((_, Content::Start { table, .. })) => {
+                    self.table = Some(ProducerTable::from_snapshot(&table));
+                }
+                Some(_) => {}
+            }
+            self.position = self.reader.position;
+        }
+        Ok(false)
+    }
+
+    /// Takes all remaining steps.
+    pub fn finish(&mut self) -> Result<(), ReadError> {
+        while !self.step()? {}
+        Ok(())
+    }
+}

@@ -1,0 +1,327 @@
+//! Closed copies, parts, and the damage that reads, the scrub and a start find.
+
+use super::*;
+use seam_wire::batch::{self, BatchHeader};
+use seam_wire::copies::Digest;
+use segd::store::{CopyCheck, Part, PartError};
+use segd_core::io::StoredCopy;
+use std::fs;
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+const START: Offset = Offset(10);
+const END: Offset = Offset(110);
+const DECISION: Decision = Decision {
+    end: END,
+    next: SegmentId(8),
+};
+
+/// Returns a batch of a little more than 1,000 bytes for each offset.
+fn batches(offsets: Range<u64>) -> Bytes {
+    Vec::from_iter(offsets.map(|at| batch(at, at as i32, &[b'S'; 1000])))
+        .concat()
+        .into()
+}
+
+fn digest() -> Digest {
+    let add = |digest: Digest, header: BatchHeader| digest.with(&header);
+    batch::headers(&batches(10..110))
+        .flatten()
+        .fold(Digest::EMPTY, add)
+}
+
+fn wait_until(is_done: impl Fn() -> bool) {
+    let since = Instant::now();
+    while !is_done() {
+        assert!(since.elapsed() < Duration::from_secs(60));
+        std::thread::sleep(Duration::from_millis(2));
+    }
+}
+
+fn change(file: &Path, edit: impl FnOnce(&mut Vec<u8>)) {
+    let mut bytes = fs::read(file).unwrap();
+    edit(&mut bytes);
+    fs::write(file, bytes).unwrap();
+}
+
+fn install(part: Part, digest: Option<Digest>) -> Result<(), PartError> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .build()
+        .unwrap();
+    runtime.block_on(part.close(digest, None)?.install(false))
+}
+
+impl Rig {
+    /// Writes a replica with the offsets `START..end`, which the writer of `epoch` sent.
+    fn replicate(&mut self, end: u64, epoch: Epoch) {
+        self.store.begin().unwrap();
+        self.persist(&[
+            Write::Header { spec: spec() },
+            Write::Start {
+                start: START,
+                table: TableSnapshot::default(),
+            },
+            Write::Records {
+                epoch,
+                base: START,
+                next: Offset(end),
+                payload: batches(10..end),
+            },
+            Write::Decided(DECISION),
+        ]);
+        wait_until(|| self.store.unwritten_bytes() == 0);
+    }
+
+    fn close(&self) {
+        self.store.close(spec(), START, DECISION, None);
+        wait_until(|| self.copy().closed.is_some());
+    }
+
+    fn copy(&self) -> StoredCopy {
+        self.store.log(SEGMENT).unwrap().copy().unwrap_or_default()
+    }
+
+    fn part(&self) -> Part {
+        self.store.open_part(spec(), START, DECISION).unwrap()
+    }
+
+    fn refill(&self) {
+        let mut part = self.part();
+        part.append(batches(part.end().0..110)).unwrap();
+        install(part, Some(digest())).unwrap();
+    }
+
+    fn scrub(&self) -> StoredCopy {
+        let mut check = CopyCheck::new(self.store.log(SEGMENT).unwrap());
+        while !check.is_finished() {
+            check.step();
+        }
+        self.copy()
+    }
+
+    /// Reads as a repair does, checks the bytes, and returns the number of readable records.
+    fn sound_records(&self) -> u64 {
+        let (mut from, mut count) = (START, 0);
+        while let Some((base, next, bytes)) = self
+            .store
+            .read_sound(SEGMENT, from, Offset(999), 9000)
+            .unwrap()
+        {
+            assert!(base >= from && bytes == batches(base.0..next.0));
+            (from, count) = (next, count + next.0 - base.0);
+        }
+        count
+    }
+
+    fn restart(self, dir: &Path) -> (Rig, StoredReplicas) {
+        self.stop();
+        open_all(dir)
+    }
+}
+
+#[test]
+fn copies_agree_whatever_their_epochs_and_surplus_records() {
+    for (end, epoch) in [(110, Epoch(0)), (115, Epoch(4))] {
+        let dir = tempfile::tempdir().unwrap();
+        let (mut rig, _) = open(dir.path());
+        rig.replicate(end, epoch);
+        rig.close();
+        rig.persist(&[Write::Promise(Epoch(9))]); // This must not overwrite the footer.
+        let (rig, stored) = rig.restart(dir.path());
+        assert!(stored.replicas.is_empty() && !stored.forgot_writes);
+        assert_eq!(stored.copies[&SEGMENT].closed.unwrap().digest, digest());
+        assert_eq!(rig.sound_records(), 100);
+        assert!(!rig.scrub().damaged);
+        if end > 110 {
+            let (at, table) = rig.store.table(SEGMENT).unwrap();
+            assert_eq!(
+                (at, table.entries[0].batches.last().unwrap().base_offset),
+                (END, Offset(109))
+            );
+        }
+        rig.stop();
+    }
+}
+
+#[test]
+fn a_replica_with_a_torn_footer_is_sound_and_is_closed_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut rig, _) = open(dir.path());
+    rig.replicate(110, Epoch(0));
+    rig.close();
+    change(&dir.path().join("segments/7.log"), |bytes| {
+        bytes.truncate(bytes.len() - 70)
+    });
+    let (rig, stored) = rig.restart(dir.path());
+    assert!(stored.replicas[0].state.tail_known && stored.copies.is_empty());
+    rig.close();
+    assert!(!rig.scrub().damaged);
+    rig.stop();
+}
+
+#[test]
+fn a_record_that_imitates_a_footer_closes_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("segments/7.log");
+    let (mut rig, _) = open(dir.path());
+    rig.replicate(110, Epoch(0));
+    rig.close();
+    // All but the tag is what a client could know, even the footer of another replica.
+    let forged = fs::read(&file).unwrap();
+    rig.store.forget(SEGMENT, None);
+    rig.replicate(110, Epoch(0));
+    change(&file, |bytes| bytes.extend(&forged[bytes.len()..]));
+    let (rig, stored) = rig.restart(dir.path());
+    assert!(stored.copies.is_empty());
+    rig.stop();
+}
+
+#[test]
+fn damage_costs_only_its_batches_and_is_remembered_until_a_fill() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("segments/7.log");
+    let (mut rig, _) = open(dir.path());
+    rig.replicate(110, Epoch(0));
+    rig.close();
+    change(&file, |bytes| bytes[50_000] ^= 1);
+    let (rig, stored) = rig.restart(dir.path());
+    assert!(
+        !stored.copies[&SEGMENT].damaged,
+        "a start reads only the footer"
+    );
+    assert!(rig.scrub().damaged);
+    let (rig, stored) = rig.restart(dir.path());
+    assert!(stored.copies[&SEGMENT].damaged);
+    assert_eq!(rig.sound_records(), 99);
+
+    rig.refill();
+    assert!(!rig.scrub().damaged);
+    change(&file, |bytes| bytes[20_000..22_000].fill(0));
+    assert!((97..=98).contains(&rig.sound_records()));
+    assert!(rig.copy().damaged, "a read finds damage too");
+
+    rig.refill();
+    fs::remove_file(&file).unwrap();
+    rig.store.check_folder(Duration::MAX).unwrap();
+    assert!(rig.copy().damaged);
+    rig.refill();
+    let (rig, _) = rig.restart(dir.path());
+    assert!(!rig.scrub().damaged && rig.sound_records() == 100);
+    rig.stop();
+}
+
+#[test]
+fn a_file_that_cannot_be_opened_costs_one_copy() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("segments/7.log");
+    let (mut rig, _) = open(dir.path());
+    rig.replicate(50, Epoch(0));
+    fs::remove_file(&file).unwrap();
+    std::os::unix::fs::symlink(&file, &file).unwrap();
+    let (rig, stored) = rig.restart(dir.path());
+    assert!(stored.replicas.is_empty() && stored.copies[&SEGMENT].damaged);
+    assert_eq!(rig.sound_records(), 0);
+    rig.refill();
+    assert_eq!(rig.sound_records(), 100);
+    rig.stop();
+}
+
+#[test]
+fn a_start_notices_a_deleted_file_and_an_older_folder() {
+    let dir = tempfile::tempdir().unwrap();
+    let checkpoint = dir.path().join("segments/checkpoint");
+    let (mut rig, _) = open(dir.path());
+    rig.replicate(50, Epoch(0));
+    // Each start begins a journal file, so these writes let the segment's entries go.
+    for _ in 0..3 {
+        rig = rig.restart(dir.path()).0;
+        rig.store.begin().unwrap();
+        rig.store.forget(SegmentId(1), None);
+    }
+    rig.stop();
+    fs::remove_file(dir.path().join("segments/7.log")).unwrap();
+    change(&checkpoint, |bytes| bytes[..512].fill(0));
+    let (rig, stored) = open_all(dir.path());
+    assert!(stored.replicas.is_empty() && !stored.forgot_writes);
+    assert_eq!(stored.opened_below, SegmentId(8));
+
+    fs::remove_file(&checkpoint).unwrap();
+    let (rig, _) = rig.restart(dir.path());
+    let (rig, stored) = rig.restart(dir.path());
+    assert!(stored.forgot_writes, "until the node has begun");
+    rig.store.begin().unwrap();
+    let (rig, stored) = rig.restart(dir.path());
+    assert!(!stored.forgot_writes);
+    rig.stop();
+}
+
+#[test]
+fn a_part_resumes_and_its_copy_outlives_the_old_replicas_journal_entries() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut rig, _) = open(dir.path());
+    rig.replicate(50, Epoch(0));
+    rig.store.forget(SEGMENT, None);
+    let mut part = rig.part();
+    assert!(matches!(
+        rig.store.open_part(spec(), START, DECISION),
+        Err(PartError::Busy)
+    ));
+    let mut flipped = batches(10..12).to_vec();
+    flipped[1500] ^= 1;
+    for bad in [batches(11..12), batches(10..111), flipped.into()] {
+        assert!(matches!(part.append(bad), Err(PartError::BadBatch(_))));
+    }
+    part.append(batches(10..60)).unwrap();
+    drop(part);
+    change(&dir.path().join("segments/7.part"), |bytes| {
+        bytes.truncate(bytes.len() - 5)
+    });
+    let (rig, _) = rig.restart(dir.path());
+    assert_eq!(rig.part().end(), Offset(59));
+    rig.refill();
+    let (rig, _) = rig.restart(dir.path());
+    assert!(!rig.scrub().damaged && rig.sound_records() == 100);
+
+    // Even without its footer, neither the entries nor the tombstone touch it.
+    change(&dir.path().join("segments/7.log"), |bytes| {
+        bytes.truncate(bytes.len() - 5)
+    });
+    let (rig, _) = rig.restart(dir.path());
+    assert!(rig.copy().damaged && rig.sound_records() == 100);
+    rig.stop();
+}
+
+#[test]
+fn a_part_never_destroys_other_records_and_yields_to_a_deletion() {
+    let dir = tempfile::tempdir().unwrap();
+    let exists = |name: &str| dir.path().join("segments").join(name).exists();
+    let (mut rig, _) = open(dir.path());
+    rig.replicate(50, Epoch(0));
+    rig.refill();
+    let (at, table) = rig.store.table(SEGMENT).unwrap();
+    assert_eq!(
+        (at, table.entries.len()),
+        (END, 1),
+        "computed from the table at the start"
+    );
+    let with_gap = || {
+        let mut part = rig.part();
+        part.append(batch::gap(START, 100).unwrap()).unwrap();
+        part
+    };
+    drop(with_gap()); // A part with a gap entry is not resumed.
+    assert!(matches!(
+        install(with_gap(), Some(digest())),
+        Err(PartError::WrongDigest { .. })
+    ));
+    assert!(!exists("7.part") && !exists("7.kept"));
+    install(with_gap(), None).unwrap();
+    assert!(exists("7.kept"));
+
+    let part = with_gap();
+    rig.store.forget(SEGMENT, None);
+    assert!(matches!(install(part, None), Err(PartError::Deleted)));
+    rig.store.check_folder(Duration::MAX).unwrap();
+    rig.stop();
+    assert!(!exists("7.part") && !exists("7.log"));
+}
