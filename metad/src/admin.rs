@@ -87,6 +87,10 @@ impl Admin for AdminService {
             AdminRequest::Health => {
                 AdminMessage::pack(&cluster_health(&self.lock_current().await?))
             }
+            AdminRequest::ListOrphans => {
+                let guard = self.lock_current().await?;
+                AdminMessage::pack(&guard.planner().orphans(guard.meta()))
+            }
             AdminRequest::RollHistory { name, last } => {
                 let guard = self.lock_current().await?;
                 let ranges = find_topic(&guard, &name)?.ranges.into_iter();

@@ -87,6 +87,12 @@ pub struct TimingConfig {
     /// declares it dead. A distant node gets eight round trips if that is longer. No node gets more
     /// than `node_suspect_ms`.
     pub session_grace_ms: u64,
+    /// Milliseconds between two commits of how far the nodes' journals reach. If a disk is rolled
+    /// back by less than this while the leader changes, metad may not notice.
+    pub journal_commit_ms: u64,
+    /// Milliseconds that the leader waits for all replicas of an open segment after
+    /// `--found-again`. After that a recovery quorum suffices.
+    pub found_again_wait_ms: u64,
     /// Milliseconds for a new segment to open on its replicas before the leader prepares another
     /// one. The time doubles with each waiting candidate, up to a factor of 8.
     pub ready_timeout_ms: u64,
@@ -113,6 +119,8 @@ impl Default for TimingConfig {
             node_heartbeat_ms: nodes.node_heartbeat_ms,
             node_suspect_ms: nodes.node_suspect_ms,
             session_grace_ms: nodes.session_grace_ms,
+            journal_commit_ms: nodes.journal_commit_ms,
+            found_again_wait_ms: nodes.found_again_wait_ms,
             ready_timeout_ms: nodes.ready_timeout_ms,
             recovery_patience_ms: nodes.recovery_patience_ms,
             sweep_ms: nodes.sweep_ms,
@@ -173,6 +181,8 @@ impl MetadConfig {
             node_heartbeat_ms: timing.node_heartbeat_ms,
             node_suspect_ms: timing.node_suspect_ms,
             session_grace_ms: timing.session_grace_ms,
+            journal_commit_ms: timing.journal_commit_ms,
+            found_again_wait_ms: timing.found_again_wait_ms,
             ready_timeout_ms: timing.ready_timeout_ms,
             recovery_patience_ms: timing.recovery_patience_ms,
             sweep_ms: timing.sweep_ms,

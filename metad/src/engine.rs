@@ -136,6 +136,20 @@ impl Engine {
         receiver.await.unwrap_or(Answer::NotLeader)
     }
 
+    /// Commits the random tag of a new term, and waits until the state contains it and all earlier
+    /// commands.
+    pub async fn begin_term(&self) -> Result<(), ProposeError> {
+        self.log().barrier().await?;
+        let entry = LogEntry {
+            proposer: self.proposer,
+            token: 0, // The planner's tokens start at 1.
+            command: Command::BeginTerm {
+                tag: rand::random(),
+            },
+        };
+        self.log().propose(entry.encode()).await.map(drop)
+    }
+
     /// Gives the planner a tick whenever its timer expires. Never returns.
     pub async fn run_timer(self: Arc<Self>) {
         let alarm = self.core.lock().runner.alarm.clone();
@@ -246,6 +260,9 @@ fn log_event(command: &Command, outcome: &Outcome) {
         _ if outcome.refusal().is_some() => {}
         Command::RegisterNode(node) => {
             tracing::info!(node = %node.id, incarnation = %node.incarnation, "a node registered");
+        }
+        Command::KeepOrphan { segment, node } => {
+            tracing::error!(%segment, %node, "a node keeps a segment; see `seam nodes orphans`");
         }
         Command::SetNodeState { id, state, .. } => {
             tracing::info!(node = %id, ?state, "a node's state changed");

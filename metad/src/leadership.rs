@@ -5,7 +5,7 @@ use metad_core::Input;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The delay before a failed read barrier is retried.
+/// The delay before the member tries again to begin its term.
 const RETRY: Duration = Duration::from_millis(10);
 
 /// Sends the planner `BecameLeader` and `LostLeadership` until the log shuts down. `BecameLeader`
@@ -25,20 +25,21 @@ pub async fn follow_leadership(engine: Arc<Engine>) {
             leading_term = None;
         }
         if now.is_leader && leading_term.is_none() {
-            tokio::select! {
-                            passed = engine.log().barrier() => match passed {
-                                Ok(()) => {
-            tracing::info!(term = now.term, "became the metadata leader");
-                                    engine.handle(Input::BecameLeader);
-                                    leading_term = Some(now.term);
-                                }
-                                Err(why) => {
-                                    tracing::debug!(%why, "not ready to lead yet");
-                                    tokio::time::sleep(RETRY).await;
-                                }
-                            },
-                            changed = leadership.changed() => if changed.is_err() { return },
-                        }
+            let begun = tokio::select! {
+                begun = engine.begin_term() => begun,
+                changed = leadership.changed() => if changed.is_ok() { continue } else { return },
+            };
+            match begun {
+                Ok(()) => {
+                    tracing::info!(term = now.term, "became the metadata leader");
+                    engine.handle(Input::BecameLeader);
+                    leading_term = Some(now.term);
+                }
+                Err(why) => {
+                    tracing::debug!(%why, "not ready to lead yet");
+                    tokio::time::sleep(RETRY).await;
+                }
+            }
             continue;
         }
         if leadership.changed().await.is_err() {

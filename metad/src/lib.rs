@@ -15,6 +15,7 @@ mod copies;
 mod copy_metrics;
 mod engine;
 mod entry;
+mod history;
 mod hub;
 mod leadership;
 mod log;

@@ -3,17 +3,20 @@
 
 use crate::engine::Engine;
 use crate::status::{authorize, bad_request, denied, name_leader, not_leader, rejection};
-use crate::{session, watching};
+use crate::{history, session, watching};
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use metad_core::{Answer, Input, Registration};
+use metad_core::{Answer, HistoryMismatch, Input, Registration};
 use seam_grpc::metadata_server::Metadata;
 use seam_grpc::{
-    HeartbeatRequest, HeartbeatResponse, RegisterRequest, RegisterResponse, ReportRequest,
-    ReportResponse, WatchRequest, WatchUpdate,
+    GiveUpJournalRequest, GiveUpJournalResponse, HeartbeatRequest, HeartbeatResponse,
+    RegisterRequest, RegisterResponse, ReportRequest, ReportResponse, WatchRequest, WatchUpdate,
 };
 use seam_transport::telemetry::{OpenSpan, extract};
 use seam_transport::{Identity, Role};
+use seam_wire::admin::AdminChange;
+use seam_wire::health::{CheckAnswer, CheckFor};
+use seam_wire::identity::{Admission, DiskClaim, MAX_EARLIER_INCARNATIONS};
 use seam_wire::report::Report;
 use seam_wire::{Incarnation, NodeId};
 use std::sync::Arc;
@@ -51,6 +54,7 @@ impl Metadata for NodesService {
     ) -> Result<Response<RegisterResponse>, Status> {
         let engine = &self.engine;
         let identity = authorize(engine, &request, &[Role::Segd])?;
+        let seen = history::seen_by(engine, request.metadata())?;
         let request = request.into_inner();
         let (id, name) = (NodeId(request.node_id), request.name);
         check_identity(engine, &identity, id)?;
@@ -65,20 +69,56 @@ impl Metadata for NodesService {
             addr: request.addr,
             zone: request.zone,
             incarnation: Incarnation(request.incarnation),
+            disk: DiskClaim {
+                earlier: request
+                    .earlier_incarnations
+                    .into_iter()
+                    .map(Incarnation)
+                    .collect(),
+                journal_end: request.journal_end,
+            },
         };
         if id.0 == 0 || node.addr.is_empty() || node.zone.is_empty() || node.incarnation.0 == 0 {
             let why = "node_id, addr, zone and incarnation must be given";
             return Err(bad_request(engine, why));
         }
-        match engine.ask(|reply| Input::Register(node, reply)).await {
-            Answer::Registered {
-                version,
-                heartbeat_ms,
-                next_segment,
-            } => Ok(Response::new(RegisterResponse {
-                version,
-                heartbeat_ms,
-                next_segment: next_segment.0,
+        if node.disk.earlier.len() > MAX_EARLIER_INCARNATIONS {
+            return Err(bad_request(engine, "too many earlier incarnations"));
+        }
+        let admission = match history::leaders_mismatch(engine, seen).await? {
+            Some(HistoryMismatch::FoundedAgain(at)) => Admission::FoundedAgain { at },
+            Some(why) => return Err(history::refuse(engine, &why)),
+            None => match engine.ask(|reply| Input::Register(node, reply)).await {
+                Answer::Registration(admission) => admission,
+                answer => return Err(rejection(engine, answer)),
+            },
+        };
+        let admission = seam_wire::codec::encode(&admission).into();
+        Ok(Response::new(RegisterResponse { admission }))
+    }
+
+    async fn give_up_journal(
+        &self,
+        request: Request<GiveUpJournalRequest>,
+    ) -> Result<Response<GiveUpJournalResponse>, Status> {
+        let (engine, node) = (&self.engine, NodeId(request.get_ref().node_id));
+        check_identity(engine, &authorize(engine, &request, &[Role::Segd])?, node)?;
+        match history::leaders_mismatch(engine, history::seen_by(engine, request.metadata())?)
+            .await?
+        {
+            None | Some(HistoryMismatch::FoundedAgain(_)) => {}
+            Some(why) => return Err(history::refuse(engine, &why)),
+        }
+        // The reservation keeps two nodes from each relying on the other.
+        let request = AdminChange::CheckNode {
+            node,
+            purpose: CheckFor::Wipe,
+            reserve: true,
+        };
+        match engine.ask(|reply| Input::Admin { request, reply }).await {
+            Answer::Checked(check) => Ok(Response::new(GiveUpJournalResponse {
+                allowed: check.answer == CheckAnswer::Yes,
+                why: check.reasons.join("; "),
             })),
             answer => Err(rejection(engine, answer)),
         }
@@ -94,6 +134,7 @@ impl Metadata for NodesService {
         if !*self.engine.leads.borrow() {
             return Err(not_leader(&self.engine));
         }
+        history::check_caller(&self.engine, request.metadata()).await?;
         let (answers, stream) = mpsc::channel(session::ANSWER_CAPACITY);
         let (engine, heartbeats) = (self.engine.clone(), request.into_inner());
         tokio::spawn(session::serve(engine, identity, heartbeats, answers));
@@ -109,6 +150,7 @@ impl Metadata for NodesService {
         let identity = authorize(&self.engine, &request, &[Role::Segd])?;
         let node = NodeId(request.get_ref().node_id);
         check_identity(&self.engine, &identity, node)?;
+        history::check_caller(&self.engine, request.metadata()).await?;
         let parent = extract(request.metadata());
         let span =
             parent.and_then(|parent| OpenSpan::child("metad.report", &parent, Instant::now()));
@@ -146,6 +188,7 @@ impl Metadata for NodesService {
             let why = "this member has too many watchers; ask another member";
             return Err(Status::resource_exhausted(why));
         }
+        let seen = history::seen_by(&self.engine, request.metadata())?;
         let WatchRequest { after_version, who } = request.into_inner();
         tracing::debug!(%identity, who, after_version, "watch");
         // A member that is still replaying its log would give a new watcher an outdated snapshot.
@@ -155,6 +198,7 @@ impl Metadata for NodesService {
             let why = "this member is still catching up with its own log; ask another member";
             return Err(Status::unavailable(why));
         }
+        history::check_watcher(&self.engine, seen).await?;
         let updates = watching::watch(self.engine.clone(), after_version, self.watch_idle).boxed();
         let mut response = Response::new(updates);
         name_leader(&self.engine, response.metadata_mut());

@@ -71,6 +71,7 @@ async fn answer_heartbeat(
         disk_failed: beat.disk_failed,
         session,
         round_trip_us: beat.round_trip_us,
+        journal_end: beat.journal_end,
     };
     match engine.ask(|reply| Input::Heartbeat(heartbeat, reply)).await {
         Answer::Heartbeat { known: true } => Ok(HeartbeatResponse {

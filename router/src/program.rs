@@ -22,8 +22,14 @@ pub async fn main() -> anyhow::Result<()> {
     let (telemetry, stop) = seam_transport::service::init("router", &config.name)?;
     let failure = format!("{} cannot start", config.name);
     let server = Server::start(config).await.context(failure)?;
-    stop.await;
+    let start_again = tokio::select! {
+        () = stop => false,
+        () = server.founded_again() => true,
+    };
     server.shutdown().await;
     telemetry.shutdown().await;
+    if start_again {
+        return Err(seam_transport::service::start_again());
+    }
     Ok(())
 }

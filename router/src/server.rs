@@ -29,6 +29,8 @@ pub struct Server {
     tasks: JoinSet<()>,
     /// Serves `/metrics`, `/healthz` and `/status` until it is dropped.
     metrics: MetricsServer,
+    /// `None` if the updates do not come from metad.
+    metad: Option<MetaClient>,
 }
 
 impl Server {
@@ -38,7 +40,19 @@ impl Server {
         let tls = TlsMaterial::load(&config.tls)?;
         let metad = MetaClient::new(&config.metad, &tls, &config.grpc, Default::default())?;
         let updates = metad.watch(0, &config.name);
-        Server::start_with(config, tls, updates).await
+        let mut server = Server::start_with(config, tls, updates).await?;
+        server.metad = Some(metad);
+        Ok(server)
+    }
+
+    /// Waits until the cluster was founded again. The chains that this router knows are then wrong,
+    /// so the caller must replace it with a new one.
+    pub async fn founded_again(&self) {
+        let Some(metad) = &self.metad else {
+            return std::future::pending().await;
+        };
+        let lineage = metad.founded_again().await.lineage;
+        tracing::warn!(%lineage, "the cluster was founded again; starting again");
     }
 
     /// Like `start`, with loaded certificates and with `updates` in place of metad's watch.
@@ -90,6 +104,7 @@ impl Server {
             endpoint,
             tasks,
             metrics,
+            metad: None,
         })
     }
 

@@ -41,6 +41,9 @@ pub struct SegdConfig {
     /// Sizes and intervals for the disk, queues and caches.
     #[serde(default)]
     pub limits: SegdLimits,
+    /// Set by `--without-journal`: a missing or damaged journal is replaced with an empty one.
+    #[serde(skip)]
+    pub without_journal: bool,
 }
 
 /// Sizes and intervals for a node's disk, queues and caches.
@@ -53,6 +56,11 @@ pub struct SegdLimits {
     /// The number of received messages that may wait for processing; 0 counts as 1. When the queue
     /// is full, the node stops reading from routers and other nodes.
     pub input_queue: usize,
+    /// Milliseconds between two writes of how far the node has seen metad's history. If all nodes
+    /// crash, a backup of metad that is younger than this can pass for the newest state.
+    pub history_sync_ms: u64,
+    /// Milliseconds between two attempts to start with a damaged journal.
+    pub journal_retry_ms: u64,
     /// How many bytes of each open segment's newest records stay in memory for readers. Records
     /// that are not yet in the segment file stay even beyond this.
     pub cache_bytes: usize,
@@ -92,6 +100,8 @@ impl Default for SegdLimits {
         SegdLimits {
             journal_file_bytes: 64 << 20,
             input_queue: 8192,
+            history_sync_ms: 5000,
+            journal_retry_ms: 2000,
             cache_bytes: 8 << 20,
             tail_chunk_bytes: 256 << 10,
             sync_bytes: 16 << 20,

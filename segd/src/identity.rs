@@ -1,71 +1,140 @@
-//! Two small files in the data directory: the node's last incarnation, and the disk's birth, which
-//! says since when this disk has been in use (ADR 12). Both are lost with the disk, by design.
+//! The file `identity`, which says whose disk this is and what has run on it (ADR 24).
+//!
+//! It lies in the data directory. The journal's directory has a copy from the latest start, which
+//! shows that the two belong together, and which names the owner if the first file is lost.
 
 use anyhow::Context;
+use parking_lot::Mutex;
 use seam_journal::{Disk, whole};
-use seam_wire::{Incarnation, SegmentId};
-use std::time::{SystemTime, UNIX_EPOCH};
+use seam_wire::codec;
+use seam_wire::identity::{HistoryPoint, MAX_EARLIER_INCARNATIONS};
+use seam_wire::mix::Fnv;
+use seam_wire::{Incarnation, NodeId};
+use serde::{Deserialize, Serialize};
+use std::io;
+use std::sync::Arc;
 
-const INCARNATION: &str = "incarnation";
-const BIRTH: &str = "founded";
+const NAME: &str = "identity";
 
-/// Chooses and durably stores this process's incarnation: the wall clock in microseconds, or the
-/// stored number plus one if that is higher.
-pub fn next_incarnation(home: &dyn Disk) -> anyhow::Result<Incarnation> {
-    let last = read(home, INCARNATION)?.unwrap_or(0);
-    let clock = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .map_or(0, |since| since.as_micros());
-    let next = u64::try_from(clock).unwrap_or(0).max(last + 1);
-    write(home, INCARNATION, next)?;
-    Ok(Incarnation(next))
+/// A clock beyond this many microseconds counts as this, so that incarnations can always rise.
+const MAX_CLOCK_US: u64 = 1 << 62;
+
+/// The content of the file, after a checksum.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Identity {
+    pub node: NodeId,
+    /// A random number that the disk drew at its first start.
+    pub disk: u64,
+    /// The newest stored point of metad's history. `None` until the disk joins a cluster.
+    pub seen: Option<HistoryPoint>,
+    /// The highest incarnation that the disk knows of.
+    pub incarnation: Incarnation,
+    /// The incarnations whose writes the disk claims to have, oldest first: the last one that is
+    /// known to have registered, and those that started since.
+    pub vouches_for: Vec<Incarnation>,
+    /// The node has given up its journal and has not begun the new one yet.
+    pub journal_given_up: bool,
 }
 
-/// Returns the disk's birth: the first segment planned after this disk came into use. A lost
-/// earlier disk may have held lower segments. `None` on a new disk.
-pub fn read_birth(home: &dyn Disk) -> anyhow::Result<Option<SegmentId>> {
-    Ok(read(home, BIRTH)?.map(SegmentId))
-}
-
-/// Durably stores the disk's birth (see [`read_birth`]).
-pub fn write_birth(home: &dyn Disk, first: SegmentId) -> anyhow::Result<()> {
-    write(home, BIRTH, first.0)
-}
-
-fn read(home: &dyn Disk, name: &str) -> anyhow::Result<Option<u64>> {
-    let Some(text) = whole::read(home, name).with_context(|| format!("cannot read {name}"))? else {
-        return Ok(None);
-    };
-    let number = String::from_utf8_lossy(&text).trim().parse().map(Some);
-    number.with_context(|| format!("the file {name} is damaged: it must hold one number"))
-}
-
-fn write(home: &dyn Disk, name: &str, number: u64) -> anyhow::Result<()> {
-    whole::replace(home, name, &[number.to_string().as_bytes()])
-        .with_context(|| format!("cannot write {name}"))
-}
-
-#[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used)]
-    use super::*;
-    use seam_journal::sim::SimDisk;
-
-    #[test]
-    fn incarnations_rise_and_the_birth_is_stored() {
-        let home = SimDisk::new(1);
-        let first = next_incarnation(&home).unwrap();
-        assert!(next_incarnation(&home).unwrap() > first);
-        assert_eq!(read_birth(&home).unwrap(), None);
-        write_birth(&home, SegmentId(7)).unwrap();
-        assert_eq!(read_birth(&home).unwrap(), Some(SegmentId(7)));
+impl Identity {
+    /// Reads the file in `dir`. `None` if it is missing or damaged.
+    pub fn read(dir: &dyn Disk) -> anyhow::Result<Option<Identity>> {
+        let remedy = "cannot read the file `identity`; if the error stays, remove this one file";
+        let Some(bytes) = whole::read(dir, NAME).context(remedy)? else {
+            return Ok(None);
+        };
+        let parts = bytes.split_first_chunk();
+        let Some((_, body)) = parts.filter(|(stored, body)| **stored == checksum(body)) else {
+            tracing::error!("one of the two files named `identity` is damaged");
+            return Ok(None);
+        };
+        codec::load(body)
+            .map(Some)
+            .context("in the file `identity`")
     }
 
-    #[test]
-    fn the_error_names_a_damaged_file() {
-        let home = SimDisk::new(1);
-        whole::replace(&home, BIRTH, &[b"soon"]).unwrap();
-        let error = read_birth(&home).unwrap_err().to_string();
-        assert!(error.contains("founded is damaged"), "{error}");
+    /// Durably replaces the file in `dir`.
+    pub fn write(&self, dir: &dyn Disk) -> io::Result<()> {
+        let body = codec::store(self);
+        whole::replace(dir, NAME, &[&checksum(&body), &body])
+    }
+
+    /// Chooses the next incarnation. It follows the clock only so that a new disk usually needs no
+    /// second try. If the clock is behind, `random` keeps two images of one disk apart.
+    pub fn begin_incarnation(&mut self, unix_us: u64, random: u32) {
+        let (last, clock) = (self.incarnation.0, unix_us.min(MAX_CLOCK_US));
+        let jumped = last.saturating_add(1 + u64::from(random));
+        self.incarnation = Incarnation(if clock > last { clock } else { jumped });
+        if self.vouches_for.len() >= MAX_EARLIER_INCARNATIONS {
+            // If that one did register, metad takes the disk for an unknown one, which is safe.
+            self.vouches_for.remove(MAX_EARLIER_INCARNATIONS / 2);
+        }
+        self.vouches_for.push(self.incarnation);
+    }
+
+    /// Keeps `point` if it lies after the stored one.
+    pub fn note_seen(&mut self, point: HistoryPoint) {
+        let old = self.seen.get_or_insert(point);
+        if point.succeeds(old) || (point.same_lineage(old) && point.version > old.version) {
+            *old = point;
+        }
+    }
+}
+
+fn checksum(body: &[u8]) -> [u8; 8] {
+    Fnv::default().write(body).finish().to_le_bytes()
+}
+
+/// The identity of a running node.
+pub struct IdentityFile {
+    /// What this process stored when it started.
+    pub at_start: Identity,
+    /// What the file holds now. The lock is held while the file is replaced.
+    stored: Mutex<Identity>,
+    home: Arc<dyn Disk>,
+    journal: Arc<dyn Disk>,
+}
+
+impl IdentityFile {
+    /// Stores `identity` in both directories. Blocks.
+    pub fn create(
+        identity: Identity,
+        home: Arc<dyn Disk>,
+        journal: Arc<dyn Disk>,
+    ) -> io::Result<Arc<Self>> {
+        // In this order, only a rollback leaves an older incarnation in the journal's copy.
+        identity.write(&*journal)?;
+        identity.write(&*home)?;
+        Ok(Arc::new(IdentityFile {
+            stored: Mutex::new(identity.clone()),
+            at_start: identity,
+            home,
+            journal,
+        }))
+    }
+
+    /// Changes the identity durably. Writes nothing if `change` changes nothing.
+    pub async fn update(
+        self: &Arc<Self>,
+        change: impl FnOnce(&mut Identity) + Send + 'static,
+    ) -> anyhow::Result<()> {
+        let file = Arc::clone(self);
+        let written = seam_work::blocking(move || file.replace(change)).await?;
+        written.context("cannot write the file `identity`")
+    }
+
+    fn replace(&self, change: impl FnOnce(&mut Identity)) -> io::Result<()> {
+        let mut stored = self.stored.lock();
+        let mut new = stored.clone();
+        change(&mut new);
+        let copied = |of: &Identity| (of.incarnation, of.seen.map(|seen| seen.lineage));
+        if copied(&new) != copied(&stored) {
+            new.write(&*self.journal)?;
+        }
+        if new != *stored {
+            new.write(&*self.home)?;
+            *stored = new;
+        }
+        Ok(())
     }
 }

@@ -1,24 +1,20 @@
-//! The node's dealings with metad: registration, heartbeats, reports and the watch.
+//! The node's dealings with metad: heartbeats, reports and the watch.
 
 use crate::config::SegdConfig;
 use crate::health::NodeHealth;
 use crate::inventory::SentAt;
 use crate::node_loop::Inbox;
-use seam_grpc::{HeartbeatRequest, RegisterRequest};
+use crate::registration::{MIN_PAUSE, Registration};
+use seam_grpc::HeartbeatRequest;
 use seam_journal::Disk;
 use seam_transport::meta_client::{MetaClient, MetaError};
 use seam_wire::report::Report;
-use seam_wire::{Incarnation, NodeId, SegmentId, TraceContext};
+use seam_wire::{Incarnation, NodeId, TraceContext};
 use segd_core::io::{Input, ReportId};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-
-/// The shortest time between two attempts to register or to open a session.
-const MIN_PAUSE: Duration = Duration::from_millis(50);
-/// The limit of the backoff between registrations. A certificate error jumps to it at once.
-const MAX_PAUSE: Duration = Duration::from_secs(1);
 
 /// Talks to metad for this process and passes the answers to the node loop.
 pub struct MetadLink {
@@ -26,6 +22,7 @@ pub struct MetadLink {
     pub config: SegdConfig,
     /// The number of this run of the process. Registrations, heartbeats and reports carry it.
     pub incarnation: Incarnation,
+    pub registration: Registration,
     /// Supplies the load for heartbeats, and records whether metad answers.
     pub health: Arc<NodeHealth>,
     /// The data directory. Heartbeats report its free space.
@@ -52,57 +49,8 @@ impl MetadLink {
         });
     }
 
-    /// Registers and sends heartbeats, and registers again after each failure. Returns only if
-    /// metad refuses this process permanently.
-    pub async fn stay_registered(self: Arc<Self>) -> MetaError {
-        let (mut last_warning, mut pause) = ("", MIN_PAUSE);
-        loop {
-            let since = Instant::now();
-            let attempt = async {
-                self.register().await?;
-                last_warning = "";
-                self.send_heartbeats().await
-            };
-            if let Err(error) = attempt.await {
-                if error.is_final() {
-                    return error;
-                }
-                let warning = match &error {
-                    MetaError::Refused(_) => "metad does not accept this node yet; retrying",
-                    _ => "metad does not answer; continuing with the known metadata",
-                };
-                if std::mem::replace(&mut last_warning, warning) != warning {
-                    tracing::warn!(%error, "{warning}");
-                }
-                if matches!(error, MetaError::Untrusted { .. }) {
-                    pause = MAX_PAUSE;
-                }
-                self.health.metad_failed(error.to_string());
-            }
-            let took = since.elapsed();
-            sleep(pause.saturating_sub(took)).await;
-            let doubled = (pause * 2).min(MAX_PAUSE);
-            pause = if took < MAX_PAUSE { doubled } else { MIN_PAUSE };
-        }
-    }
-
-    async fn register(&self) -> Result<(), MetaError> {
-        let request = RegisterRequest {
-            node_id: self.config.id,
-            name: self.config.name.clone(),
-            addr: self.config.advertised(),
-            zone: self.config.zone.clone(),
-            incarnation: self.incarnation.0,
-        };
-        let answer = self.client.register(request).await?;
-        tracing::info!(version = answer.version, "registered with metad");
-        let next_segment = SegmentId(answer.next_segment);
-        self.inbox.push(Input::Registered { next_segment });
-        Ok(())
-    }
-
     /// Keeps a session open. Returns `Ok` when metad no longer knows this incarnation.
-    async fn send_heartbeats(&self) -> Result<(), MetaError> {
+    pub(crate) async fn send_heartbeats(&self) -> Result<(), MetaError> {
         let period = Duration::from_millis(self.config.limits.heartbeat_ms.max(10));
         let mut round_trip = Duration::ZERO;
         loop {
@@ -150,6 +98,7 @@ impl MetadLink {
             free_bytes: self.home.free_bytes().unwrap_or(0),
             write_bytes_per_s: load.write_bytes_per_s,
             open_segments: load.open_segments,
+            journal_end: self.registration.journal_end(),
             disk_failed: self.health.disk_failed.load(Ordering::Relaxed),
             round_trip_us: u64::try_from(round_trip.as_micros()).unwrap_or(u64::MAX),
             inventory: seam_wire::codec::encode(&self.inventory()).into(),

@@ -228,7 +228,6 @@ impl NodeLoop {
                     self.inbox.push(Input::JournalFailed);
                 }
             }
-            Effect::MarkDisk { first } => self.mark_disk(first),
             Effect::Read {
                 token,
                 segment,
@@ -328,18 +327,6 @@ impl NodeLoop {
                 tracing::warn!(%segment, %error, "refused a message");
             }
         }
-    }
-
-    /// Records the disk's birth in the background. A failure takes the node out of service.
-    fn mark_disk(&self, first: SegmentId) {
-        let (home, inbox) = (self.store.home(), self.inbox.clone());
-        seam_work::blocking(move || match crate::identity::write_birth(&*home, first) {
-            Ok(()) => inbox.push(Input::DiskMarked { first }),
-            Err(error) => {
-                tracing::error!("this node's replicas are out of service: {error:#}");
-                inbox.push(Input::JournalFailed);
-            }
-        });
     }
 
     fn close_stream(&mut self, stream: StreamId) {

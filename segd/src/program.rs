@@ -1,6 +1,6 @@
 //! The command line and the `main` function of the `segd` program.
 
-use crate::{SegdConfig, Server};
+use crate::{Exit, SegdConfig, Server};
 use anyhow::Context;
 use clap::Parser;
 use seam_transport::config::load_toml;
@@ -17,6 +17,10 @@ struct Args {
     /// [[metad]].
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
+    /// Start with an empty journal if the journal is missing or damaged. This gives up the node's
+    /// replicas of open segments, so ask `seam nodes check NODE --for wipe` first.
+    #[arg(long)]
+    without_journal: bool,
 }
 
 /// Runs a node until a signal stops it (`Ok`) or metad refuses it permanently (`Err`). Shuts down
@@ -24,22 +28,31 @@ struct Args {
 #[tokio::main]
 pub async fn main() -> anyhow::Result<()> {
     let args = Args::parse();
-    let config: SegdConfig = load_toml(&args.config)?;
+    let mut config: SegdConfig = load_toml(&args.config)?;
+    config.without_journal = args.without_journal;
     let (telemetry, stop) = seam_transport::service::init("segd", &config.name)?;
     let name = config.name.clone();
-    let mut server = Server::start(config)
-        .await
-        .with_context(|| format!("{name} cannot start"))?;
-    let refused = tokio::select! {
-        () = stop => None,
-        why = server.refused() => Some(why),
+    let mut stop = std::pin::pin!(stop);
+    let mut server = tokio::select! {
+        started = Server::start(config) => started.with_context(|| format!("{name} cannot start"))?,
+        () = &mut stop => return Ok(()),
     };
-    if let Some(why) = &refused {
-        tracing::error!(%why, "metad permanently refuses this node; stopping");
+    let exit = tokio::select! {
+        () = stop => None,
+        exit = server.refused() => Some(exit),
+    };
+    match &exit {
+        Some(Exit::Refused(why)) => {
+            tracing::error!(%why, "metad permanently refuses this node; stopping")
+        }
+        Some(Exit::Restart(why)) => tracing::warn!(%why, "starting again"),
+        None => {}
     }
     server.shutdown().await;
     telemetry.shutdown().await;
-    refused.map_or(Ok(()), |why| {
-        Err(why).with_context(|| format!("metad refuses {name}"))
-    })
+    match exit {
+        Some(Exit::Refused(why)) => anyhow::bail!("metad refuses {name}: {why}"),
+        Some(Exit::Restart(_)) => Err(seam_transport::service::start_again()),
+        None => Ok(()),
+    }
 }

@@ -3,19 +3,20 @@
 use crate::completions::Completions;
 use crate::config::SegdConfig;
 use crate::counters::NodeMetrics;
+use crate::data_dir::{self, DataDir};
 use crate::health::NodeHealth;
-use crate::identity;
 use crate::links::PeerLinks;
 use crate::listen::{StreamContext, accept_loop};
 use crate::meta::MetadLink;
 use crate::node_loop::{Inbox, NodeEvent, NodeLoop};
+use crate::registration::{Exit, Registration};
 use crate::status;
 use crate::store::Store;
 use crate::traces::NodeTraces;
 use anyhow::Context;
 use seam_transport::Role;
 use seam_transport::clock::Clock;
-use seam_transport::meta_client::{MetaClient, MetaError};
+use seam_transport::meta_client::MetaClient;
 use seam_transport::metrics::{MetricsServer, Registry, serve_health};
 use seam_transport::quic::{self, Acceptor};
 use seam_transport::runner::Runner;
@@ -40,8 +41,9 @@ pub struct Server {
     stop: CancellationToken,
     /// Yields the segments whose replica here may lack acknowledged records.
     node_loop: JoinHandle<BTreeSet<SegmentId>>,
-    /// Receives the reason if metad refuses this process permanently.
-    refusal: oneshot::Receiver<MetaError>,
+    /// Receives the reason if this process cannot go on.
+    refusal: oneshot::Receiver<Exit>,
+    metad: Arc<MetadLink>,
     /// The accept loop, the watch and the session with metad.
     tasks: JoinSet<()>,
     store: Arc<Store>,
@@ -53,8 +55,8 @@ pub struct Server {
 
 impl Server {
     /// Reads the data directory, stores a new incarnation, binds the sockets and starts the node's
-    /// tasks. Does not wait for metad. Fails if the settings are invalid or do not match the
-    /// certificate.
+    /// tasks. Waits for metad only if the journal is damaged. Fails if the settings are invalid or
+    /// do not match the certificate.
     pub async fn start(config: SegdConfig) -> anyhow::Result<Server> {
         Server::start_with(config, NodeSettings::default()).await
     }
@@ -62,19 +64,6 @@ impl Server {
     /// Like [`Server::start`], with other timeouts and buffer sizes for the core.
     pub async fn start_with(config: SegdConfig, settings: NodeSettings) -> anyhow::Result<Server> {
         config.validate()?;
-        let home = seam_journal::open_shared_dir(&config.data_dir);
-        home.map_err(anyhow::Error::from)
-            .and_then(|home| Ok(seam_journal::folder::claim(&*home)?))
-            .with_context(|| format!("cannot open data_dir {}", config.data_dir.display()))?;
-        let data_dir = config.data_dir.clone();
-        let limits = config.limits.clone();
-        let (store, stored) = seam_work::blocking(move || Store::open(&data_dir, &limits))
-            .await?
-            .with_context(|| format!("cannot open data_dir {}", config.data_dir.display()))?;
-        let home = store.home();
-        let place = || format!("in data_dir {}", config.data_dir.display());
-        let birth = identity::read_birth(&*home).with_context(place)?;
-        let incarnation = identity::next_incarnation(&*home).with_context(place)?;
         let tls = TlsMaterial::load(&config.tls)?;
         let identity = tls.identity();
         anyhow::ensure!(
@@ -82,8 +71,19 @@ impl Server {
             "this is {} by its settings and {identity} by its certificate; make them agree",
             config.name
         );
-        let endpoint = quic::endpoint(config.listen, &tls, &config.quic)?;
         let client = MetaClient::new(&config.metad, &tls, &config.grpc, Default::default())?;
+        let DataDir {
+            store,
+            stored,
+            identity,
+        } = data_dir::open(&config, &client)
+            .await
+            .with_context(|| format!("cannot open data_dir {}", config.data_dir.display()))?;
+        let (home, incarnation) = (store.home(), identity.at_start.incarnation);
+        if let Some(seen) = identity.at_start.seen {
+            client.note_seen(seen);
+        }
+        let endpoint = quic::endpoint(config.listen, &tls, &config.quic)?;
         let registry = Registry::new("segd");
         CertWatch::start(&tls, &config.tls).show(&registry);
         let counters = Arc::new(NodeMetrics::new(&registry));
@@ -102,7 +102,7 @@ impl Server {
         let (replicas, copies) = (stored.replicas, stored.copies);
         tracing::info!(replicas = replicas.len(), copies = copies.len(), %incarnation, "starting");
         let clock = Clock::new();
-        let mut core = Node::new(node, incarnation, settings, birth, replicas);
+        let mut core = Node::new(node, incarnation, settings, replicas);
         core.set_copies(copies, stored.opened_below);
         for (segment, state) in core.copy_states() {
             health.copies.lock().set(segment, state);
@@ -115,6 +115,7 @@ impl Server {
             client,
             config: config.clone(),
             incarnation,
+            registration: Registration::new(identity, store.journal().clone()),
             health: Arc::clone(&health),
             home,
             inbox: inbox.clone(),
@@ -157,11 +158,14 @@ impl Server {
         tasks.spawn(scrub);
         tasks.spawn(accept_loop(acceptor, shared));
         tasks.spawn(Arc::clone(&metad).watch());
-        tasks.spawn(async move { drop(refuse.send(metad.stay_registered().await)) });
+        tasks.spawn(Arc::clone(&metad).keep_history_stored());
+        let registered = Arc::clone(&metad).stay_registered();
+        tasks.spawn(async move { drop(refuse.send(registered.await)) });
         Ok(Server {
             stop,
             node_loop,
             refusal,
+            metad,
             tasks,
             store,
             endpoint,
@@ -169,9 +173,9 @@ impl Server {
         })
     }
 
-    /// Waits until metad refuses this process permanently, because its certificate is wrong or
-    /// another process has its id. The caller should then log the reason and exit.
-    pub async fn refused(&mut self) -> MetaError {
+    /// Waits until an answer of metad shows that this process cannot go on. The caller must then
+    /// shut it down.
+    pub async fn refused(&mut self) -> Exit {
         match (&mut self.refusal).await {
             Ok(why) => why,
             Err(_) => std::future::pending().await,
@@ -184,6 +188,9 @@ impl Server {
         self.stop.cancel();
         self.endpoint.close(quic::code::SHUTDOWN, b"segd stops");
         self.tasks.shutdown().await;
+        if let Err(error) = self.metad.store_history().await {
+            tracing::warn!("{error:#}; check the disk");
+        }
         let unknown = match self.node_loop.await {
             Ok(unknown) => unknown,
             Err(error) => {

@@ -4,7 +4,7 @@ mod copies;
 
 pub use seam_grpc::StatusResponse as Status;
 pub use seam_wire::admin::{
-    AcceptedLoss, NodeInfo, RangeInfo, RecoveryInfo, SegmentInfo, TopicInfo,
+    AcceptedLoss, NodeInfo, NodeOrphans, RangeInfo, RecoveryInfo, SegmentInfo, TopicInfo,
 };
 pub use seam_wire::roll::{
     Announcement as RollAnnouncement, RecoveryStats as RollRecovery, RollRecord,
@@ -124,6 +124,12 @@ impl Admin {
     /// Returns all segd nodes sorted by id, including dead ones.
     pub async fn list_nodes(&self) -> Result<Vec<NodeInfo>, Error> {
         self.read("list nodes", AdminRequest::ListNodes).await
+    }
+
+    /// Returns, for each node, the segments that it keeps although no topic has them. They remain
+    /// after the cluster was founded again from an older state.
+    pub async fn list_orphans(&self) -> Result<Vec<NodeOrphans>, Error> {
+        self.read("list orphans", AdminRequest::ListOrphans).await
     }
 
     /// Asks the head segment of one range, or of all ranges for `None`, to roll to its successor

@@ -8,6 +8,7 @@
 //! segment.
 
 use crate::{CopyChange, Departure, Meta, OpeningStats, RecoveryStats, Refusal};
+use seam_wire::identity::DiskClaim;
 use seam_wire::meta::{NodeState, RollReason};
 use seam_wire::msg::Decision;
 use seam_wire::report::{GateStats, RollStats};
@@ -25,7 +26,7 @@ pub enum RollBy {
 }
 
 /// What a node says about itself when it joins the cluster.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Registration {
     pub id: NodeId,
     /// The name in the node's certificate. A name and an id belong together forever.
@@ -36,6 +37,7 @@ pub struct Registration {
     pub zone: String,
     /// The number of this run of the node's process. Each start raises it.
     pub incarnation: Incarnation,
+    pub disk: DiskClaim,
 }
 
 /// The appointment of a recovery agent.
@@ -111,6 +113,14 @@ impl RollDecision {
 /// One entry of the replicated log.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Command {
+    /// Marks the start of a leader's term with a random number.
+    BeginTerm { tag: u64 },
+    /// Records the last journal entry that each of these incarnations has synced.
+    RecordJournals {
+        ends: Vec<(NodeId, Incarnation, u64)>,
+    },
+    /// Records that `node` keeps a discarded segment, which it knows as a part of a chain.
+    KeepOrphan { segment: SegmentId, node: NodeId },
     /// Adds a node, or brings it back after a restart or after it was marked dead. Refused for an
     /// outdated incarnation.
     RegisterNode(Registration),
@@ -215,6 +225,7 @@ impl Command {
     pub(crate) fn range(&self, meta: &Meta) -> Option<RangeId> {
         use Command::*;
         match self {
+            BeginTerm { .. } | RecordJournals { .. } | KeepOrphan { .. } => None,
             RegisterNode(_) | SetNodeState { .. } => None,
             CreateTopic { .. } | AlterTopic { .. } | DeleteTopic { .. } => None,
             ChangeCopies(_) | Depart { .. } => None,

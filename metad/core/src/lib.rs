@@ -21,6 +21,6 @@ pub use planner::*;
 pub use refusal::Refusal;
 pub use seam_wire::roll::{OpeningStats, RecoveryCause, RecoveryStats, RollRecord};
 pub use state::{
-    Applied, BrokenInvariant, CandidateCounts, CopyChange, CopyStep, Departure, Meta, RangeView,
-    Reservation, RestoreError, SealInfo,
+    Applied, BrokenInvariant, CandidateCounts, CopyChange, CopyStep, Departure, HistoryMismatch,
+    Meta, RangeView, Reservation, RestoreError, SealInfo,
 };

@@ -40,6 +40,10 @@ pub struct PlannerTiming {
     /// Time that a node has to replace a broken session before the leader declares it dead. A
     /// distant node gets more, but none gets more than `node_suspect_ms`.
     pub session_grace_ms: u64,
+    /// The interval at which the leader commits how far the nodes' journals reach.
+    pub journal_commit_ms: u64,
+    /// Time for all replicas of a head to return after the cluster was founded again.
+    pub found_again_wait_ms: u64,
     /// Time for a candidate to become ready before the leader prepares another. It doubles with
     /// each waiting candidate, up to a factor of 8.
     pub ready_timeout_ms: u64,
@@ -63,6 +67,8 @@ impl Default for PlannerTiming {
             node_heartbeat_ms: 500,
             node_suspect_ms: 3000,
             session_grace_ms: 150,
+            journal_commit_ms: 60_000,
+            found_again_wait_ms: 30_000,
             ready_timeout_ms: 2000,
             recovery_patience_ms: 3000,
             recoveries: 16,

@@ -1,6 +1,7 @@
 //! The reasons for which the state refuses a command.
 
 use seam_wire::error::{ErrorCode, WireError};
+use seam_wire::identity::Lineage;
 use seam_wire::msg::Decision;
 use seam_wire::{Epoch, Incarnation, NodeId, Offset, RangeId, SegmentId, TopicId};
 use thiserror::Error;
@@ -9,6 +10,13 @@ use thiserror::Error;
 /// command.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Refusal {
+    #[error("this state never had a leader, so there is no cluster to found again")]
+    NeverFounded,
+    #[error(
+        "{given} must lie above {current}, and be at most {}",
+        Lineage::MAX_NUMBER
+    )]
+    BadLineage { current: Lineage, given: Lineage },
     #[error("{0} is not a node of this cluster")]
     UnknownNode(NodeId),
     #[error("{0} does not exist")]

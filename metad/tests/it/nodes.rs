@@ -172,6 +172,7 @@ pub fn registration(id: NodeId) -> RegisterRequest {
         addr: format!("127.0.0.1:{}", 9000 + id.0),
         zone: format!("rack-{}", id.0),
         incarnation: INCARNATION.0,
+        ..Default::default()
     }
 }
 

@@ -8,12 +8,14 @@ mod call;
 mod config;
 mod error;
 mod members;
+mod seen;
 mod session;
 mod watch;
 
 pub use config::{MetaClientConfig, MetaMember};
 pub use error::{MetaError, RETRY_KEY};
 pub use members::LEADER_KEY;
+pub use seen::SEEN_KEY;
 pub use session::MetaSession;
 pub use watch::MetaWatch;
 
@@ -26,6 +28,7 @@ use seam_grpc as rpc;
 use seam_grpc::admin_client::AdminClient;
 use seam_grpc::metadata_client::MetadataClient;
 use seam_wire::admin::{AdminChange, AdminRequest, TopicInfo};
+use seam_wire::identity::Admission;
 use seam_wire::report::Report;
 use seam_wire::topic::TopicConfig;
 use seam_wire::{Incarnation, NodeId, TraceContext};
@@ -80,12 +83,31 @@ impl MetaClient {
 
     /// Announces a segd node to the leader after a start of its process, or when the leader no
     /// longer knows it.
-    pub async fn register(
+    pub async fn register(&self, request: rpc::RegisterRequest) -> Result<Admission, MetaError> {
+        let attempt = |channel, body| async {
+            metadata(channel)
+                .register(self.members.seen.attach(traced(body)))
+                .await
+        };
+        let answer = self.call("register", &request, attempt).await?;
+        seam_wire::codec::decode(&answer.admission).map_err(|why| {
+            MetaError::Undecodable(Status::internal(format!(
+                "the answer does not parse: {why}"
+            )))
+        })
+    }
+
+    /// Asks the leader whether the other nodes can do without the damaged journal of `node`.
+    pub async fn give_up_journal(
         &self,
-        request: rpc::RegisterRequest,
-    ) -> Result<rpc::RegisterResponse, MetaError> {
-        let attempt = |channel, body| async { metadata(channel).register(traced(body)).await };
-        self.call("register", &request, attempt).await
+        node: NodeId,
+    ) -> Result<rpc::GiveUpJournalResponse, MetaError> {
+        let request = rpc::GiveUpJournalRequest { node_id: node.0 };
+        let attempt = |channel, body| async move {
+            let request = self.members.seen.attach(traced(body));
+            metadata(channel).give_up_journal(request).await
+        };
+        self.call("give up a journal", &request, attempt).await
     }
 
     /// Returns the status of the first member that answers, which is the leader if one is known.
@@ -103,7 +125,8 @@ impl MetaClient {
         &self,
         first: rpc::HeartbeatRequest,
     ) -> Result<MetaSession, MetaError> {
-        let (beats, answers) = self.call("session", &first, session::open).await?;
+        let open = |channel, first| session::open(channel, first, &self.members);
+        let (beats, answers) = self.call("session", &first, open).await?;
         let (members, timeout) = (self.members.clone(), self.config.attempt_timeout());
         Ok(MetaSession::new(members, timeout, beats, answers))
     }
@@ -124,7 +147,7 @@ impl MetaClient {
             report: body.into(),
         };
         self.call("report", &request, |channel, request| async move {
-            let mut request = traced(request);
+            let mut request = self.members.seen.attach(traced(request));
             inject_context(request.metadata_mut(), trace.as_ref());
             metadata(channel).report(request).await
         })

@@ -1,6 +1,7 @@
 //! What the `main` of every service does before it starts its server.
 
 use crate::telemetry::{self, TelemetryGuard};
+use std::os::unix::process::CommandExt;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Sets up logs, traces, TLS and the limit of open files for the service `program` (`segd`) whose
@@ -26,4 +27,13 @@ pub fn init(
         }
         tracing::info!("stopping");
     }))
+}
+
+/// Replaces this process with a new run of the same command line, under the same process id.
+/// Returns only if that fails.
+pub fn start_again() -> anyhow::Error {
+    let mut args = std::env::args_os();
+    let program = args.next().unwrap_or_default();
+    let error = std::process::Command::new(program).args(args).exec();
+    anyhow::Error::new(error).context("this process must start again, and cannot do so itself")
 }

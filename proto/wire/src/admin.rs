@@ -19,6 +19,8 @@ pub enum AdminRequest {
     DescribeTopic(String),
     /// Answered with `Vec<NodeInfo>`.
     ListNodes,
+    /// Answered with `Vec<NodeOrphans>`, one for each node.
+    ListOrphans,
     /// Answered with [`ClusterHealth`](crate::health::ClusterHealth).
     Health,
     /// Asks for the `last` newest rolls of each range of the topic `name`; 0 asks for all that
@@ -68,6 +70,17 @@ impl From<AdminChange> for AdminRequest {
     fn from(change: AdminChange) -> Self {
         AdminRequest::Change(change)
     }
+}
+
+/// The segments on one node that are in no chain, but may hold acknowledged records. Nobody serves
+/// or deletes them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeOrphans {
+    pub node: String,
+    /// How many the node has. `None` if it has not listed its copies to this leader.
+    pub count: Option<u64>,
+    /// The lowest of their ids, at most 10,000. The files are `segments/ID.log`.
+    pub segments: Vec<u64>,
 }
 
 /// A roll and its trace. The trace is `None` if there was none or the old segment is deleted.

@@ -1,6 +1,6 @@
 //! Tells clusters, their histories and the disks of a node apart (ADR 24).
 
-use crate::{Incarnation, Offset, SegmentId};
+use crate::{Epoch, Incarnation, Offset, SegmentId};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -38,15 +38,15 @@ impl Lineage {
         u64::from(self.number) << Self::ID_BITS
     }
 
-    /// Returns the number of the lineage that created `segment`.
-    pub fn number_of(segment: SegmentId) -> u64 {
-        segment.0 >> Self::ID_BITS
+    /// Returns whether a recovery in `epoch` belongs to a later lineage than `segment`.
+    pub fn inherited(segment: SegmentId, epoch: Epoch) -> bool {
+        epoch.0 >> Self::ID_BITS > segment.0 >> Self::ID_BITS
     }
 
     /// Returns an offset that no lineage before that of `segment` has reached in any range. Each
     /// lineage has room for a thousand accepted losses in one range.
     pub fn unused_offset(segment: SegmentId) -> Offset {
-        Offset(Self::number_of(segment) << Self::OFFSET_BITS)
+        Offset((segment.0 >> Self::ID_BITS) << Self::OFFSET_BITS)
     }
 }
 
@@ -65,6 +65,18 @@ pub struct HistoryPoint {
     /// was restored from a backup reaches the same version under another tag.
     pub term_tag: u64,
     pub version: u64,
+}
+
+impl HistoryPoint {
+    /// Returns whether both points belong to the same lineage of the same cluster.
+    pub fn same_lineage(&self, other: &HistoryPoint) -> bool {
+        (self.cluster, self.lineage) == (other.cluster, other.lineage)
+    }
+
+    /// Returns whether this point belongs to a later founding of the cluster of `other`.
+    pub fn succeeds(&self, other: &HistoryPoint) -> bool {
+        self.cluster == other.cluster && self.lineage.number > other.lineage.number
+    }
 }
 
 /// What a node says about its disk when it registers.
@@ -98,4 +110,6 @@ pub enum Admission {
     /// This incarnation has reported a longer journal before, up to entry `synced`. Its machine
     /// was resumed from a snapshot.
     RolledBack { synced: u64 },
+    /// The cluster has a newer lineage than the node knows. Nothing was registered.
+    FoundedAgain { at: HistoryPoint },
 }

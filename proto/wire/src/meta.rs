@@ -3,6 +3,7 @@
 //! A view holds the whole current state of its object, so a receiver that missed updates needs only
 //! the newest view.
 
+use crate::identity::HistoryPoint;
 use crate::msg::Decision;
 use crate::topic::TopicConfig;
 use crate::{
@@ -299,10 +300,13 @@ pub enum MetaItem {
     Segment(SegmentView),
     Node(NodeView),
     /// Sent only in a full snapshot. metad has assigned every segment id below `next_segment`. Such
-    /// a segment that the snapshot does not list no longer exists, and nodes delete its files.
+    /// a segment that the snapshot does not list is in no chain.
     Ids {
         next_segment: SegmentId,
     },
+    /// Says which history this update and the next ones belong to. Sent in a full snapshot, and
+    /// when a leader's term begins.
+    History(HistoryPoint),
 }
 
 /// One message of the watch stream.

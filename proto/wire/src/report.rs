@@ -65,6 +65,8 @@ pub enum Report {
         next: SegmentId,
         stats: AgentStats,
     },
+    /// metad's view contradicts what the node has stored, so the node keeps its replica as it is.
+    Disputed { segment: SegmentId },
 }
 
 impl Report {
@@ -78,6 +80,7 @@ impl Report {
             | Self::Released { segment }
             | Self::Reclaimed { segment, .. }
             | Self::Stalled { segment }
+            | Self::Disputed { segment }
             | Self::Undecidable { segment, .. }
             | Self::Recovered { segment, .. } => segment,
         }

@@ -52,6 +52,14 @@ traps! {
     FenceNotRechecked = "fence-not-rechecked" | "V6",
     /// A node that lost its disk answers a recovery as an empty replica.
     LostDiskVotes = "lost-disk-votes" | "V7",
+    /// metad trusts the replicas on an old image of a disk.
+    OldImageTrusted = "old-image-trusted",
+    /// metad trusts a journal that has lost synced entries.
+    ShortJournalTrusted = "short-journal-trusted",
+    /// A disk that returns opens the segments of its replacement as empty.
+    FormerDiskCreates = "former-disk-creates",
+    /// metad serves a node that knows another cluster or another history.
+    AnyHistoryAccepted = "any-history-accepted",
     /// A primary switches to a candidate that it has released.
     ReleasedIsChosen = "released-is-chosen" | "V8",
     /// A primary answers a retry before the original append is committed.

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use seam_wire::batch::BatchHeader;
 use seam_wire::copies::{CopyOrder, CopyState, Digest};
 use seam_wire::error::WireError;
+use seam_wire::identity::Verdict;
 use seam_wire::meta::{MetaUpdate, SegmentSpec};
 use seam_wire::msg::{Decision, FromSegd, Peer, SealEntry};
 use seam_wire::report::Report;
@@ -48,11 +49,8 @@ pub struct StoredCopy {
 pub enum Input {
     /// Changed views, or a full snapshot, from metad's watch.
     Meta(MetaUpdate),
-    /// metad's leader has registered this process. All segments planned before that have ids below
-    /// `next_segment`.
-    Registered { next_segment: SegmentId },
-    /// The mark that [`Effect::MarkDisk`] asked for is durable.
-    DiskMarked { first: SegmentId },
+    /// metad's leader has registered this process and judged its disk. Sent once.
+    Admitted(Verdict),
     /// A connection to this peer was established. Messages sent to it earlier may be lost.
     PeerUp(NodeId),
     /// A message from another node about `segment`. `payload` holds its batches, if it has any.
@@ -163,9 +161,6 @@ pub enum Effect {
         writes: Vec<Write>,
         durability: Durability,
     },
-    /// Durably store `first`, the first segment id planned after this disk came into use. Then send
-    /// [`Input::DiskMarked`].
-    MarkDisk { first: SegmentId },
     /// Read persisted batches starting at `from`: at least one, and then up to `max_bytes`. Answer
     /// with [`Input::ReadDone`].
     Read {

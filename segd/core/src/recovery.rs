@@ -6,6 +6,7 @@
 //! copies records until the end is safe, and then reports it. Only metad's commit makes it final.
 
 use crate::traps::{self, Trap};
+use seam_wire::identity::Lineage;
 use seam_wire::meta::SegmentSpec;
 use seam_wire::msg::{Decision, ReplicaTail};
 use seam_wire::{Epoch, NodeId, Offset, SegmentId};
@@ -91,8 +92,11 @@ impl Agent {
     fn choose_end(&mut self) -> Option<Decision> {
         let all_replied = self.answers.len() + self.unable.len() == self.replicas;
         let by_loss = self.loss_rounds.is_some() && (self.given_up || all_replied);
+        let inherited = Lineage::inherited(self.segment, self.epoch);
         let quorum = if traps::active(Trap::EndFromOne) {
             1
+        } else if inherited {
+            self.replicas
         } else {
             self.quorum
         };
@@ -106,7 +110,15 @@ impl Agent {
             highest = Offset(highest.0.saturating_sub(1)).plus(1);
         }
         let (end, next) = (highest.max(self.start), self.candidate);
-        self.decision = Some(seal.map_or(Decision { end, next }, |seal| seal.decision()));
+        self.decision = Some(if inherited {
+            // The successor that a seal entry names is an orphan now, but it may have given the
+            // offsets from there on to other records.
+            let seals = self.answers.values().filter_map(|tail| tail.seal);
+            let end = seals.map(|seal| seal.end).fold(end, Offset::min);
+            Decision { end, next }
+        } else {
+            seal.map_or(Decision { end, next }, |seal| seal.decision())
+        });
         self.decision
     }
 
@@ -183,6 +195,10 @@ impl Agent {
         }
         if self.loss_rounds.is_some() {
             needed = needed.min(self.answers.len());
+        }
+        if Lineage::inherited(self.segment, self.epoch) {
+            // Files may be closed or cut short, and take no more records. Repairs add the copies.
+            needed = needed.min(1);
         }
         (full >= needed || traps::active(Trap::NoCopies)).then_some(decision)
     }

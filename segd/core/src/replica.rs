@@ -6,6 +6,7 @@
 
 use crate::fence::{Fence, Raise};
 use crate::traps::{self, Trap};
+use seam_wire::identity::Lineage;
 use seam_wire::msg::{Decision, ReplicaTail, SealEntry};
 use seam_wire::{Epoch, NodeId, Offset, SegmentId};
 use std::collections::BTreeSet;
@@ -272,7 +273,16 @@ impl Replica {
     /// Returns what the replica durably holds. An agent may rely on it only after a durable
     /// promise.
     pub fn tail(&self) -> ReplicaTail {
-        let seal = self.seal.filter(|_| self.seal_durable);
+        // A later lineage does not know the decision, and must not end the segment after it.
+        let forgotten = self
+            .decision
+            .filter(|_| Lineage::inherited(self.id, self.epoch()));
+        let as_seal = forgotten.map(|Decision { end, next }| SealEntry {
+            end,
+            next,
+            table_hash: 0,
+        });
+        let seal = as_seal.or(self.seal.filter(|_| self.seal_durable));
         ReplicaTail {
             start: self.start,
             durable_end: self.durable_end,

@@ -5,6 +5,7 @@ use seam_wire::admin::AdminChange;
 use seam_wire::copies::CopyOrder;
 use seam_wire::error::WireError;
 use seam_wire::health::NodeCheck;
+use seam_wire::identity::Admission;
 use seam_wire::report::Report;
 use seam_wire::{Epoch, Incarnation, NodeId, SegmentId, Tick, TopicId, TraceContext};
 
@@ -37,6 +38,8 @@ pub struct Heartbeat {
     pub session: SessionId,
     /// Round-trip time of the previous heartbeat, measured by the node. 0 if not known yet.
     pub round_trip_us: u64,
+    /// The number of the last entry that the node's journal has synced.
+    pub journal_end: u64,
 }
 
 /// An event that the planner reacts to. Each input with a [`ReplyId`] gets exactly one
@@ -90,15 +93,8 @@ pub enum Answer {
     NotLeader,
     /// If `known` is false, the node must register (again).
     Heartbeat { known: bool },
-    /// The node's registration is committed.
-    Registered {
-        /// The metadata version that contains the registration.
-        version: u64,
-        /// The interval at which the leader expects heartbeats.
-        heartbeat_ms: u32,
-        /// Every segment planned before this registration has a lower id.
-        next_segment: SegmentId,
-    },
+    /// The node is registered, or learns why its process must start again.
+    Registration(Admission),
     /// If `done` is false, the node must repeat the report later. `why` explains a refusal or
     /// delay, and is empty on success.
     Report { done: bool, why: String },

@@ -141,7 +141,8 @@ impl Planner {
     /// Answers a heartbeat, and records it if the node is alive and registered in that incarnation.
     /// Marks all ranges for reconciling if the node was unreachable or reports a failed disk.
     pub(super) fn on_heartbeat(&mut self, cx: Context<'_>, beat: Heartbeat, reply: ReplyId) {
-        let known = cx.meta.check_alive(beat.node, beat.incarnation).is_ok();
+        let known = cx.meta.check_alive(beat.node, beat.incarnation).is_ok()
+            && self.journals.note(cx.meta, &beat);
         self.reply(reply, Answer::Heartbeat { known });
         if !known {
             return;

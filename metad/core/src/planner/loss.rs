@@ -49,6 +49,22 @@ impl Planner {
         })
     }
 
+    /// Returns whether enough replicas are back to end a head of an earlier lineage: all of them,
+    /// or a recovery quorum once the others have had `found_again_wait_ms`.
+    pub(super) fn may_end_inherited(&self, cx: Context<'_>, id: SegmentId) -> bool {
+        let head = cx.meta.record(id);
+        let back = head
+            .replicas
+            .iter()
+            .filter(|node| self.is_reachable(cx, **node))
+            .count();
+        let deadline = self
+            .liveness
+            .observing_since
+            .after_ms(self.timing.found_again_wait_ms);
+        back == head.replicas.len() || (back >= head.quorum().recovery() && cx.now >= deadline)
+    }
+
     /// Proposes an agent that ends the stuck `head` without a recovery quorum, and answers `reply`
     /// when that is applied. A repeated request leaves a working agent in place and is answered
     /// immediately, because replacing it each time would let no agent finish.

@@ -11,6 +11,7 @@ mod admin;
 mod applied;
 mod copies;
 mod io;
+mod journals;
 mod liveness;
 mod loss;
 mod nodes;
@@ -71,6 +72,7 @@ pub struct Planner {
     /// When this member became the leader, and the committed uptime in milliseconds at that time.
     uptime_at_election: (Tick, u64),
     liveness: Liveness,
+    journals: journals::Journals,
     proposals: Proposals,
     copies: Copies,
     /// Unanswered `RollTopic` requests.
@@ -242,6 +244,7 @@ impl Planner {
         self.next_sweep = cx.now.after_ms(self.timing.sweep_ms);
         self.commit_uptime(cx);
         self.forget_finished_segments(cx.meta);
+        self.commit_journal_ends(cx);
         self.dirty.extend(cx.meta.ranges.keys());
         for range in cx.meta.ranges.keys() {
             if let Some(trim) = self.due_trim(cx, *range) {

@@ -7,6 +7,7 @@
 use super::{Answer, Context, Effect, Planner, ProposalId, ReplyId};
 use crate::{Command, Outcome};
 use seam_wire::error::{ErrorCode, WireError};
+use seam_wire::identity::Admission;
 use seam_wire::{NodeId, RangeId, SegmentId, Tick, TopicId};
 use std::collections::BTreeMap;
 
@@ -14,6 +15,8 @@ use std::collections::BTreeMap;
 /// name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Subject {
+    BeginTerm,
+    RecordJournals,
     /// A node's registration or state.
     Node(NodeId),
     /// The creation of a topic with this name.
@@ -42,6 +45,9 @@ impl Subject {
     fn of(command: &Command) -> Subject {
         use Command::*;
         match command {
+            BeginTerm { .. } => Subject::BeginTerm,
+            RecordJournals { .. } => Subject::RecordJournals,
+            KeepOrphan { segment, node } => Subject::ConfirmReclaimed(*segment, *node),
             RegisterNode(node) => Subject::Node(node.id),
             SetNodeState { id, .. } => Subject::Node(*id),
             CreateTopic { name, .. } => Subject::CreateTopic(name.clone()),
@@ -251,11 +257,13 @@ impl Planner {
 
     fn success_answer(&self, cx: Context<'_>, command: &Command, outcome: &Outcome) -> Answer {
         match (command, outcome) {
-            (Command::RegisterNode(_), _) => Answer::Registered {
-                version: cx.meta.version(),
-                heartbeat_ms: u32::try_from(self.timing.node_heartbeat_ms).unwrap_or(u32::MAX),
-                next_segment: cx.meta.next_segment(),
-            },
+            (Command::RegisterNode(node), _) => Answer::Registration(Admission::Admitted {
+                verdict: cx
+                    .meta
+                    .verdict(node.id)
+                    .expect("the node has just registered"),
+                at: cx.meta.history_point().unwrap_or_default(),
+            }),
             (Command::AlterTopic { topic, .. }, _) => Answer::Topic(*topic),
             (Command::DeleteTopic { .. }, _) => Answer::Deleted,
             (Command::SetNodeState { .. }, _) => Answer::Drained,

@@ -52,7 +52,8 @@ impl Planner {
         let expiry_ms = self.timing.recovery_patience_ms * STALL_EXPIRY_FACTOR;
         let stalled_at = self.stalled_at.get(&id);
         let stalled = stalled_at.is_some_and(|at| cx.now < at.after_ms(expiry_ms));
-        segment.recovery.is_some() || self.primary_failed(cx, segment) || stalled
+        let failed = self.primary_failed(cx, segment) || cx.meta.is_inherited(id);
+        segment.recovery.is_some() || failed || stalled
     }
 
     /// Proposes a recovery agent for head `id`, unless one is in flight or working; for a working
@@ -79,7 +80,11 @@ impl Planner {
             self.paced.insert(segment.range);
             return Provision::Blocked("too many other recoveries are running".to_owned());
         }
-        match self.next_appointment(cx, id, segment.loss_accepted()) {
+        let inherited = cx.meta.is_inherited(id);
+        if inherited && !segment.loss_accepted() && !self.may_end_inherited(cx, id) {
+            return Provision::Blocked(format!("the replicas of {id} have not registered yet"));
+        }
+        match self.next_appointment(cx, id, segment.loss_accepted() || inherited) {
             Ok(command) => {
                 self.propose(cx, command);
                 Provision::Proposed

@@ -5,18 +5,38 @@
 //! the log. A broken session shows that a process has ended. After a power loss or an election no
 //! session breaks, so a short silence counts too.
 
-use super::admin::{invalid, unavailable};
+use super::admin::unavailable;
 use super::proposals::Waiter;
 use super::{Answer, Context, Planner, ReplyId};
-use crate::{Command, Refusal, Registration};
+use crate::{Command, Registration};
 use seam_wire::NodeId;
 use seam_wire::error::{ErrorCode, WireError};
+use seam_wire::identity::Admission;
 
 impl Planner {
     /// Proposes the registration, and answers `reply` when it is applied. Refuses immediately if id
     /// and name conflict, the incarnation is outdated, or another process may be running with this
     /// id. The last refusal is retryable until that process proves to be alive.
-    pub(super) fn on_register(&mut self, cx: Context<'_>, node: Registration, reply: ReplyId) {
+    pub(super) fn on_register(&mut self, cx: Context<'_>, mut node: Registration, reply: ReplyId) {
+        if let Some(current) = cx
+            .meta
+            .incarnation(node.id)
+            .filter(|known| *known > node.incarnation)
+        {
+            return self.reply(reply, Answer::Registration(Admission::Outdated { current }));
+        }
+        let synced_by = |incarnation| self.journals.end(cx.meta, node.id, incarnation);
+        let (claim, synced) = (&mut node.disk, synced_by(node.incarnation));
+        if claim.journal_end < synced {
+            return self.reply(
+                reply,
+                Answer::Registration(Admission::RolledBack { synced }),
+            );
+        }
+        // The state checks the journal too, but does not know the latest heartbeats.
+        claim
+            .earlier
+            .retain(|earlier| claim.journal_end >= synced_by(*earlier));
         match self.admit(cx, &node) {
             Ok(()) => self.propose_for(cx, Command::RegisterNode(node), Waiter::Request(reply)),
             Err(error) => self.reply(reply, Answer::Failed(error)),
@@ -28,14 +48,9 @@ impl Planner {
     fn admit(&mut self, cx: Context<'_>, new: &Registration) -> Result<(), WireError> {
         let name = &new.name;
         let addr = cx.meta.node(new.id).map_or("", |holder| &holder.addr);
-        cx.meta.check_registration(new).map_err(|why| match why {
-            Refusal::StaleIncarnation { .. } => invalid(format!(
-                "a newer process at {addr} has registered as {name}: stop the process that should \
-                 not run, then restart the other (if there is no other process, the clock of this \
-                 machine is behind)"
-            )),
-            why => WireError::from(&why),
-        })?;
+        cx.meta
+            .check_registration(new)
+            .map_err(|why| WireError::from(&why))?;
         if cx.meta.incarnation(new.id) == Some(new.incarnation) || !self.may_run(cx, new.id) {
             return Ok(());
         }

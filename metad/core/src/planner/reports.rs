@@ -66,7 +66,10 @@ impl Planner {
         let ((node, incarnation), id) = (sender, report.segment());
         let segment = match cx.meta.segments.get(&id) {
             Some(segment) => segment,
-            None if cx.meta.was_removed(id) => {
+            None if cx.meta.was_removed(id) && matches!(report, Report::Disputed { .. }) => {
+                return ReportAction::Propose(Command::KeepOrphan { segment: id, node });
+            }
+            None if cx.meta.is_gone(id) => {
                 return ReportAction::Ignore(format!("{id} was deleted"));
             }
             // Nodes learn only committed ids, so this member is a deposed leader that lags. The
@@ -180,6 +183,10 @@ impl Planner {
                     return ReportAction::Done;
                 }
                 ReportAction::Propose(Command::ConfirmReclaimed { segment: id, node })
+            }
+            // The state refuses this for a segment that is in use, which no node deletes anyway.
+            Report::Disputed { segment } => {
+                ReportAction::Propose(Command::KeepOrphan { segment, node })
             }
             Report::Stalled { .. } => {
                 let mut involved = segment.candidates.iter().chain([&id]);

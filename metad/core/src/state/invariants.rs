@@ -75,7 +75,7 @@ impl Meta {
     fn check_references(&self) -> Result<(), BrokenInvariant> {
         const RULE: &str = "every id was allocated, and names a record that exists or may be gone";
         let exists = |id: &SegmentId| self.segments.contains_key(id);
-        let resolves = |id, may_be_gone| exists(&id) || (may_be_gone && self.was_removed(id));
+        let resolves = |id, may_be_gone| exists(&id) || (may_be_gone && self.is_gone(id));
         for (id, s) in &self.segments {
             let topic = self.topics.get(&s.topic);
             let agent_candidate = s.recovery.as_ref().map(|recovery| recovery.candidate);

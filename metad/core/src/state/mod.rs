@@ -5,9 +5,12 @@
 //! the version.
 
 mod departures;
+mod disks;
+mod history;
 mod holders;
 mod holdings;
 mod invariants;
+mod lineage;
 mod nodes;
 mod prepare;
 mod read;
@@ -20,6 +23,7 @@ mod transitions;
 mod trim;
 
 pub use departures::{Departure, Reservation};
+pub use history::HistoryMismatch;
 pub use holders::{CopyChange, CopyStep};
 pub use invariants::BrokenInvariant;
 pub use read::{RangeView, SealInfo};
@@ -53,6 +57,8 @@ pub struct Meta {
     /// Number of commands applied so far, including refused ones.
     version: u64,
     pub(crate) limits: MetaLimits,
+    /// The cluster's id, its lineage and its leaders' terms.
+    history: history::History,
     /// The highest uptime of the cluster that a leader has committed.
     uptime_ms: u64,
     /// One above the highest topic id used so far. Starts at 1, as do range and segment ids.
@@ -110,6 +116,8 @@ impl Applied {
 /// The views that the current command has changed, and that watchers must receive.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct ChangedViews {
+    /// A term has begun.
+    term: bool,
     node: Option<NodeId>,
     /// The final view of a node that was removed.
     forgotten_node: Option<NodeView>,
@@ -133,6 +141,7 @@ impl Meta {
         Meta {
             version: 0,
             limits,
+            history: Default::default(),
             uptime_ms: 0,
             next_topic: 1,
             next_range: 1,
@@ -177,6 +186,11 @@ impl Meta {
             let view = self.segment(id).or(final_view.map(|view| *view));
             items.extend(view.map(MetaItem::Segment));
         }
+        items.extend(
+            self.history_point()
+                .filter(|_| changed.term)
+                .map(MetaItem::History),
+        );
         let outcome = result.unwrap_or_else(|why| Outcome::Refused { why });
         Applied { outcome, items }
     }
@@ -184,6 +198,9 @@ impl Meta {
     fn dispatch(&mut self, command: &Command) -> CommandResult {
         use Command::*;
         match command {
+            BeginTerm { tag } => self.begin_term(*tag),
+            RecordJournals { ends } => self.record_journals(ends),
+            KeepOrphan { segment, node } => self.keep_orphan(*segment, *node),
             RegisterNode(node) => self.register_node(node),
             SetNodeState {
                 id,

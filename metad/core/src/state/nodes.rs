@@ -69,6 +69,7 @@ impl Meta {
                 state: old.map_or(NodeState::Live, NodeRecord::alive_state),
             },
             draining: old.is_some_and(|old| old.draining),
+            disks: self.disks_after(new),
             primaries: old.map_or(0, |old| old.primaries),
             replicas: old.map_or(0, |old| old.replicas),
         };

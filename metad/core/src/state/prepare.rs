@@ -90,7 +90,9 @@ impl Meta {
         let (id, agent) = (new.segment, new.agent);
         let segment = self.try_record(id)?;
         let config = self.live_config(segment.range)?;
-        let epoch = Epoch(new.expected_epoch.0.wrapping_add(1));
+        // Replicas may have promised epochs that an earlier lineage never got into a snapshot.
+        let lowest = self.history.lineage.first_id();
+        let epoch = Epoch(new.expected_epoch.0.wrapping_add(1).max(lowest));
         if let Some(old) = &segment.recovery
             && (old.epoch, old.loss_accepted) == (epoch, new.loss_accepted)
             && (old.agent, old.agent_incarnation) == (agent, new.agent_incarnation)

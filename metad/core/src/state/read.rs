@@ -115,8 +115,13 @@ impl Meta {
     }
 
     /// Returns whether the segment once existed and was removed after all live replicas had deleted
-    /// it.
+    /// it. Only then may a node delete what it still has of it (invariant H6).
     pub fn was_removed(&self, id: SegmentId) -> bool {
+        self.is_gone(id) && !self.is_orphan(id)
+    }
+
+    /// Returns whether the state does not have the segment, and never will.
+    pub(crate) fn is_gone(&self, id: SegmentId) -> bool {
         id.0 < self.next_segment && !self.segments.contains_key(&id)
     }
 
@@ -213,6 +218,7 @@ impl Meta {
         items.extend(topics.map(MetaItem::Topic));
         items.extend(self.segments().map(MetaItem::Segment));
         items.extend((next_segment > SegmentId(1)).then_some(MetaItem::Ids { next_segment }));
+        items.extend(self.history_point().map(MetaItem::History));
         items
     }
 

@@ -13,7 +13,7 @@ use seam_wire::{Incarnation, NodeId, SegmentId};
 impl Meta {
     /// Returns whether the segment is being deleted or was removed already.
     pub(super) fn is_discarded(&self, id: SegmentId) -> bool {
-        self.was_removed(id) || self.try_record(id).is_ok_and(|s| s.state.is_discarded())
+        self.is_gone(id) || self.try_record(id).is_ok_and(|s| s.state.is_discarded())
     }
 
     /// Sets the flag in the candidate's view that asks the old primary to release it. Succeeds
@@ -68,7 +68,7 @@ impl Meta {
     /// Records that `node` has deleted its replica. Refused for a segment that is still in use. The
     /// last confirmation can remove the segment; later ones succeed without effect.
     pub(super) fn confirm_reclaimed(&mut self, id: SegmentId, node: NodeId) -> CommandResult {
-        if !self.was_removed(id) && !self.try_record(id)?.state.is_discarded() {
+        if !self.is_gone(id) && !self.try_record(id)?.state.is_discarded() {
             return Err(self.wrong_state(id));
         }
         self.confirm_deletion(id, node);

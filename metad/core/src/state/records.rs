@@ -1,6 +1,7 @@
 //! The stored form of nodes, topics, ranges and segments. The names of the fields are part of the
 //! snapshot format.
 
+use super::disks::DiskRecord;
 use seam_wire::copies::Digest;
 use seam_wire::meta::{BeginRight, NodeState, NodeView, Recovery, RollReason, SegmentState};
 use seam_wire::report::GateStats;
@@ -19,6 +20,8 @@ pub(crate) struct NodeRecord {
     pub view: NodeView,
     /// An operator has ordered a drain. Unlike `view.state`, this stays set while the node is dead.
     pub draining: bool,
+    /// The node's latest disks, in the order of their last registration.
+    pub disks: Vec<DiskRecord>,
     /// Number of planned, ready or open segments whose primary is this node.
     pub primaries: u32,
     /// Number of planned, ready or open segments with a replica on this node, in any role.

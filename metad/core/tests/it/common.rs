@@ -2,6 +2,7 @@
 //! plain numbers.
 
 use metad_core::*;
+use seam_wire::identity::DiskClaim;
 use seam_wire::meta::{NodeState, SegmentState, SegmentView};
 use seam_wire::topic::TopicConfig;
 use seam_wire::{Epoch, Incarnation, NodeId, Offset, RangeId, SegmentId, TopicId};
@@ -21,6 +22,10 @@ pub fn registration(id: u32, incarnation: u64) -> Registration {
         addr: format!("127.0.0.1:{}", 7200 + id),
         zone: format!("rack-{id}"),
         incarnation: Incarnation(incarnation),
+        disk: DiskClaim {
+            earlier: vec![Incarnation(incarnation.saturating_sub(1))],
+            journal_end: 0,
+        },
     }
 }
 

@@ -4,6 +4,8 @@
 
 mod commands;
 mod common;
+mod disks;
+mod histories;
 mod liveness;
 mod planner;
 mod recovery;

@@ -4,6 +4,7 @@
 use crate::rig::Rig;
 use Admission::*;
 use metad_core::Answer;
+use seam_wire::identity::Admission::{Admitted, Outdated};
 use seam_wire::meta::NodeState;
 
 /// The incarnation of a second process that was started from a copied configuration.
@@ -21,7 +22,8 @@ fn try_register(rig: &mut Rig, node: u32, incarnation: u64) -> Admission {
     let reply = rig.ask_to_register(node, incarnation);
     rig.settle();
     match rig.answer(reply) {
-        Answer::Registered { .. } => Accepted,
+        Answer::Registration(Admitted { .. }) => Accepted,
+        Answer::Registration(Outdated { .. }) => Refused,
         Answer::Failed(error) if error.retryable => RetryLater,
         Answer::Failed(_) => Refused,
         other => panic!("unexpected answer to a registration: {other:?}"),

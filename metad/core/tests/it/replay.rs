@@ -261,6 +261,7 @@ impl Watcher {
                 MetaItem::Node(n) => (0, u64::from(n.id.0)),
                 MetaItem::Topic(t) => (1, t.id.0),
                 MetaItem::Segment(s) => (2, s.spec.id.0),
+                MetaItem::History(_) => continue,
                 MetaItem::Ids { .. } => unreachable!("only in a snapshot"),
             };
             match &item {

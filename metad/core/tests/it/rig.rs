@@ -74,6 +74,8 @@ pub struct Rig {
     sessions: BTreeMap<u32, SessionId>,
     /// The nodes whose heartbeats report a failed disk.
     pub failed_disks: BTreeSet<u32>,
+    /// The journal end that each node's heartbeats report; 0 if it has no entry.
+    pub journal_ends: BTreeMap<u32, u64>,
     /// While set, no node reports a candidate as ready.
     pub opens_hang: bool,
     /// While set, primaries keep rolling and agents finish their recoveries without the test's
@@ -213,6 +215,7 @@ impl Rig {
             disk_failed: self.failed_disks.contains(&node),
             session: *self.sessions.entry(node).or_insert(SessionId(reply.0)),
             round_trip_us: 500,
+            journal_end: self.journal_ends.get(&node).copied().unwrap_or(0),
         };
         self.input(Input::Heartbeat(heartbeat, reply));
         matches!(self.answer(reply), Answer::Heartbeat { known: true })
@@ -251,6 +254,14 @@ impl Rig {
         let reply = self.reply();
         self.input(Input::Register(registration(node, incarnation), reply));
         reply
+    }
+
+    /// Sends a registration, commits all proposals, and returns the answer.
+    pub fn register(&mut self, node: Registration) -> Answer {
+        let reply = self.reply();
+        self.input(Input::Register(node, reply));
+        self.settle();
+        self.answer(reply)
     }
 
     /// Returns the answer to a request. Panics if there is none yet.

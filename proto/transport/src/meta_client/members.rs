@@ -1,6 +1,7 @@
 //! The members of the metadata cluster, and which of them this process takes for the leader.
 
 use super::config::MetaMember;
+use super::seen::Seen;
 use crate::grpc::Channel;
 use crate::grpc::{ChannelError, GrpcConfig, channel};
 use crate::tls::TlsMaterial;
@@ -25,6 +26,8 @@ pub(super) struct Members {
     leader: watch::Sender<Option<usize>>,
     /// The last leader that failed, until a new one is known. Calls ask it last.
     failed: Mutex<Option<usize>>,
+    /// How much of the members' history this process knows.
+    pub seen: Seen,
 }
 
 impl Members {
@@ -51,6 +54,7 @@ impl Members {
             all,
             leader: watch::Sender::new(None),
             failed: Mutex::new(None),
+            seen: Seen::default(),
         })
     }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Response, Status, Streaming};
+use tonic::{Request, Response, Status, Streaming};
 
 /// The two directions of a new session.
 type Opened = (
@@ -21,11 +21,16 @@ type Opened = (
 pub(super) async fn open(
     channel: Channel,
     first: rpc::HeartbeatRequest,
+    members: &Members,
 ) -> Result<Response<Opened>, Status> {
     let (beats, stream) = mpsc::channel(1);
     beats.try_send(first).expect("a new queue has room");
     let response = metadata(channel)
-        .session(ReceiverStream::new(stream))
+        .session(
+            members
+                .seen
+                .attach(Request::new(ReceiverStream::new(stream))),
+        )
         .await?;
     Ok(response.map(|answers| (beats, answers)))
 }

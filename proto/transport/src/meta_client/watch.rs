@@ -5,6 +5,7 @@ use super::config::MetaClientConfig;
 use super::members::Members;
 use super::metadata;
 use seam_grpc::{WatchRequest, WatchUpdate};
+use seam_wire::identity::HistoryPoint;
 use seam_wire::meta::{MetaItem, MetaUpdate};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use std::task::{Context, Poll};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio_stream::Stream;
-use tonic::{Status, Streaming};
+use tonic::{Code, Request, Status, Streaming};
 
 /// The stream of metadata updates, each once and in version order. Only a snapshot, which comes
 /// whole, may repeat a version or go back. Dropping the stream stops the watch.
@@ -37,6 +38,7 @@ impl MetaWatch {
             config,
             who,
             version: after_version,
+            history: None,
             leader,
             sender,
         };
@@ -103,6 +105,8 @@ struct WatchLoop {
     /// The version of the last update passed to the consumer; at first `after_version`. A new
     /// stream resumes after it.
     version: u64,
+    /// The history that the last update belonged to; `None` until an update names one.
+    history: Option<HistoryPoint>,
     /// Signals when other calls learn of a new leader.
     leader: watch::Receiver<Option<usize>>,
     sender: mpsc::Sender<MetaUpdate>,
@@ -111,14 +115,20 @@ struct WatchLoop {
 impl WatchLoop {
     async fn run(mut self) {
         let mut at = self.members.leader().unwrap_or(0);
-        let mut tries = 0;
+        let (mut tries, mut warned) = (0, false);
         loop {
             match self.open(at).await {
                 Ok(mut source) => {
                     let why = self.follow(&mut source, &mut tries).await;
                     at = source.at;
+                    warned = false;
                     let member = &self.members.get(at).name;
                     tracing::info!(%member, %why, "the watch ended; trying another member");
+                }
+                Err(why) if why.code() == Code::FailedPrecondition && !warned => {
+                    warned = true;
+                    let (member, why) = (&self.members.get(at).name, why.message());
+                    tracing::warn!(%member, why, "a member has another history; ignoring it");
                 }
                 Err(why) => {
                     let member = &self.members.get(at).name;
@@ -151,12 +161,30 @@ impl WatchLoop {
             after_version: self.version,
             who: self.who.clone(),
         };
+        let request = self.members.seen.attach(Request::new(request));
         let answer =
             tokio::time::timeout(self.config.attempt_timeout(), client.watch(request)).await;
         let answer = answer.map_err(|_| Status::deadline_exceeded("no answer"))??;
         let leader = self.members.named_in(answer.metadata());
         let (stream, parts) = (answer.into_inner(), Vec::new());
         Ok((MemberStream { at, stream, parts }, leader))
+    }
+
+    /// Notes the point to which `update` leads. Returns false if the process must not act on it.
+    fn note_history(&mut self, update: &MetaUpdate) -> bool {
+        let named = update.items.iter().rev().find_map(|item| {
+            let MetaItem::History(point) = item else {
+                return None;
+            };
+            Some(*point)
+        });
+        let version = update.version;
+        let point = named.or(self.history.map(|last| HistoryPoint { version, ..last }));
+        let fits = point.is_none_or(|point| self.members.seen.note(point));
+        if fits {
+            self.history = point;
+        }
+        fits
     }
 
     /// Passes updates on until the stream fails, and returns the reason. Moves `source` to each new
@@ -187,6 +215,9 @@ impl WatchLoop {
             };
             // An update without a newer version is a keep-alive.
             if let Some(update) = update.filter(|new| new.reset || new.version > self.version) {
+                if !self.note_history(&update) {
+                    return "the member belongs to another lineage or cluster".to_owned();
+                }
                 self.version = update.version;
                 // Dropping the receiver aborts this task.
                 let _ = self.sender.send(update).await;

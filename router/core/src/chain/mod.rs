@@ -72,6 +72,7 @@ impl Chains {
                     changes.nodes = true;
                     self.nodes.insert(node.id, node);
                 }
+                MetaItem::History(_) => {}
                 MetaItem::Ids { next_segment } => {
                     self.next_segment = self.next_segment.max(next_segment)
                 }

@@ -4,7 +4,7 @@
 //! This file has the methods for messages. Those for the disk, reports, streams, timers and traces
 //! are in the files of these names.
 
-use super::disk::{DiskBirth, DiskQueue};
+use super::disk::DiskQueue;
 use super::metadata::Metadata;
 use super::reports::Reports;
 use super::streams::StreamProgress;
@@ -13,6 +13,7 @@ use super::{NodeSettings, Outbox};
 use crate::io::{Counter, Effect, StreamId};
 use crate::segment::PeerFrame;
 use bytes::Bytes;
+use seam_wire::identity::Verdict;
 use seam_wire::meta::SegmentView;
 use seam_wire::msg::{Decision, Peer};
 use seam_wire::{Incarnation, NodeId, Offset, SegmentId, Tick, TraceContext};
@@ -51,8 +52,8 @@ pub(crate) struct Context<'a> {
     pub settings: &'a NodeSettings,
     /// The node's copy of metad's views.
     pub metadata: &'a Metadata,
-    /// Tells whether a missing replica never existed, or may have been lost with an earlier disk.
-    pub disk_birth: &'a DiskBirth,
+    /// metad's verdict on this node's disk. Until it arrives, the node only serves sealed segments.
+    pub verdict: Option<Verdict>,
     /// The node's closed and damaged copies.
     pub copies: &'a mut super::copies::Copies,
     /// Collects the effects for the shell, in order.

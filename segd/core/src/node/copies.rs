@@ -16,6 +16,8 @@ pub(crate) struct Copies {
     pub stored: BTreeMap<SegmentId, StoredCopy>,
     /// The replicas that the shell was asked to close.
     pub closing: BTreeSet<SegmentId>,
+    /// The segments whose view contradicts what the node has stored. It deletes none of them.
+    pub disputed: BTreeSet<SegmentId>,
     /// The requests that wait for the footer of a closed copy.
     pub waiting: BTreeMap<SegmentId, Vec<PeerFrame>>,
     /// All replicas that earlier processes created on this disk have lower ids.
@@ -106,7 +108,7 @@ impl Node {
                 view(segment).is_none_or(|view| view.state.is_discarded()),
             ),
         };
-        if obey {
+        if obey && !self.copies.disputed.contains(&segment) {
             self.visit(segment, out, |segment, cx| segment.delete(None, cx));
         }
         let state = self.copy_state(segment);

@@ -1,41 +1,9 @@
-//! The node's disk as the core sees it: unfinished reads and writes, and the mark that tells a new
-//! replica from a lost one.
+//! The node's disk as the core sees it: unfinished reads and writes.
 
-use super::Outbox;
 use super::context::Context;
 use crate::io::{Durability, Effect, Token, Write};
 use seam_wire::{Epoch, NodeId, Offset, SegmentId};
 use std::collections::{BTreeMap, VecDeque};
-
-/// When this disk came into use, measured in segment ids.
-///
-/// A replica that is missing from the disk either never existed or was lost with an earlier disk. A
-/// lost replica must not be created again: in a recovery it would answer "empty", and acknowledged
-/// records could be cut off. So a new disk stores metad's next segment id before anything else.
-#[derive(Debug, Default)]
-pub(crate) struct DiskBirth {
-    /// The first segment id that no earlier disk of this node can have held. `None` until the mark
-    /// is durable.
-    pub mark: Option<SegmentId>,
-    /// This process has emitted [`Effect::MarkDisk`].
-    pub mark_requested: bool,
-}
-
-impl DiskBirth {
-    /// Returns true if a missing replica of `segment` is certain never to have existed: its id is
-    /// at or above the mark. False while there is no mark.
-    pub fn cannot_have_lost(&self, segment: SegmentId) -> bool {
-        self.mark.is_some_and(|first| segment >= first)
-    }
-
-    /// Asks the shell to store `first` as the mark, unless a mark exists or is being written.
-    pub fn request_mark(&mut self, first: SegmentId, out: &mut Outbox) {
-        if self.mark.is_none() && !self.mark_requested {
-            self.mark_requested = true;
-            out.push(Effect::MarkDisk { first });
-        }
-    }
-}
 
 /// What an unfinished journal write contains. The segment gets it back when the write completes.
 #[derive(Clone, Copy, Debug)]
@@ -99,6 +67,15 @@ impl DiskQueue {
 }
 
 impl Context<'_> {
+    /// Returns whether no other disk of this node can have had a replica of this segment. Otherwise
+    /// a new replica would tell a recovery "empty", and acknowledged records could be cut off.
+    pub fn no_other_disk_had_it(&self) -> bool {
+        let replaced = self.metadata.incarnations.get(&self.me) > Some(&self.incarnation);
+        self.verdict
+            .is_some_and(|verdict| self.segment >= verdict.create_from)
+            && !replaced
+    }
+
     /// Appends `writes` to the journal. `Segment::on_persisted` gets `pending` when they complete.
     pub fn persist(&mut self, writes: Vec<Write>, pending: PendingWrite, durability: Durability) {
         let (token, segment) = (self.queues.disk.next_token(), self.segment);

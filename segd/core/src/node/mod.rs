@@ -25,8 +25,8 @@ use crate::primary::Primary;
 use crate::replica::Replica;
 use crate::segment::{Chunk, PeerFrame, PendingAppend, Segment, Writer};
 use context::{Context, SharedQueues};
-use disk::DiskBirth;
 use metadata::Metadata;
+use seam_wire::identity::Verdict;
 use seam_wire::msg::Peer;
 use seam_wire::{Incarnation, Machine, NodeId, SegmentId, Tick};
 use std::collections::btree_map::Entry;
@@ -57,8 +57,8 @@ pub struct Node {
     copies: copies::Copies,
     /// The node's copy of metad's views.
     metadata: Metadata,
-    /// Tells whether a missing replica never existed, or may have been lost with an earlier disk.
-    disk_birth: DiskBirth,
+    /// metad's verdict on this node's disk. Until it arrives, the node only serves sealed segments.
+    verdict: Option<Verdict>,
     /// The timers, reports, streams, disk operations and loopback messages of all segments.
     queues: SharedQueues,
     /// Once this is set, the node ignores all inputs.
@@ -107,13 +107,11 @@ impl Machine for Node {
 impl Node {
     /// Creates the node at the start of a process, from the replicas on its disk. All of them start
     /// as followers: the right to write or recover a segment ends with the process that had it.
-    ///
-    /// `disk_mark` is the id stored by [`Effect::MarkDisk`], or `None` on a new disk.
     pub fn new(
         id: NodeId,
         incarnation: Incarnation,
         settings: NodeSettings,
-        disk_mark: Option<SegmentId>,
+
         restored: Vec<RestoredReplica>,
     ) -> Self {
         let restore = |replica: RestoredReplica| (replica.spec.id, Segment::restored(replica));
@@ -125,10 +123,7 @@ impl Node {
             primaries: BTreeSet::new(),
             copies: Default::default(),
             metadata: Metadata::default(),
-            disk_birth: DiskBirth {
-                mark: disk_mark,
-                ..DiskBirth::default()
-            },
+            verdict: None,
             queues: SharedQueues::default(),
             journal_failed: false,
             now: Tick::default(),
@@ -150,7 +145,7 @@ impl Node {
             incarnation: self.incarnation,
             settings: &self.settings,
             metadata: &self.metadata,
-            disk_birth: &self.disk_birth,
+            verdict: self.verdict,
             copies: &mut self.copies,
             queues: &mut self.queues,
             out,
@@ -198,13 +193,9 @@ impl Node {
     fn route(&mut self, input: Input, out: &mut Outbox) {
         match input {
             Input::Meta(update) => self.on_meta(update, out),
-            Input::Registered { next_segment } => self.disk_birth.request_mark(next_segment, out),
-            Input::DiskMarked { first } => {
-                self.disk_birth.mark = Some(first);
-                for id in self.metadata.segment_ids() {
-                    self.visit(id, out, Segment::open_if_assigned);
-                }
-            }
+            Input::Admitted(verdict) => self.on_admitted(verdict, out),
+            // Their senders ask again.
+            Input::Peer { .. } if self.verdict.is_none() => {}
             Input::PeerUp(peer) => {
                 self.visit_writers(out, |writer, cx| writer.resend_to(peer, cx));
                 self.visit_writers(out, |writer, cx| writer.resubscribe_at(peer, cx));

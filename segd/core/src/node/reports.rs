@@ -29,6 +29,8 @@ pub(crate) enum ReportKind {
     Undecidable,
     /// The recovery agent has found the segment's end.
     Recovered,
+    /// metad's view contradicts the stored replica.
+    Disputed,
 }
 
 impl ReportKind {
@@ -43,6 +45,7 @@ impl ReportKind {
             Report::Stalled { .. } => Self::Stalled,
             Report::Undecidable { .. } => Self::Undecidable,
             Report::Recovered { .. } => Self::Recovered,
+            Report::Disputed { .. } => Self::Disputed,
         }
     }
 }

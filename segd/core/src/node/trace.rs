@@ -44,7 +44,7 @@ impl Metadata {
         let segment = report.segment();
         match ReportKind::of(report) {
             SoftMark | Sealed | Stalled | Undecidable | Recovered => self.trace_ending(segment),
-            Ready | GateOpened | Released | Reclaimed => self.trace_starting(segment),
+            Ready | GateOpened | Released | Reclaimed | Disputed => self.trace_starting(segment),
         }
     }
 

@@ -7,12 +7,13 @@
 use super::{Node, Outbox};
 use crate::segment::{Segment, Writer};
 use seam_wire::SegmentId;
+use seam_wire::identity::Verdict;
 use seam_wire::meta::{MetaItem, MetaUpdate, SegmentState};
 use std::collections::BTreeSet;
 
 impl Node {
     /// Stores the update's views, then lets the segments act on them in id order. A full snapshot
-    /// also deletes the segments that it omits. When metad replaces an older incarnation of this
+    /// also drops the views that it omits. When metad replaces an older incarnation of this
     /// node with this one, all segments act again.
     pub(super) fn on_meta(&mut self, update: MetaUpdate, out: &mut Outbox) {
         let metadata = &mut self.metadata;
@@ -24,7 +25,7 @@ impl Node {
                 MetaItem::Topic(topic) if topic.deleted => {
                     metadata.deleted_topics.insert(topic.id);
                 }
-                MetaItem::Topic(_) => {}
+                MetaItem::Topic(_) | MetaItem::History(_) => {}
                 MetaItem::Node(node) => {
                     let was_stale = !metadata.is_current(self.id, self.incarnation);
                     metadata.incarnations.insert(node.id, node.incarnation);
@@ -45,6 +46,18 @@ impl Node {
             changed.extend(self.metadata.segment_ids());
         }
         for id in changed {
+            self.route_view(id, out);
+        }
+    }
+
+    /// Takes the lost replicas out of service, and then acts on the views that arrived earlier.
+    pub(super) fn on_admitted(&mut self, verdict: Verdict, out: &mut Outbox) {
+        self.verdict = Some(verdict);
+        let lost = self.segments.range(..verdict.lost_below).map(|(id, _)| *id);
+        for id in Vec::from_iter(lost) {
+            self.visit(id, out, Segment::distrust_unless_complete);
+        }
+        for id in self.metadata.segment_ids() {
             self.route_view(id, out);
         }
     }
@@ -77,15 +90,13 @@ impl Node {
         }
     }
 
-    /// Deletes the segments that a full snapshot does not list: metad removed them while this node
-    /// was away, and no file may outlive its metadata (invariant R10). Ids from `unused` on are
-    /// kept, because the snapshot may come from a member that lags.
+    /// Drops the views below the id `unused` that a full snapshot does not list. Their data stays
+    /// until the leader, which sees it in the inventory, orders its deletion (invariant H6).
     fn drop_unlisted(&mut self, listed: &BTreeSet<SegmentId>, unused: SegmentId, out: &mut Outbox) {
-        let mut known = self.metadata.segment_ids();
-        known.extend(self.segments.keys());
+        let known = self.metadata.segment_ids();
         for &id in known.range(..unused).filter(|id| !listed.contains(id)) {
-            self.visit(id, out, |segment, cx| segment.delete(None, cx));
             self.metadata.views.remove(&id);
+            self.visit(id, out, Segment::on_unlisted);
         }
     }
 }

@@ -21,6 +21,13 @@ impl Segment {
     /// Does whatever the segment's current view asks for and has not been done yet.
     pub fn on_view(&mut self, cx: &mut Context<'_>) -> Option<()> {
         let view = cx.view()?;
+        if cx.verdict.is_none() {
+            self.serve_before_verdict(view, cx);
+            return None;
+        }
+        if self.disputes(view, cx) {
+            return None;
+        }
         match view.state {
             SegmentState::Planned | SegmentState::Ready { .. } | SegmentState::Open { .. } => {
                 self.open_if_assigned(cx);
@@ -36,7 +43,6 @@ impl Segment {
                 confirm_deletion(view, cx);
             }
             SegmentState::Reclaiming => {
-                self.assert_reclaimable(view, cx);
                 self.delete(None, cx);
                 confirm_deletion(view, cx);
             }
@@ -48,7 +54,7 @@ impl Segment {
 
     /// Creates the replica of an unsealed segment that metad placed on this node, unless the node
     /// may have held and lost it. Makes this process the primary if it is entitled to be.
-    pub fn open_if_assigned(&mut self, cx: &mut Context<'_>) -> Option<()> {
+    fn open_if_assigned(&mut self, cx: &mut Context<'_>) -> Option<()> {
         let view = cx.view()?;
         if !view.state.is_unsealed() || !view.spec.replicas.contains(&cx.me) {
             return None;
@@ -56,7 +62,7 @@ impl Segment {
         // The view cannot tell whether a replica was lost: a segment that it shows as planned may
         // have records already. A replica that never existed may be created even during a recovery.
         let is_new = self.role.replica().is_none() && !cx.copies.may_have_held(cx.segment);
-        if is_new && cx.disk_birth.cannot_have_lost(cx.segment) {
+        if is_new && cx.no_other_disk_had_it() {
             self.role = ReplicaRole::Follower(Box::new(LocalReplica::create(&view.spec, cx)));
         }
         let primary = self.entitled_primary(view, cx)?;
@@ -204,18 +210,6 @@ impl Segment {
             self.list_copy(cx);
             cx.out.push(Effect::Forget { segment, log_start });
         }
-    }
-
-    /// Panics if metad reclaims a decided segment. That is legal only if the topic was deleted, or
-    /// if an accepted loss overruled what cut-off nodes had decided among themselves.
-    fn assert_reclaimable(&self, view: &SegmentView, cx: &Context<'_>) {
-        let decision = self.role.replica().and_then(|r| r.state.decision());
-        let topic_deleted = cx.metadata.deleted_topics.contains(&view.spec.topic);
-        let loss_in_range = |v: &SegmentView| v.spec.range == view.spec.range && v.lost();
-        assert!(
-            decision.is_none() || topic_deleted || cx.metadata.views.values().any(loss_in_range),
-            "R10: metad reclaims a segment that is in the chain: {view:?}"
-        );
     }
 }
 

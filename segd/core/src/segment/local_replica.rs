@@ -13,7 +13,7 @@ use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::meta::SegmentSpec;
 use seam_wire::msg::{Peer, SealEntry};
 use seam_wire::table::TableSnapshot;
-use seam_wire::{Epoch, NodeId, Offset, Tick, batch};
+use seam_wire::{Epoch, NodeId, Offset, RangeId, Tick, batch};
 
 /// A replica as the shell read it from disk at startup.
 #[derive(Clone, Debug)]
@@ -31,6 +31,8 @@ pub struct RestoredReplica {
 
 #[derive(Debug)]
 pub(crate) struct LocalReplica {
+    /// The range that the replica's header names.
+    pub range: RangeId,
     /// The replica's offsets, fence, seal entry and decision.
     pub state: Replica,
     /// Until its header is durable, the replica accepts no writes and makes no promises.
@@ -73,6 +75,7 @@ impl From<RestoredReplica> for LocalReplica {
 impl LocalReplica {
     fn empty(spec: &SegmentSpec) -> Self {
         LocalReplica {
+            range: spec.range,
             state: Replica::new(spec.id),
             header_durable: false,
             start_table: TableSnapshot::default(),

@@ -17,6 +17,7 @@ mod chunk;
 mod closed;
 mod lifecycle;
 mod local_replica;
+mod trust;
 mod writer;
 
 pub(crate) use chunk::Chunk;

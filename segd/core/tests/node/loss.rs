@@ -3,6 +3,7 @@
 
 use crate::rig::*;
 use seam_wire::batch::{self, LOSS_GAP};
+use seam_wire::identity::Lineage;
 use seam_wire::msg::SealEntry;
 use segd_core::table::ProducerTable;
 
@@ -159,4 +160,38 @@ fn an_accepted_loss_closes_a_primary_whose_gate_was_open() {
     assert!(rig.primary(NEW).gate().is_open());
     rig.see([sealed_by_loss(START)]);
     assert!(rig.primary(NEW).is_closed());
+}
+
+const SECOND: Lineage = Lineage { number: 1, tag: 0 };
+
+#[test]
+fn a_new_lineage_ends_a_head_where_it_was_decided_but_with_its_own_successor() {
+    let mut rig = Rig::new(vec![on_disk(END, Some(NEW))]);
+    let (mut view, epoch) = (recovering(true), Epoch(SECOND.first_id()));
+    view.recovery.as_mut().unwrap().epoch = epoch;
+    rig.see([view]);
+    // The old primary has more records, whose offsets the old successor gave to others.
+    let mut tail = rig.replica(OLD).tail();
+    (tail.durable_end, tail.seal) = (END.plus(3), None);
+    assert_eq!(
+        rig.receive(1, OLD, Peer::Promised { epoch, tail })
+            .reports(),
+        []
+    );
+    let reports = rig.receive(3, OLD, Peer::CannotAnswer { epoch }).reports();
+    assert!(matches!(
+        reports[..],
+        [Report::Recovered {
+            end: END,
+            next: RECOVERY_CANDIDATE,
+            ..
+        }]
+    ));
+}
+
+#[test]
+fn a_new_lineage_skips_the_offsets_of_losses_that_it_does_not_know() {
+    let id = SegmentId(SECOND.first_id());
+    let begun = ready_after(recovering(true), id, BY_LOSS).receive(3, id, begin(OLD, BY_LOSS, END));
+    assert!(gaps(begun, id)[0].1 > 1000 * LOSS_GAP);
 }

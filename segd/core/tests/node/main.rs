@@ -9,4 +9,5 @@ mod loss;
 mod recovery;
 mod rig;
 mod seal;
+mod trust;
 mod views;

@@ -9,6 +9,7 @@ pub use segd_core::io::{Effect, Input, StreamId, Write};
 pub use segd_core::node::NodeSettings;
 
 use seam_wire::batch::{BatchBuilder, BatchHeader, Compression};
+use seam_wire::identity::Verdict;
 use seam_wire::meta::{MetaUpdate, Recovery, SegmentSpec};
 use seam_wire::topic::TopicConfig;
 use seam_wire::{ProducerId, Tick};
@@ -164,18 +165,30 @@ impl Rig {
     }
 
     /// Starts a node. `mark` is the first segment id planned after its disk came into use; the node
-    /// creates no replica below it. With `None`, the disk is new and the node creates none yet.
+    /// creates no replica below it. With `None`, metad has not judged the disk yet.
     pub fn start(
         settings: NodeSettings,
         mark: Option<SegmentId>,
         restored: Vec<RestoredReplica>,
     ) -> Rig {
-        Rig {
-            node: Node::new(ME, INCARNATION, settings, mark, restored),
+        let mut rig = Rig {
+            node: Node::new(ME, INCARNATION, settings, restored),
             now: Tick(0),
             version: 0,
             last_write: Token(0),
+        };
+        if let Some(mark) = mark {
+            rig.admit(mark, SegmentId(0));
         }
+        rig
+    }
+
+    /// Delivers metad's verdict on the disk.
+    pub fn admit(&mut self, create_from: SegmentId, lost_below: SegmentId) -> Effects {
+        self.input(Input::Admitted(Verdict {
+            create_from,
+            lost_below,
+        }))
     }
 
     /// Starts the primary of [`OLD`], begun at offset 0, with append stream 1 open. `tune` changes

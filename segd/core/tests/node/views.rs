@@ -91,6 +91,11 @@ fn a_restarted_node_becomes_primary_only_after_metad_lists_its_new_incarnation()
     assert!(rig.node.primary(OLD).is_none());
     rig.update(false, vec![registered(INCARNATION)]);
     assert!(rig.node.primary(OLD).is_some());
+
+    // Once another process has taken its place, later segments belong to that one's disk.
+    rig.update(false, vec![registered(Incarnation(8))]);
+    rig.see([new(AS_FOLLOWER, Planned)]);
+    assert!(rig.node.replica(NEW).is_none());
 }
 
 /// A node with a failed journal kept a deadline that it never handled, so its process spun.
@@ -111,9 +116,7 @@ fn a_new_disk_opens_no_candidate_that_the_old_disk_may_have_held() {
     assert!(rig.see([old(AS_FOLLOWER, Planned)]).0.is_empty());
     let open_on = vec![NodeId(1), ME];
     rig.see([old(AS_FOLLOWER, Ready { open_on })]);
-    let out = rig.input(Input::Registered { next_segment: NEW });
-    assert!(matches!(out.0[..], [Effect::MarkDisk { first: NEW }]));
-    rig.input(Input::DiskMarked { first: NEW });
+    rig.admit(NEW, NEW);
     assert!(rig.node.replica(OLD).is_none());
     let answers = rig.receive(1, OLD, FENCE).sent_to(1);
     assert_eq!(answers, [Peer::CannotAnswer { epoch: EPOCH }]);
@@ -148,22 +151,12 @@ fn a_trim_is_announced_to_readers_then_carried_out_then_reported() {
     assert!(rig.see([old(AS_FOLLOWER, Reclaimed)]).0.is_empty());
 }
 
-/// metad does not wait for a dead node before it forgets a deleted segment. The node must still
-/// delete its files when it returns.
 #[test]
-fn a_segment_missing_from_a_full_snapshot_is_deleted() {
-    let mut rig = Rig::new(vec![on_disk(END, Some(NEW))]);
-    let out = rig.update(true, vec![topic(false), ids_below(5)]);
-    assert_eq!(out.pick(forgotten), [(OLD, None)]);
-    assert!(rig.node.replica(OLD).is_none());
-    assert_eq!(out.reports(), []);
-}
-
-#[test]
-fn a_segment_newer_than_a_lagging_snapshot_is_kept() {
-    for items in [vec![topic(false), ids_below(1)], vec![topic(false)], vec![]] {
+fn a_segment_that_a_snapshot_does_not_list_is_kept() {
+    for items in [vec![topic(false), ids_below(5)], vec![topic(false)], vec![]] {
         let mut rig = Rig::new(vec![on_disk(END, Some(NEW))]);
-        rig.update(true, items);
+        rig.see([old(AS_FOLLOWER, sealed(START, END, NEW))]);
+        assert_eq!(rig.update(true, items).pick(forgotten), []);
         assert!(rig.node.replica(OLD).is_some());
     }
 }

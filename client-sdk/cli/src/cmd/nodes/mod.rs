@@ -2,6 +2,7 @@
 
 mod check;
 mod drain;
+mod orphans;
 mod remove;
 
 use super::copies_view;
@@ -51,6 +52,10 @@ pub enum NodesCommand {
     /// Take a drained node back into use, or cancel its removal.
     #[command(after_help = "Example:\n  seam nodes undrain segd-3")]
     Undrain { node: String },
+    /// List the segment files that nodes keep although no topic has them, as after `metad
+    /// --found-again`.
+    #[command(after_help = "Example:\n  seam nodes orphans --json")]
+    Orphans,
 }
 
 impl Nodes {
@@ -61,6 +66,9 @@ impl Nodes {
             Some(NodesCommand::Remove(remove)) => remove.run(global, out).await,
             Some(NodesCommand::Drain { node }) => drain::drain(node, global, out).await,
             Some(NodesCommand::Undrain { node }) => drain::undrain(node, global, out).await,
+            Some(NodesCommand::Orphans) => {
+                session::with_hint(global, orphans::list(global, out)).await
+            }
             None => session::with_hint(global, self.list(global, out)).await,
         }
     }

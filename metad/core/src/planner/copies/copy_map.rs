@@ -25,6 +25,15 @@ impl CopyMap {
         self.len
     }
 
+    /// Iterates over the segments that are not `Absent`, in id order.
+    pub fn ids(&self) -> impl Iterator<Item = SegmentId> {
+        self.blocks.iter().flat_map(|(high, block)| {
+            block
+                .iter()
+                .map(move |(low, _)| SegmentId(high << 8 | u64::from(*low)))
+        })
+    }
+
     pub fn get(&self, id: SegmentId) -> CopyState {
         let block = self.blocks.get(&(id.0 >> 8)).map_or(&[][..], Vec::as_slice);
         let index = block.binary_search_by_key(&(id.0 as u8), |(low, _)| *low);

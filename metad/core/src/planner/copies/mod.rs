@@ -17,6 +17,7 @@ mod health;
 mod inventory;
 mod ledger;
 mod orders;
+mod orphans;
 mod rebalance;
 mod settings;
 mod spread;

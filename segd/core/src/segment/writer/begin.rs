@@ -15,6 +15,7 @@ use crate::table::ProducerTable;
 use crate::traps::{self, Trap};
 use bytes::Bytes;
 use seam_wire::batch::{self, LOSS_GAP};
+use seam_wire::identity::Lineage;
 use seam_wire::meta::{BeginRight, SegmentSpec, SegmentState};
 use seam_wire::msg::{Pace, Peer, SealEntry};
 use seam_wire::report::Report;
@@ -248,6 +249,8 @@ impl Writer {
         let specs = empty.map(|view| &view.spec).chain([&self.spec]);
         let span = specs.filter(|spec| follows_loss(spec)).count() as u64 * LOSS_GAP;
         if span > 0 {
+            // An earlier lineage may have accepted losses of which this one knows nothing.
+            let span = span + self.start().until(Lineage::unused_offset(cx.segment));
             let base = self.primary.assign(span);
             let entry = batch::gap(base, span).expect("offsets suffice for a million losses");
             self.write(Chunk::new(base..base.plus(span), entry), None, cx);

@@ -1,0 +1,33 @@
+//! `seam nodes orphans`: lists the segments that nodes keep although no topic has them.
+
+use crate::args::Global;
+use crate::output::{Out, spaced};
+use crate::session;
+use anyhow::Result;
+use seamlog::NodeOrphans;
+
+/// The most ids in one row of the table.
+const SHOWN: usize = 10;
+
+pub async fn list(global: &Global, out: &mut Out) -> Result<()> {
+    let nodes = session::open(global)?.admin().list_orphans().await?;
+    if out.is_json() {
+        return out.json(&nodes);
+    }
+    if nodes.iter().all(|node| node.count == Some(0)) {
+        return out.line("no node has orphans");
+    }
+    out.table(&["NODE", "ORPHANS", "SEGMENTS"], nodes.iter().map(row))?;
+    out.line("Nobody serves or deletes orphans. Their files are segments/ID.log in data_dir.")
+}
+
+fn row(node: &NodeOrphans) -> [String; 3] {
+    let count = node
+        .count
+        .map_or("unknown".to_owned(), |count| count.to_string());
+    let mut ids = spaced(node.segments.iter().take(SHOWN));
+    if node.segments.len() > SHOWN {
+        ids += " ... (more with --json)";
+    }
+    [node.node.clone(), count, ids]
+}

@@ -1,0 +1,71 @@
+//! Keeps a member from serving callers that know another cluster or another history, so that they
+//! never act on its views or orders (invariant H6).
+
+use crate::engine::Engine;
+use crate::status::{bad_request, not_leader, read_failed};
+use metad_core::HistoryMismatch;
+use seam_transport::meta_client::SEEN_KEY;
+use seam_wire::codec;
+use seam_wire::identity::HistoryPoint;
+use std::time::Duration;
+use tonic::Status;
+use tonic::metadata::MetadataMap;
+
+/// How long a member that lags has to catch up with a new watcher.
+const LAG_WAIT: Duration = Duration::from_millis(250);
+
+/// Returns the newest point that the caller has seen; `None` if it has seen none.
+pub fn seen_by(engine: &Engine, call: &MetadataMap) -> Result<Option<HistoryPoint>, Status> {
+    let Some(value) = call.get_bin(SEEN_KEY) else {
+        return Ok(None);
+    };
+    let seen = codec::decode(&value.to_bytes().unwrap_or_default()).map(Some);
+    seen.map_err(|why| bad_request(engine, format!("{SEEN_KEY} does not parse: {why}")))
+}
+
+fn mismatch(engine: &Engine, seen: Option<HistoryPoint>) -> Option<HistoryMismatch> {
+    engine.lock().meta().check_history(&seen?).err()
+}
+
+/// Returns why the cluster's newest state does not contain `seen`, if so. Only the leader can
+/// know that; another member fails with a redirection.
+pub async fn leaders_mismatch(
+    engine: &Engine,
+    seen: Option<HistoryPoint>,
+) -> Result<Option<HistoryMismatch>, Status> {
+    if mismatch(engine, seen).is_none() {
+        return Ok(None);
+    }
+    if !*engine.leads.borrow() {
+        return Err(not_leader(engine));
+    }
+    let barrier = engine.log().barrier().await;
+    barrier.map_err(|why| read_failed(engine, &why))?;
+    Ok(mismatch(engine, seen))
+}
+
+/// Counts a bad request and returns the refusal. It is not final: the right state may return.
+pub fn refuse(engine: &Engine, why: &HistoryMismatch) -> Status {
+    engine.metrics.bad_requests.inc();
+    Status::failed_precondition(why.to_string())
+}
+
+/// Refuses a call to the leader unless the state contains what the caller has seen.
+pub async fn check_caller(engine: &Engine, call: &MetadataMap) -> Result<(), Status> {
+    let mismatch = leaders_mismatch(engine, seen_by(engine, call)?).await?;
+    mismatch.map_or(Ok(()), |why| Err(refuse(engine, &why)))
+}
+
+/// Refuses a watch unless this member's state contains `seen`, or belongs to a later lineage.
+pub async fn check_watcher(engine: &Engine, seen: Option<HistoryPoint>) -> Result<(), Status> {
+    if let Some(HistoryMismatch::Behind { theirs, .. }) = mismatch(engine, seen) {
+        let mut versions = engine.hub.changes();
+        let caught_up = versions.wait_for(|version| *version >= theirs);
+        drop(tokio::time::timeout(LAG_WAIT, caught_up).await);
+    }
+    match mismatch(engine, seen) {
+        None | Some(HistoryMismatch::FoundedAgain(_)) => Ok(()),
+        Some(why @ HistoryMismatch::Behind { .. }) => Err(Status::unavailable(why.to_string())),
+        Some(why) => Err(refuse(engine, &why)),
+    }
+}

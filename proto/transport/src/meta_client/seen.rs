@@ -1,0 +1,70 @@
+//! The newest point of metad's history that this process knows. The client names it in its calls,
+//! and a member whose state does not contain it refuses them.
+
+use super::MetaClient;
+use seam_wire::codec;
+use seam_wire::identity::HistoryPoint;
+use tokio::sync::watch;
+use tonic::Request;
+use tonic::metadata::MetadataValue;
+
+/// The gRPC metadata key under which a caller names its [`HistoryPoint`].
+pub const SEEN_KEY: &str = "seam-seen-bin";
+
+#[derive(Default)]
+pub(super) struct Seen {
+    /// `None` until the process learns of any history. It never changes its lineage afterwards.
+    point: watch::Sender<Option<HistoryPoint>>,
+    /// A point of a later lineage, once a member has shown one.
+    successor: watch::Sender<Option<HistoryPoint>>,
+}
+
+impl Seen {
+    /// See [`MetaClient::note_seen`].
+    pub fn note(&self, new: HistoryPoint) -> bool {
+        let mut fits = false;
+        self.point.send_modify(|point| {
+            let known = point.get_or_insert(new);
+            fits = new.same_lineage(known);
+            if fits && new.version > known.version {
+                *known = new;
+            } else if new.succeeds(known) {
+                self.successor.send_replace(Some(new));
+            }
+        });
+        fits
+    }
+
+    /// Adds the point to `request`, if there is one.
+    pub fn attach<T>(&self, mut request: Request<T>) -> Request<T> {
+        if let Some(point) = *self.point.borrow() {
+            let value = MetadataValue::from_bytes(&codec::encode(&point));
+            request.metadata_mut().insert_bin(SEEN_KEY, value);
+        }
+        request
+    }
+}
+
+impl MetaClient {
+    /// Returns the newest point that this client was told or has watched; `None` before the first.
+    pub fn seen(&self) -> Option<HistoryPoint> {
+        *self.members.seen.point.borrow()
+    }
+
+    /// Notes a point that was stored earlier or came with an answer. Returns false if it belongs
+    /// to another lineage or cluster than the first point; the caller must then ignore the answer.
+    pub fn note_seen(&self, point: HistoryPoint) -> bool {
+        self.members.seen.note(point)
+    }
+
+    /// Waits until a member shows that the cluster was founded again. Nothing that the process has
+    /// learned from metad holds any longer, so it must start again.
+    pub async fn founded_again(&self) -> HistoryPoint {
+        let mut successor = self.members.seen.successor.subscribe();
+        let point = successor.wait_for(Option::is_some).await;
+        point
+            .ok()
+            .and_then(|point| *point)
+            .expect("the client keeps the sender")
+    }
+}

@@ -1,0 +1,204 @@
+//! Opens the data directory at a start: checks that it and its journal belong to this node and to
+//! each other, and stores the new incarnation.
+//!
+//! A journal that is missing may only be unmounted, and one that cannot be read may recover. The
+//! node therefore gives it up only if an operator or, for a damaged one, metad's leader allows it.
+
+use crate::config::SegdConfig;
+use crate::identity::{Identity, IdentityFile};
+use crate::store::{Store, StoredReplicas, segment_of};
+use anyhow::{Context, bail, ensure};
+use seam_journal::{Disk, OpenError, folder, open_dir, open_shared_dir};
+use seam_transport::meta_client::MetaClient;
+use seam_wire::NodeId;
+use seam_wire::identity::HistoryPoint;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+const WAY_OUT: &str = "start segd once with --without-journal, which gives up this node's replicas \
+    of open segments";
+
+/// An open data directory.
+pub struct DataDir {
+    pub store: Arc<Store>,
+    pub stored: StoredReplicas,
+    pub identity: Arc<IdentityFile>,
+}
+
+/// The journal is there, but a part of it cannot be read.
+#[derive(Debug, thiserror::Error)]
+#[error("the journal is damaged: {why}")]
+pub struct DamagedJournal {
+    why: String,
+    seen: Option<HistoryPoint>,
+}
+
+/// Opens the data directory. While the journal is damaged, waits until it can be read again or the
+/// other nodes can do without it. metad takes the node for dead meanwhile, and moves its ranges.
+pub async fn open(config: &SegdConfig, metad: &MetaClient) -> anyhow::Result<DataDir> {
+    let (mut may_give_up, mut logged) = (config.without_journal, None);
+    loop {
+        let settings = config.clone();
+        let damage = match seam_work::blocking(move || try_open(&settings, may_give_up)).await? {
+            Ok(dir) => return Ok(dir),
+            Err(error) => error.downcast::<DamagedJournal>()?,
+        };
+        if let Some(seen) = damage.seen {
+            metad.note_seen(seen);
+        }
+        let why = match metad.give_up_journal(NodeId(config.id)).await {
+            Ok(answer) if answer.allowed => {
+                may_give_up = true;
+                continue;
+            }
+            Ok(answer) => answer.why,
+            Err(error) => error.to_string(),
+        };
+        if logged.as_ref() != Some(&why) {
+            let waiting = "waiting until the other nodes can do without it";
+            tracing::error!(why, "{damage}; {waiting}. To go on now, {WAY_OUT}");
+            logged = Some(why);
+        }
+        tokio::time::sleep(Duration::from_millis(
+            config.limits.journal_retry_ms.max(10),
+        ))
+        .await;
+    }
+}
+
+/// Tries once to open the data directory. With `may_give_up`, it replaces a missing or damaged
+/// journal with an empty one; without, a damaged one fails with [`DamagedJournal`]. Blocks.
+pub fn try_open(config: &SegdConfig, may_give_up: bool) -> anyhow::Result<DataDir> {
+    let home = open_shared_dir(&config.data_dir)?;
+    folder::claim(&*home)?;
+    let path = config.data_dir.join("journal");
+    let locked = open_dir(&path)?;
+    let own = Identity::read(&*home)?;
+    let copy = Identity::read(&*locked).context("in journal/")?;
+    let mut identity = reconcile(config, own, copy.as_ref())?;
+    let has_files = !journal_files(&*locked)?.is_empty();
+    drop(locked); // The store takes the lock itself.
+
+    let (seen, was_used) = (identity.seen, identity.incarnation.0 > 0);
+    let opened = if identity.journal_given_up {
+        Err("an earlier start gave it up".to_owned())
+    } else if was_used && !has_files {
+        let path = path.display();
+        ensure!(
+            may_give_up,
+            "the journal in {path} is missing: mount it. If it is lost, {WAY_OUT}"
+        );
+        Err("it is missing".to_owned())
+    } else if was_used && copy.is_none() {
+        Err("its file `identity` is missing or damaged".to_owned())
+    } else {
+        match Store::open(&config.data_dir, &config.limits) {
+            Err(error) if is_damage(&error) => Err(format!("{error:#}")),
+            opened => Ok(opened?),
+        }
+    };
+    let (store, stored) = match opened {
+        Ok(opened) => opened,
+        Err(why) if may_give_up || identity.journal_given_up => {
+            tracing::warn!(
+                why,
+                "giving up the journal and the replicas of open segments"
+            );
+            give_up_journal(&mut identity, &*home, &*open_dir(&path)?)?;
+            Store::open(&config.data_dir, &config.limits)?
+        }
+        Err(why) => bail!(DamagedJournal { why, seen }),
+    };
+    if stored.forgot_writes {
+        identity.vouches_for.clear();
+    }
+    identity.journal_given_up = false;
+    let clock = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default();
+    identity.begin_incarnation(clock.as_micros().try_into().unwrap_or(0), rand::random());
+    let identity = IdentityFile::create(identity, home, open_shared_dir(&path)?);
+    let identity = identity.context("cannot write the file `identity`")?;
+    Ok(DataDir {
+        store,
+        stored,
+        identity,
+    })
+}
+
+/// Returns the disk's identity, from its `own` file and the journal's `copy`. Fails if they belong
+/// to another node or to two disks, or if nothing says whose segments these are.
+fn reconcile(
+    config: &SegdConfig,
+    own: Option<Identity>,
+    copy: Option<&Identity>,
+) -> anyhow::Result<Identity> {
+    let node = NodeId(config.id);
+    let from_copy = copy.map(|copy| Identity {
+        vouches_for: Vec::new(),
+        ..copy.clone()
+    });
+    let Some(mut identity) = own.or(from_copy) else {
+        let names = open_shared_dir(&config.data_dir.join("segments"))?.list()?;
+        ensure!(
+            names.iter().all(|name| segment_of(name).is_none()),
+            "there are segment files, but no file `identity` says which cluster they belong to: \
+             put that file back, or use an empty data_dir; nothing was changed"
+        );
+        let disk = rand::random();
+        return Ok(Identity {
+            node,
+            disk,
+            ..Identity::default()
+        });
+    };
+    ensure!(
+        identity.node == node,
+        "the disk belongs to {}, and this is {node}: mount the right disk, or use an empty \
+         data_dir; nothing was changed",
+        identity.node
+    );
+    if let Some(copy) = copy {
+        ensure!(
+            copy.disk == identity.disk,
+            "journal/ belongs to disk {:x} of {}, and the rest to disk {:x} of {node}: mount the \
+             right journal. If that is lost, move this one away and {WAY_OUT}",
+            copy.disk,
+            copy.node,
+            identity.disk
+        );
+        if copy.incarnation < identity.incarnation {
+            identity.vouches_for.clear();
+        }
+    }
+    Ok(identity)
+}
+
+/// Removes the journal's files, after storing that the disk has lost writes.
+fn give_up_journal(
+    identity: &mut Identity,
+    home: &dyn Disk,
+    journal: &dyn Disk,
+) -> std::io::Result<()> {
+    identity.vouches_for.clear();
+    identity.journal_given_up = true;
+    identity.write(home)?;
+    for name in journal_files(journal)? {
+        journal.remove(&name)?;
+    }
+    journal.sync_dir()
+}
+
+fn journal_files(journal: &dyn Disk) -> std::io::Result<Vec<String>> {
+    let mut names = journal.list()?;
+    names.retain(|name| name.ends_with(".journal"));
+    Ok(names)
+}
+
+/// Returns whether the journal's content is at fault, and not its format, room or permissions.
+fn is_damage(error: &anyhow::Error) -> bool {
+    matches!(
+        error.downcast_ref(),
+        Some(OpenError::Corrupt { .. } | OpenError::Io { action: "read", .. })
+    )
+}
