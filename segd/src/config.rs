@@ -41,8 +41,9 @@ pub struct SegdConfig {
     /// Sizes and intervals for the disk, queues and caches.
     #[serde(default)]
     pub limits: SegdLimits,
-    /// Set by `--without-journal`: a missing or damaged journal is replaced with an empty one.
-    #[serde(skip)]
+    /// The same as `--without-journal`: the node replaces a missing or damaged journal without
+    /// asking. Leave it off, or a journal that is only unmounted costs its records.
+    #[serde(default)]
     pub without_journal: bool,
 }
 

@@ -29,7 +29,7 @@ struct Args {
 pub async fn main() -> anyhow::Result<()> {
     let args = Args::parse();
     let mut config: SegdConfig = load_toml(&args.config)?;
-    config.without_journal = args.without_journal;
+    config.without_journal |= args.without_journal;
     let (telemetry, stop) = seam_transport::service::init("segd", &config.name)?;
     let name = config.name.clone();
     let mut stop = std::pin::pin!(stop);

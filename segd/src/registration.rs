@@ -73,7 +73,7 @@ impl MetadLink {
     }
 
     async fn register_repeatedly(&self) -> Exit {
-        let (mut last_warning, mut pause) = ("", MIN_PAUSE);
+        let (mut last_warning, mut pause) = (String::new(), MIN_PAUSE);
         loop {
             let since = Instant::now();
             match self.register_and_beat(&mut last_warning).await {
@@ -85,7 +85,13 @@ impl MetadLink {
                         MetaError::Refused(_) => "metad does not accept this node yet; retrying",
                         _ => "metad does not answer; continuing with the known metadata",
                     };
-                    if std::mem::replace(&mut last_warning, warning) != warning {
+                    // Each kind of refusal is logged once. Only its numbers change.
+                    let reason = error
+                        .code()
+                        .map_or(warning.to_owned(), |_| error.to_string());
+                    let kind = reason.replace(char::is_numeric, "");
+                    if last_warning != kind {
+                        last_warning = kind;
                         tracing::warn!(%error, "{warning}");
                     }
                     if matches!(error, MetaError::Untrusted { .. }) {
@@ -102,13 +108,16 @@ impl MetadLink {
     }
 
     /// Registers, and then sends heartbeats. Returns `None` if the node must register again.
-    async fn register_and_beat(&self, last_warning: &mut &str) -> Result<Option<Exit>, MetaError> {
+    async fn register_and_beat(
+        &self,
+        last_warning: &mut String,
+    ) -> Result<Option<Exit>, MetaError> {
         let was_admitted = self.registration.admitted.load(Ordering::Relaxed);
         Ok(match self.client.register(self.request()).await? {
             Admission::Admitted { verdict, at } => {
                 if self.client.note_seen(at) {
                     tracing::info!(cluster = %at.cluster, ?verdict, "registered with metad");
-                    *last_warning = "";
+                    last_warning.clear();
                     self.admit(verdict, at).await;
                     self.send_heartbeats().await?;
                 }

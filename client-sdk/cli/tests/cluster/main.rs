@@ -13,6 +13,7 @@ mod etcd_server;
 mod explain;
 mod faults;
 mod groups;
+mod identity;
 mod links_and_disks;
 mod loss;
 mod metad_paused;

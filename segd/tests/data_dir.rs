@@ -1,0 +1,124 @@
+//! Starts on data directories that are foreign, incomplete, damaged or partly rolled back.
+
+#![allow(clippy::unwrap_used)]
+
+use seam_wire::identity::MAX_EARLIER_INCARNATIONS;
+use segd::SegdConfig;
+use segd::data_dir::{DamagedJournal, try_open};
+use segd::identity::Identity;
+use std::fs;
+use std::os::unix::fs::FileExt;
+use std::path::PathBuf;
+
+struct Folder(tempfile::TempDir);
+
+impl Folder {
+    /// Returns a data directory on which segd-1 has run once.
+    fn used() -> Folder {
+        let folder = Folder(tempfile::tempdir().unwrap());
+        assert!(!folder.start(1, false).unwrap());
+        folder
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    /// Starts and stops node `id`. Returns whether it claimed to have all its earlier writes.
+    fn start(&self, id: u32, without_journal: bool) -> anyhow::Result<bool> {
+        let settings = format!(
+            "id = {id}\nname = ''\nzone = ''\nlisten = '0.0.0.0:0'\nmetrics_listen = '0.0.0.0:0'\n\
+             data_dir = {:?}\ntls = {{ ca = '', cert = '', key = '' }}\nmetad = []\n\
+             limits.journal_file_bytes = {}",
+            self.0.path(),
+            21 << 20
+        );
+        let config: SegdConfig = toml::from_str(&settings).unwrap();
+        let dir = try_open(&config, without_journal)?;
+        dir.store.shutdown(&Default::default());
+        Ok(dir.identity.at_start.vouches_for.len() > 1)
+    }
+
+    #[track_caller]
+    fn refuses(&self, id: u32, without_journal: bool, words: &str) {
+        let before = fs::read(self.path("identity")).ok();
+        let why = self.start(id, without_journal).unwrap_err().to_string();
+        assert!(why.contains(words), "{why}");
+        assert_eq!(fs::read(self.path("identity")).ok(), before);
+    }
+}
+
+#[test]
+fn the_disk_of_another_node_and_the_journal_of_another_disk_are_refused() {
+    let (folder, other) = (Folder::used(), Folder::used());
+    folder.refuses(2, true, "belongs to segd-1, and this is segd-2");
+    fs::remove_dir_all(folder.path("journal")).unwrap();
+    fs::rename(other.path("journal"), folder.path("journal")).unwrap();
+    folder.refuses(1, true, "mount the right journal");
+}
+
+#[test]
+fn a_missing_journal_is_given_up_only_on_request() {
+    let folder = Folder::used();
+    fs::rename(folder.path("journal"), folder.path("unmounted")).unwrap();
+    folder.refuses(1, false, "--without-journal");
+    fs::rename(folder.path("unmounted"), folder.path("journal")).unwrap();
+    assert!(folder.start(1, true).unwrap(), "a sound journal is kept");
+    fs::remove_dir_all(folder.path("journal")).unwrap();
+    assert!(!folder.start(1, true).unwrap());
+    assert!(folder.start(1, false).unwrap());
+}
+
+#[test]
+fn a_damaged_journal_stays_until_it_may_be_given_up() {
+    let folder = Folder::used();
+    let mut files = fs::read_dir(folder.path("journal"))
+        .unwrap()
+        .map(|file| file.unwrap().path());
+    let path = files.find(|path| path.extension().is_some()).unwrap();
+    fs::File::options()
+        .write(true)
+        .open(path)
+        .unwrap()
+        .write_all_at(b"rot", 20)
+        .unwrap();
+    for _ in 0..2 {
+        assert!(folder.start(1, false).unwrap_err().is::<DamagedJournal>());
+    }
+    assert!(!folder.start(1, true).unwrap());
+}
+
+#[test]
+fn a_journal_from_an_earlier_run_is_not_vouched_for() {
+    let folder = Folder::used();
+    let old = fs::read(folder.path("journal/identity")).unwrap();
+    assert!(folder.start(1, false).unwrap());
+    fs::write(folder.path("journal/identity"), old).unwrap();
+    assert!(!folder.start(1, false).unwrap());
+}
+
+#[test]
+fn a_disk_keeps_its_owner_while_one_of_its_two_identity_files_is_sound() {
+    let folder = Folder::used();
+    fs::write(folder.path("identity"), "not an identity").unwrap();
+    folder.refuses(2, false, "belongs to segd-1");
+    assert!(!folder.start(1, false).unwrap());
+    fs::write(folder.path("segments/7.log"), "").unwrap();
+    fs::remove_file(folder.path("identity")).unwrap();
+    fs::remove_file(folder.path("journal/identity")).unwrap();
+    folder.refuses(1, true, "which cluster");
+}
+
+#[test]
+fn incarnations_rise_whatever_the_clock_says_and_the_registered_one_is_kept() {
+    let mut identity = Identity::default();
+    identity.begin_incarnation(1000, 0);
+    for clock in [5, u64::MAX, 0].repeat(50) {
+        let (last, mut clone) = (identity.incarnation, identity.clone());
+        identity.begin_incarnation(clock, 0);
+        clone.begin_incarnation(0, 1);
+        assert!(identity.incarnation > last && identity.incarnation != clone.incarnation);
+    }
+    assert_eq!(identity.vouches_for.len(), MAX_EARLIER_INCARNATIONS);
+    assert_eq!(identity.vouches_for[0].0, 1000);
+}
