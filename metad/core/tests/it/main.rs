@@ -6,6 +6,7 @@ mod commands;
 mod common;
 mod disks;
 mod histories;
+mod copies;
 mod liveness;
 mod planner;
 mod recovery;

@@ -71,7 +71,7 @@ pub struct Rig {
     /// The latest incarnation of each node that ever started.
     incarnations: BTreeMap<u32, u64>,
     /// The open session of each node.
-    sessions: BTreeMap<u32, SessionId>,
+    pub sessions: BTreeMap<u32, SessionId>,
     /// The nodes whose heartbeats report a failed disk.
     pub failed_disks: BTreeSet<u32>,
     /// The journal end that each node's heartbeats report; 0 if it has no entry.
@@ -160,7 +160,7 @@ impl Rig {
         self.done(reply)
     }
 
-    fn reply(&mut self) -> ReplyId {
+    pub fn reply(&mut self) -> ReplyId {
         self.last_reply += 1;
         ReplyId(self.last_reply)
     }
@@ -278,7 +278,7 @@ impl Rig {
         }
     }
 
-    fn input(&mut self, input: Input) {
+    pub fn input(&mut self, input: Input) {
         let mut out = Vec::new();
         self.planner.step(self.now, input, &self.meta, &mut out);
         for effect in out {
@@ -293,7 +293,7 @@ impl Rig {
         }
     }
 
-    fn commit(&mut self, token: Option<ProposalId>, command: Command) {
+    pub fn commit(&mut self, token: Option<ProposalId>, command: Command) {
         let applied = self.meta.apply(&command);
         self.log.push(command.clone());
         self.input(Input::Applied {
@@ -441,7 +441,7 @@ impl Rig {
 
     /// Takes the next step toward sealing the head after three records, as its agent or its
     /// primary.
-    fn drive_head(&mut self, head: &SegmentView, start: u64) {
+    pub fn drive_head(&mut self, head: &SegmentView, start: u64) {
         let (id, end) = (head.spec.id.0, start + 3);
         let successor = self
             .segments()

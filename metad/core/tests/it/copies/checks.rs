@@ -1,0 +1,77 @@
+//! Tests of the question whether a node may be stopped or wiped.
+
+use super::fleet::*;
+use metad_core::Answer;
+use seam_wire::NodeId;
+use seam_wire::admin::AdminChange;
+use seam_wire::health::CheckAnswer::{self, *};
+use seam_wire::health::CheckFor::{self, *};
+
+fn reserve(node: u32, purpose: CheckFor) -> AdminChange {
+    AdminChange::CheckNode { node: NodeId(node), purpose, reserve: true }
+}
+
+/// Returns the answers for stopping and for wiping the node.
+fn answers(Fleet { rig, .. }: &Fleet, node: u32) -> [CheckAnswer; 2] {
+    [Stop, Wipe].map(|purpose| rig.planner.check_node(rig.now, &rig.meta, NodeId(node), purpose).answer)
+}
+
+#[test]
+fn of_two_operators_who_reserve_holders_of_one_segment_only_one_hears_yes() {
+    let mut fleet = Fleet::new(3, 3, 2);
+    let replies = [1, 2].map(|node| fleet.rig.admin(reserve(node, Wipe)));
+    fleet.rig.settle();
+    let [first, second] = replies.map(|reply| fleet.rig.answer(reply));
+    assert!(matches!(first, Answer::Checked(check) if check.answer == Yes));
+    assert!(matches!(second, Answer::Failed(why) if why.retryable));
+    assert_eq!(answers(&fleet, 2), [No, No]);
+
+    fleet.rig.new_leader();
+    assert_eq!(answers(&fleet, 2), [Unknown, Unknown]);
+    fleet.run(1000);
+    assert_eq!(answers(&fleet, 2), [No, No]);
+    fleet.start_blank(1);
+    fleet.until(8000, |fleet| answers(fleet, 2) == [Yes, Yes]);
+    assert!(!fleet.is_filling(1));
+}
+
+#[test]
+fn an_unused_reservation_ends_on_request_or_in_time() {
+    let mut fleet = Fleet::new(3, 3, 1);
+    fleet.rig.call(reserve(1, Stop));
+    fleet.rig.call(AdminChange::EndReservation { node: NodeId(1) });
+    fleet.rig.call(reserve(2, Stop));
+    fleet.run(RESERVATION_MS - 1000);
+    assert_eq!(answers(&fleet, 1), [No, No]);
+    fleet.until(3000, |fleet| answers(fleet, 1) == [Yes, Yes]);
+}
+
+#[test]
+fn the_answers_follow_the_copies_that_are_left() {
+    let mut fleet = Fleet::new(3, 3, 1);
+    for (node, expected) in [(1, [Yes, No]), (2, [No, No])] {
+        fleet.disk(node).fills_hang = true;
+        fleet.disk(node).copies.remove(&FIRST);
+        fleet.step();
+        assert_eq!((answers(&fleet, 3), answers(&fleet, 1)), (expected, [Yes, Yes]));
+    }
+    fleet.rig.kill(3);
+    fleet.run(1000);
+    assert_eq!(answers(&fleet, 3), [Yes, No], "its disk has the last copy");
+}
+
+#[test]
+fn a_single_copy_may_be_stopped_but_not_wiped() {
+    let fleet = Fleet::new(3, 1, 1);
+    assert_eq!([1, 2, 3].map(|node| answers(&fleet, node)), [[Yes, No], [Yes, No], [Yes, Yes]]);
+}
+
+#[test]
+fn constant_rolls_do_not_turn_the_answer_into_no() {
+    let mut fleet = Fleet::new(3, 3, 1);
+    fleet.writing = true;
+    for _ in 0..20 {
+        fleet.step();
+        assert_eq!(answers(&fleet, 1), [Yes, Yes]);
+    }
+}

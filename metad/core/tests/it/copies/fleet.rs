@@ -1,0 +1,258 @@
+//! Gives the rig's nodes disks. After every step, it checks the leader's claims against them.
+
+use crate::common::registration;
+use crate::rig::Rig;
+use metad_core::*;
+use seam_wire::admin::AdminChange;
+use seam_wire::copies::{CopyOrder, CopyState, Digest, FailedFill, Fill, Inventory};
+use seam_wire::health::{CopyHealth, HealthState};
+use seam_wire::meta::{SegmentState, SegmentView};
+use seam_wire::report::Report;
+use seam_wire::topic::{AlterTopic, TopicConfig};
+use seam_wire::{Incarnation, NodeId, Offset, SegmentId};
+use std::collections::BTreeMap;
+
+pub const GOOD: CopyState = CopyState::Closed(Digest(7));
+pub const FIRST: SegmentId = SegmentId(1);
+pub const AWAY_MS: u64 = 10_000;
+pub const OUTAGE_MS: u64 = 40_000;
+pub const SPARE_MS: u64 = 15_000;
+pub const PATIENCE_MS: u64 = 20_000;
+pub const RESERVATION_MS: u64 = 20_000;
+const STEP_MS: u64 = 100;
+
+#[derive(Default)]
+pub struct Disk {
+    pub copies: BTreeMap<SegmentId, CopyState>,
+    /// The node opens no replica below this id.
+    pub first_segment: SegmentId,
+    /// The fills that wait. The node ends one in each step.
+    pub fills: Vec<Fill>,
+    pub fills_hang: bool,
+    pub fills_fail: bool,
+    /// Number of fills that the node was ever ordered to make.
+    pub ordered: usize,
+    /// The session, its next page, and what its pages have listed.
+    told: (SessionId, u64, BTreeMap<SegmentId, CopyState>),
+}
+
+pub struct Fleet {
+    pub rig: Rig,
+    disks: BTreeMap<u32, Disk>,
+    /// While set, the head rolls as fast as it can. Otherwise it rolls only if metad asks.
+    pub writing: bool,
+}
+
+impl Fleet {
+    /// Starts `nodes` nodes in different zones, and seals `sealed` segments of topic `t`.
+    pub fn new(nodes: u32, replicas: u8, sealed: u64) -> Fleet {
+        let repair = RepairSettings {
+            away_ms: AWAY_MS,
+            outage_ms: OUTAGE_MS,
+            spare_ms: SPARE_MS,
+            fill_patience_ms: PATIENCE_MS,
+            reservation_ms: RESERVATION_MS,
+            ..RepairSettings::default()
+        };
+        let rig = Rig::with_timing(nodes, PlannerTiming { repair, ..PlannerTiming::default() });
+        let mut fleet = Fleet { rig, disks: BTreeMap::new(), writing: false };
+        fleet.run(1500);
+        let ack_quorum = replicas / 2 + 1;
+        fleet.rig.create_and_open(TopicConfig { replicas, ack_quorum, ..TopicConfig::default() });
+        fleet.write(sealed);
+        fleet.run(2000);
+        fleet
+    }
+
+    pub fn disk(&mut self, node: u32) -> &mut Disk {
+        self.disks.entry(node).or_default()
+    }
+
+    /// Restarts a node, or starts a new one, with a blank disk.
+    pub fn start_blank(&mut self, node: u32) {
+        let first_segment = self.rig.meta.next_segment();
+        *self.disk(node) = Disk { first_segment, ..Disk::default() };
+        self.rig.restart(node);
+        self.rig.settle();
+    }
+
+    /// Starts a new node in the zone of node `neighbour`.
+    pub fn start_beside(&mut self, node: u32, neighbour: u32) {
+        let zone = registration(neighbour, 1).zone;
+        self.rig.running.insert(node, 1);
+        self.rig.commit(None, Command::RegisterNode(Registration { zone, ..registration(node, 1) }));
+    }
+
+    pub fn remove(&mut self, node: u32) -> Answer {
+        self.rig.call(AdminChange::RemoveNode { node: NodeId(node) })
+    }
+
+    pub fn set_replicas(&mut self, replicas: u8) -> Answer {
+        let patch = AlterTopic { replicas: Some(replicas), ..AlterTopic::default() };
+        self.rig.call(AdminChange::AlterTopic { name: "t".into(), patch })
+    }
+
+    pub fn health(&self) -> CopyHealth {
+        self.rig.planner.copy_health(self.rig.now, &self.rig.meta, None)
+    }
+
+    pub fn is_filling(&self, node: u32) -> bool {
+        let Rig { planner, meta, now, .. } = &self.rig;
+        planner.is_filling(meta, NodeId(node), &planner.node_copies(*now, meta)[&NodeId(node)])
+    }
+
+    pub fn sealed(&self) -> Vec<SegmentView> {
+        let segments = self.rig.meta.segments();
+        segments.filter(|view| matches!(view.state, SegmentState::Sealed { .. })).collect()
+    }
+
+    /// Counts the sealed segments that name `node` as a holder.
+    pub fn held_by(&self, node: u32) -> usize {
+        self.sealed().iter().filter(|view| view.holders.contains(&NodeId(node))).count()
+    }
+
+    /// Returns the running nodes that have a good copy of the segment.
+    pub fn copies(&self, id: SegmentId) -> Vec<u32> {
+        let good = self.disks.iter().filter(|(_, disk)| disk.copies.get(&id) == Some(&GOOD));
+        good.map(|(node, _)| *node).filter(|node| self.rig.running.contains_key(node)).collect()
+    }
+
+    /// Seals `count` more segments.
+    pub fn write(&mut self, count: u64) {
+        let sealed = self.health().sealed + count;
+        self.writing = true;
+        self.until(60_000, |fleet| fleet.health().sealed == sealed);
+        self.writing = false;
+    }
+
+    /// Runs until the cluster is healthy and nothing moves. Panics after `ms`.
+    #[track_caller]
+    pub fn heal(&mut self, ms: u64) {
+        self.step();
+        self.until(ms, |f| f.health().state == HealthState::Healthy && f.health().moving == 0);
+    }
+
+    #[track_caller]
+    pub fn until(&mut self, ms: u64, wanted: impl Fn(&Fleet) -> bool) {
+        let end = self.rig.now.after_ms(ms);
+        while !wanted(self) {
+            assert!(self.rig.now < end, "not in {ms} ms: {:?}", self.health());
+            self.step();
+        }
+    }
+
+    pub fn run(&mut self, ms: u64) {
+        (0..ms / STEP_MS).for_each(|_| self.step());
+    }
+
+    pub fn step(&mut self) {
+        self.rig.advance(STEP_MS);
+        let views = self.rig.segments();
+        for node in Vec::from_iter(self.rig.running.keys().copied()) {
+            self.follow_views(node, &views);
+            self.exchange(node);
+        }
+        if self.health().state == HealthState::Healthy {
+            self.sealed().iter().for_each(|view| self.assert_replicated("H9", view));
+        }
+        for view in &views {
+            let (segment, prior) = (view.spec.id, view.spec.prior);
+            if let SegmentState::Open { start } = view.state
+                && (self.writing || view.roll_requested > 0 || view.recovery.is_some())
+            {
+                self.rig.drive_head(view, start.0);
+            } else if view.release_asked && view.state.is_candidate() {
+                let primary = self.rig.primary(prior.unwrap().0);
+                self.rig.report(primary, Report::Released { segment });
+            }
+        }
+        self.rig.settle();
+    }
+
+    fn assert_replicated(&self, rule: &str, view: &SegmentView) {
+        let wanted = self.rig.meta.topic_named("t").unwrap().config.replicas;
+        let mut good = self.copies(view.spec.id);
+        good.retain(|node| view.holders.contains(&NodeId(*node)));
+        assert!(good.len() >= wanted.into(), "{rule}: {good:?} of {view:?}");
+    }
+
+    fn follow_views(&mut self, node: u32, views: &[SegmentView]) {
+        for view in views.iter().filter(|view| view.holders.contains(&NodeId(node))) {
+            let (segment, disk) = (view.spec.id, self.disk(node));
+            if view.state.is_discarded() {
+                disk.copies.remove(&segment);
+                self.rig.report(node, Report::Reclaimed { segment, node: NodeId(node) });
+            } else if !view.state.is_unsealed() {
+                let open = disk.copies.get_mut(&segment).filter(|c| **c == CopyState::Open);
+                open.into_iter().for_each(|copy| *copy = GOOD);
+            } else if segment >= disk.first_segment {
+                disk.copies.entry(segment).or_insert(CopyState::Open);
+            }
+        }
+    }
+
+    /// Ends the node's oldest fill, and returns its failure if it fails.
+    fn fill_one(&mut self, node: u32) -> Option<FailedFill> {
+        let disk = self.disk(node);
+        let fill = (!disk.fills_hang && !disk.fills.is_empty()).then(|| disk.fills.remove(0))?;
+        let segment = fill.segment;
+        let readable = fill.sources.iter().any(|id| self.copies(segment).contains(&id.0));
+        if readable && !self.disk(node).fills_fail {
+            self.disk(node).copies.insert(segment, GOOD);
+            return None;
+        }
+        let holes = Vec::from_iter((!readable).then_some(Offset(0)..Offset(1)));
+        Some(FailedFill { segment, holes, patched: None })
+    }
+
+    /// Sends a heartbeat with the node's changes, and obeys the answer.
+    pub fn exchange(&mut self, node: u32) {
+        if !self.rig.heartbeat(node) {
+            self.rig.sessions.remove(&node);
+            return;
+        }
+        let failed = Vec::from_iter(self.fill_one(node));
+        let (session, disk) = (self.rig.sessions[&node], self.disk(node));
+        if disk.told.0 != session {
+            disk.told = (session, 0, BTreeMap::new());
+            disk.fills.clear();
+        }
+        let next = (session, disk.told.1 + 1, disk.copies.clone());
+        let (_, number, told) = std::mem::replace(&mut disk.told, next);
+        let mut copies: BTreeMap<_, _> = told.keys().map(|id| (*id, CopyState::Absent)).collect();
+        copies.extend(&disk.copies);
+        copies.retain(|id, state| told.get(id) != Some(state));
+        let inventory = Inventory {
+            copies: copies.into_iter().collect(),
+            complete: true,
+            filling: disk.fills.iter().map(|fill| fill.segment).collect(),
+            failed,
+            repair_bytes_per_s: 1000,
+            disk_bytes: 1 << 41,
+        };
+        let (incarnation, reply) = (Incarnation(self.rig.running[&node]), self.rig.reply());
+        let page = InventoryPage { node: NodeId(node), incarnation, session, number, inventory };
+        self.rig.input(Input::Inventory(page, reply));
+        match self.rig.answer(reply) {
+            Answer::Orders(orders) => orders.into_iter().for_each(|order| self.obey(node, order)),
+            _ => _ = self.rig.sessions.remove(&node),
+        }
+    }
+
+    fn obey(&mut self, node: u32, order: CopyOrder) {
+        match order {
+            CopyOrder::Fill(fill) => {
+                self.disk(node).fills.push(fill);
+                self.disk(node).ordered += 1;
+            }
+            CopyOrder::DeleteSpare { segment, .. } => {
+                self.disk(node).copies.remove(&segment);
+                self.assert_replicated("H2", &self.rig.view(segment.0));
+            }
+            CopyOrder::DeleteDiscarded { segment } => {
+                assert!(self.rig.meta.was_removed(segment), "H6: {segment}");
+                self.disk(node).copies.remove(&segment);
+            }
+        }
+    }
+}

@@ -1,0 +1,7 @@
+//! Tests of repairs, moves and checks, with fake nodes that keep copies and obey orders.
+
+mod checks;
+mod fleet;
+mod moves;
+mod repairs;
+mod spares;
