@@ -6,6 +6,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     tonic_prost_build::configure()
         .bytes(".")
         .type_attribute("StatusResponse", "#[derive(Serialize, Deserialize)]")
+        .type_attribute("NodeClock", "#[derive(Serialize, Deserialize)]")
         .compile_fds(files)?;
     Ok(())
 }

@@ -13,7 +13,9 @@ use std::ops::Range;
 pub const MAX_INVENTORY_COPIES: usize = 16_384;
 
 /// A hash over the offset, length and checksum of each batch of a sealed segment, in order.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 pub struct Digest(pub u64);
 
 impl Digest {

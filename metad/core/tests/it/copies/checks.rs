@@ -8,12 +8,20 @@ use seam_wire::health::CheckAnswer::{self, *};
 use seam_wire::health::CheckFor::{self, *};
 
 fn reserve(node: u32, purpose: CheckFor) -> AdminChange {
-    AdminChange::CheckNode { node: NodeId(node), purpose, reserve: true }
+    AdminChange::CheckNode {
+        node: NodeId(node),
+        purpose,
+        reserve: true,
+    }
 }
 
 /// Returns the answers for stopping and for wiping the node.
 fn answers(Fleet { rig, .. }: &Fleet, node: u32) -> [CheckAnswer; 2] {
-    [Stop, Wipe].map(|purpose| rig.planner.check_node(rig.now, &rig.meta, NodeId(node), purpose).answer)
+    [Stop, Wipe].map(|purpose| {
+        rig.planner
+            .check_node(rig.now, &rig.meta, NodeId(node), purpose)
+            .answer
+    })
 }
 
 #[test]
@@ -39,7 +47,9 @@ fn of_two_operators_who_reserve_holders_of_one_segment_only_one_hears_yes() {
 fn an_unused_reservation_ends_on_request_or_in_time() {
     let mut fleet = Fleet::new(3, 3, 1);
     fleet.rig.call(reserve(1, Stop));
-    fleet.rig.call(AdminChange::EndReservation { node: NodeId(1) });
+    fleet
+        .rig
+        .call(AdminChange::EndReservation { node: NodeId(1) });
     fleet.rig.call(reserve(2, Stop));
     fleet.run(RESERVATION_MS - 1000);
     assert_eq!(answers(&fleet, 1), [No, No]);
@@ -53,7 +63,10 @@ fn the_answers_follow_the_copies_that_are_left() {
         fleet.disk(node).fills_hang = true;
         fleet.disk(node).copies.remove(&FIRST);
         fleet.step();
-        assert_eq!((answers(&fleet, 3), answers(&fleet, 1)), (expected, [Yes, Yes]));
+        assert_eq!(
+            (answers(&fleet, 3), answers(&fleet, 1)),
+            (expected, [Yes, Yes])
+        );
     }
     fleet.rig.kill(3);
     fleet.run(1000);
@@ -63,7 +76,10 @@ fn the_answers_follow_the_copies_that_are_left() {
 #[test]
 fn a_single_copy_may_be_stopped_but_not_wiped() {
     let fleet = Fleet::new(3, 1, 1);
-    assert_eq!([1, 2, 3].map(|node| answers(&fleet, node)), [[Yes, No], [Yes, No], [Yes, Yes]]);
+    assert_eq!(
+        [1, 2, 3].map(|node| answers(&fleet, node)),
+        [[Yes, No], [Yes, No], [Yes, Yes]]
+    );
 }
 
 #[test]

@@ -54,11 +54,25 @@ impl Fleet {
             reservation_ms: RESERVATION_MS,
             ..RepairSettings::default()
         };
-        let rig = Rig::with_timing(nodes, PlannerTiming { repair, ..PlannerTiming::default() });
-        let mut fleet = Fleet { rig, disks: BTreeMap::new(), writing: false };
+        let rig = Rig::with_timing(
+            nodes,
+            PlannerTiming {
+                repair,
+                ..PlannerTiming::default()
+            },
+        );
+        let mut fleet = Fleet {
+            rig,
+            disks: BTreeMap::new(),
+            writing: false,
+        };
         fleet.run(1500);
         let ack_quorum = replicas / 2 + 1;
-        fleet.rig.create_and_open(TopicConfig { replicas, ack_quorum, ..TopicConfig::default() });
+        fleet.rig.create_and_open(TopicConfig {
+            replicas,
+            ack_quorum,
+            ..TopicConfig::default()
+        });
         fleet.write(sealed);
         fleet.run(2000);
         fleet
@@ -71,7 +85,10 @@ impl Fleet {
     /// Restarts a node, or starts a new one, with a blank disk.
     pub fn start_blank(&mut self, node: u32) {
         let first_segment = self.rig.meta.next_segment();
-        *self.disk(node) = Disk { first_segment, ..Disk::default() };
+        *self.disk(node) = Disk {
+            first_segment,
+            ..Disk::default()
+        };
         self.rig.restart(node);
         self.rig.settle();
     }
@@ -80,41 +97,72 @@ impl Fleet {
     pub fn start_beside(&mut self, node: u32, neighbour: u32) {
         let zone = registration(neighbour, 1).zone;
         self.rig.running.insert(node, 1);
-        self.rig.commit(None, Command::RegisterNode(Registration { zone, ..registration(node, 1) }));
+        self.rig.commit(
+            None,
+            Command::RegisterNode(Registration {
+                zone,
+                ..registration(node, 1)
+            }),
+        );
     }
 
     pub fn remove(&mut self, node: u32) -> Answer {
-        self.rig.call(AdminChange::RemoveNode { node: NodeId(node) })
+        self.rig
+            .call(AdminChange::RemoveNode { node: NodeId(node) })
     }
 
     pub fn set_replicas(&mut self, replicas: u8) -> Answer {
-        let patch = AlterTopic { replicas: Some(replicas), ..AlterTopic::default() };
-        self.rig.call(AdminChange::AlterTopic { name: "t".into(), patch })
+        let patch = AlterTopic {
+            replicas: Some(replicas),
+            ..AlterTopic::default()
+        };
+        self.rig.call(AdminChange::AlterTopic {
+            name: "t".into(),
+            patch,
+        })
     }
 
     pub fn health(&self) -> CopyHealth {
-        self.rig.planner.copy_health(self.rig.now, &self.rig.meta, None)
+        self.rig
+            .planner
+            .copy_health(self.rig.now, &self.rig.meta, None)
     }
 
     pub fn is_filling(&self, node: u32) -> bool {
-        let Rig { planner, meta, now, .. } = &self.rig;
-        planner.is_filling(meta, NodeId(node), &planner.node_copies(*now, meta)[&NodeId(node)])
+        let Rig {
+            planner, meta, now, ..
+        } = &self.rig;
+        planner.is_filling(
+            meta,
+            NodeId(node),
+            &planner.node_copies(*now, meta)[&NodeId(node)],
+        )
     }
 
     pub fn sealed(&self) -> Vec<SegmentView> {
         let segments = self.rig.meta.segments();
-        segments.filter(|view| matches!(view.state, SegmentState::Sealed { .. })).collect()
+        segments
+            .filter(|view| matches!(view.state, SegmentState::Sealed { .. }))
+            .collect()
     }
 
     /// Counts the sealed segments that name `node` as a holder.
     pub fn held_by(&self, node: u32) -> usize {
-        self.sealed().iter().filter(|view| view.holders.contains(&NodeId(node))).count()
+        self.sealed()
+            .iter()
+            .filter(|view| view.holders.contains(&NodeId(node)))
+            .count()
     }
 
     /// Returns the running nodes that have a good copy of the segment.
     pub fn copies(&self, id: SegmentId) -> Vec<u32> {
-        let good = self.disks.iter().filter(|(_, disk)| disk.copies.get(&id) == Some(&GOOD));
-        good.map(|(node, _)| *node).filter(|node| self.rig.running.contains_key(node)).collect()
+        let good = self
+            .disks
+            .iter()
+            .filter(|(_, disk)| disk.copies.get(&id) == Some(&GOOD));
+        good.map(|(node, _)| *node)
+            .filter(|node| self.rig.running.contains_key(node))
+            .collect()
     }
 
     /// Seals `count` more segments.
@@ -129,7 +177,9 @@ impl Fleet {
     #[track_caller]
     pub fn heal(&mut self, ms: u64) {
         self.step();
-        self.until(ms, |f| f.health().state == HealthState::Healthy && f.health().moving == 0);
+        self.until(ms, |f| {
+            f.health().state == HealthState::Healthy && f.health().moving == 0
+        });
     }
 
     #[track_caller]
@@ -153,7 +203,9 @@ impl Fleet {
             self.exchange(node);
         }
         if self.health().state == HealthState::Healthy {
-            self.sealed().iter().for_each(|view| self.assert_replicated("H9", view));
+            self.sealed()
+                .iter()
+                .for_each(|view| self.assert_replicated("H9", view));
         }
         for view in &views {
             let (segment, prior) = (view.spec.id, view.spec.prior);
@@ -177,13 +229,25 @@ impl Fleet {
     }
 
     fn follow_views(&mut self, node: u32, views: &[SegmentView]) {
-        for view in views.iter().filter(|view| view.holders.contains(&NodeId(node))) {
+        for view in views
+            .iter()
+            .filter(|view| view.holders.contains(&NodeId(node)))
+        {
             let (segment, disk) = (view.spec.id, self.disk(node));
             if view.state.is_discarded() {
                 disk.copies.remove(&segment);
-                self.rig.report(node, Report::Reclaimed { segment, node: NodeId(node) });
+                self.rig.report(
+                    node,
+                    Report::Reclaimed {
+                        segment,
+                        node: NodeId(node),
+                    },
+                );
             } else if !view.state.is_unsealed() {
-                let open = disk.copies.get_mut(&segment).filter(|c| **c == CopyState::Open);
+                let open = disk
+                    .copies
+                    .get_mut(&segment)
+                    .filter(|c| **c == CopyState::Open);
                 open.into_iter().for_each(|copy| *copy = GOOD);
             } else if segment >= disk.first_segment {
                 disk.copies.entry(segment).or_insert(CopyState::Open);
@@ -196,13 +260,20 @@ impl Fleet {
         let disk = self.disk(node);
         let fill = (!disk.fills_hang && !disk.fills.is_empty()).then(|| disk.fills.remove(0))?;
         let segment = fill.segment;
-        let readable = fill.sources.iter().any(|id| self.copies(segment).contains(&id.0));
+        let readable = fill
+            .sources
+            .iter()
+            .any(|id| self.copies(segment).contains(&id.0));
         if readable && !self.disk(node).fills_fail {
             self.disk(node).copies.insert(segment, GOOD);
             return None;
         }
         let holes = Vec::from_iter((!readable).then_some(Offset(0)..Offset(1)));
-        Some(FailedFill { segment, holes, patched: None })
+        Some(FailedFill {
+            segment,
+            holes,
+            patched: None,
+        })
     }
 
     /// Sends a heartbeat with the node's changes, and obeys the answer.
@@ -231,7 +302,13 @@ impl Fleet {
             disk_bytes: 1 << 41,
         };
         let (incarnation, reply) = (Incarnation(self.rig.running[&node]), self.rig.reply());
-        let page = InventoryPage { node: NodeId(node), incarnation, session, number, inventory };
+        let page = InventoryPage {
+            node: NodeId(node),
+            incarnation,
+            session,
+            number,
+            inventory,
+        };
         self.rig.input(Input::Inventory(page, reply));
         match self.rig.answer(reply) {
             Answer::Orders(orders) => orders.into_iter().for_each(|order| self.obey(node, order)),

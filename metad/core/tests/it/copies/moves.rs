@@ -24,7 +24,10 @@ fn a_removed_node_hands_over_everything_and_stays_out_until_it_restarts() {
     });
     fleet.run(3000);
     assert!(is_gone(&fleet, 1) && fleet.held_by(1) == 0);
-    assert_eq!(Meta::restore(&fleet.rig.meta.snapshot()).unwrap(), fleet.rig.meta);
+    assert_eq!(
+        Meta::restore(&fleet.rig.meta.snapshot()).unwrap(),
+        fleet.rig.meta
+    );
     fleet.start_blank(1);
     fleet.until(5000, |fleet| fleet.held_by(1) > 0);
 }
@@ -45,7 +48,10 @@ fn a_removal_that_would_leave_too_few_nodes_is_refused() {
     fleet.remove(1);
     assert!(matches!(fleet.remove(2), Answer::Failed(why) if !why.retryable));
     assert!(matches!(fleet.set_replicas(4), Answer::Failed(why) if !why.retryable));
-    fleet.rig.call(AdminChange::DrainNode { node: NodeId(1), drain: false });
+    fleet.rig.call(AdminChange::DrainNode {
+        node: NodeId(1),
+        drain: false,
+    });
     assert_eq!(fleet.remove(2), Answer::Drained);
 }
 
@@ -57,7 +63,10 @@ fn new_nodes_receive_old_data_until_the_disks_are_even_and_then_nothing_moves() 
     fleet.rig.new_leader();
     fleet.run(15_000);
     let held = Vec::from_iter((1..=6).map(|node| fleet.held_by(node)));
-    assert!(held.iter().all(|count| (19..=21).contains(count)), "{held:?}");
+    assert!(
+        held.iter().all(|count| (19..=21).contains(count)),
+        "{held:?}"
+    );
     let fills: usize = (1..=6).map(|node| fleet.disk(node).ordered).sum();
     assert!(fills <= 100, "{fills} fills for 60 moves");
     let before = fleet.sealed();
@@ -72,7 +81,10 @@ fn rebalancing_and_removal_keep_one_copy_in_each_zone() {
     fleet.start_beside(4, 1);
     fleet.start_beside(5, 2);
     fleet.run(10_000);
-    assert_eq!([1, 4, 2, 5, 3].map(|node| fleet.held_by(node)), [6, 6, 6, 6, 12]);
+    assert_eq!(
+        [1, 4, 2, 5, 3].map(|node| fleet.held_by(node)),
+        [6, 6, 6, 6, 12]
+    );
     fleet.remove(1);
     fleet.until(10_000, |fleet| is_gone(fleet, 1));
     assert_eq!(fleet.held_by(4), fleet.sealed().len());
@@ -82,7 +94,10 @@ fn rebalancing_and_removal_keep_one_copy_in_each_zone() {
     fleet.until(10_000, |fleet| is_gone(fleet, 3));
     fleet.start_blank(6);
     fleet.run(10_000);
-    assert_eq!([4, 6].map(|node| fleet.held_by(node)), [fleet.sealed().len(); 2]);
+    assert_eq!(
+        [4, 6].map(|node| fleet.held_by(node)),
+        [fleet.sealed().len(); 2]
+    );
 }
 
 #[test]
@@ -91,8 +106,16 @@ fn the_replica_count_changes_for_old_segments_and_the_head() {
     for (replicas, ack_quorum) in [(3, 2), (5, 3), (1, 1)] {
         fleet.set_replicas(replicas);
         fleet.heal(10_000);
-        assert!(fleet.sealed().iter().all(|view| view.holders.len() == usize::from(replicas)));
+        assert!(
+            fleet
+                .sealed()
+                .iter()
+                .all(|view| view.holders.len() == usize::from(replicas))
+        );
         let head = fleet.rig.view(fleet.rig.head().unwrap().0).spec;
-        assert_eq!((head.replicas.len(), head.ack_quorum), (replicas.into(), ack_quorum));
+        assert_eq!(
+            (head.replicas.len(), head.ack_quorum),
+            (replicas.into(), ack_quorum)
+        );
     }
 }

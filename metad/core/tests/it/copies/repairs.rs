@@ -13,13 +13,19 @@ fn a_node_that_was_down_gets_what_was_sealed_meanwhile() {
     fleet.write(6);
     let health = fleet.health();
     assert_eq!((health.state, health.away), (Healing, 10));
-    let ranges = fleet.rig.planner.unhealthy_ranges(fleet.rig.now, &fleet.rig.meta);
+    let ranges = fleet
+        .rig
+        .planner
+        .unhealthy_ranges(fleet.rig.now, &fleet.rig.meta);
     assert_eq!(ranges[0].missing, ["segd-3"]);
 
     fleet.rig.restart(3);
     fleet.step();
     let health = fleet.health();
-    assert_eq!((health.missing, health.bytes_left, health.seconds_left), (5, 5000, Some(5)));
+    assert_eq!(
+        (health.missing, health.bytes_left, health.seconds_left),
+        (5, 5000, Some(5))
+    );
     fleet.heal(2000);
     assert_eq!(fleet.disk(3).ordered, 5);
 }
@@ -52,7 +58,10 @@ fn disks_that_are_replaced_too_fast_leave_unreadable_segments() {
     (1..=3).for_each(|node| fleet.start_blank(node));
     fleet.run(30_000);
     let health = fleet.health();
-    assert_eq!((health.state, health.unreadable), (NeedsOperator, health.sealed));
+    assert_eq!(
+        (health.state, health.unreadable),
+        (NeedsOperator, health.sealed)
+    );
     assert!(fleet.is_filling(1) && fleet.disk(1).ordered < 50);
 }
 
@@ -72,8 +81,14 @@ fn constant_rolls_leave_the_cluster_healthy() {
 #[test]
 fn the_segment_with_the_fewest_copies_is_filled_first() {
     let mut fleet = Fleet::new(3, 3, 4);
-    fleet.disk(1).copies.insert(SegmentId(3), CopyState::Damaged);
-    fleet.disk(2).copies.insert(FIRST, CopyState::Closed(Digest(8)));
+    fleet
+        .disk(1)
+        .copies
+        .insert(SegmentId(3), CopyState::Damaged);
+    fleet
+        .disk(2)
+        .copies
+        .insert(FIRST, CopyState::Closed(Digest(8)));
     fleet.disk(2).copies.remove(&SegmentId(3));
     fleet.step();
     assert_eq!(fleet.health().damaged, 2);
@@ -88,9 +103,15 @@ fn differing_copies_are_outvoted_or_else_disputed() {
     for (replicas, state, digest) in [(3, Healthy, Some(Digest(7))), (2, NeedsOperator, None)] {
         let mut fleet = Fleet::new(3, replicas, 0);
         fleet.write(1);
-        fleet.disk(1).copies.insert(FIRST, CopyState::Closed(Digest(8)));
+        fleet
+            .disk(1)
+            .copies
+            .insert(FIRST, CopyState::Closed(Digest(8)));
         fleet.run(3000);
-        assert_eq!((fleet.health().state, fleet.rig.meta.digest(FIRST)), (state, digest));
+        assert_eq!(
+            (fleet.health().state, fleet.rig.meta.digest(FIRST)),
+            (state, digest)
+        );
         assert_eq!(fleet.disk(1).ordered + fleet.health().disputed as usize, 1);
     }
 }
@@ -110,7 +131,11 @@ fn failing_fills_back_off_and_then_another_node_takes_over() {
 fn after_two_of_five_nodes_are_lost_only_last_copies_are_copied_at_first() {
     let mut fleet = Fleet::new(5, 3, 10);
     let least = |fleet: &Fleet| (1..=10).map(|id| fleet.copies(SegmentId(id)).len()).min();
-    let full = |fleet: &Fleet| (1..=10).filter(|id| fleet.copies(SegmentId(*id)).len() == 3).count();
+    let full = |fleet: &Fleet| {
+        (1..=10)
+            .filter(|id| fleet.copies(SegmentId(*id)).len() == 3)
+            .count()
+    };
     // The head must keep its recovery quorum.
     fleet.rig.kill(1);
     fleet.run(1500);
@@ -153,7 +178,10 @@ fn a_node_that_opens_no_replicas_does_not_make_a_range_roll_forever() {
     fleet.disk(3).first_segment = SegmentId(u64::MAX);
     fleet.disk(3).copies.insert(FIRST, CopyState::Damaged);
     fleet.run(40_000);
-    assert_eq!((fleet.health().sealed, fleet.health().open_under_replicated), (1, 1));
+    assert_eq!(
+        (fleet.health().sealed, fleet.health().open_under_replicated),
+        (1, 1)
+    );
 }
 
 #[test]
@@ -164,9 +192,24 @@ fn many_segments_are_counted_in_steps_and_filled_in_batches() {
     for id in 1..=COUNT {
         let (prior, segment) = (SegmentId(id), SegmentId(id + 1));
         let (meta, opening) = (&mut fleet.rig.meta, Default::default());
-        meta.apply(&Command::Prepare { prior, attempt: 1, replicas: nodes(), trace: None });
-        meta.apply(&Command::MarkReady { segment, open_on: nodes(), incarnation: Incarnation(1), opening });
-        meta.apply(&Command::CommitRoll(RollDecision::new(prior, Offset(id), segment, RollBy::Planned)));
+        meta.apply(&Command::Prepare {
+            prior,
+            attempt: 1,
+            replicas: nodes(),
+            trace: None,
+        });
+        meta.apply(&Command::MarkReady {
+            segment,
+            open_on: nodes(),
+            incarnation: Incarnation(1),
+            opening,
+        });
+        meta.apply(&Command::CommitRoll(RollDecision::new(
+            prior,
+            Offset(id),
+            segment,
+            RollBy::Planned,
+        )));
         (1..=2).for_each(|node| _ = fleet.disk(node).copies.insert(prior, GOOD));
     }
     fleet.rig.new_leader();
@@ -179,5 +222,8 @@ fn many_segments_are_counted_in_steps_and_filled_in_batches() {
         assert!(fleet.rig.planner.next_deadline() <= Some(fleet.rig.now.after_ms(2)));
         fleet.rig.pause_leader(2);
     }
-    assert_eq!((fleet.health().state, fleet.health().missing), (Healing, COUNT));
+    assert_eq!(
+        (fleet.health().state, fleet.health().missing),
+        (Healing, COUNT)
+    );
 }

@@ -40,7 +40,11 @@ fn a_spare_stays_while_a_holder_is_reserved() {
     let (node, purpose) = (NodeId(1), CheckFor::Wipe);
     fleet.rig.call(AdminChange::DrainNode { node, drain: true });
     fleet.run(1000);
-    fleet.rig.call(AdminChange::CheckNode { node, purpose, reserve: true });
+    fleet.rig.call(AdminChange::CheckNode {
+        node,
+        purpose,
+        reserve: true,
+    });
     fleet.run(SPARE_MS + 1000);
     assert_eq!(fleet.copies(FIRST), [1, 2, 3]);
 }
@@ -51,8 +55,15 @@ fn drop_applies(witnesses: [u32; 2], holders_version: u32, meanwhile: fn(&mut Fl
     fleet.set_replicas(2);
     meanwhile(&mut fleet);
     let witnesses = witnesses.map(|id| (NodeId(id), Incarnation(1))).to_vec();
-    let step = CopyStep::DropHolder { node: NodeId(3), witnesses };
-    let change = CopyChange { segment: FIRST, holders_version, step };
+    let step = CopyStep::DropHolder {
+        node: NodeId(3),
+        witnesses,
+    };
+    let change = CopyChange {
+        segment: FIRST,
+        holders_version,
+        step,
+    };
     fleet.rig.commit(None, Command::ChangeCopies(vec![change]));
     fleet.rig.view(1).holders.len() == 2
 }
@@ -89,8 +100,14 @@ fn trimmed_and_deleted_segments_leave_every_disk_and_unknown_ones_stay() {
     fleet.rig.kill(1);
     fleet.start_blank(4);
     fleet.heal(AWAY_MS + 5000);
-    let patch = AlterTopic { retention_bytes: Some(1), ..AlterTopic::default() };
-    fleet.rig.call(AdminChange::AlterTopic { name: "t".into(), patch });
+    let patch = AlterTopic {
+        retention_bytes: Some(1),
+        ..AlterTopic::default()
+    };
+    fleet.rig.call(AdminChange::AlterTopic {
+        name: "t".into(),
+        patch,
+    });
     let (_, waits_for) = fleet.rig.meta.reclaiming().next().unwrap();
     assert_eq!(waits_for, [2, 3, 4].map(NodeId));
 
@@ -99,7 +116,9 @@ fn trimmed_and_deleted_segments_leave_every_disk_and_unknown_ones_stay() {
     fleet.rig.restart(1);
     fleet.run(500);
     assert!(fleet.copies(FIRST).is_empty());
-    fleet.rig.call(AdminChange::DeleteTopic { name: "t".into() });
+    fleet
+        .rig
+        .call(AdminChange::DeleteTopic { name: "t".into() });
     fleet.run(500);
     assert_eq!(fleet.disk(1).copies, [(unknown, GOOD)].into());
     assert!((2..=4).all(|node| fleet.disk(node).copies.is_empty()));
