@@ -34,6 +34,12 @@ pub struct Cluster {
     pub limits: LimitsConfig,
     /// The `node_suspect_ms` of members that start from now on. Initially 20 seconds.
     pub suspect_ms: u64,
+    /// The `ready_timeout_ms` of members that start from now on.
+    pub ready_timeout_ms: u64,
+    /// The repair settings of members that start from now on.
+    pub repair: metad_core::RepairSettings,
+    /// The encoded inventory in each heartbeat of fake nodes that start from now on.
+    pub inventory: bytes::Bytes,
     /// `None` for a member that is not running.
     pub members: Vec<Option<Metad>>,
 }
@@ -67,6 +73,9 @@ impl Cluster {
             detours: BTreeMap::new(),
             limits,
             suspect_ms: 20_000,
+            ready_timeout_ms: TimingConfig::default().ready_timeout_ms,
+            repair: Default::default(),
+            inventory: Default::default(),
             members,
         }
     }
@@ -99,6 +108,7 @@ impl Cluster {
         let slow = !self.detours.is_empty();
         let clocks = TimingConfig {
             node_suspect_ms: self.suspect_ms,
+            ready_timeout_ms: self.ready_timeout_ms,
             ..TimingConfig::default()
         };
         MetadConfig {
@@ -109,6 +119,7 @@ impl Cluster {
             tls: self.ca.paths(&name),
             members: members.collect(),
             etcd: None,
+            repair: self.repair,
             timing: if slow {
                 clocks
             } else {

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod cluster;
+mod copies;
 mod nodes;
 mod process;
 #[path = "../../log/tests/conformance/relay.rs"]

@@ -51,7 +51,11 @@ impl FakeNodes {
             client.register(registration(id)).await.unwrap();
             clients.insert(id, client.clone());
             let record = (id == NodeId(1)).then(|| watched.clone());
-            beats.insert(id, tasks.spawn(beat(client.clone(), id)));
+            let request = HeartbeatRequest {
+                inventory: cluster.inventory.clone(),
+                ..heartbeat(id)
+            };
+            beats.insert(id, tasks.spawn(beat(client.clone(), id, request)));
             tasks.spawn(watch_and_report(client, id, record.unwrap_or_default()));
         }
         // Placement uses a node only after its first heartbeat.
@@ -176,24 +180,27 @@ pub fn registration(id: NodeId) -> RegisterRequest {
     }
 }
 
-async fn beat(client: MetaClient, id: NodeId) {
+async fn beat(client: MetaClient, id: NodeId, request: HeartbeatRequest) {
     loop {
         // An error means that there is no leader yet, so the loop tries again.
-        let _unreached = beat_while_known(&client, id).await;
+        let _unreached = beat_while_known(&client, &request).await;
         tokio::time::sleep(Duration::from_millis(10)).await;
         drop(client.register(registration(id)).await);
     }
 }
 
-async fn beat_while_known(client: &MetaClient, id: NodeId) -> Result<(), MetaError> {
+async fn beat_while_known(
+    client: &MetaClient,
+    request: &HeartbeatRequest,
+) -> Result<(), MetaError> {
     loop {
-        let mut session = client.open_session(heartbeat(id)).await?;
+        let mut session = client.open_session(request.clone()).await?;
         while let Ok(answer) = session.answer().await {
             if !answer.known {
                 return Ok(());
             }
             let over = tokio::time::timeout(Duration::from_millis(100), session.over()).await;
-            if over.is_ok() || session.beat(heartbeat(id)).await.is_err() {
+            if over.is_ok() || session.beat(request.clone()).await.is_err() {
                 break;
             }
         }
@@ -210,6 +217,7 @@ pub fn heartbeat(id: NodeId) -> HeartbeatRequest {
         open_segments: 1,
         disk_failed: false,
         round_trip_us: 500,
+        ..HeartbeatRequest::default()
     }
 }
 

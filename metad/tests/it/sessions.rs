@@ -76,7 +76,10 @@ async fn operators_see_a_failed_disk() {
     };
     let reported = async {
         loop {
-            let mut session = nodes.clients[&NodeId(2)].open_session(beat).await.unwrap();
+            let mut session = nodes.clients[&NodeId(2)]
+                .open_session(beat.clone())
+                .await
+                .unwrap();
             // The node had no session for a moment, so it may be marked dead.
             if !session.answer().await.unwrap().known {
                 nodes.clients[&NodeId(2)]

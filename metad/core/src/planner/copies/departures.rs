@@ -88,7 +88,12 @@ impl Planner {
             }
         }
         let committed = cx.meta.departures.absent_since_ms.get(&node).copied();
-        let differs = !standing.is_unknown() && standing.absent_since_ms != committed;
+        // A failure's recoveries go first, and an absence matters only for sealed segments.
+        let matters = standing.absent_since_ms.is_none_or(|since_ms| {
+            self.uptime_ms(cx.now) >= since_ms.saturating_add(self.timing.node_suspect_ms)
+                && cx.meta.holdings.by_node.get(node).count > 0
+        });
+        let differs = matters && !standing.is_unknown() && standing.absent_since_ms != committed;
         differs.then_some(Departure::AbsentSince(standing.absent_since_ms))
     }
 }

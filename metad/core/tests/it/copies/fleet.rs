@@ -269,11 +269,7 @@ impl Fleet {
             return None;
         }
         let holes = Vec::from_iter((!readable).then_some(Offset(0)..Offset(1)));
-        Some(FailedFill {
-            segment,
-            holes,
-            patched: None,
-        })
+        Some(FailedFill { segment, holes })
     }
 
     /// Sends a heartbeat with the node's changes, and obeys the answer.

@@ -4,7 +4,7 @@ use super::fleet::*;
 use metad_core::{Command, CopyChange, CopyStep};
 use seam_wire::admin::AdminChange;
 use seam_wire::health::CheckFor;
-use seam_wire::topic::AlterTopic;
+use seam_wire::topic::{AlterTopic, TopicConfig};
 use seam_wire::{Incarnation, NodeId, SegmentId};
 
 /// Returns a cluster whose first segment has the holders 1 and 2, and a new spare on node 3.
@@ -49,10 +49,31 @@ fn a_spare_stays_while_a_holder_is_reserved() {
     assert_eq!(fleet.copies(FIRST), [1, 2, 3]);
 }
 
+/// Lowers the replica count from 3 to 2. The log loses the drop that the leader then proposes.
+fn with_lost_drop() -> Fleet {
+    let mut fleet = Fleet::new(3, 3, 1);
+    let topic = fleet.rig.meta.topic_named("t").unwrap();
+    let (topic, expected) = (topic.id, topic.config);
+    let config = TopicConfig {
+        replicas: 2,
+        ..expected.clone()
+    };
+    fleet.rig.commit(
+        None,
+        Command::AlterTopic {
+            topic,
+            expected,
+            config,
+        },
+    );
+    fleet.rig.advance_silently(0);
+    assert_eq!(fleet.rig.view(1).holders_version, 0);
+    fleet
+}
+
 /// Returns whether a drop of node 3, planned for two copies, applies after `meanwhile`.
 fn drop_applies(witnesses: [u32; 2], holders_version: u32, meanwhile: fn(&mut Fleet)) -> bool {
-    let mut fleet = Fleet::new(3, 3, 1);
-    fleet.set_replicas(2);
+    let mut fleet = with_lost_drop();
     meanwhile(&mut fleet);
     let witnesses = witnesses.map(|id| (NodeId(id), Incarnation(1))).to_vec();
     let step = CopyStep::DropHolder {
@@ -85,8 +106,7 @@ fn a_drop_needs_current_and_distinct_witnesses() {
 
 #[test]
 fn a_drop_that_the_log_never_commits_deletes_nothing() {
-    let mut fleet = Fleet::new(3, 3, 1);
-    fleet.set_replicas(2);
+    let mut fleet = with_lost_drop();
     for _ in 0..2 * SPARE_MS / 100 {
         fleet.rig.advance_silently(100);
         (1..=3).for_each(|node| fleet.exchange(node));
