@@ -107,8 +107,9 @@ impl Error {
 /// An error that a consumer yields. `range` is the index of the affected range. A consumer survives
 /// broken connections and server restarts without an error.
 ///
-/// [`ConsumeError::Trimmed`] and [`ConsumeError::Lost`] report missed records, and the consumer
-/// continues after them. Every other error ends the consumer.
+/// [`ConsumeError::Trimmed`] and [`ConsumeError::Lost`] report missed records, and
+/// [`ConsumeError::NoCopy`] unavailable ones. The consumer continues after these three. Every other
+/// error ends it.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ConsumeError {
     /// Retention deleted the records `from..start` before they were read. The consumer reports this
@@ -128,6 +129,11 @@ pub enum ConsumeError {
         from: Offset,
         next: Offset,
     },
+    /// No live node can serve the next record. `error` has the code [`ErrorCode::NoCopy`] with the
+    /// offsets, and names the nodes that had them. The consumer reports this once, skips nothing
+    /// and keeps trying. Its other ranges continue.
+    #[error("range {range}: {}", describe(.error))]
+    NoCopy { range: u32, error: WireError },
     #[error("topic {topic:?}: {detail}")]
     UnknownTopic { topic: String, detail: String },
     #[error("topic {topic:?} has no range {range}: {detail}")]
@@ -169,9 +175,9 @@ pub enum ConsumeError {
 }
 
 impl ConsumeError {
-    /// Whether the error only reports missed records, so that the consumer continues after it.
+    /// Whether the consumer continues after the error, which reports missed or unavailable records.
     pub fn is_passing(&self) -> bool {
-        matches!(self, Self::Trimmed { .. } | Self::Lost { .. })
+        matches!(self, Self::Trimmed { .. } | Self::Lost { .. } | Self::NoCopy { .. })
     }
 }
 

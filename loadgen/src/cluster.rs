@@ -176,7 +176,13 @@ impl TargetProducer for seamlog::Producer {
 
 impl TargetConsumer for seamlog::Consumer {
     async fn next(&mut self) -> Result<Option<(u64, Bytes)>, TargetError> {
-        let record = seamlog::Consumer::next(self).await.transpose();
+        let record = loop {
+            match seamlog::Consumer::next(self).await.transpose() {
+                // Nothing is skipped. A record that never comes fails the run at its deadline.
+                Err(error @ seamlog::ConsumeError::NoCopy { .. }) => tracing::warn!("{error}"),
+                record => break record,
+            }
+        };
         let record = record.map_err(|error| TargetError(error.to_string()))?;
         Ok(record.map(|record| (record.offset.0, record.value.unwrap_or_default())))
     }

@@ -57,8 +57,8 @@ pub struct RouterLimits {
     pub client_acks: usize,
     /// How long a request waits for the connection to a segd node.
     pub node_wait_ms: u64,
-    /// The deadline for finding a range's committed end, and for finding a replica for a bounded
-    /// tail. Keep it below the 4 s after which the SDK leaves a silent router.
+    /// The deadline for finding a range's committed end, a copy of a sealed segment, or a replica
+    /// for a bounded tail. Keep it below the 4 s after which the SDK leaves a silent router.
     pub query_ms: u64,
     /// The most tails that the router serves at once. Further clients are sent to another router.
     pub tails: usize,
@@ -134,6 +134,7 @@ impl RouterLimits {
             stall_us: self.tail_stall_ms.saturating_mul(1_000),
             silence_us: self.tail_silence_ms.saturating_mul(1_000),
             patience_us: patience_ms.saturating_mul(1_000),
+no_copy_us: self.query_ms.saturating_mul(1_000),
             ..RelaySettings::default()
         }
     }

@@ -5,7 +5,7 @@
 use crate::offsets;
 use crate::relay::{TailResult, relay};
 use crate::router::Router;
-use crate::tail_bounds::TailBounds;
+use crate::tail_bounds::{TailBounds, explain};
 use seam_transport::stream::FrameWriter;
 use seam_wire::frame::Frame;
 use seam_wire::msg::{FromRouter, TailFrom};
@@ -70,6 +70,7 @@ async fn deliver(
     let end = real_end.await.map_err(|error| {
         let detail = format!("the query for the end of {range} failed: {error}");
         WireError::retry(ErrorCode::Internal, detail)
-    })??;
+    })?;
+    let end = end.map_err(|error| explain(router, range, TailFrom::Offset(sealed_end), error))?;
     relay(router, range, sealed_end, Some(end.max(sealed_end)), client).await
 }

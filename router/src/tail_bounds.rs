@@ -32,7 +32,8 @@ impl TailBounds {
         if let Some(bounds) = Self::from_metadata(&router.metadata.read(), range, from, follow) {
             return Ok(bounds);
         }
-        let log = offsets::readable(router, range).await?;
+        let log = offsets::readable(router, range).await;
+        let log = log.map_err(|error| explain(router, range, from, error))?;
         let start = match from {
             TailFrom::Earliest => log.start,
             TailFrom::Latest => log.end,
@@ -84,4 +85,17 @@ impl TailBounds {
             sealed_only: !follow,
         })
     }
+}
+
+/// Replaces the `error` of a query for the committed end with `NoCopy`, if the reader wants records
+/// of a head that has lost its nodes.
+pub fn explain(router: &Router, range: RangeId, from: TailFrom, error: WireError) -> WireError {
+    let chains = router.metadata.read();
+    let wanted = match from {
+        TailFrom::Earliest => chains.earliest(range),
+        TailFrom::Latest => None,
+        TailFrom::Offset(offset) => Some(offset),
+    };
+    let wanted = wanted.filter(|offset| error.retryable && *offset >= chains.decided_end(range));
+    wanted.and_then(|offset| chains.no_copy(range, offset)).unwrap_or(error)
 }

@@ -6,6 +6,7 @@
 //! - After a failure the tail resumes at the offset after the last delivered record.
 //! - If retention deleted undelivered records, the tail reports that once and resumes at the log
 //!   start.
+//! - If no node has the next record, the tail reports that once and keeps trying.
 
 use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::msg::TailFrom;
@@ -33,6 +34,9 @@ pub struct TailSettings {
     /// The tail stops at the first failure that comes this long after an earlier one, with no batch
     /// in between. `None` retries forever.
     pub give_up_us: Option<u64>,
+    /// The tail reports `NoCopy` when it hears it twice within this time. A single router may be
+    /// cut off, and a restarting node is back before the second answer.
+    pub no_copy_window_us: u64,
 }
 
 impl Default for TailSettings {
@@ -46,6 +50,7 @@ impl Default for TailSettings {
             silence_max_us: 240_000_000,
             stuck_us: 2_000_000,
             give_up_us: None,
+no_copy_window_us: 15_000_000,
         }
     }
 }
@@ -85,6 +90,8 @@ pub enum TailEffect {
     /// Report that retention deleted the undelivered records `from..start`. The tail resumes at
     /// `start`.
     Trimmed { from: Offset, start: Offset },
+    /// Report this `NoCopy` error. The tail keeps trying at the same offset.
+    NoCopy(WireError),
     /// The tail has delivered all requested records and stops.
     Finish,
     /// The tail stops with an error.
@@ -150,6 +157,10 @@ pub struct Tail {
     /// Time of the first failure since the last batch. `give_up_us` runs from here. Opening a
     /// stream does not clear it, because a router may open every stream and then send nothing.
     failing_since: Option<Tick>,
+    /// The offset and the time of the last `NoCopy` error.
+    no_copy_heard: Option<(Offset, Tick)>,
+    /// The last offset for which the tail has reported `NoCopy`.
+    no_copy_reported: Option<Offset>,
     /// How many streams the tail has left because they were silent although records were waiting.
     pub stuck_total: u64,
 }
@@ -225,6 +236,8 @@ impl Tail {
             strikes: 0,
             unknown_since: None,
             failing_since: None,
+no_copy_heard: None,
+no_copy_reported: None,
             stuck_total: 0,
         }
     }
@@ -283,6 +296,14 @@ impl Tail {
                 self.failures = 0;
             }
             return self.retry(now, !applies, error, out);
+        }
+        if let ErrorCode::NoCopy { from, .. } = error.code
+            && let Some((earlier, at)) = self.no_copy_heard.replace((from, now))
+            && earlier == from
+            && now.since(at) <= self.settings.no_copy_window_us
+            && self.no_copy_reported.replace(from) != Some(from)
+        {
+            out.push(TailEffect::NoCopy(error.clone()));
         }
         let router_may_lag = error.code.is_unknown_topic_or_range() && {
             let since = *self.unknown_since.get_or_insert(now);

@@ -104,7 +104,7 @@ impl Stream for BatchConsumer {
 
 /// Reads a topic record by record: each exactly once and, within a range, in order. After a broken
 /// connection it resumes behind the last delivered record. Every error ends the consumer except
-/// [`ConsumeError::Trimmed`] and [`ConsumeError::Lost`], which report missed records.
+/// the [passing](ConsumeError::is_passing) ones, which report missed or unavailable records.
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {

@@ -13,7 +13,7 @@ use seam_transport::runner::Runner;
 use seam_transport::telemetry::OpenSpan;
 use seam_wire::batch::{self, BatchError, BatchHeader, DecodedRecord};
 use seam_wire::msg::{FromRouter, TailFrom, ToRouter};
-use seam_wire::{Machine, Offset, TraceContext};
+use seam_wire::{Machine, Offset, TraceContext, WireError};
 use std::collections::VecDeque;
 use std::error::Error;
 use std::sync::Arc;
@@ -35,6 +35,8 @@ pub(super) enum ReadEvent {
     Trimmed { from: Offset, start: Offset },
     /// A gap entry: an operator accepted the loss of the offsets `from..next`.
     Lost { from: Offset, next: Offset },
+    /// No node serves the next record, and the reader keeps trying.
+    NoCopy(WireError),
 }
 
 pub(super) struct RangeReader {
@@ -104,6 +106,7 @@ impl RangeReader {
                 Some(TailEffect::Trimmed { from, start }) => {
                     return Ok(Some(ReadEvent::Trimmed { from, start }));
                 }
+Some(TailEffect::NoCopy(error)) => return Ok(Some(ReadEvent::NoCopy(error))),
                 Some(TailEffect::Finish) => return Ok(None),
                 Some(TailEffect::Fail(failure)) => return Err(failure),
             };

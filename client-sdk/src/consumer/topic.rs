@@ -7,7 +7,7 @@ use crate::error::{ConsumeError, Error, require};
 use crate::query;
 use client_core::tail::TailFailure;
 use futures::stream::{self, AbortHandle, Abortable, BoxStream, SelectAll};
-use futures::{StreamExt, TryFutureExt};
+use futures::StreamExt;
 use seam_transport::clock::Clock;
 use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::msg::TailFrom;
@@ -64,12 +64,14 @@ impl TopicReader {
         };
         for range in indices {
             let (source, from) = (Arc::clone(&reader.source), settings.from);
-            reader.add(range, async move {
+            reader.add(range, move || {
+                let source = Arc::clone(&source);
+                async move {
                 match from {
                     ReadFrom::Earliest => Ok(TailFrom::Earliest),
                     ReadFrom::Latest => Ok(TailFrom::Latest),
                     _ => resolve(&source, range, from).await.map(TailFrom::Offset),
-                }
+                }}
             });
         }
         Ok(reader)
@@ -104,21 +106,28 @@ impl TopicReader {
         })
     }
 
-    /// Adds the range with this index. The next poll awaits `start` and reads from there; an error
-    /// from `start` fails the range. Panics if the range is already added.
-    pub fn add(
-        &mut self,
-        range: u32,
-        start: impl Future<Output = Result<TailFrom, WireError>> + Send + 'static,
-    ) {
-        let source = Arc::clone(&self.source);
-        let events = start.map_err(TailFailure::Refused).map_ok(move |from| {
-            let reader = Box::new(RangeReader::new(source, range, from));
-            stream::try_unfold(reader, |mut reader| async move {
-                Ok(reader.next().await?.map(|event| (event, reader)))
+    /// Adds the range with this index. The next poll awaits `start` and reads from there. An error
+    /// from `start` fails the range, but after `NoCopy` a following reader calls it again. Panics
+    /// if the range is already added.
+    pub fn add<F>(&mut self, range: u32, start: impl Fn() -> F + Send + 'static)
+    where
+        F: Future<Output = Result<TailFrom, WireError>> + Send + 'static,
+    {
+        // The state is `None` once the range has started. Its flag says that `NoCopy` was reported.
+        let state = Some((start, Arc::clone(&self.source), false));
+        let attempts = stream::unfold(state, move |state| async move {
+            let (start, source, reported) = state?;
+            let attempt = start();
+            Some(match attempt.await {
+                Ok(from) => (read_all(RangeReader::new(source, range, from)), None),
+                Err(error) if source.follow && matches!(error.code, ErrorCode::NoCopy { .. }) => {
+                    let event = (!reported).then_some(Ok(ReadEvent::NoCopy(error)));
+                    (stream::iter(event).boxed(), Some((start, source, true)))
+                }
+                Err(error) => (stream::iter([Err(TailFailure::Refused(error))]).boxed(), None),
             })
         });
-        let events = events.try_flatten_stream().map(move |event| (range, event));
+        let events = attempts.flatten().map(move |event| (range, event));
         let (events, abort) = stream::abortable(events.boxed());
         let replaced = self.aborts.insert(range, abort);
         assert!(replaced.is_none(), "range {range} is read twice");
@@ -131,7 +140,7 @@ impl TopicReader {
     }
 
     /// Polls for the next batch of any range. Yields `None` while no range is being read. Reading
-    /// continues after `Trimmed` and `Lost`. Any other error stops all ranges, so that nobody
+    /// continues after a passing error. Any other error stops all ranges, so that nobody
     /// mistakes a part of the topic for the whole.
     pub fn poll_next(
         &mut self,
@@ -144,12 +153,20 @@ impl TopicReader {
                 Err(ConsumeError::Trimmed { range, from, start })
             }
             Ok(ReadEvent::Lost { from, next }) => Err(ConsumeError::Lost { range, from, next }),
+Ok(ReadEvent::NoCopy(error)) => Err(ConsumeError::NoCopy { range, error }),
             Err(failure) => {
                 self.ranges.clear();
                 Err(consume_error(self.source.topic.clone(), range, failure))
             }
         }))
     }
+}
+
+fn read_all(reader: RangeReader) -> BoxStream<'static, Result<ReadEvent, TailFailure>> {
+    let events = stream::try_unfold(Box::new(reader), |mut reader| async move {
+        Ok(reader.next().await?.map(|event| (event, reader)))
+    });
+    events.boxed()
 }
 
 fn consume_error(topic: String, range: u32, failure: TailFailure) -> ConsumeError {
@@ -175,7 +192,7 @@ fn consume_error(topic: String, range: u32, failure: TailFailure) -> ConsumeErro
                 ConsumeError::OffsetOutOfRange { range, detail }
             }
             (ErrorCode::NotAuthorized, detail) => ConsumeError::NotAuthorized(detail),
-            (ErrorCode::Unavailable | ErrorCode::DeadlineExceeded, _) => {
+            (ErrorCode::Unavailable | ErrorCode::DeadlineExceeded | ErrorCode::NoCopy { .. }, _) => {
                 ConsumeError::Unavailable { range, error }
             }
             _ => ConsumeError::Refused { range, error },

@@ -128,6 +128,12 @@ impl MemberLoop {
                     return;
                 }
             }
+            ConsumeError::NoCopy { mut error, .. } => {
+                let group = &self.settings.group;
+                error.detail = format!("in the log of group {group:?}, {}", error.detail);
+                self.shared.ownership.lock().log_unreadable = Some(error);
+                return self.shared.consumer_waker.wake();
+            }
             ConsumeError::OffsetOutOfRange { .. } | ConsumeError::Trimmed { .. } => {}
             // Either the group was deleted, or the router's metadata lags.
             ConsumeError::UnknownTopic { ref topic, .. } => {

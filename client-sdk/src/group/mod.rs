@@ -168,12 +168,14 @@ impl GroupConsumer {
             self.terms.insert(range, term);
             let (shared, source) = (Arc::clone(&self.shared), Arc::clone(&self.reader.source));
             let from = next.map_or(self.from, ReadFrom::Offset);
-            self.reader.add(range, async move {
+            self.reader.add(range, move || {
+let (shared, source) = (Arc::clone(&shared), Arc::clone(&source));
+async move {
                 let start = resolve(&source, range, from).await?;
                 shared.ownership.lock().set_start(range, term, start);
                 shared.progressed.notify_one();
                 Ok(TailFrom::Offset(start))
-            });
+}            });
         }
     }
 
@@ -183,6 +185,17 @@ impl GroupConsumer {
         self.chunk.take_if(|chunk| chunk.batch.range == range);
     }
 
+    /// Counts `offset` as delivered, if the member may deliver it.
+    fn try_deliver(&mut self, range: u32, offset: Offset) -> Permission {
+        let (now, term) = (self.reader.source.clock.now(), self.terms[&range]);
+        let permission = self.shared.ownership.lock().try_deliver(now, range, term, offset);
+        if permission == Permission::Granted {
+            self.last_delivered = Some((range, term));
+            self.uncommitted.insert(range, (term, offset.plus(1)));
+        }
+        permission
+    }
+
     /// Polls for a record that the member may deliver. While the member has no lease or no range,
     /// the background task wakes the caller.
     fn poll_record(&mut self, cx: &mut Context<'_>) -> Poll<Result<ConsumedRecord, ConsumeError>> {
@@ -190,21 +203,22 @@ impl GroupConsumer {
             self.sync_readers();
             let Some(offset) = self.chunk.as_ref().and_then(BatchCursor::peek_offset) else {
                 self.chunk = None;
-                match ready!(self.reader.poll_next(cx)?) {
+                let event = ready!(self.reader.poll_next(cx));
+                if let Some(Err(ConsumeError::Lost { range, next, .. })) = event {
+                    // Commit the gap like a record, so that the group does not hear of it again.
+                    self.try_deliver(range, Offset(next.0 - 1));
+                }
+                match event.transpose()? {
                     None => return Poll::Pending,
                     chunk => self.chunk = chunk,
                 }
                 continue;
             };
-            let chunk = self.chunk.as_mut().expect("it has a record");
-            let (now, range) = (self.reader.source.clock.now(), chunk.batch.range);
-            let (ownership, term) = (&self.shared.ownership, self.terms[&range]);
-            let permission = ownership.lock().try_deliver(now, range, term, offset);
-            match permission {
+            let range = self.chunk.as_ref().expect("it has a record").batch.range;
+            match self.try_deliver(range, offset) {
                 Permission::Granted => {
-                    self.last_delivered = Some((range, term));
-                    self.uncommitted.insert(range, (term, offset.plus(1)));
-                    return Poll::Ready(Ok(chunk.next().expect("it has a record")));
+                    let record = self.chunk.as_mut().and_then(BatchCursor::next);
+                    return Poll::Ready(Ok(record.expect("it has a record")));
                 }
                 Permission::Revoked => self.remove_reader(range),
                 Permission::NoLease => return Poll::Pending,
@@ -227,6 +241,9 @@ impl Stream for GroupConsumer {
             self.shared.progressed.notify_one();
         }
         let failure = self.shared.ownership.lock().failure.clone();
+        if let Some(error) = self.shared.ownership.lock().log_unreadable.take() {
+            return Poll::Ready(Some(Err(ConsumeError::NoCopy { range: 0, error })));
+        }
         let next = match failure {
             Some(failure) => Err(failure.into()),
             None => ready!(self.poll_record(cx)),

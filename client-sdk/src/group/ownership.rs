@@ -58,6 +58,8 @@ pub struct Ownership {
     pub lease_until: Option<Tick>,
     /// Why the member has stopped, if it has failed.
     pub failure: Option<GroupError>,
+    /// A `NoCopy` error from the group's own log, until the application has received it.
+    pub log_unreadable: Option<seam_wire::WireError>,
 }
 
 impl Ownership {

@@ -26,6 +26,8 @@ pub struct JournalStats {
     pub sync_p99: Duration,
     /// Longest sync.
     pub sync_max: Duration,
+    /// Time spent in all syncs together.
+    pub sync_total: Duration,
     /// Times the writer found no file ready and had to make one itself: raise `spare_files` if this
     /// grows.
     pub journal_file_waits: u64,
@@ -59,6 +61,7 @@ impl JournalCounters {
             sync_p50: self.sync.quantile(0.5),
             sync_p99: self.sync.quantile(0.99),
             sync_max: self.sync.max,
+sync_total: self.sync.total,
             ..self.stats
         }
     }
@@ -71,6 +74,8 @@ pub(crate) struct Histogram {
     buckets: BTreeMap<u64, u64>,
     /// The longest recorded duration, not rounded.
     max: Duration,
+    /// The sum of all recorded durations.
+    total: Duration,
 }
 
 impl Histogram {
@@ -84,6 +89,7 @@ impl Histogram {
         let ns = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
         *self.buckets.entry(Self::upper_ns(ns)).or_default() += 1;
         self.max = self.max.max(took);
+self.total += took;
     }
 
     fn count(&self) -> u64 {

@@ -42,6 +42,12 @@ pub enum ErrorCode {
     InvalidArgument,
     AlreadyExists,
     Internal,
+    /// No live node can serve the offset `from`. Offsets up to `end`, the end of its segment, may
+    /// be affected; `None` if that segment is open. The detail names the nodes that had them.
+    NoCopy {
+        from: Offset,
+        end: Option<Offset>,
+    },
 }
 
 impl ErrorCode {
@@ -78,6 +84,7 @@ impl ErrorCode {
             ErrorCode::InvalidArgument => "InvalidArgument",
             ErrorCode::AlreadyExists => "AlreadyExists",
             ErrorCode::Internal => "Internal",
+            ErrorCode::NoCopy { .. } => "NoCopy",
         }
     }
 }

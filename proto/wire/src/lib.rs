@@ -13,6 +13,7 @@ pub mod codec;
 pub mod copies;
 pub mod envelope;
 pub mod error;
+pub mod fetch;
 mod field;
 pub mod frame;
 pub mod health;

@@ -132,6 +132,10 @@ traps! {
     NoCopies = "no-copies",
     /// A replica serves a decided segment although it lacks some records.
     IncompleteServes = "incomplete-serves",
+    /// A fill takes a source that does not answer for one that has nothing.
+    SilenceIsHole = "silence-is-hole",
+    /// metad gives up records although a holder that the operator did not name is only away.
+    AbsentGivenUp = "absent-given-up",
     /// A primary accepts appends from a producer's earlier epoch.
     OldEpochWrites = "old-epoch-writes",
 }

@@ -11,6 +11,7 @@
 //! ARCHITECTURE.md lists the invariants R1 to R15 and says where each is asserted.
 
 pub mod fence;
+pub mod fill;
 pub mod gate;
 pub mod handoff;
 pub mod inventory;

@@ -25,7 +25,8 @@ Examples:
   seam consume events --range 0 | head               the first records of one range
   seam consume events --group billing --follow       as a member of a consumer group
 
-If retention deletes records before they are read, a warning goes to standard error.")]
+If retention deletes records before they are read, a warning goes to standard error. If no node
+has the next record, the command fails; with --follow it warns and waits.")]
 pub struct Consume {
     pub topic: String,
     /// Where to start reading.
@@ -76,7 +77,7 @@ impl Consume {
                 }
             };
             let Some(record) = next else { break };
-            left -= print(record, out)?;
+            left -= print(record, self.follow, out)?;
         }
         if left == self.count.unwrap_or(u64::MAX) && left > 0 && !out.is_json() {
             eprintln!("seam: 0 records from there to the end; --follow waits for more");

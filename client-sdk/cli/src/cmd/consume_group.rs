@@ -56,7 +56,7 @@ pub async fn run(client: &Client, group: &str, asked: &Consume, out: &mut Out) -
             }
         };
         let Some(record) = next else { break };
-        printed += print(record, out)?;
+        printed += print(record, asked.follow, out)?;
         if printed - committed >= COMMIT_RECORDS || committed_at.elapsed() >= COMMIT_EVERY {
             commit(&mut consumer, printed - committed, out).await?;
             (committed, committed_at) = (printed, Instant::now());

@@ -30,6 +30,8 @@ pub enum Family {
     ToSegd = 3,
     FromSegd = 4,
     Peer = 5,
+Fetch = 10,
+Fetched = 11,
 }
 
 impl Family {
@@ -40,6 +42,8 @@ impl Family {
             3 => Ok(Family::ToSegd),
             4 => Ok(Family::FromSegd),
             5 => Ok(Family::Peer),
+10 => Ok(Family::Fetch),
+11 => Ok(Family::Fetched),
             _ => Err(FrameError::UnknownFamily(family)),
         }
     }

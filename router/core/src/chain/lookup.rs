@@ -173,14 +173,14 @@ impl Chains {
         self.never_chosen(segment) || self.discarded(segment)
     }
 
-    /// Returns the nodes that can serve `segment`: its live or draining replicas once it is sealed,
+    /// Returns the nodes that can serve `segment`: its live or draining holders once it is sealed,
     /// and before that only its primary, even a dead one. Empty for an unknown or discarded
     /// segment.
     pub fn readable_replicas(&self, segment: SegmentId) -> Vec<NodeId> {
         let Some(view) = self.segment(segment).filter(|_| !self.discarded(segment)) else {
             return Vec::new();
         };
-        let mut nodes = view.spec.replicas.clone();
+        let mut nodes = view.holders.clone();
         nodes.retain(|id| match view.state.decision() {
             Some(_) => self.is_alive(*id),
             None => *id == view.spec.primary() && self.nodes.contains_key(id),
@@ -195,6 +195,29 @@ impl Chains {
         Some(chain.map_while(|(_, id)| self.decision(*id)).last()?.end)
     }
 
+    /// Returns the segment of `offset` if missing copies would explain why nobody serves it: it is
+    /// sealed, or under recovery, or all its nodes are dead.
+    pub fn may_lack_copies(&self, range: RangeId, offset: Offset) -> Option<&SegmentView> {
+        let view = self.segment(self.locate(range, offset)?)?;
+        let is_orphaned = view.recovery.is_some() || !view.holders.iter().any(|id| self.is_alive(*id));
+        let sealed = view.state.decision();
+        sealed.map_or(is_orphaned, |sealed| offset < sealed.end).then_some(view)
+    }
+
+    /// Returns the error for a reader that has waited in vain for the offset `from`, or `None`
+    /// unless its segment [may lack copies](Self::may_lack_copies).
+    pub fn no_copy(&self, range: RangeId, from: Offset) -> Option<WireError> {
+        let view = self.may_lack_copies(range, from)?;
+        let end = view.state.decision().map(|sealed| sealed.end);
+        let rest = end.map_or("later ones".to_owned(), |end| format!("others below {end}"));
+        let detail = format!(
+            "no live node can serve offset {from}, and perhaps {rest}: {}; bring these nodes or \
+             their disks back, or give the records up with `seam range accept-loss`",
+            self.describe(view.spec.id)
+        );
+        Some(WireError::retry(ErrorCode::NoCopy { from, end }, detail))
+    }
+
     /// Describes a segment for an error message: `seg-4 (sealed) is on segd-1 (dead), ...`.
     pub fn describe(&self, segment: SegmentId) -> String {
         let Some(view) = self.segment(segment) else {
@@ -206,7 +229,7 @@ impl Chains {
             Some((name, NodeState::Dead)) => format!("{name} (dead)"),
             None => format!("{id} (unknown)"),
         };
-        let nodes: Vec<String> = view.spec.replicas.iter().map(describe_node).collect();
+        let nodes: Vec<String> = view.holders.iter().map(describe_node).collect();
         let state = view.state.name();
         format!("{segment} ({state}) is on {}", nodes.join(", "))
     }

@@ -25,6 +25,8 @@ pub struct RelaySettings {
     pub retry_max_us: u64,
     /// The tail fails with a retryable error after no replica has served it for this long.
     pub patience_us: u64,
+    /// It fails with `NoCopy` after this time, if missing copies may be the cause.
+    pub no_copy_us: u64,
 }
 
 impl Default for RelaySettings {
@@ -36,6 +38,7 @@ impl Default for RelaySettings {
             retry_min_us: 10_000,
             retry_max_us: 1_000_000,
             patience_us: 60_000_000,
+no_copy_us: 3_000_000,
         }
     }
 }

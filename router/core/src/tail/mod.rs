@@ -74,6 +74,8 @@ pub struct TailRelay {
     /// Since when no replica has served the tail; it fails `patience_us` later. `None` while one
     /// does, and before the first input.
     unserved_since: Option<Tick>,
+    /// When the unserved tail fails with `NoCopy`; `None` unless its segment may lack copies.
+    no_copy_at: Option<Tick>,
     /// The last known reason for leaving a replica. Cleared when one serves the tail again.
     last_error: Option<WireError>,
     counters: RelayCounters,
@@ -118,7 +120,7 @@ impl Machine for TailRelay {
             RelayState::Searching { retry_at, .. } => {
                 let patience_us = self.settings.patience_us;
                 let give_up = self.unserved_since.map(|at| at.after_us(patience_us));
-                retry_at.into_iter().chain(give_up).min()
+                retry_at.into_iter().chain(give_up).chain(self.no_copy_at).min()
             }
             RelayState::Reading(source) => {
                 let retries = self.successors.values().filter_map(Successor::retry_at);
@@ -151,6 +153,7 @@ impl TailRelay {
             rotation,
             failures: 0,
             unserved_since: None,
+no_copy_at: None,
             last_error: None,
             counters: RelayCounters::default(),
         }

@@ -55,7 +55,7 @@ impl TailRelay {
     }
 
     /// Opens a stream at the next offset if the relay has none and no backoff runs. Fails the tail
-    /// if the topic is deleted, the offset is trimmed or out of range, or `patience_us` has passed.
+    /// if the topic is deleted, the offset is trimmed or out of range, or it has waited too long.
     pub(super) fn find_replica(&mut self, cx: &mut Context<'_>) {
         let RelayState::Searching { segment, retry_at } = self.state else {
             return;
@@ -66,6 +66,11 @@ impl TailRelay {
         }
         if let Some(start) = chains.earliest(self.range).filter(|start| from < *start) {
             return self.fail(cx, WireError::trimmed(from, start));
+        }
+        let due = self.no_copy_at.unwrap_or(cx.now.after_us(self.settings.no_copy_us));
+        self.no_copy_at = chains.may_lack_copies(self.range, from).map(|_| due);
+        if cx.now >= due && let Some(error) = chains.no_copy(self.range, from) {
+            return self.fail(cx, error);
         }
         if cx.now.since(*self.unserved_since.get_or_insert(cx.now)) >= self.settings.patience_us {
             return self.fail(cx, self.unserved_error(chains, segment));

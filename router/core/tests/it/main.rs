@@ -5,6 +5,7 @@
 mod chain;
 mod forwarder;
 mod forwarder_model;
+mod no_copy;
 mod support;
 mod tail;
 mod tail_model;

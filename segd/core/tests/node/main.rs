@@ -4,6 +4,8 @@
 #![allow(clippy::unwrap_used)]
 
 mod copies;
+mod fill;
+mod fill_pace;
 mod followers;
 mod loss;
 mod recovery;

@@ -1,0 +1,54 @@
+//! Tests where a tail looks for copies, and what it says when it finds none (invariant H12).
+
+use crate::support::*;
+use router_core::Chains;
+use router_core::tail::{Effect, Input, RelaySettings, TailRelay};
+use seam_wire::meta::{MetaItem, NodeState};
+use seam_wire::{ErrorCode, Machine, NodeId, Offset, WireError};
+use std::collections::BTreeSet;
+
+/// Follows the range from offset 2 while each stream `breaks` or else stays silent. Returns the
+/// error, its time in seconds, and the nodes that the tail tried.
+fn read_in_vain(chains: &Chains, breaks: bool) -> (WireError, u64, BTreeSet<u32>) {
+    let mut tail = TailRelay::new(RANGE, Offset(2), None, 0, RelaySettings::default());
+    let (mut now, mut input, mut tried) = (0, Input::ChainChanged, BTreeSet::new());
+    loop {
+        let mut broken = None;
+        for effect in step(&mut tail, now, input, chains) {
+            if let Effect::Open { stream, node, .. } = effect {
+                tried.insert(node.0);
+                broken = breaks.then_some(Input::Broken { stream });
+            } else if let Effect::Failed { error } = effect {
+                return (error, now / 1_000_000, tried);
+            }
+        }
+        input = broken.unwrap_or_else(|| {
+            now = tail.next_deadline().unwrap().0;
+            Input::Tick
+        });
+    }
+}
+
+#[test]
+fn a_tail_tries_the_live_holders_and_then_names_all_of_them() {
+    let mut moved = view(1, None, sealed(0, 9, 2));
+    moved.holders = [30, 31, 32].map(NodeId).into();
+    let chains = chains([MetaItem::Segment(moved), node(32, NodeState::Dead)]);
+    for breaks in [true, false] {
+        let (error, seconds, tried) = read_in_vain(&chains, breaks);
+        let (from, end) = (Offset(2), Some(Offset(9)));
+        assert_eq!((error.code, error.retryable), (ErrorCode::NoCopy { from, end }, true));
+        assert_eq!((seconds, tried), (3, [30, 31].into()));
+        assert!(error.detail.contains("segd-30 (live), segd-31 (live), segd-32 (dead)"));
+    }
+}
+
+#[test]
+fn an_open_segment_lacks_copies_only_when_all_its_nodes_are_dead() {
+    let mut chains = chains([segment(1, None, open(0)), node(10, NodeState::Dead)]);
+    assert_eq!(read_in_vain(&chains, true).0.code, ErrorCode::Unavailable);
+    apply(&mut chains, [11, 12].map(|id| node(id, NodeState::Dead)));
+    let (error, seconds, _) = read_in_vain(&chains, true);
+    let (from, end) = (Offset(2), None);
+    assert_eq!((error.code, seconds), (ErrorCode::NoCopy { from, end }, 3));
+}

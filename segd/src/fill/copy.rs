@@ -1,0 +1,202 @@
+//! Carries out one fill: runs an [`Assembly`] into a partial copy, closes it and installs it.
+
+use super::Fills;
+use crate::node_loop::NodeEvent;
+use crate::store::{Part, TableAt};
+use anyhow::{Context, Result, bail, ensure};
+use bytes::Bytes;
+use seam_wire::copies::{CopyState, FailedFill, Fill};
+use seam_wire::fetch::{Fetch, Fetched, Wanted};
+use seam_wire::frame::Frame;
+use seam_wire::meta::{NodeView, SegmentSpec, SegmentState, SegmentView};
+use seam_wire::msg::Decision;
+use seam_wire::{NodeId, Offset, Tick};
+use seam_work::blocking;
+use segd_core::fill::{Assembly, FillStep, source_rankings};
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::oneshot;
+
+/// How often a fill looks for the view of its segment, if the order has overtaken the watch.
+const VIEW_POLL: Duration = Duration::from_millis(50);
+
+/// What the node loop knows about a fill at one moment.
+pub struct FillFacts {
+    pub view: Option<SegmentView>,
+    /// What this node has of the segment.
+    pub copy: CopyState,
+    /// The order's sources, as far as metad has published them.
+    pub sources: Vec<NodeView>,
+}
+
+/// A fill of a segment that this node holds and knows as sealed.
+struct RunningFill<'a> {
+    fills: &'a Fills,
+    order: &'a Fill,
+    spec: SegmentSpec,
+    start: Offset,
+    decision: Decision,
+    sources: Vec<NodeView>,
+}
+
+impl Fills {
+    /// Carries out an order that arrived at `since`. Returns its failure, if it failed.
+    pub(super) async fn fill(&self, order: &Fill, since: Tick) -> Option<FailedFill> {
+        let segment = order.segment;
+        let outcome = match self.look_up(order, since).await.transpose()? {
+            Ok(fill) => fill.run().await,
+            Err(error) => Err(error),
+        };
+        let failure = outcome.transpose()?.unwrap_or_else(|error| {
+            self.warn(format_args!("cannot fill {segment} for now: {error:#}"));
+            FailedFill { segment, holes: Vec::new(), patched: None }
+        });
+        self.counters.fills_failed.inc();
+        Some(failure)
+    }
+
+    /// Returns `None` if the node has the copy already or the segment is being deleted. Waits for a
+    /// view that fits the order, until `repair_timeout_ms` after `since`.
+    async fn look_up<'a>(&'a self, order: &'a Fill, since: Tick) -> Result<Option<RunningFill<'a>>> {
+        loop {
+            let (reply, facts) = oneshot::channel();
+            let _ = self.inbox.internal.send(NodeEvent::Fill(Box::new(order.clone()), reply));
+            let FillFacts { view, copy, sources } = facts.await.context("the node is stopping")?;
+            let is_done = matches!(copy, CopyState::Closed(own) if order.digest.is_none_or(|it| it == own));
+            if is_done || view.as_ref().is_some_and(|view| view.state.is_discarded()) {
+                return Ok(None);
+            }
+            if let Some(view) = view.filter(|view| view.holders.contains(&self.me))
+                && let SegmentState::Sealed { start, end, next } = view.state
+            {
+                let (fills, spec, decision) = (self, view.spec, Decision { end, next });
+                return Ok(Some(RunningFill { fills, order, spec, start, decision, sources }));
+            }
+            ensure!(
+                self.clock.now() < since.after_ms(self.limits.repair_timeout_ms),
+                "metad's watch does not show it as sealed and held by this node"
+            );
+            tokio::time::sleep(VIEW_POLL).await;
+        }
+    }
+}
+
+impl RunningFill<'_> {
+    /// Builds and installs the copy, or returns its holes.
+    async fn run(&self) -> Result<Option<FailedFill>> {
+        let Self { fills, order, start, decision, .. } = *self;
+        for ranking in source_rankings(fills.me, order, |node| fills.links.is_silent(node)) {
+            let (store, spec) = (Arc::clone(&fills.store), self.spec.clone());
+            let mut part = blocking(move || store.open_part(spec, start, decision)).await??;
+            let mut assembly = Assembly::new(order, &ranking, part.end()..decision.end, part.digest());
+            loop {
+                match assembly.step() {
+                    FillStep::Read { node, offsets } => self.read(&mut assembly, node, offsets).await,
+                    FillStep::Write(batches) => part = self.write(part, batches).await?,
+                    FillStep::Close => return self.install(part, &ranking).await.map(|()| None),
+                    FillStep::Mismatch => break,
+                    FillStep::Interrupted => bail!("a source does not answer"),
+                    FillStep::TooManyHoles => bail!("it has too many holes; bring a copy back"),
+                    FillStep::Unreadable { holes, patched } => {
+                        let (segment, patched) = (order.segment, Some(patched));
+                        fills.warn(format_args!("no live node has all of {segment}; see `seam status`"));
+                        return Ok(Some(FailedFill { segment, holes, patched }));
+                    }
+                }
+            }
+            fills.counters.fill_mismatches.inc();
+            blocking(move || part.discard()).await?;
+        }
+        bail!("no source has the records that metad committed; bring a good copy back")
+    }
+
+    /// Reads one step's worth of batches, at the node's pace, and gives them to `assembly`.
+    async fn read(&self, assembly: &mut Assembly, node: NodeId, offsets: Range<Offset>) {
+        let (pacer, is_local) = (&self.fills.filling, node == self.fills.me);
+        if !is_local {
+            pacer.begin_step().await;
+        }
+        let max_bytes = pacer.step_bytes();
+        let why = match self.ask(node, Wanted::Batches { offsets, max_bytes }).await {
+            Ok(Frame { msg: Fetched::Batches, payload, .. }) => {
+                // Finding that this node has nothing takes no step.
+                if is_local && !payload.is_empty() {
+                    pacer.begin_step().await;
+                }
+                pacer.end_step(payload.len());
+                let Err(why) = assembly.on_batches(node, payload) else { return };
+                self.fills.counters.bad_batches.inc();
+                why
+            }
+            answer => {
+                assembly.on_silence(node);
+                answer.map_or_else(|error| format!("{error:#}"), |_| "wrong answer".to_owned())
+            }
+        };
+        self.fills.warn(format_args!("cannot read {} on {node}: {why}", self.spec.id));
+    }
+
+    async fn write(&self, mut part: Part, batches: Bytes) -> Result<Part> {
+        let (disk, bytes) = (self.fills.store.home(), batches.len() as u64);
+        let reserve = self.fills.limits.repair_reserve_bytes;
+        let written = blocking(move || {
+            ensure!(
+                disk.free_bytes()?.saturating_sub(bytes) >= reserve.min(disk.total_bytes()? / 10),
+                "the disk is nearly full; free space, add a node or lower limits.repair_reserve_bytes"
+            );
+            part.append(batches)?;
+            Ok(part)
+        });
+        let part = written.await??;
+        self.fills.counters.fill_bytes.inc_by(bytes);
+        Ok(part)
+    }
+
+    async fn install(&self, part: Part, ranking: &[NodeId]) -> Result<()> {
+        let Self { fills, order, .. } = *self;
+        let (digest, table) = (order.digest, self.find_table(ranking).await);
+        // Retention may have taken the segment meanwhile, or the replica may have caught up.
+        if fills.look_up(order, Tick(0)).await?.is_none() {
+            return Ok(blocking(move || part.discard()).await?);
+        }
+        let closed = blocking(move || part.close(digest, table)).await??;
+        // The old file may have records that were given up. Only an operator deletes those.
+        closed.install(!order.holes.is_empty()).await?;
+        fills.inbox.flush().await;
+        fills.counters.fills.inc();
+        Ok(())
+    }
+
+    /// Returns the producer table at the segment's end, or else at its start. If an accepted loss
+    /// took the table too, an empty one lets the successor begin.
+    async fn find_table(&self, ranking: &[NodeId]) -> Option<TableAt> {
+        let mut found = None;
+        for &node in ranking {
+            if found.is_some() && self.fills.links.is_silent(node) {
+                continue;
+            }
+            match self.ask(node, Wanted::Table).await.map(|frame| frame.msg) {
+                Ok(Fetched::Table(Some(table))) if table.0 == self.decision.end => return Some(table),
+                Ok(Fetched::Table(Some(table))) if table.0 == self.start => found = Some(table),
+                Ok(_) | Err(_) => {}
+            }
+        }
+        found.or((!self.order.holes.is_empty()).then(|| (self.start, Default::default())))
+    }
+
+    async fn ask(&self, node: NodeId, wanted: Wanted) -> Result<Frame<Fetched>> {
+        let request = Frame::new(Fetch { start: self.start, wanted });
+        let request = request.range(self.spec.range).segment(self.spec.id);
+        if node == self.fills.me {
+            return self.fills.read_local(request).await;
+        }
+        let source = self.sources.iter().find(|source| source.id == node);
+        let source = source.context("metad has not published its address yet")?;
+        let answer = self.fills.links.ask(source, request).await?;
+        if let Fetched::Error(error) = answer.msg {
+            bail!(error.detail);
+        }
+        Ok(answer)
+    }
+}

@@ -1,0 +1,127 @@
+//! Fills copies of sealed segments on the leader's orders, and serves the fills of other nodes:
+//! the shell around [`segd_core::fill`].
+//!
+//! The bytes bypass the node loop and the journal, and travel on connections of their own.
+
+mod copy;
+mod links;
+mod pace;
+mod source;
+
+pub use copy::FillFacts;
+
+use crate::config::SegdLimits;
+use crate::counters::NodeMetrics;
+use crate::node_loop::Inbox;
+use crate::store::Store;
+use links::SourceLinks;
+use pace::Pacer;
+use parking_lot::Mutex;
+use seam_transport::clock::Clock;
+use seam_transport::quic::Endpoint;
+use seam_wire::NodeId;
+use seam_wire::copies::{Fill, Inventory};
+use segd_core::fill::FillQueue;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Notify;
+use tokio::task::JoinSet;
+
+/// Everything that a node needs to fill copies and to be a source.
+pub struct Fills {
+    me: NodeId,
+    limits: SegdLimits,
+    store: Arc<Store>,
+    inbox: Inbox,
+    counters: Arc<NodeMetrics>,
+    clock: Clock,
+    queue: Mutex<FillQueue>,
+    /// Wakes [`Fills::run`] when an order arrives.
+    ordered: Notify,
+    links: SourceLinks,
+    /// Paces the node's own fills.
+    filling: Pacer,
+    /// Paces what the node reads for others, however many they are.
+    serving: Pacer,
+    /// Limits the warnings about failed fills and sources.
+    last_warning: Mutex<Option<seam_wire::Tick>>,
+}
+
+/// The shortest time between two warnings. One cause can fail thousands of fills.
+const WARNING_PAUSE_US: u64 = 10_000_000;
+
+impl Fills {
+    pub fn new(
+        config: &crate::SegdConfig,
+        endpoint: &Endpoint,
+        store: &Arc<Store>,
+        inbox: &Inbox,
+        counters: &Arc<NodeMetrics>,
+    ) -> Arc<Fills> {
+        let (limits, clock) = (&config.limits, Clock::new());
+        let timeout = Duration::from_millis(limits.repair_timeout_ms);
+        Arc::new(Fills {
+            me: NodeId(config.id),
+            limits: limits.clone(),
+            store: Arc::clone(store),
+            inbox: inbox.clone(),
+            counters: Arc::clone(counters),
+            clock,
+            queue: Mutex::default(),
+            ordered: Notify::new(),
+            links: SourceLinks::new(endpoint.clone(), timeout),
+            filling: Pacer::new(limits, store.journal(), clock),
+            serving: Pacer::new(limits, store.journal(), clock),
+            last_warning: Mutex::default(),
+        })
+    }
+
+    /// Queues an order of the leader.
+    pub fn order(&self, fill: Fill) {
+        self.queue.lock().push(self.clock.now(), fill);
+        self.ordered.notify_one();
+    }
+
+    /// Adds the fills to a heartbeat's inventory. Call this before listing the copies, so that a
+    /// fill that ends meanwhile appears in at least one of the two lists.
+    pub fn report(&self, inventory: &mut Inventory) {
+        inventory.repair_bytes_per_s = self.limits.repair_bytes_per_s;
+        self.queue.lock().report(inventory);
+    }
+
+    /// Drops the orders that have not begun.
+    pub fn on_session_ended(&self) {
+        self.queue.lock().on_session_ended();
+    }
+
+    /// Carries out orders until the future is dropped.
+    pub async fn run(self: Arc<Self>) {
+        let mut running = JoinSet::new();
+        loop {
+            let next = self.queue.lock().begin(self.limits.repair_parallel);
+            if let Some((order, since)) = next {
+                let fills = Arc::clone(&self);
+                running.spawn(async move {
+                    let failure = fills.fill(&order, since).await;
+                    fills.queue.lock().end(order.segment, failure);
+                });
+                continue;
+            }
+            tokio::select! {
+                biased;
+                Some(_) = running.join_next() => {}
+                () = self.ordered.notified() => {}
+            }
+        }
+    }
+
+    /// Logs a warning, or a debug line if the last warning is recent.
+    fn warn(&self, message: std::fmt::Arguments<'_>) {
+        let (now, mut last) = (self.clock.now(), self.last_warning.lock());
+        if last.is_some_and(|last| now.since(last) < WARNING_PAUSE_US) {
+            return tracing::debug!("{message}");
+        }
+        *last = Some(now);
+        tracing::warn!("{message}");
+    }
+}

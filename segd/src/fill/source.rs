@@ -1,0 +1,61 @@
+//! Reads this node's data of a sealed segment for a fill, its own or another node's. Any data will
+//! do, even a damaged copy or a lost replica: the receiver proves what it takes.
+
+use super::Fills;
+use crate::listen::StreamContext;
+use crate::store::{ReadError, Store};
+use seam_transport::quic::{RecvStream, SendStream};
+use seam_transport::stream::{FrameReader, FrameWriter};
+use seam_wire::fetch::{Fetch, Fetched, Wanted};
+use seam_wire::frame::Frame;
+use seam_wire::{ErrorCode, NodeId, WireError};
+use std::sync::Arc;
+
+impl Fills {
+    /// Answers the one request on a stream that the node `from` opened.
+    pub async fn serve(from: NodeId, send: SendStream, recv: RecvStream, shared: StreamContext) {
+        let (mut reader, mut writer) = (FrameReader::new(recv), FrameWriter::new(send));
+        let mut request = match reader.read::<Fetch>().await {
+            Ok(Some(request)) => request,
+            Ok(None) => return,
+            Err(error) => return shared.count_bad_frame(&error, from),
+        };
+        let pacer = &shared.fills.serving;
+        if let Wanted::Batches { max_bytes, .. } = &mut request.msg.wanted {
+            *max_bytes = pacer.step_bytes().min(*max_bytes);
+            tokio::select! {
+                biased;
+                () = pacer.begin_step() => {}
+                _ = writer.stopped() => return,
+            }
+        }
+        let answer = shared.fills.read_local(request).await.unwrap_or_else(|error| {
+            let error = WireError::retry(ErrorCode::Unavailable, error.to_string());
+            Frame::new(Fetched::Error(error))
+        });
+        pacer.end_step(answer.payload.len());
+        shared.counters.fill_served_bytes.inc_by(answer.payload.len() as u64);
+        if writer.write(&answer).await.is_ok() {
+            let _ = writer.finish(); // This fails only if the other node has left.
+        }
+    }
+
+    /// Answers a request from this node's disk.
+    pub(super) async fn read_local(&self, request: Frame<Fetch>) -> anyhow::Result<Frame<Fetched>> {
+        let store = Arc::clone(&self.store);
+        Ok(seam_work::blocking(move || read(&store, request)).await??)
+    }
+}
+
+fn read(store: &Store, request: Frame<Fetch>) -> Result<Frame<Fetched>, ReadError> {
+    let (segment, expected) = (request.segment, (request.range, request.msg.start));
+    let is_foreign = store.origin(segment).is_some_and(|origin| origin != expected);
+    Ok(match request.msg.wanted {
+        Wanted::Table => Frame::new(Fetched::Table(store.table(segment).filter(|_| !is_foreign))),
+        Wanted::Batches { .. } if is_foreign => Frame::new(Fetched::Batches),
+        Wanted::Batches { offsets, max_bytes } => {
+            let found = store.read_sound(segment, offsets.start, offsets.end, max_bytes as usize)?;
+            Frame::new(Fetched::Batches).payload(found.unwrap_or_default().2)
+        }
+    })
+}
