@@ -56,6 +56,10 @@ impl AdminService {
                 let (epoch, candidate) = (epoch.0, candidate.0);
                 AdminMessage::pack(&AcceptedLoss { epoch, candidate })
             }
+            Answer::HolesAccepted => {
+                tracing::warn!(?change, "an operator accepted the loss of sealed records");
+                AdminMessage::pack(&())
+            }
             answer => return Err(rejection(&self.engine, answer)),
         })
     }
@@ -90,6 +94,12 @@ impl Admin for AdminService {
             AdminRequest::ListOrphans => {
                 let guard = self.lock_current().await?;
                 AdminMessage::pack(&guard.planner().orphans(guard.meta()))
+}
+            AdminRequest::SealedLoss { name, range_index } => {
+                let guard = self.lock_current().await?;
+                let loss = guard.planner().sealed_loss(guard.now, guard.meta(), &name, range_index);
+                drop(guard);
+                AdminMessage::pack(&loss.map_err(|why| rejection(&self.engine, Answer::Failed(why)))?)
             }
             AdminRequest::RollHistory { name, last } => {
                 let guard = self.lock_current().await?;

@@ -15,6 +15,7 @@ use crate::client::Client;
 use crate::error::Error;
 use seam_transport::meta_client::{MetaClient, MetaError};
 use seam_wire::admin::{AdminChange, AdminRequest, TracedRoll};
+use seam_wire::loss::{LossConsent, SealedLoss};
 use seam_wire::topic::{TopicConfig, validate_user_name};
 use seam_wire::{Certainty, ErrorCode, NodeId, SegmentId, WireError};
 use serde::de::DeserializeOwned;
@@ -161,6 +162,19 @@ impl Admin {
             segment: SegmentId(segment),
         };
         self.change(&what, change).await
+    }
+
+    /// Lists the sealed records of the range with index `range` that no live node can read.
+    pub async fn sealed_loss(&self, name: &str, range: u32) -> Result<SealedLoss, Error> {
+        let query = AdminRequest::SealedLoss { name: name.into(), range_index: range };
+        self.read(&format!("list the lost records of {name:?}"), query).await
+    }
+
+    /// Gives up the records that [`Admin::sealed_loss`] listed. This cannot be undone. Fails if the
+    /// list has changed, or has an absent node that `consent` does not name.
+    pub async fn accept_sealed_loss(&self, name: &str, range: u32, consent: LossConsent) -> Result<(), Error> {
+        let change = AdminChange::AcceptSealedLoss { name: name.into(), range_index: range, consent };
+        self.change(&format!("accept the loss in {name:?}"), change).await
     }
 
     /// Starts draining the node with this id, or stops if `drain` is `false`. A draining node gets

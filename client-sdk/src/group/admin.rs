@@ -216,9 +216,11 @@ impl Groups {
     /// running member, and may take a session timeout to evict dead members. With `force`, running
     /// members stop with an error.
     pub async fn delete(&self, group: &str, force: bool) -> Result<(), GroupAdminError> {
-        let mut log = GroupLog::read(&self.client, group).await?;
+        // Force must work even if the log cannot be read.
         if !force {
-            log.wait_until_idle(None).await?;
+            GroupLog::read(&self.client, group).await?.wait_until_idle(None).await?;
+        } else if !log::exists(&self.client, &log::topic(group)?).await? {
+            return Err(GroupAdminError::Unknown { group: group.to_owned() });
         }
         let admin = self.client.admin();
         Ok(admin.delete_internal_topic(&topic_of(group)).await?)

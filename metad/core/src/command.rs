@@ -200,6 +200,9 @@ pub enum Command {
     /// Changes the digests and holders of sealed segments. Skips each change whose conditions no
     /// longer hold.
     ChangeCopies(Vec<CopyChange>),
+    /// Gives up unreadable records of sealed segments. Refused if a node has returned or one of the
+    /// segments has changed since the leader listed them.
+    AcceptHoles(crate::AcceptedHoles),
     /// Records that a node is absent, reserved, leaving or gone.
     Depart { node: NodeId, departure: Departure },
     /// Records that `node` has deleted its replica of a reclaimed or trimmed segment.
@@ -228,7 +231,7 @@ impl Command {
             BeginTerm { .. } | RecordJournals { .. } | KeepOrphan { .. } => None,
             RegisterNode(_) | SetNodeState { .. } => None,
             CreateTopic { .. } | AlterTopic { .. } | DeleteTopic { .. } => None,
-            ChangeCopies(_) | Depart { .. } => None,
+            ChangeCopies(_) | AcceptHoles(_) | Depart { .. } => None,
             PrepareRoot { range, .. } | Trim { range, .. } => Some(*range),
             AdvanceUptime { .. } => None,
             Prepare { prior: segment, .. }

@@ -104,6 +104,10 @@ pub enum Refusal {
     /// A normal recovery was requested after one that accepted a loss.
     #[error("an operator accepted the loss of records of {0}, and that cannot be undone")]
     LossAccepted(SegmentId),
+    #[error("{0} has just returned and may have the records: nothing was given up")]
+    ReturnedMeanwhile(NodeId),
+    #[error("{0} has changed meanwhile: nothing was given up; list the loss again")]
+    StaleHoles(SegmentId),
     #[error("{agent} holds no replica of {segment}")]
     NotAReplica { segment: SegmentId, agent: NodeId },
     #[error("metad did not ask for the release of {0}")]

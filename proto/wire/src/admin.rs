@@ -23,6 +23,8 @@ pub enum AdminRequest {
     ListOrphans,
     /// Answered with [`ClusterHealth`](crate::health::ClusterHealth).
     Health,
+    /// Answered with the [`SealedLoss`](crate::loss::SealedLoss) of a range of the topic `name`.
+    SealedLoss { name: String, range_index: u32 },
     /// Asks for the `last` newest rolls of each range of the topic `name`; 0 asks for all that
     /// metad keeps. Answered with `Vec<TracedRoll>`, range by range and oldest first.
     RollHistory { name: String, last: u32 },
@@ -64,6 +66,9 @@ pub enum AdminChange {
         range_index: u32,
         segment: SegmentId,
     },
+    /// Gives up the sealed records that no live node can read. Refused unless they are those that
+    /// [`AdminRequest::SealedLoss`] listed. Answered with `()`.
+    AcceptSealedLoss { name: String, range_index: u32, consent: crate::loss::LossConsent },
 }
 
 impl From<AdminChange> for AdminRequest {

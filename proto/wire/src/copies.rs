@@ -11,6 +11,8 @@ use std::ops::Range;
 
 /// The most copies that one [`Inventory`] lists.
 pub const MAX_INVENTORY_COPIES: usize = 16_384;
+/// The most holes that one copy may have.
+pub const MAX_HOLES: usize = 4096;
 
 /// A hash over the offset, length and checksum of each batch of a sealed segment, in order.
 #[derive(
@@ -71,6 +73,8 @@ pub struct FailedFill {
     /// The offsets that neither the node nor any source can read, in order. Empty if the fill
     /// failed for another reason, such as a silent source or a full disk.
     pub holes: Vec<Range<Offset>>,
+    /// The digest of a copy with a gap entry for each of `holes`; `None` without holes.
+    pub patched: Option<Digest>,
 }
 
 /// What the leader asks a node to do with one copy.

@@ -19,6 +19,7 @@ pub mod frame;
 pub mod health;
 pub mod identity;
 pub mod ids;
+pub mod loss;
 mod machine;
 pub mod meta;
 pub mod mix;

@@ -11,6 +11,7 @@ mod position;
 pub mod produce;
 pub mod range;
 mod record_view;
+mod sealed_loss;
 pub mod roll;
 pub mod status;
 pub mod topic;

@@ -114,6 +114,8 @@ pub enum Answer {
     /// The loss is accepted. The agent of `epoch` ends the head with the replicas that answer, and
     /// `candidate` follows it, starting with a gap entry.
     LossAccepted { epoch: Epoch, candidate: SegmentId },
+    /// The loss of sealed records is recorded. The holders now build copies with gap entries.
+    HolesAccepted,
     /// The request failed. The error says whether it may still have taken effect.
     Failed(WireError),
 }

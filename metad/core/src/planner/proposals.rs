@@ -32,6 +32,7 @@ pub(super) enum Subject {
     CommitRoll(SegmentId),
     Trim(RangeId),
     ChangeCopies,
+AcceptHoles,
     Depart(NodeId),
     AdvanceUptime,
     /// The confirmation that this node has deleted its replica of this segment.
@@ -61,6 +62,7 @@ impl Subject {
             CommitRoll(roll) => Subject::CommitRoll(roll.segment),
             Trim { range, .. } => Subject::Trim(*range),
             ChangeCopies(_) => Subject::ChangeCopies,
+AcceptHoles(_) => Subject::AcceptHoles,
             Depart { node, .. } => Subject::Depart(*node),
             AdvanceUptime { .. } => Subject::AdvanceUptime,
             ConfirmReclaimed { segment, node } => Subject::ConfirmReclaimed(*segment, *node),
@@ -266,6 +268,7 @@ impl Planner {
             }),
             (Command::AlterTopic { topic, .. }, _) => Answer::Topic(*topic),
             (Command::DeleteTopic { .. }, _) => Answer::Deleted,
+(Command::AcceptHoles(_), _) => Answer::HolesAccepted,
             (Command::SetNodeState { .. }, _) => Answer::Drained,
             (Command::Depart { node, departure }, _) => self.departure_answer(cx, *node, departure),
             (_, Outcome::Created { topic }) => Answer::Topic(*topic),

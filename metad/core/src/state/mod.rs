@@ -9,6 +9,7 @@ mod disks;
 mod history;
 mod holders;
 mod holdings;
+mod holes;
 mod invariants;
 mod lineage;
 mod nodes;
@@ -25,6 +26,7 @@ mod trim;
 pub use departures::{Departure, Reservation};
 pub use history::HistoryMismatch;
 pub use holders::{CopyChange, CopyStep};
+pub use holes::{AcceptedHoles, SegmentHoles};
 pub use invariants::BrokenInvariant;
 pub use read::{RangeView, SealInfo};
 pub use snapshot::RestoreError;
@@ -250,6 +252,7 @@ impl Meta {
                 Ok(Outcome::Done)
             }
             ChangeCopies(changes) => self.change_copies(changes),
+AcceptHoles(accepted) => self.accept_holes(accepted),
             Depart { node, departure } => self.depart(*node, departure),
             ConfirmReclaimed { segment, node } => self.confirm_reclaimed(*segment, *node),
             RequestRoll {

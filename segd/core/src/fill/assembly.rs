@@ -72,9 +72,6 @@ pub fn source_rankings(me: NodeId, order: &Fill, is_silent: impl Fn(NodeId) -> b
     let mut nodes = order.sources.clone();
     nodes.retain(|node| *node != me);
     if order.digest.is_some() {
-        // Any source will do, so spread the segments over all of them.
-        let turn = order.segment.0 % nodes.len().max(1) as u64;
-        nodes.rotate_left(turn as usize);
         nodes.insert(0, me);
     } else {
         nodes.push(me);

@@ -87,7 +87,7 @@ impl Survey<'_> {
 
     /// Returns whether the holder is present and should have its copy. A leaving one should only
     /// while no other node can take over.
-    fn keeps_copy(&self, copy: &NodeCopy<'_>) -> bool {
+    pub(super) fn keeps_copy(&self, copy: &NodeCopy<'_>) -> bool {
         copy.standing.is_present() && (!copy.standing.leaving || self.is_blocked())
     }
 

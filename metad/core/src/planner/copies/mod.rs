@@ -14,6 +14,7 @@ mod check;
 mod copy_map;
 mod departures;
 mod health;
+mod holes;
 mod inventory;
 mod ledger;
 mod orders;

@@ -1,0 +1,86 @@
+//! Records the loss of sealed records that an operator has accepted.
+//!
+//! Each segment gets the digest of a copy with gap entries. No such copy exists yet, so ordinary
+//! repairs build them. A full copy that returns later has another digest and never counts.
+
+use super::{CommandResult, Meta};
+use crate::{Outcome, Refusal};
+use seam_wire::copies::{Digest, MAX_HOLES};
+use seam_wire::{Incarnation, NodeId, Offset, SegmentId};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+/// The holes that an operator has accepted at once.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct AcceptedHoles {
+    pub segments: Vec<SegmentHoles>,
+    /// The incarnation of each node when the leader listed the holes; `None` for a dead one. A node
+    /// that has registered since may have brought the records back.
+    pub nodes: Vec<(NodeId, Option<Incarnation>)>,
+}
+
+/// The new state of one sealed segment.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct SegmentHoles {
+    pub segment: SegmentId,
+    /// The version that the holders must still have.
+    pub holders_version: u32,
+    /// All holes in order, those accepted earlier included.
+    pub holes: Vec<Range<Offset>>,
+    pub digest: Digest,
+    /// The nodes that build the new copies. Absent holders are left out (invariant H3).
+    pub holders: Vec<NodeId>,
+}
+
+impl Meta {
+    /// Returns the offsets of a sealed segment whose loss an operator has accepted.
+    pub fn holes(&self, id: SegmentId) -> Vec<Range<Offset>> {
+        self.sealed(id).map_or_else(Vec::new, |segment| segment.holes.to_vec())
+    }
+
+    /// Returns the incarnation of a node, unless it is dead.
+    pub(crate) fn live_incarnation(&self, node: NodeId) -> Option<Incarnation> {
+        self.incarnation(node).filter(|_| self.is_alive(node))
+    }
+
+    /// Changes all segments or none.
+    pub(super) fn accept_holes(&mut self, accepted: &AcceptedHoles) -> CommandResult {
+        let is_done = |new: &SegmentHoles| {
+            self.digest(new.segment) == Some(new.digest) && self.holes(new.segment) == new.holes
+        };
+        if accepted.segments.iter().all(is_done) {
+            return Ok(Outcome::Done);
+        }
+        for &(node, then) in &accepted.nodes {
+            if self.live_incarnation(node).is_some_and(|now| Some(now) != then) {
+                return Err(Refusal::ReturnedMeanwhile(node));
+            }
+        }
+        if let Some(stale) = accepted.segments.iter().find(|new| self.fits(new) != Some(true)) {
+            return Err(Refusal::StaleHoles(stale.segment));
+        }
+        for new in &accepted.segments {
+            let segment = self.record_mut(new.segment);
+            segment.holes = new.holes.clone();
+            segment.digest = Some(new.digest);
+            self.set_holders(new.segment, new.holders.clone());
+        }
+        Ok(Outcome::Done)
+    }
+
+    /// Returns whether `new` is current and well formed; `None` unless the segment is sealed.
+    fn fits(&self, new: &SegmentHoles) -> Option<bool> {
+        let segment = self.sealed(new.segment)?;
+        let (start, end) = (segment.state.start()?, segment.state.decision()?.end);
+        let borders = new.holes.iter().flat_map(|hole| [hole.start, hole.end]);
+        let known = new.holders.iter().filter(|node| self.nodes.contains_key(node));
+        Some(
+            segment.holders_version == new.holders_version
+                && (1..=MAX_HOLES).contains(&new.holes.len())
+                && !new.holes.iter().any(Range::is_empty)
+                && [start].into_iter().chain(borders).chain([end]).is_sorted()
+                && BTreeSet::from_iter(known).len() == new.holders.len().max(1),
+        )
+    }
+}
