@@ -24,6 +24,7 @@ mod restarts;
 mod retention;
 mod rig;
 mod scale;
+mod sealed_loss;
 mod shell;
 mod soft_mark;
 mod strangers;
