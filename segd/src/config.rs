@@ -92,6 +92,18 @@ pub struct SegdLimits {
     pub part_keep_ms: u64,
     /// The most copies that one heartbeat lists, from 1 to 16,384.
     pub inventory_copies: usize,
+    /// The most bytes per second that the node copies to itself for repairs and moves, and the most
+    /// that it sends to all other nodes for theirs. At least 1024.
+    pub repair_bytes_per_s: u64,
+    /// The number of segments that the node copies at once, from 1 to 256. They share the rate.
+    pub repair_parallel: usize,
+    /// The node copies at a quarter of the rate while its journal's syncs take more than this many
+    /// milliseconds on average.
+    pub repair_slow_sync_ms: u64,
+    /// How many milliseconds a repair waits for another node's answer before it asks the next node.
+    pub repair_timeout_ms: u64,
+    /// Repairs leave this many bytes of the disk free, or a tenth of the disk if that is less.
+    pub repair_reserve_bytes: u64,
     /// The interval between heartbeats to metad, in milliseconds. Values below 10 count as 10.
     pub heartbeat_ms: u64,
 }
@@ -114,6 +126,11 @@ impl Default for SegdLimits {
             scrub_bytes_per_s: 2 << 20,
             scrub_pause_ms: 30_000,
             part_keep_ms: 3_600_000,
+repair_bytes_per_s: 32 << 20,
+repair_parallel: 4,
+repair_slow_sync_ms: 20,
+repair_timeout_ms: 5_000,
+repair_reserve_bytes: 1 << 30,
             inventory_copies: seam_wire::copies::MAX_INVENTORY_COPIES,
             heartbeat_ms: 500,
         }
@@ -126,7 +143,7 @@ impl SegdConfig {
         self.advertise.clone().unwrap_or(self.listen.to_string())
     }
 
-    /// Checks that `name` matches `id` and that `metad` is not empty.
+    /// Checks that `name` matches `id`, `metad` is not empty, and repairs can make progress.
     pub fn validate(&self) -> anyhow::Result<()> {
         let SegdConfig { name, id, .. } = self;
         anyhow::ensure!(
@@ -137,6 +154,10 @@ impl SegdConfig {
             !self.metad.is_empty(),
             "the settings name no [[metad]] member; list all members"
         );
+        let limits = &self.limits;
+        anyhow::ensure!(limits.repair_bytes_per_s >= 1024, "limits.repair_bytes_per_s must be at least 1024");
+        anyhow::ensure!((1..=256).contains(&limits.repair_parallel), "limits.repair_parallel must be 1 to 256");
+        anyhow::ensure!(limits.repair_timeout_ms > 0, "limits.repair_timeout_ms must not be 0");
         Ok(())
     }
 }

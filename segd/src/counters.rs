@@ -57,6 +57,16 @@ seam_transport::metric_struct! {
         pub resends: Counter,
         /// Appends refused: a queue was full
         pub overloaded: Counter,
+        /// Bytes that fills wrote to this node's copies
+        pub fill_bytes: Counter,
+        /// Bytes sent to the fills of other nodes
+        pub fill_served_bytes: Counter,
+        /// Copies that fills completed
+        pub fills: Counter,
+        /// Fills that ended without a copy
+        pub fills_failed: Counter,
+        /// Partial copies discarded: their batches were not the committed ones
+        pub fill_mismatches: Counter,
         /// Recoveries started as agent
         pub recovery_started: Counter,
         /// Recoveries reported as agent

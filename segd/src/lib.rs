@@ -10,6 +10,7 @@ pub mod config;
 pub mod counters;
 pub mod data_dir;
 pub mod entry;
+pub mod fill;
 pub mod health;
 pub mod identity;
 pub mod inventory;

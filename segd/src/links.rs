@@ -104,6 +104,11 @@ impl PeerLinks {
         })
     }
 
+    /// Returns the address and incarnation of a node that was dialed.
+    pub fn peer(&self, node: NodeId) -> Option<NodeView> {
+        Some(self.links.get(&node)?.peer.clone())
+    }
+
     /// Closes the streams of a deleted segment.
     pub fn forget(&mut self, segment: SegmentId) {
         for link in self.links.values_mut() {

@@ -1,9 +1,11 @@
 //! Accepts connections and dispatches their streams. Routers may open bidirectional streams
-//! (append, tail, query), and other nodes may open unidirectional ones.
+//! (append, tail, query), and other nodes may open unidirectional ones, and bidirectional
+//! ones for their fills.
 
 use crate::appends;
 use crate::config::SegdLimits;
 use crate::counters::NodeMetrics;
+use crate::fill::Fills;
 use crate::node_loop::Inbox;
 use crate::store::Store;
 use crate::tails;
@@ -23,6 +25,7 @@ pub struct StreamContext {
     pub inbox: Inbox,
     /// The replicas' records, which tails (read streams) and queries read directly.
     pub store: Arc<Store>,
+    pub fills: Arc<Fills>,
     pub counters: Arc<NodeMetrics>,
     pub limits: SegdLimits,
     /// The id for the next append stream.
@@ -46,9 +49,17 @@ async fn serve_connection(accepted: Accepted, shared: StreamContext) {
             }
         }
         (Role::Segd, Some(node)) => {
-            while let Ok(recv) = connection.accept_uni().await {
-                tokio::spawn(peer_stream(node, recv, shared.clone()));
-            }
+            let messages = async {
+                while let Ok(recv) = connection.accept_uni().await {
+                    tokio::spawn(peer_stream(node, recv, shared.clone()));
+                }
+            };
+            let fetches = async {
+                while let Ok((send, recv)) = connection.accept_bi().await {
+                    tokio::spawn(Fills::serve(node, send, recv, shared.clone()));
+                }
+            };
+            tokio::join!(messages, fetches);
         }
         (Role::Segd, None) => refuse("a segd certificate must be named segd-<id>"),
         (Role::Metad | Role::Client, _) => {

@@ -1,6 +1,7 @@
 //! The node's dealings with metad: heartbeats, reports and the watch.
 
 use crate::config::SegdConfig;
+use crate::fill::Fills;
 use crate::health::NodeHealth;
 use crate::inventory::SentAt;
 use crate::node_loop::Inbox;
@@ -29,6 +30,8 @@ pub struct MetadLink {
     pub home: Arc<dyn Disk>,
     /// The node loop's queues, which get metad's answers and updates.
     pub inbox: Inbox,
+    /// Takes the orders to fill copies.
+    pub fills: Arc<Fills>,
 }
 
 impl MetadLink {
@@ -56,6 +59,7 @@ impl MetadLink {
         loop {
             let since = Instant::now();
             self.health.copies.lock().rewind();
+self.fills.on_new_session();
             let mut sent = SentAt::now();
             let mut session = self.client.open_session(self.heartbeat(round_trip)).await?;
             let why = loop {

@@ -3,6 +3,8 @@
 
 use crate::completions::Completions;
 use crate::counters::NodeMetrics;
+use crate::fill::FillFacts;
+use seam_wire::copies::Fill;
 use crate::health::NodeHealth;
 use crate::inventory::SentAt;
 use crate::links::PeerLinks;
@@ -50,6 +52,8 @@ pub enum NodeEvent {
     Delete(CopyOrder, SentAt),
     /// The loop drops this sender when it has handled all earlier internal events.
     Flush(oneshot::Sender<()>),
+    /// A fill asks for its segment and its sources.
+    Fill(Box<Fill>, oneshot::Sender<FillFacts>),
 }
 
 /// The node loop's end of an append stream.
@@ -172,6 +176,7 @@ impl NodeLoop {
                 age_us: sent.age_us(),
             },
             NodeEvent::Flush(_done) => return,
+NodeEvent::Fill(order, reply) => return drop(reply.send(self.fill_facts(&order))),
             NodeEvent::Link(node, None) => return self.links.set_connection(node, None),
             NodeEvent::Link(node, connection) => {
                 self.links.set_connection(node, connection);
@@ -198,6 +203,14 @@ impl NodeLoop {
         while let Some(mut effect) = self.runner.next_effect() {
             self.traces.on_effect(&mut effect);
             self.carry_out(effect);
+        }
+    }
+
+    fn fill_facts(&self, order: &Fill) -> FillFacts {
+        FillFacts {
+            view: self.runner.machine.view(order.segment),
+            copy: self.runner.machine.copy_state(order.segment),
+            sources: order.sources.iter().filter_map(|node| self.links.peer(*node)).collect(),
         }
     }
 

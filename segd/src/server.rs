@@ -4,6 +4,7 @@ use crate::completions::Completions;
 use crate::config::SegdConfig;
 use crate::counters::NodeMetrics;
 use crate::data_dir::{self, DataDir};
+use crate::fill::Fills;
 use crate::health::NodeHealth;
 use crate::links::PeerLinks;
 use crate::listen::{StreamContext, accept_loop};
@@ -111,7 +112,9 @@ impl Server {
         store.on_copy_changed(move |segment| drop(events.send(NodeEvent::CopyChanged(segment))));
         let scrub = crate::store::scrub(Arc::clone(&store), config.limits.clone());
         let handshake_timeout = config.quic.handshake_timeout();
+let fills = Fills::new(&config, &endpoint, &store, &inbox, &counters);
         let metad = Arc::new(MetadLink {
+fills: Arc::clone(&fills),
             client,
             config: config.clone(),
             incarnation,
@@ -143,6 +146,7 @@ impl Server {
         });
         let stop = CancellationToken::new();
         let shared = StreamContext {
+fills: Arc::clone(&fills),
             inbox,
             store: Arc::clone(&store),
             counters,
@@ -156,6 +160,7 @@ impl Server {
         let (refuse, refusal) = oneshot::channel();
         let mut tasks = JoinSet::new();
         tasks.spawn(scrub);
+tasks.spawn(fills.run());
         tasks.spawn(accept_loop(acceptor, shared));
         tasks.spawn(Arc::clone(&metad).watch());
         tasks.spawn(Arc::clone(&metad).keep_history_stored());

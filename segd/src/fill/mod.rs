@@ -23,6 +23,7 @@ use seam_wire::NodeId;
 use seam_wire::copies::{Fill, Inventory};
 use segd_core::fill::FillQueue;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
@@ -39,6 +40,8 @@ pub struct Fills {
     /// Wakes [`Fills::run`] when an order arrives.
     ordered: Notify,
     links: SourceLinks,
+    /// metad has accepted this disk. Before that, its data may be another cluster's (invariant H7).
+    is_admitted: AtomicBool,
     /// Paces the node's own fills.
     filling: Pacer,
     /// Paces what the node reads for others, however many they are.
@@ -69,6 +72,7 @@ impl Fills {
             clock,
             queue: Mutex::default(),
             ordered: Notify::new(),
+is_admitted: AtomicBool::new(false),
             links: SourceLinks::new(endpoint.clone(), timeout),
             filling: Pacer::new(limits, store.journal(), clock),
             serving: Pacer::new(limits, store.journal(), clock),
@@ -89,8 +93,9 @@ impl Fills {
         self.queue.lock().report(inventory);
     }
 
-    /// Drops the orders that have not begun.
-    pub fn on_session_ended(&self) {
+    /// Drops the orders that have not begun. Call this before each attempt to open a session.
+    pub fn on_new_session(&self) {
+        self.is_admitted.store(true, Ordering::Relaxed);
         self.queue.lock().on_session_ended();
     }
 

@@ -10,6 +10,7 @@ use seam_wire::fetch::{Fetch, Fetched, Wanted};
 use seam_wire::frame::Frame;
 use seam_wire::{ErrorCode, NodeId, WireError};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 impl Fills {
     /// Answers the one request on a stream that the node `from` opened.
@@ -42,6 +43,7 @@ impl Fills {
 
     /// Answers a request from this node's disk.
     pub(super) async fn read_local(&self, request: Frame<Fetch>) -> anyhow::Result<Frame<Fetched>> {
+anyhow::ensure!(self.is_admitted.load(Ordering::Relaxed), "metad has not admitted it yet");
         let store = Arc::clone(&self.store);
         Ok(seam_work::blocking(move || read(&store, request)).await??)
     }

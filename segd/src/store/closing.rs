@@ -133,11 +133,19 @@ impl SegmentLog {
         let (disk, name) = (&self.folder.disk, file_name(self.id));
         let old = self.copy().and_then(|copy| copy.closed);
         if old.map_or(keep_old, |old| old.digest != summary.digest) {
-            match disk.rename(&name, &FileKind::Kept.name(self.id)) {
+            // An earlier kept file may be the only one with the lost records.
+            let (kept, mut suffix) = (FileKind::Kept.name(self.id), String::new());
+            for number in 2.. {
+                match disk.open(&format!("{kept}{suffix}")) {
+                    Err(error) if error.kind() == io::ErrorKind::NotFound => break,
+                    taken => suffix = taken.map(|_| format!("-{number}"))?,
+                }
+            }
+            match disk.rename(&name, &format!("{kept}{suffix}")) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 renamed => {
                     renamed.and_then(|()| disk.sync_dir())?;
-                    let file = self.folder.path(FileKind::Kept, self.id);
+                    let file = self.folder.path(FileKind::Kept, self.id) + &suffix;
                     tracing::warn!(%file, "kept a copy with other records; delete it by hand");
                 }
             }

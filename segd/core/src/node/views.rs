@@ -12,6 +12,11 @@ use seam_wire::meta::{MetaItem, MetaUpdate, SegmentState};
 use std::collections::BTreeSet;
 
 impl Node {
+    /// Returns the latest view of a segment, if metad has published one.
+    pub fn view(&self, segment: SegmentId) -> Option<seam_wire::meta::SegmentView> {
+        self.metadata.views.get(&segment).cloned()
+    }
+
     /// Stores the update's views, then lets the segments act on them in id order. A full snapshot
     /// also drops the views that it omits. When metad replaces an older incarnation of this
     /// node with this one, all segments act again.
