@@ -51,6 +51,8 @@ pub(super) struct Side {
 pub(super) struct StreamEnd {
     /// This side opened the stream, or has received something on it.
     known: bool,
+    /// The peer opened the stream with `open_bi`.
+    is_bi: bool,
     /// The peer's writes that have arrived and are not yet read.
     pub received: VecDeque<Bytes>,
     /// No more data will be read: the peer finished, or this side stopped.
@@ -277,18 +279,28 @@ impl Connection {
 
     pub async fn open_bi(&self) -> Result<(SendStream, RecvStream), ConnectionError> {
         let send = self.open_uni().await?;
+        self.link.state.lock().streams[send.1][1 - self.side].is_bi = true;
         let recv = RecvStream(self.clone(), send.1);
         Ok((send, recv))
     }
 
-    /// Accepts the peer's next stream of either kind. No Seamlog connection mixes the two.
-    pub async fn accept_uni(&self) -> Result<RecvStream, ConnectionError> {
-        let id = self.wait(|state| state.sides[self.side].incoming.pop_front());
+    async fn accept_stream(&self, is_bi: bool) -> Result<RecvStream, ConnectionError> {
+        let id = self.wait(|state| {
+            let incoming = &mut state.sides[self.side].incoming;
+            let at = incoming
+                .iter()
+                .position(|id| state.streams[*id][self.side].is_bi == is_bi)?;
+            incoming.remove(at)
+        });
         Ok(RecvStream(self.clone(), id.await?))
     }
 
+    pub async fn accept_uni(&self) -> Result<RecvStream, ConnectionError> {
+        self.accept_stream(false).await
+    }
+
     pub async fn accept_bi(&self) -> Result<(SendStream, RecvStream), ConnectionError> {
-        let recv = self.accept_uni().await?;
+        let recv = self.accept_stream(true).await?;
         Ok((SendStream(self.clone(), recv.1), recv))
     }
 
