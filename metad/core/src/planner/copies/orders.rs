@@ -19,7 +19,6 @@ const MAX_DELETIONS: usize = 256;
 #[derive(Clone, Debug)]
 pub(in crate::planner) struct FillOrder {
     holders_version: u32,
-    pub sources: Vec<NodeId>,
     /// A node or a closed copy has appeared since, so a failure proves no loss.
     outdated: bool,
 }
@@ -85,14 +84,9 @@ impl Planner {
         }
         for order in &orders {
             match *order {
-                CopyOrder::Fill(Fill {
-                    segment,
-                    ref sources,
-                    ..
-                }) => {
+                CopyOrder::Fill(Fill { segment, .. }) => {
                     let order = FillOrder {
                         holders_version: cx.meta.record(segment).holders_version,
-                        sources: sources.clone(),
                         outdated: false,
                     };
                     self.inventory_mut(node).ordered.insert(segment, order);
