@@ -187,3 +187,68 @@ fn read_body(
         Some(_) | None => Err(ReadError::Mismatch(segment)),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use seam_journal::Disk;
+    use seam_journal::sim::{Fault, SimDisk};
+    use seam_wire::meta::BeginRight;
+
+    #[test]
+    fn a_file_that_has_a_trailer_after_a_power_cut_has_all_its_bytes() {
+        let id = SegmentId(3);
+        let spec = SegmentSpec {
+            id,
+            topic: Default::default(),
+            range: Default::default(),
+            prior: None,
+            attempt: 1,
+            replicas: Vec::new(),
+            ack_quorum: 1,
+            begin_right: BeginRight::Root,
+            config: Default::default(),
+        };
+        let (start, decision) = (
+            Offset(0),
+            Decision {
+                end: Offset(0),
+                next: SegmentId(4),
+            },
+        );
+        let sealed = SealedSegment {
+            spec,
+            start,
+            decision,
+        };
+        let mut closed = 0;
+        for seed in 0..200 {
+            let disk = SimDisk::new(seed);
+            let file = disk.create("3.log").unwrap();
+            disk.sync_dir().unwrap();
+            file.write_all_at(&mut [io::IoSlice::new(&[7; 2000])], 0)
+                .unwrap();
+            disk.fault_after(seed % 5, [Fault::Crash, Fault::Eio][seed as usize % 2]);
+            let outcome = write(
+                &*file,
+                [7; 8],
+                sealed.clone(),
+                (&Contents::default(), 2000),
+                None,
+            );
+            let written = disk.contents("3.log");
+            disk.power_cut();
+            if read_summary(id, &disk.open("3.log").unwrap())
+                .unwrap()
+                .is_some()
+            {
+                assert_eq!(disk.contents("3.log"), written, "seed {seed}");
+                closed += 1;
+            } else {
+                assert!(outcome.is_err(), "seed {seed}");
+            }
+        }
+        assert!(closed > 40, "some trailers must survive a failed sync");
+    }
+}

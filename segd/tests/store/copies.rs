@@ -232,12 +232,11 @@ fn a_start_notices_a_deleted_file_and_an_older_folder() {
     let checkpoint = dir.path().join("segments/checkpoint");
     let (mut rig, _) = open(dir.path());
     rig.replicate(50, Epoch(0));
-    // Each start begins a journal file, so these writes let the segment's entries go.
-    for _ in 0..3 {
-        rig = rig.restart(dir.path()).0;
-        rig.store.begin().unwrap();
-        rig.store.forget(SegmentId(1), None);
-    }
+    // A start begins a new journal file, so one more entry lets the old file go.
+    let (rig, _) = rig.restart(dir.path());
+    rig.store.begin().unwrap();
+    rig.store.forget(SegmentId(1), None);
+    wait_until(|| rig.store.journal().stats().files_recycled > 0);
     rig.stop();
     fs::remove_file(dir.path().join("segments/7.log")).unwrap();
     change(&checkpoint, |bytes| bytes[..512].fill(0));

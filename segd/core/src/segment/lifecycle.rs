@@ -207,8 +207,8 @@ impl Segment {
         }
         cx.cancel_timers();
         if cx.copies.remove(segment) || role.replica().is_some() {
-            self.list_copy(cx);
             cx.out.push(Effect::Forget { segment, log_start });
+            self.list_copy(cx);
         }
     }
 }
