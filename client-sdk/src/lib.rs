@@ -51,6 +51,7 @@ pub use seam_wire::health::{
     NodeCheck, NodeCopies, RangeHealth, SegmentCopies,
 };
 pub use seam_wire::loss::{LossConsent, SealedLoss, SegmentLoss};
+pub use seam_wire::members::{MemberInfo, MemberState};
 pub use seam_wire::topic::{AckMode, Anticipation, Placement, TopicConfig, is_internal};
 pub use seam_wire::{Certainty, ErrorCode, Offset, WireError};
 

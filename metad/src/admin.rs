@@ -4,6 +4,7 @@
 //! a read barrier.
 
 use crate::engine::{Engine, EngineGuard};
+use crate::log::Log;
 use crate::status::{authorize, bad_request, name_leader, not_leader, read_failed, rejection};
 use crate::views::{cluster_health, node_infos, topic_info};
 use metad_core::{Answer, Input};
@@ -20,7 +21,8 @@ pub struct AdminService {
     pub engine: Arc<Engine>,
     /// The name of this member.
     pub name: String,
-    /// The names of all members, including this one.
+    pub log: Log,
+    /// The names of the members in the settings, including this one.
     pub members: Vec<String>,
 }
 
@@ -76,8 +78,9 @@ impl Admin for AdminService {
         authorize(&self.engine, &request, &[Role::Client])?;
         let request = request.into_inner().unpack();
         let request = request.map_err(|status| bad_request(&self.engine, status.message()))?;
-        Ok(Response::new(match request {
+        let mut response = Response::new(match request {
             AdminRequest::Change(change) => self.change(change).await?,
+            AdminRequest::Members(request) => self.serve_members(request).await?,
             AdminRequest::ListTopics => {
                 let guard = self.lock_current().await?;
                 let topics = guard.meta().topics().map(|topic| topic_info(&guard, topic));
@@ -109,7 +112,9 @@ impl Admin for AdminService {
                 let rolls = rolls.map(|roll| (roll, trace(roll.segment)));
                 AdminMessage::pack(&Vec::from_iter(rolls))
             }
-        }))
+        });
+        name_leader(&self.engine, response.metadata_mut());
+        Ok(response)
     }
 
     async fn status(
@@ -135,7 +140,8 @@ impl Admin for AdminService {
             candidates_used: counters.used,
             candidates_reclaimed: counters.reclaimed,
             candidates_open: counters.open,
-            members: self.members.clone(),
+            members: self.member_names(),
+            joining: matches!(&self.log, Log::Raft(log) if !log.votes()),
         });
         name_leader(&self.engine, response.metadata_mut());
         Ok(response)

@@ -17,8 +17,8 @@ use std::path::PathBuf;
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MetadConfig {
-    /// This member's number. It must appear in `[[members]]`. With the embedded log, members cannot
-    /// be added or replaced: never start one with an emptied data directory.
+    /// This member's number. It must appear in `[[members]]`. The member with the lowest number
+    /// founds a new cluster.
     pub id: u64,
     /// This member's name. It must match its certificate and its entry in `[[members]]`.
     pub name: String,
@@ -32,7 +32,9 @@ pub struct MetadConfig {
     pub metrics_listen: Option<SocketAddr>,
     /// The certificate files for mutual TLS.
     pub tls: TlsPaths,
-    /// All members of the metadata service, including this one.
+    /// All members of the metadata service, including this one. They found a new cluster together.
+    /// After that, `seam metad add` and `remove` change who is a member, and this list only says
+    /// where to look for them first.
     pub members: Vec<MemberConfig>,
     /// If present, the metadata log is stored in this etcd cluster instead of the embedded Raft
     /// log.
@@ -59,7 +61,8 @@ pub struct MemberConfig {
     pub id: u64,
     /// The name in the member's certificate.
     pub name: String,
-    /// The `host:port` at which the local member reaches this member.
+    /// The `host:port` at which the local member reaches this member. A member's own entry must
+    /// hold an address that all other processes can dial.
     pub addr: String,
 }
 

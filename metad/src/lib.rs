@@ -19,6 +19,7 @@ mod history;
 mod hub;
 mod leadership;
 mod log;
+mod members;
 mod metrics;
 mod nodes;
 mod program;

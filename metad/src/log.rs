@@ -2,7 +2,7 @@
 
 use crate::config::{EtcdConfig, MetadConfig};
 use crate::server::StartError;
-use metad_log::raft::{Admit, Dialer, RaftLog, RaftMember};
+use metad_log::raft::{Dialer, RaftLog};
 use metad_log::{MetaLog, StateMachine};
 use seam_journal::{open_shared_dir, whole};
 use seam_transport::TlsMaterial;
@@ -38,11 +38,7 @@ impl Log {
             return start_etcd(config, etcd, state).await.map(Log::External);
         }
         claim_folder(&config.data_dir, None)?;
-        let (tls, grpc) = (tls.clone(), config.grpc.clone());
-        let dial: Dialer = Arc::new(move |member: &RaftMember| {
-            channel(&member.addr, &member.name, &tls, &grpc).expect("addresses were validated")
-        });
-        let raft = RaftLog::start(config.log_settings(), state, dial).await?;
+        let raft = RaftLog::start(config.log_settings(), state, dialer(config, tls)).await?;
         Ok(Log::Raft(raft))
     }
 
@@ -54,11 +50,10 @@ impl Log {
         }
     }
 
-    /// Returns the gRPC service that other members call. An external log has none. `admit` checks
-    /// each caller.
-    pub fn routes(&self, admit: Admit) -> Routes {
+    /// Returns the gRPC service that other members call. An external log has none.
+    pub fn routes(&self) -> Routes {
         match self {
-            Log::Raft(log) => Routes::new(log.service(admit)),
+            Log::Raft(log) => Routes::new(log.service()),
             Log::External(_) => Routes::default(),
         }
     }
@@ -71,6 +66,12 @@ impl Log {
             Log::External(_) => Vec::new(),
         }
     }
+}
+
+/// Returns the function with which this member connects to the others.
+pub fn dialer(config: &MetadConfig, tls: &TlsMaterial) -> Dialer {
+    let (tls, grpc) = (tls.clone(), config.grpc.clone());
+    Arc::new(move |member| channel(&member.addr, &member.name, &tls, &grpc))
 }
 
 #[cfg(feature = "etcd")]

@@ -199,7 +199,8 @@ impl Metadata for NodesService {
             return Err(Status::unavailable(why));
         }
         history::check_watcher(&self.engine, seen).await?;
-        let updates = watching::watch(self.engine.clone(), after_version, self.watch_idle).boxed();
+        let updates = watching::watch(self.engine.clone(), after_version, self.watch_idle);
+        let updates = crate::members::announce_changes(self.engine.clone(), updates).boxed();
         let mut response = Response::new(updates);
         name_leader(&self.engine, response.metadata_mut());
         Ok(response)

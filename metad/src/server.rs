@@ -7,11 +7,11 @@ use crate::hub::Hub;
 use crate::log::Log;
 use crate::nodes::NodesService;
 use crate::{leadership, metrics};
-use metad_log::raft::{Admit, StartError as LogError};
+use metad_log::raft::StartError as LogError;
 use metad_log::{MetaLog, StateMachine};
 use seam_grpc::admin_server::AdminServer;
 use seam_grpc::metadata_server::MetadataServer;
-use seam_transport::grpc::{ChannelError, GrpcError, GrpcServer, MAX_MESSAGE_BYTES, Peer, channel};
+use seam_transport::grpc::{ChannelError, GrpcError, GrpcServer, MAX_MESSAGE_BYTES, channel};
 use seam_transport::metrics::{MetricsServer, Registry, serve_metrics};
 use seam_transport::{CertWatch, Role, TlsError, TlsMaterial};
 use std::io;
@@ -22,7 +22,6 @@ use std::time::Duration;
 use thiserror::Error;
 use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, JoinSet};
-use tonic::Status;
 use tonic::service::Routes;
 
 /// The interval at which the member checks whether its log has failed.
@@ -64,7 +63,7 @@ pub enum StartError {
     #[error("{0}")]
     Metrics(io::Error),
     /// While the member was running, its log failed for good or its gRPC server ended.
-    #[error("the metadata log failed: {0}; fix the cause, then restart")]
+    #[error("the metadata log has stopped: {0}")]
     Failed(String),
 }
 
@@ -82,19 +81,6 @@ pub struct Metad {
     tasks: JoinSet<()>,
     /// Serves `/metrics` until it is dropped. `None` without `metrics_listen`.
     _metrics: Option<MetricsServer>,
-}
-
-/// Returns the check that lets only the configured members call the Raft service.
-fn admit(members: Vec<String>) -> Admit {
-    Arc::new(move |extensions| {
-        let unverified = || Status::unauthenticated("no verified peer");
-        let caller = &extensions.get::<Peer>().ok_or_else(unverified)?.identity;
-        if caller.role == Role::Metad && members.iter().any(|name| **name == *caller.name) {
-            return Ok(());
-        }
-        let why = format!("{caller} is not a member; see [[members]]");
-        Err(Status::permission_denied(why))
-    })
 }
 
 /// Checks that the member's name agrees with its certificate and with its entry in `[[members]]`.
@@ -259,7 +245,8 @@ fn routes(config: &MetadConfig, engine: &Arc<Engine>, log: &Log) -> Routes {
     let admin = AdminService {
         engine: engine.clone(),
         name: config.name.clone(),
-        members: members.clone(),
+        members,
+        log: log.clone(),
     };
     let nodes = MetadataServer::new(nodes)
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
@@ -267,9 +254,7 @@ fn routes(config: &MetadConfig, engine: &Arc<Engine>, log: &Log) -> Routes {
     let admin = AdminServer::new(admin)
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES);
-    log.routes(admit(members))
-        .add_service(nodes)
-        .add_service(admin)
+    log.routes().add_service(nodes).add_service(admin)
 }
 
 /// Waits until the log has failed permanently, and returns the reason.

@@ -3,17 +3,22 @@
 use crate::engine::Engine;
 use metad_core::Answer;
 use metad_log::ProposeError;
-use seam_transport::meta_client::{LEADER_KEY, RETRY_KEY};
+use seam_transport::meta_client::{LEADER_KEY, MEMBERS_KEY, RETRY_KEY};
 use seam_transport::{Identity, Role};
 use seam_wire::error::{Certainty, ErrorCode, WireError};
 use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::{Code, Request, Status};
 
-/// Adds the leader's name to a response's metadata, if a leader is known.
+/// Adds the leader's name and the list of members to a response's metadata, if a leader is known.
 pub fn name_leader(engine: &Engine, metadata: &mut MetadataMap) {
     let leader = engine.log().leadership().borrow().leader.clone();
     if let Some(value) = leader.and_then(|name| MetadataValue::try_from(name).ok()) {
         metadata.insert(LEADER_KEY, value);
+        if let Some(Ok(members)) =
+            crate::members::list_for_clients(engine).map(MetadataValue::try_from)
+        {
+            metadata.insert(MEMBERS_KEY, members);
+        }
     }
 }
 

@@ -65,7 +65,13 @@ pub fn watch(
     }
     futures::stream::try_unfold(watcher, |mut watcher| async move {
         let update = watcher.next().await?;
-        Ok(Some((WatchUpdate { update }, watcher)))
+        Ok(Some((
+            WatchUpdate {
+                update,
+                ..Default::default()
+            },
+            watcher,
+        )))
     })
 }
 

@@ -1,6 +1,6 @@
 //! The top level of the command line: the subcommands, the global flags and their help.
 
-use crate::cmd::{completion, consume, group, nodes, produce, range, roll, status, topic};
+use crate::cmd::{completion, consume, group, metad, nodes, produce, range, roll, status, topic};
 use crate::dev;
 use clap::{Args, Parser, Subcommand};
 use std::path::PathBuf;
@@ -62,6 +62,9 @@ pub enum CliCommand {
     Nodes(nodes::Nodes),
     /// Show the health of metad, the routers and the nodes, and which segments lack copies.
     Status(status::Status),
+    /// List, add or remove the members of metad.
+    #[command(subcommand)]
+    Metad(metad::MetadCommand),
     /// Run a cluster of real processes on this machine.
     Dev(dev::DevArgs),
     /// Print completions for a shell.

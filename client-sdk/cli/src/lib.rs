@@ -71,6 +71,7 @@ async fn run(cli: Cli) -> Result<()> {
         CliCommand::Roll(roll) => roll.run(global, &mut out).await,
         CliCommand::Range(range) => session::with_hint(global, range.run(global, &mut out)).await,
         CliCommand::Nodes(nodes) => nodes.run(global, &mut out).await,
+        CliCommand::Metad(metad) => session::with_hint(global, metad.run(global, &mut out)).await,
         CliCommand::Dev(dev) => dev::run(dev, &mut out).await,
         CliCommand::DevRelay(relay) => lab::relay::run(&relay.config).await,
         CliCommand::DevExec(exec) => lab::daemonize(&exec.pid_file, &exec.command),

@@ -2,6 +2,8 @@
 
 mod copies;
 
+mod members;
+
 pub use seam_grpc::StatusResponse as Status;
 pub use seam_wire::admin::{
     AcceptedLoss, NodeInfo, NodeOrphans, RangeInfo, RecoveryInfo, SegmentInfo, TopicInfo,

@@ -42,7 +42,7 @@ struct ServiceFile {
 struct MetadMember {
     id: u32,
     name: String,
-    /// The member's relay address, except in the member's own file, which has its listen address.
+    /// The member's relay address.
     addr: SocketAddr,
 }
 
@@ -81,13 +81,10 @@ impl Lab {
             service.role == LabRole::Metad,
             service.role != LabRole::Router,
         );
-        let members = topology.of(LabRole::Metad).map(|member| {
-            let relay = member.relay.filter(|_| member != service);
-            MetadMember {
-                id: member.id,
-                name: member.name(),
-                addr: relay.unwrap_or(member.listen),
-            }
+        let members = topology.of(LabRole::Metad).map(|member| MetadMember {
+            id: member.id,
+            name: member.name(),
+            addr: member.dial_addr(),
         });
         // A 24 MiB journal drops entries within seconds. Faults then test that the segment files
         // survive without it, and a full disk is noticed soon.

@@ -29,6 +29,7 @@ mod identity;
 mod lifecycle;
 mod links;
 mod logs;
+mod members;
 mod netns;
 mod overrides;
 mod ports;

@@ -1,10 +1,10 @@
-//! Waits until services work: a metad member knows a leader, a segd node is live in metad's view, a
-//! router answers. Members and routers are asked directly, because the SDK would route around a
-//! process that is down.
+//! Waits until services work: a metad member votes and knows a leader, a segd node is live in
+//! metad's view, a router answers. Members and routers are asked directly, because the SDK would
+//! route around a process that is down.
 
 use crate::{Lab, LabRole, Process, ProcessState, Progress, Service};
 use anyhow::{Context, Result, anyhow, bail, ensure};
-use seam_grpc::{StatusRequest, admin_client::AdminClient};
+use seam_grpc::{StatusRequest, StatusResponse, admin_client::AdminClient};
 use seam_transport::stream::{FrameReader, FrameWriter, open_bi};
 use seam_transport::{TlsMaterial, grpc, quic};
 use seam_wire::frame::Frame;
@@ -105,16 +105,31 @@ impl Probe {
         Box::pin(async { answer.await.context("no answer")? })
     }
 
-    async fn check_metad(&self, member: &Service) -> Result<()> {
+    async fn member_status(&self, member: &Service) -> Result<StatusResponse> {
         let addr = member.dial_addr().to_string();
         let channel = grpc::channel(&addr, &member.name(), &self.tls, &Default::default())?;
         let status = AdminClient::new(channel).status(StatusRequest {}).await;
         let status = status.map_err(|error| anyhow!(grpc::root_cause(&error)))?;
-        // Without a running majority no leader can be elected, so any answer must do.
-        let is_running = |member: &&Process| matches!(member.state(), Ok(ProcessState::Running));
-        let has_majority = self.members.iter().filter(is_running).count() * 2 > self.members.len();
-        let has_leader = !status.into_inner().leader.is_empty();
-        ensure!(has_leader || !has_majority, "the member knows no leader");
+        Ok(status.into_inner())
+    }
+
+    async fn check_metad(&self, member: &Service) -> Result<()> {
+        let status = self.member_status(member).await?;
+        if !status.leader.is_empty() && !status.joining {
+            return Ok(());
+        }
+        // While no leader can be elected until more members are started, any answer must do.
+        let (mut running, mut voting, all) = (0, 0, self.members.len());
+        for other in &self.members {
+            if let (ProcessState::Running, Some(other)) = (other.state()?, &other.service) {
+                running += 1;
+                voting += usize::from(!self.member_status(other).await?.joining);
+            }
+        }
+        ensure!(
+            running < all && voting * 2 <= all,
+            "the member knows no leader, or has no vote yet"
+        );
         Ok(())
     }
 

@@ -9,6 +9,7 @@ use seam_transport::pki::DevCa;
 /// The desired number of services of one role. Parses from text such as `segd=7`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ScaleTarget {
+    Metad(u32),
     Segd(u32),
     Router(u32),
 }
@@ -22,12 +23,11 @@ impl std::str::FromStr for ScaleTarget {
         match (role, count) {
             ("segd", 1..=COUNT_MAX) => Ok(Self::Segd(count)),
             ("router", 1..=COUNT_MAX) => Ok(Self::Router(count)),
-            ("segd" | "router", _) => bail!("{role} must be 1 to {COUNT_MAX}, not {count}"),
-            ("metad", _) => bail!(
-                "the number of metad members is fixed when a cluster is made: run \
-                 `seam dev down --wipe`, then `seam dev up --metad {count}`"
-            ),
-            _ => bail!("cannot scale {role:?}: scale segd or router"),
+            ("metad", 1..=COUNT_MAX) => Ok(Self::Metad(count)),
+            ("metad" | "segd" | "router", _) => {
+                bail!("{role} must be 1 to {COUNT_MAX}, not {count}")
+            }
+            _ => bail!("cannot scale {role:?}: scale metad, segd or router"),
         }
     }
 }
@@ -50,6 +50,10 @@ impl Lab {
         let mut report = ScaleReport::default();
         for target in targets {
             let (role, count) = match *target {
+                ScaleTarget::Metad(count) => {
+                    self.scale_members(count, &mut report, progress).await?;
+                    continue;
+                }
                 ScaleTarget::Segd(count) => (LabRole::Segd, count),
                 ScaleTarget::Router(count) => (LabRole::Router, count),
             };

@@ -89,7 +89,7 @@ fn invalid_counts_are_refused_with_a_remedy() -> Result<()> {
     let target = str::parse::<ScaleTarget>;
     assert_eq!(target("segd=7")?, ScaleTarget::Segd(7));
     assert_eq!(target("router=3")?, ScaleTarget::Router(3));
-    assert_fails(target("metad=1"), "seam dev up --metad 1");
+    assert_eq!(target("metad=5")?, ScaleTarget::Metad(5));
     assert_fails(target("relay=2"), "scale segd or router");
     assert_fails(target("segd=0"), "1 to 64");
     assert_fails(target("segd"), "ROLE=COUNT");

@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use seam_wire::members::MemberAddr;
 use thiserror::Error;
 use tokio::sync::watch;
 
@@ -125,6 +126,12 @@ pub trait MetaLog: Send + Sync + 'static {
 
     /// Subscribes to changes of leadership. A slow receiver sees only the latest value.
     fn leadership(&self) -> watch::Receiver<Leadership>;
+
+    /// Returns the members as far as this one knows, sorted by name. Empty if the log keeps no
+    /// list.
+    fn members(&self) -> Vec<MemberAddr> {
+        Vec::new()
+    }
 
     /// Returns this member's own figures, without asking the others.
     fn status(&self) -> LogStatus;

@@ -14,8 +14,8 @@ mod watch;
 
 pub use config::{MetaClientConfig, MetaMember};
 pub use error::{MetaError, RETRY_KEY};
-pub use members::LEADER_KEY;
 pub use seen::SEEN_KEY;
+pub use members::{LEADER_KEY, MEMBERS_KEY};
 pub use session::MetaSession;
 pub use watch::MetaWatch;
 

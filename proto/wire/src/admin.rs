@@ -13,6 +13,8 @@ use serde::{Deserialize, Serialize};
 pub enum AdminRequest {
     /// Changes the cluster's state. [`AdminChange`] names the answers.
     Change(AdminChange),
+    /// Lists or changes metad's members. The inner request names the answers.
+    Members(crate::members::MembersRequest),
     /// Answered with `Vec<TopicInfo>`.
     ListTopics,
     /// Asks for the topic with this name. Answered with [`TopicInfo`].

@@ -21,6 +21,7 @@ pub mod identity;
 pub mod ids;
 pub mod loss;
 mod machine;
+pub mod members;
 pub mod meta;
 pub mod mix;
 pub mod msg;

@@ -86,6 +86,8 @@ traps! {
     GateIgnored = "gate-ignored",
     /// metad reclaims a candidate before the primary has released it.
     EarlyReclaim = "early-reclaim",
+    /// A metad member with an empty data folder votes as the folder that it replaces.
+    BlankMemberVotes = "blank-member-votes",
     /// metad reuses the id of a deleted segment.
     IdReused = "id-reused",
     /// Readers see records that are not committed.

@@ -11,6 +11,7 @@
 
 pub mod campaign;
 pub mod libc_hooks;
+mod members;
 pub mod plan;
 pub mod process;
 pub mod run;

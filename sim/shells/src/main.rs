@@ -28,8 +28,9 @@ enum Command {
 }
 
 /// The known bugs that this simulator can switch on, by name. `sim traps` covers all of them.
-const TRAPS: [(&str, Trap); 4] = [
+const TRAPS: [(&str, Trap); 5] = [
     ("ack-before-sync", Trap::AckBeforeSync),
+    ("blank-member-votes", Trap::BlankMemberVotes),
     ("retried-as-new", Trap::RetriedAsNew),
     ("short-quorum", Trap::ShortQuorum),
     ("table-dropped", Trap::TableDropped),
@@ -61,9 +62,14 @@ fn main() -> anyhow::Result<ExitCode> {
             seam_transport::install_default();
             watch_panics();
             let levels = std::env::var("RUST_LOG").unwrap_or("error".to_owned());
-let levels: Targets = levels.parse().expect("RUST_LOG must be like info,segd=debug");
-let logs = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
-tracing_subscriber::registry().with(logs).with(levels).init();
+            let levels: Targets = levels
+                .parse()
+                .expect("RUST_LOG must be like info,segd=debug");
+            let logs = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
+            tracing_subscriber::registry()
+                .with(logs)
+                .with(levels)
+                .init();
             let outcome = run(&plan);
             println!("{}", serde_json::to_string_pretty(&outcome)?);
             outcome.violations.is_empty()

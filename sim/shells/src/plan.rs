@@ -37,6 +37,22 @@ pub enum Fault {
     },
 }
 
+/// A change of metad's members, which are named by their number. It ends when all members vote.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum MemberChange {
+    /// Restarts the member with an empty disk.
+    Wipe(u8),
+    /// Creates a topic while `stale` is down. Then runs only `stale` and the wiped `blank` for a
+    /// while. The topic must still exist afterwards.
+    WipeBesideStale {
+        blank: u8,
+        stale: u8,
+    },
+    /// Adds a fourth member, which no other process has in its settings.
+    Add,
+    Remove(u8),
+}
+
 /// A fault with its start and end, in simulated milliseconds since the start of the run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TimedFault {
@@ -50,6 +66,9 @@ pub struct TimedFault {
 pub struct Plan {
     pub seed: u64,
     pub faults: Vec<TimedFault>,
+    /// What an operator does to metad's members, one change after the other.
+    #[serde(default)]
+    pub changes: Vec<MemberChange>,
     /// The share of datagrams that are lost, from 0 to 1.
     pub lost: f64,
     /// The share of datagrams that arrive twice, from 0 to 1.
@@ -63,11 +82,14 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Returns whether `process` may exit on its own, because this plan makes its disk fail.
+    /// Returns whether `process` may exit on its own, because this plan makes its disk fail or
+    /// removes it.
     pub fn may_exit(&self, process: Process) -> bool {
-        self.faults
-            .iter()
-            .any(|planned| matches!(planned.fault, Fault::Disk { victim, .. } if victim == process))
+        let is_removed = matches!(process, Process::Metad(id) if self.changes.contains(&MemberChange::Remove(id)));
+        is_removed
+            || self.faults.iter().any(
+                |planned| matches!(planned.fault, Fault::Disk { victim, .. } if victim == process),
+            )
     }
 
     /// Derives the plan of `seed`. Each class of faults is on or off for the whole run.
@@ -124,7 +146,25 @@ impl Plan {
             hop_max_ms: of(&mut rng, [1, 2, 5, 20]),
             disk_max_ms: of(&mut rng, [0, 1, 3, 10]),
             anticipation: of(&mut rng, ["soft", "soft", "at-open", "off"]).to_owned(),
+            changes: draw_changes(&mut rng),
         }
+    }
+}
+
+/// Changes the members in a quarter of the runs.
+fn draw_changes(rng: &mut StdRng) -> Vec<MemberChange> {
+    use MemberChange::{Add, Remove, Wipe, WipeBesideStale};
+    let one = rng.random_range(1..=3);
+    let other = (one + rng.random_range(0..2)) % 3 + 1;
+    match rng.random_range(0..16) {
+        0 => vec![Wipe(one), Wipe(other)],
+        1 => vec![WipeBesideStale {
+            blank: one,
+            stale: other,
+        }],
+        2 => vec![Add, Remove(one), Wipe(other)],
+        3 => vec![Remove(one), Add, Remove(other)],
+        _ => Vec::new(),
     }
 }
 

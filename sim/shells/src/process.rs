@@ -25,7 +25,10 @@ pub enum Process {
     Router(u8),
 }
 
-/// The whole cluster.
+/// The member that a plan may add.
+pub const ADDED: Process = Process::Metad(4);
+
+/// The whole cluster at its start.
 pub const ALL: [Process; 10] = [
     Process::Metad(1),
     Process::Metad(2),
@@ -75,7 +78,7 @@ impl Process {
         Path::new("/simulated").join(self.to_string())
     }
 
-    fn peer(self) -> Peer {
+    pub fn peer(self) -> Peer {
         Peer {
             name: self.to_string(),
             addr: self.listen().to_string(),
@@ -92,6 +95,7 @@ impl Process {
             let members = ALL
                 .iter()
                 .filter(|process| matches!(process, Process::Metad(_)))
+                .chain((self == ADDED).then_some(&ADDED))
                 .zip(1..);
             let entry = |(member, id): (&Process, u8)| {
                 let id = if table == "members" {
@@ -151,7 +155,7 @@ impl Pki {
     /// valid at the simulated date.
     pub fn create(dir: &Path) -> Result<Pki, PkiError> {
         let ca = DevCa::create(dir)?;
-        for process in ALL {
+        for process in ALL.into_iter().chain([ADDED]) {
             let role = match process {
                 Process::Metad(_) => Role::Metad,
                 Process::Segd(_) => Role::Segd,

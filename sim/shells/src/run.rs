@@ -2,8 +2,9 @@
 //! it.
 
 use crate::libc_hooks;
-use crate::plan::{Fault, LOAD, Plan, TimedFault};
-use crate::process::{ALL, CLIENT, Pki, Process};
+use crate::members::{self, HostOrder};
+use crate::plan::{Fault, LOAD, MemberChange, Plan, TimedFault};
+use crate::process::{ADDED, ALL, CLIENT, Pki, Process};
 use loadgen::cluster::{ClusterTarget, ProducerArgs};
 use loadgen::report::contract::{Environment, RunReport};
 use loadgen::verify::{self, VerifySettings};
@@ -79,7 +80,8 @@ fn simulate(plan: Plan) -> Outcome {
         .tcp_capacity(4096)
         .udp_capacity(4096)
         .build();
-    for process in ALL {
+    let added = plan.changes.contains(&MemberChange::Add).then_some(ADDED);
+    for process in ALL.into_iter().chain(added) {
         let pki = pki.clone();
         sim.host(process.ip(), move || {
             let pki = pki.clone();
@@ -90,6 +92,10 @@ fn simulate(plan: Plan) -> Outcome {
             }
         });
     }
+    let (config, changes) = (pki.client(), plan.changes.clone());
+    sim.client(members::OPERATOR, async move {
+        Ok(members::operate(config, changes).await?)
+    });
     let result = Rc::new(RefCell::new(None));
     let (slot, settings) = (Rc::clone(&result), settings(&plan));
     sim.client(CLIENT, async move {
@@ -123,6 +129,16 @@ fn step_to_end(sim: &mut Sim<'_>, faults: &[TimedFault]) -> Result<(), String> {
             }
             if passed(planned.until_ms) && !std::mem::replace(&mut ended[at], true) {
                 end(sim, planned.fault);
+            }
+        }
+        for (victim, order) in members::take_orders() {
+            match order {
+                HostOrder::Kill => kill(sim, victim, true),
+                HostOrder::Wipe => {
+                    kill(sim, victim, true);
+                    disks::machine::remove_below(&victim.data_dir());
+                }
+                HostOrder::Start => restart(sim, victim),
             }
         }
         match sim.step() {

@@ -65,3 +65,15 @@ fn an_ack_before_the_sync_is_found_by_the_shipped_programs_too() {
         "{said}"
     );
 }
+
+/// The same plan passes without the bug, as part of the bug base.
+#[test]
+fn a_blank_member_that_votes_is_found() {
+    let plan = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/bugbase/blank-member-votes.json"
+    );
+    let output = sim_shells(&["replay", plan, "--trap", "blank-member-votes"]);
+    let said = String::from_utf8_lossy(&output.stdout);
+    assert!(!output.status.success() && said.contains("H8"), "{said}");
+}

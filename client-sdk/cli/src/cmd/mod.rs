@@ -6,6 +6,7 @@ pub mod consume;
 mod consume_group;
 mod copies_view;
 pub mod group;
+pub mod metad;
 pub mod nodes;
 mod position;
 pub mod produce;

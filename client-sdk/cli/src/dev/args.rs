@@ -36,7 +36,7 @@ pub enum DevCommand {
     /// Stop a process with SIGTERM if it runs, start it, and wait until it is ready.
     #[command(after_help = "Example:\n  seam dev restart router-1")]
     Restart(ProcessPattern),
-    /// Add or remove segd nodes and routers, even under load.
+    /// Add or remove metad members, segd nodes and routers, even under load.
     #[command(after_help = "Examples:
   seam dev scale segd=7 router=3
   seam dev scale segd=5      moves all copies off segd-6 and segd-7, then deletes the two")]

@@ -63,18 +63,30 @@ pub fn check_rtt(rtt: Duration) -> Result<()> {
     Ok(())
 }
 
-/// Runs the relay with the settings file `config`. Returns only if the relay cannot start.
-pub async fn run(config: &Path) -> Result<()> {
-    let config: RelayConfig = files::read_toml(config)?;
-    let rtt = watch::Sender::new(read_rtt(&config.rtt_file)?);
-    for link in config.links {
-        let bound = TcpListener::bind(link.listen).await;
-        let listener = bound.context(format!("cannot listen on {}", link.listen))?;
-        tracing::info!(name = %link.name, listen = %link.listen, target = %link.target, "relaying");
-        tokio::spawn(link::serve(listener, link.target, rtt.subscribe()));
+/// Runs the relay with the settings file at `path`, and opens the links that are added to the file
+/// later. Returns only if the file is unreadable or a link cannot be opened.
+pub async fn run(path: &Path) -> Result<()> {
+    let RelayConfig { rtt_file, .. } = files::read_toml(path)?;
+    let rtt = watch::Sender::new(read_rtt(&rtt_file)?);
+    tokio::spawn(follow_file(rtt_file, rtt.clone()));
+    let mut open = std::collections::BTreeSet::new();
+    loop {
+        let RelayConfig { links, .. } = files::read_toml(path)?;
+        for LinkConfig {
+            name,
+            listen,
+            target,
+        } in links
+        {
+            if open.insert(listen) {
+                let bound = TcpListener::bind(listen).await;
+                let listener = bound.context(format!("cannot listen on {listen}"))?;
+                tracing::info!(%name, %listen, %target, "relaying");
+                tokio::spawn(link::serve(listener, target, rtt.subscribe()));
+            }
+        }
+        tokio::time::sleep(POLL_INTERVAL * 10).await;
     }
-    follow_file(config.rtt_file, rtt).await;
-    Ok(())
 }
 
 /// Publishes the file's value to `rtt`, forever. Keeps the last value while the file is invalid.

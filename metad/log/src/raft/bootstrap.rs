@@ -1,68 +1,69 @@
 //! Getting a first leader: in a new cluster, and after all members have restarted.
 //!
-//! The member with the lowest id forms the cluster, but only if every other member confirms that it
-//! has no log. So a member that lost its disk never forms a second cluster.
+//! The member with the lowest id founds the cluster, but only if every other member in its settings
+//! is blank, and no member of an existing cluster has called it.
 
-use super::peers::{Peers, RaftPeer};
-use super::settings::RaftSettings;
-use super::types::{Raft, Vote, VoteRequest, VoteResponse, decode, encode};
-use futures::future::join_all;
+use super::greeting::cofounders;
+use super::member_file::LogName;
+use super::peers::Peers;
+use super::types::Raft;
 use openraft::async_runtime::WatchReceiver;
-use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
-/// The interval at which a member without a log checks whether the cluster is or can be formed.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// The timeout for asking another member whether it has a log.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How many early elections a restarted leader starts. Each one discards the votes of the one
 /// before, so on a slow link nobody can win until they end.
 const EARLY_ELECTIONS: u32 = 16;
 
-/// Returns once this member belongs to a cluster, and forms the cluster if that is its job. Logs an
-/// error if the cluster's members are not the configured ones. Also returns if the log stops.
-pub async fn form_cluster(raft: Raft, peers: Peers, settings: RaftSettings) {
-    let configured: BTreeSet<u64> = settings.members.iter().map(|member| member.id).collect();
-    for round in 1u64.. {
-        match raft.is_initialized().await {
-            Ok(true) => break,
-            Ok(false) => {}
-            Err(why) => return tracing::error!(%why, "the metadata log stopped during bootstrap"),
-        }
-        let probes = join_all(peers.all().map(|peer| is_unused(peer, settings.id)));
-        if configured.first() == Some(&settings.id) && !probes.await.contains(&false) {
-            match raft.initialize(configured.clone()).await {
-                Ok(()) => tracing::info!("formed the metadata cluster"),
-                Err(why) => tracing::warn!(%why, "cannot form the metadata cluster yet"),
+/// Returns once this member belongs to a cluster, and founds the cluster if that is its job. Also
+/// returns if the log stops.
+pub async fn form_cluster(raft: Raft, peers: Arc<Peers>) {
+    let (timing, mut last_reason) = (peers.settings.timing, String::new());
+    // Members that the settings do not name get several chances to call first.
+    tokio::time::sleep(Duration::from_millis(timing.heartbeat_ms)).await;
+    while raft.is_initialized().await == Ok(false) {
+        match try_to_found(&raft, &peers).await {
+            Ok(()) => return tracing::info!("founded a new metadata cluster"),
+            Err(why) if why == last_reason => {}
+            Err(why) => {
+                tracing::info!("this member has an empty log and waits: {why}");
+                last_reason = why;
             }
         }
-        if round.is_multiple_of(50) {
-            tracing::info!("waiting for all members to form the metadata cluster");
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
-    let logged: BTreeSet<u64> = raft.voter_ids().collect();
-    if !logged.is_empty() && logged != configured {
-        tracing::error!(
-            ?logged,
-            ?configured,
-            "[[members]] differs from the cluster that was formed; restore the original members, \
-             because changing them is not supported yet"
-        );
+        tokio::time::sleep(timing.retry_pause()).await;
     }
 }
 
-/// Returns true if `peer` answers that it has no log and has never voted. The question is a
-/// pre-vote for term 0, which changes nothing.
-async fn is_unused(peer: &RaftPeer, own_id: u64) -> bool {
-    let question = encode(&VoteRequest::new(Vote::new(0, own_id), None));
-    let mut client = peer.control.clone();
-    let Ok(Ok(answer)) = tokio::time::timeout(PROBE_TIMEOUT, client.pre_vote(question)).await
-    else {
-        return false;
-    };
-    decode::<VoteResponse>(answer.get_ref())
-        .is_ok_and(|answer| answer.last_log_id.is_none() && answer.vote.leader_id.term == 0)
+async fn try_to_found(raft: &Raft, peers: &Peers) -> Result<(), String> {
+    let (settings, founder) = (&peers.settings, peers.identity.id());
+    let mut heard = Vec::from_iter(peers.answers().into_iter().map(|(_, answer)| answer));
+    // A caller that was blank may have joined a log since. Only a fresh answer proves it blank.
+    heard.extend(
+        peers
+            .callers()
+            .into_iter()
+            .filter(|caller| caller.log.is_some()),
+    );
+    let mut voters = cofounders(&settings.others(), &heard)?;
+    if settings
+        .members
+        .iter()
+        .any(|member| member.id < settings.id)
+    {
+        return Err("the member with the lowest id founds the cluster".to_owned());
+    }
+    let joined = peers
+        .identity
+        .join(LogName {
+            founder,
+            lineage: 0,
+        })
+        .await;
+    if !joined.map_err(|why| why.to_string())? {
+        return Err("it has joined a cluster, whose leader must send the log".to_owned());
+    }
+    voters.insert(founder, settings.own());
+    raft.initialize(voters).await.map_err(|why| why.to_string())
 }
 
 /// Lets a restarted leader start an election every `pause` until some member leads, so that a

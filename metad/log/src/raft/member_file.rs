@@ -1,36 +1,140 @@
-//! The file that names the owner of a data folder. A member that ran on another member's folder
-//! would break that member's votes and its own.
+//! The identity of a data folder. Raft counts the votes of folders, not of names: an emptied folder
+//! gets a new random id, so nobody takes it for the voter that it replaces (invariant H8).
 
 use super::StartError;
+use super::store::LogStore;
+use super::types::RaftId;
 use seam_journal::{Disk, whole};
+use seam_wire::codec;
+use seam_wire::traps::{self, Trap};
+use serde::{Deserialize, Serialize};
+use std::io;
+use std::sync::Arc;
+use tokio::sync::OnceCell;
 
 const NAME: &str = "member";
 
-/// Marks an unowned folder as belonging to member `id`. Fails if it belongs to another member.
-pub fn claim(home: &dyn Disk, id: u64) -> Result<(), StartError> {
-    match whole::read(home, NAME)? {
-        Some(found) if found.trim_ascii() == id.to_string().as_bytes() => Ok(()),
-        Some(found) => Err(StartError::OtherMember {
-            id,
-            found: String::from_utf8_lossy(&found).trim().to_owned(),
-        }),
-        None => Ok(whole::replace(home, NAME, &[format!("{id}\n").as_bytes()])?),
+/// Tells one Raft log from all others, also from the one that it replaced after a disaster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogName {
+    /// The folder that founded the log.
+    pub founder: RaftId,
+    /// 0 for a new cluster. It rises each time the cluster is founded again.
+    pub lineage: u64,
+}
+
+/// The content of the file `member`. A CRC-32C follows it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MemberFile {
+    /// The member that owns the folder.
+    pub name: String,
+    pub id: RaftId,
+    /// The log to which the folder belongs. `None` for a blank folder, which has never voted.
+    pub log: Option<LogName>,
+    /// Founding again has begun in this folder and has not finished.
+    pub founding_again: bool,
+}
+
+impl MemberFile {
+    /// Reads the file, or gives an empty folder a new identity. Fails if the folder belongs to
+    /// another member than `name`, or has only one of the file and the journal.
+    pub async fn claim(
+        home: &Arc<dyn Disk>,
+        name: &str,
+        store: &LogStore,
+    ) -> Result<MemberFile, StartError> {
+        let (has_journal, is_used) = {
+            let image = store.image();
+            (
+                image.release_below().is_some(),
+                image.vote.is_some() || image.last().is_some(),
+            )
+        };
+        match MemberFile::read(&**home)? {
+            Some(file) if file.name != name => Err(StartError::OtherMember(file.name)),
+            Some(file) if has_journal => Ok(file),
+            Some(_) => Err(StartError::Incomplete("the journal is missing")),
+            None if is_used => Err(StartError::Incomplete("the file `member` is missing")),
+            None => {
+                let id = match traps::active(Trap::BlankMemberVotes) {
+                    true => crc32c::crc32c(name.as_bytes()).into(),
+                    false => rand::random(),
+                };
+                // From now on the journal is never empty, so the next start notices its loss.
+                let base = store.image().base();
+                store.write(base).await?;
+                let file = MemberFile {
+                    name: name.to_owned(),
+                    id,
+                    log: None,
+                    founding_again: false,
+                };
+                file.write(home).await?;
+                Ok(file)
+            }
+        }
+    }
+
+    fn read(home: &dyn Disk) -> Result<Option<MemberFile>, StartError> {
+        let Some(bytes) = whole::read(home, NAME)? else {
+            return Ok(None);
+        };
+        match bytes.split_last_chunk() {
+            Some((body, sum)) if crc32c::crc32c(body).to_le_bytes() == *sum => {
+                Ok(Some(codec::load(body).map_err(io::Error::other)?))
+            }
+            _ => Err(StartError::Incomplete("the file `member` is damaged")),
+        }
+    }
+
+    /// Replaces the file durably.
+    pub async fn write(&self, home: &Arc<dyn Disk>) -> io::Result<()> {
+        let (home, body) = (home.clone(), codec::store(self));
+        let sum = crc32c::crc32c(&body).to_le_bytes();
+        let writing = seam_work::blocking(move || whole::replace(&*home, NAME, &[&body, &sum]));
+        writing.await.map_err(io::Error::other)?
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use seam_journal::sim::SimDisk;
+/// The identity of a running member.
+pub struct FolderIdentity {
+    /// The file as it was at startup.
+    file: MemberFile,
+    home: Arc<dyn Disk>,
+    /// Set once the file durably names a log.
+    log: OnceCell<LogName>,
+}
 
-    #[test]
-    fn a_folder_has_one_member() {
-        let home = SimDisk::new(1);
-        claim(&home, 2).unwrap();
-        claim(&home, 2).unwrap();
-        assert!(matches!(
-            claim(&home, 3),
-            Err(StartError::OtherMember { id: 3, .. })
-        ));
+impl FolderIdentity {
+    pub fn new(file: MemberFile, home: Arc<dyn Disk>) -> Arc<Self> {
+        let log = OnceCell::new_with(file.log);
+        Arc::new(FolderIdentity { file, home, log })
+    }
+
+    pub fn id(&self) -> RaftId {
+        self.file.id
+    }
+
+    /// Returns the log to which the folder belongs, or `None` while it is blank.
+    pub fn log(&self) -> Option<LogName> {
+        self.log.get().copied()
+    }
+
+    /// Binds a blank folder to `log` for good. Returns false if it belongs to another log.
+    pub async fn join(self: &Arc<Self>, log: LogName) -> io::Result<bool> {
+        if self.log().is_none() {
+            let own = self.clone();
+            // A task, so that a caller that gives up cannot leave two writes running at once.
+            let storing = tokio::spawn(async move {
+                let file = MemberFile {
+                    log: Some(log),
+                    ..own.file.clone()
+                };
+                let store = || async { file.write(&own.home).await.map(|()| log) };
+                own.log.get_or_try_init(store).await.map(drop)
+            });
+            storing.await.map_err(io::Error::other)??;
+        }
+        Ok(self.log() == Some(log))
     }
 }

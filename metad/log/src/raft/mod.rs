@@ -7,16 +7,25 @@
 //! | `record`, `image`, `store` | the log on disk, in memory, and as openraft uses it |
 //! | `machine`, `snapshot` | the applied state and its snapshot file |
 //! | `peers`, `network`, `service` | connections; the calling and the answering side |
-//! | `bootstrap`, `member_file` | the first start and restarts |
+//! | `member_file`, `route` | the identity of a data folder, on disk and in each call |
+//! | `greeting`, `greeter` | which folder is behind each address |
+//! | `roster`, `membership` | adding, replacing and removing members |
+//! | `bootstrap`, `found_again` | the first start, restarts, and the start after a disaster |
 //! | `upkeep` | background tasks |
 
 mod bootstrap;
+mod found_again;
+mod greeter;
+mod greeting;
 mod image;
 mod machine;
 mod member_file;
+mod membership;
 mod network;
 mod peers;
 mod record;
+mod roster;
+mod route;
 mod service;
 mod settings;
 mod snapshot;
@@ -27,8 +36,10 @@ mod tests;
 mod types;
 mod upkeep;
 
+pub use found_again::StoppedMember;
+pub use membership::MembersError;
 pub use peers::Dialer;
-pub use service::{Admit, RaftService};
+pub use service::RaftService;
 pub use settings::{RaftMember, RaftSettings, RaftStorageLimits, RaftTiming, SettingsError};
 
 use crate::contract::{Leadership, LogStatus, MetaLog, ProposeError, StateMachine};
@@ -36,11 +47,13 @@ use bootstrap::{campaign_after_restart, form_cluster};
 use bytes::Bytes;
 use futures::future::{BoxFuture, FutureExt};
 use machine::{AppliedProgress, RaftMachine};
+use member_file::{FolderIdentity, MemberFile};
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, ForwardReason, ForwardToLeader, RaftError};
 use openraft::{Config, ReadPolicy, SnapshotPolicy};
 use peers::Peers;
 use seam_grpc::raft_server::RaftServer;
+use seam_wire::members::MemberAddr;
 use snapshot::SnapshotFile;
 use std::io;
 use std::sync::Arc;
@@ -61,9 +74,13 @@ pub enum StartError {
     Settings(#[from] SettingsError),
     #[error("cannot open the metadata log: {0}")]
     Storage(#[from] io::Error),
-    /// The data folder is marked with the member id `found`, not with this member's `id`.
-    #[error("member {id} cannot use the data folder of member {found}; give each member its own")]
-    OtherMember { id: u64, found: String },
+    #[error("the data folder belongs to {0}; give each member its own")]
+    OtherMember(String),
+    /// A part of the data folder is lost, so the member may have forgotten a vote.
+    #[error("{0}; empty the whole data folder, and this member copies the log from the others")]
+    Incomplete(&'static str),
+    #[error("`metad --found-again` was interrupted in this data folder; run it again")]
+    HalfFounded,
     /// openraft rejects the configuration that was derived from the settings.
     #[error("raft settings: {0}")]
     Config(#[from] openraft::ConfigError),
@@ -80,9 +97,9 @@ pub struct RaftLog {
     settings: RaftSettings,
     raft: Raft,
     store: LogStore,
-    peers: Peers,
+    peers: Arc<Peers>,
     progress: Arc<AppliedProgress>,
-    /// The log's last index at startup, or 0. `caught_up` and barriers wait until it is applied or
+    /// The log's last index at startup, or 0. `caught_up` waits until it is applied or
     /// truncated.
     startup_index: u64,
     leadership: watch::Receiver<Leadership>,
@@ -111,8 +128,8 @@ fn config_of(settings: &RaftSettings) -> Result<Config, openraft::ConfigError> {
         // Send each entry before it is durable here, so that all members sync at the same time.
         broadcast_submitted_on_append: Some(true),
         // Followers may therefore hold entries that the leader lost in a crash. If it continued in
-        // its old term, it would reuse their indexes. Only a single member may continue.
-        enable_leader_restore: Some(settings.members.len() == 1),
+        // its old term, it would reuse their indexes.
+        enable_leader_restore: Some(false),
         enable_pre_vote: Some(true),
         backoff: "100ms 200ms ..1s".to_owned(),
         ..Config::default()
@@ -135,28 +152,34 @@ impl RaftLog {
         settings.validate()?;
         let config = Arc::new(config_of(&settings)?);
         let home = seam_journal::open_shared_dir(&settings.data_dir).map_err(io::Error::other)?;
-        member_file::claim(&*home, settings.id)?;
-        let opening =
-            seam_work::blocking(move || RaftMachine::open(state, SnapshotFile::new(home)));
+        let snapshot = SnapshotFile::new(home.clone());
+        let opening = seam_work::blocking(move || RaftMachine::open(state, snapshot));
         let machine = opening.await.map_err(io::Error::other)??;
         let progress = machine.progress.clone();
         let covered = progress.snapshot_index.load(Ordering::Relaxed);
         let store = LogStore::open(&settings, covered).await?;
-        let peers = Peers::new(&settings, &dial);
-        let (startup_index, was_leader) = (store.last_index(), store.was_led_by(settings.id));
-        let raft = Raft::new(settings.id, config, peers.clone(), store.clone(), machine).await;
+        let file = MemberFile::claim(&home, &settings.own().name, &store).await?;
+        if file.founding_again {
+            return Err(StartError::HalfFounded);
+        }
+        let id = file.id;
+        let peers = Peers::new(settings.clone(), FolderIdentity::new(file, home), dial);
+        let (startup_index, was_leader) = (store.last_index(), store.was_led_by(id));
+        let network = network::Network(peers.clone());
+        let raft = Raft::new(id, config, network, store.clone(), machine).await;
         let raft = raft.map_err(|why| StartError::Raft(why.to_string()))?;
 
-        let heartbeat = Duration::from_millis(settings.timing.heartbeat_ms);
         let (leaders, leadership) = watch::channel(Leadership::default());
         let mut tasks = JoinSet::new();
-        tasks.spawn(publish_leadership(raft.clone(), settings.clone(), leaders));
-        for peer in peers.all() {
-            tasks.spawn(peer.clone().keep_warm(heartbeat));
-        }
-        tasks.spawn(form_cluster(raft.clone(), peers.clone(), settings.clone()));
+        tasks.spawn(publish_leadership(raft.clone(), leaders));
+        tasks.spawn(greeter::greet_all(raft.clone(), peers.clone()));
+        tasks.spawn(form_cluster(raft.clone(), peers.clone()));
+        tasks.spawn(membership::replace_folders(raft.clone(), peers.clone()));
         if was_leader {
-            tasks.spawn(campaign_after_restart(raft.clone(), heartbeat / 4));
+            tasks.spawn(campaign_after_restart(
+                raft.clone(),
+                settings.timing.retry_pause(),
+            ));
         }
         let keep_bytes = settings.storage.keep_log_bytes;
         tasks.spawn(snapshot_by_bytes(raft.clone(), store.clone()));
@@ -175,10 +198,10 @@ impl RaftLog {
         }))
     }
 
-    /// Returns the gRPC service that the other members call. `admit` must refuse everybody else.
-    pub fn service(&self, admit: Admit) -> RaftServer<RaftService> {
-        let raft = self.raft.clone();
-        RaftServer::new(RaftService { raft, admit })
+    /// Returns the gRPC service that the other members call.
+    pub fn service(&self) -> RaftServer<RaftService> {
+        let (raft, peers) = (self.raft.clone(), self.peers.clone());
+        RaftServer::new(RaftService { raft, peers })
             .max_decoding_message_size(peers::MESSAGE_BYTES)
             .max_encoding_message_size(peers::MESSAGE_BYTES)
     }
@@ -186,28 +209,39 @@ impl RaftLog {
     /// Returns the name of each other member with its last measured round trip, or 0 if it has not
     /// been reached yet.
     pub fn round_trips_us(&self) -> Vec<(String, u64)> {
-        self.peers
-            .all()
-            .map(|peer| (peer.member.name.clone(), peer.round_trip_us()))
-            .collect()
+        let mut by_name = std::collections::BTreeMap::new();
+        for contact in self.peers.contacts() {
+            let longest = by_name.entry(contact.member.name.clone()).or_insert(0);
+            *longest = contact.round_trip_us.load(Ordering::Relaxed).max(*longest);
+        }
+        by_name.into_iter().collect()
     }
 
     fn refused(&self, forward: &ForwardToLeader<Types>) -> ProposeError {
         let leader = match forward.reason {
             // This member leads but has had no recent answer from a quorum. Retry here.
-            ForwardReason::LeaseExpired => Some(self.settings.id),
+            ForwardReason::LeaseExpired => Some(self.peers.identity.id()),
             ForwardReason::NotLeader | ForwardReason::LeadershipTransfer => forward.leader_id,
         };
-        let leader = leader.and_then(|id| self.settings.name_of(id));
+        let members = self
+            .raft
+            .server_metrics()
+            .borrow_watched()
+            .membership_config
+            .clone();
+        let leader = leader.and_then(|id| Some(members.get_node(&id)?.name.clone()));
         ProposeError::NotLeader { leader }
     }
 
-    /// Returns the follower with the longest log, or `None` if this member has no followers.
+    /// Returns the other voter with the longest log; of several, the one that answered last.
     fn best_follower(&self) -> Option<u64> {
-        let mut matched = self.raft.metrics().borrow_watched().replication.clone()?;
-        matched.remove(&self.settings.id);
-        let (id, _) = matched.into_iter().max_by_key(|(_, last)| *last)?;
-        Some(id)
+        let metrics = self.raft.metrics().borrow_watched().clone();
+        let (matched, acked) = (metrics.replication?, metrics.heartbeat?);
+        let others = metrics
+            .membership_config
+            .voter_ids()
+            .filter(|id| *id != metrics.id);
+        others.max_by_key(|id| (matched.get(id), acked.get(id).map(|at| at.as_deref())))
     }
 }
 
@@ -234,13 +268,7 @@ impl MetaLog for RaftLog {
 
     fn barrier(&self) -> BoxFuture<'_, Result<(), ProposeError>> {
         use openraft::errors::LinearizableReadError::ForwardToLeader;
-        let read = async {
-            let read = self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await;
-            // A single member continues in its old term after a restart, and openraft's read index
-            // does not cover what it had committed in that term.
-            self.caught_up().await;
-            read
-        };
+        let read = self.raft.ensure_linearizable(ReadPolicy::ReadIndex);
         Box::pin(async {
             match self.settings.limits.in_time(read).await? {
                 Ok(_) => Ok(()),
@@ -253,8 +281,15 @@ impl MetaLog for RaftLog {
 
     fn caught_up(&self) -> BoxFuture<'_, ()> {
         Box::pin(async {
+            // A new folder knows less than the one that it replaces, until it has got its vote.
+            let id = self.peers.identity.id();
+            membership::wait_for_members(&self.raft, |now| membership::votes(now.membership(), id))
+                .await;
+            let joined = membership::committed(&self.raft)
+                .log_id()
+                .map_or(0, |id| id.index);
             // A new leader may truncate uncommitted entries that were found at startup.
-            let target = || self.startup_index.min(self.store.last_index());
+            let target = || self.startup_index.min(self.store.last_index()).max(joined);
             while target() > self.progress.applied_index.load(Ordering::Acquire) {
                 tokio::time::sleep(CATCH_UP_POLL).await;
             }
@@ -265,9 +300,18 @@ impl MetaLog for RaftLog {
         self.leadership.clone()
     }
 
+    fn members(&self) -> Vec<MemberAddr> {
+        let committed = membership::committed(&self.raft);
+        let mut members = Vec::from_iter(committed.nodes().map(|(_, member)| member.clone()));
+        members.sort_by(|a, b| a.name.cmp(&b.name));
+        members.dedup_by(|a, b| a.name == b.name);
+        members
+    }
+
     fn status(&self) -> LogStatus {
         let metrics = self.raft.metrics().borrow_watched().clone();
         let failure = metrics.running_state.err().map(|why| why.to_string());
+        let failure = failure.or(self.peers.reason_to_stop.get().cloned());
         let image = self.store.image();
         LogStatus {
             term: metrics.current_term,

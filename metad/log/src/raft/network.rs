@@ -1,24 +1,26 @@
 //! The calling side of Raft's gRPC service. Entries are pipelined on one long stream, so a proposal
 //! never waits for the answer to the one before.
 
-use super::peers::{Peers, RaftPeer};
+use super::peers::{Contact, Peers};
+use super::route::Route;
 use super::types::{
-    AppendRequest, AppendResult, Snapshot, SnapshotMeta, Types, Vote, VoteRequest, VoteResponse,
-    decode, encode,
+    AppendRequest, AppendResult, RaftId, Snapshot, SnapshotMeta, Types, Vote, VoteRequest,
+    VoteResponse, decode, encode,
 };
 use bytes::Bytes;
 use futures::{Stream, StreamExt, stream};
+use openraft::OptionalSend;
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
     AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
 };
-use openraft::{EmptyNode, OptionalSend};
 use parking_lot::Mutex;
 use seam_grpc::RaftMessage;
 use seam_grpc::raft_client::RaftClient;
 use seam_transport::grpc::Channel;
+use seam_wire::members::MemberAddr;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
@@ -45,46 +47,58 @@ pub struct SnapshotHead {
     pub bytes: u64,
 }
 
-impl Peers {
-    fn link(&self, target: u64, choose: fn(&RaftPeer) -> &RaftClient<Channel>) -> MemberLink {
+/// Chooses one of a contact's connections.
+type Lane = fn(&Contact) -> &RaftClient<Channel>;
+
+/// Creates openraft's links to other members.
+pub struct Network(pub Arc<Peers>);
+
+impl Network {
+    fn link(&self, target: RaftId, member: &MemberAddr, lane: Lane) -> MemberLink {
         MemberLink {
+            peers: self.0.clone(),
             target,
-            client: self.by_id.get(&target).map(|peer| choose(peer).clone()),
-            append_timeout: self.append_timeout,
+            name: member.name.clone(),
+            lane,
         }
     }
 }
 
-impl RaftNetworkFactory<Types> for Peers {
+impl RaftNetworkFactory<Types> for Network {
     type Network = MemberLink;
 
-    async fn new_client(&mut self, target: u64, _node: &EmptyNode) -> MemberLink {
-        self.link(target, |peer| &peer.control)
+    async fn new_client(&mut self, target: RaftId, member: &MemberAddr) -> MemberLink {
+        self.link(target, member, |contact| &contact.control)
     }
 
-    async fn new_heartbeat_client(&mut self, target: u64, _node: &EmptyNode) -> MemberLink {
-        self.link(target, |peer| &peer.heartbeats)
+    async fn new_heartbeat_client(&mut self, target: RaftId, member: &MemberAddr) -> MemberLink {
+        self.link(target, member, |contact| &contact.heartbeats)
     }
 
-    async fn new_snapshot_client(&mut self, target: u64, _node: &EmptyNode) -> MemberLink {
-        self.link(target, |peer| &peer.snapshots)
+    async fn new_snapshot_client(&mut self, target: RaftId, member: &MemberAddr) -> MemberLink {
+        self.link(target, member, |contact| &contact.snapshots)
     }
 }
 
-/// openraft's handle to one connection to one member.
+/// openraft's handle to one connection to the data folder `target` of the member `name`.
 pub struct MemberLink {
-    /// The member's id.
-    target: u64,
-    /// `None` if the log names a member that the local settings lack.
-    client: Option<RaftClient<Channel>>,
-    /// How long an append may stay unanswered before its stream is abandoned.
-    append_timeout: Duration,
+    peers: Arc<Peers>,
+    target: RaftId,
+    name: String,
+    lane: Lane,
 }
 
 impl MemberLink {
-    fn client(&mut self) -> RpcResult<&mut RaftClient<Channel>> {
-        let missing = || Status::unavailable(format!("member {} is not configured", self.target));
-        self.client.as_mut().ok_or_else(missing).map_err(rpc_error)
+    /// Returns the connection and the header for the next call.
+    fn client(&self) -> RpcResult<(RaftClient<Channel>, Route)> {
+        let (from, to) = (self.peers.identity.id(), self.target);
+        let missing = || rpc_error(Status::unavailable("the member has no known address yet"));
+        let found = self
+            .peers
+            .find(to, &self.name)
+            .zip(self.peers.identity.log());
+        let (contact, log) = found.ok_or_else(missing)?;
+        Ok(((self.lane)(&contact).clone(), Route { log, from, to }))
     }
 }
 
@@ -163,12 +177,14 @@ impl RaftNetworkV2<Types> for MemberLink {
                 return Ok(stream::empty().boxed());
             };
             let sent_at = Arc::new(Mutex::new(VecDeque::new()));
-            let (send_times, limit) = (sent_at.clone(), self.append_timeout);
+            let send_times = sent_at.clone();
+            let limit = Duration::from_millis(self.peers.settings.timing.election_max_ms);
             let requests = stream::iter([first]).chain(input.fuse()).map(move |rpc| {
                 send_times.lock().push_back(Instant::now());
                 encode(&rpc)
             });
-            let opened = timeout(limit, self.client()?.append(requests)).await;
+            let (mut client, route) = self.client()?;
+            let opened = timeout(limit, client.append(route.request(requests))).await;
             let response = opened.map_err(|_| no_answer())?.map_err(rpc_error)?;
             let answers = AppendAnswers {
                 stream: response.into_inner(),
@@ -180,11 +196,17 @@ impl RaftNetworkV2<Types> for MemberLink {
     }
 
     async fn vote(&mut self, rpc: VoteRequest, option: RPCOption) -> RpcResult<VoteResponse> {
-        answer_within(option.hard_ttl(), self.client()?.vote(encode(&rpc))).await
+        let (mut client, route) = self.client()?;
+        answer_within(option.hard_ttl(), client.vote(route.request(encode(&rpc)))).await
     }
 
     async fn pre_vote(&mut self, rpc: VoteRequest, option: RPCOption) -> RpcResult<VoteResponse> {
-        answer_within(option.hard_ttl(), self.client()?.pre_vote(encode(&rpc))).await
+        let (mut client, route) = self.client()?;
+        answer_within(
+            option.hard_ttl(),
+            client.pre_vote(route.request(encode(&rpc))),
+        )
+        .await
     }
 
     async fn full_snapshot(
@@ -201,7 +223,8 @@ impl RaftNetworkV2<Types> for MemberLink {
             let body = rest.split_to(rest.len().min(CHUNK_BYTES));
             messages.push(RaftMessage { body });
         }
-        let transfer = self.client()?.snapshot(stream::iter(messages));
+        let (mut client, route) = self.client()?;
+        let transfer = client.snapshot(route.request(stream::iter(messages)));
         tokio::select! {
             closed = cancel => Err(closed.into()),
             answer = answer_within(SNAPSHOT_TIMEOUT, transfer) => Ok(answer?),
@@ -213,7 +236,8 @@ impl RaftNetworkV2<Types> for MemberLink {
         rpc: TransferLeaderRequest<Types>,
         option: RPCOption,
     ) -> RpcResult<TransferLeaderResponse<Types>> {
-        let call = self.client()?.transfer_leader(encode(&rpc));
+        let (mut client, route) = self.client()?;
+        let call = client.transfer_leader(route.request(encode(&rpc)));
         answer_within(option.hard_ttl(), call).await
     }
 }

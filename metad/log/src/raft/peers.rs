@@ -1,121 +1,168 @@
-//! Connections to the other members, which are opened early and kept open.
+//! Connections to the other members, and what those members last said about themselves.
 //!
-//! An election needs votes within its timeout. On a slow link, a new TCP and TLS connection would
-//! cost three extra round trips. So each member pings the others, which also measures round trips.
+//! A member may have several addresses: one in the local settings, one in the log, and one that it
+//! named itself. Each gets a [`Contact`]. A Raft call takes the first at which its receiver
+//! answered.
 
-use super::settings::{RaftMember, RaftSettings};
-use seam_grpc::RaftMessage;
+use super::greeting::Greeting;
+use super::member_file::FolderIdentity;
+use super::settings::RaftSettings;
+use super::types::{Membership, RaftId};
+use parking_lot::Mutex;
 use seam_grpc::raft_client::RaftClient;
-use seam_transport::grpc::Channel;
+use seam_transport::grpc::{Channel, ChannelError};
+use seam_wire::members::{MAX_MEMBERS, MemberAddr};
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, OnceLock};
 
 /// Returns a channel to a member. The channel must connect on first use and reconnect by itself.
-pub type Dialer = Arc<dyn Fn(&RaftMember) -> Channel + Send + Sync>;
+pub type Dialer = Arc<dyn Fn(&MemberAddr) -> Result<Channel, ChannelError> + Send + Sync>;
 
 /// The size limit of one gRPC message between members.
 pub const MESSAGE_BYTES: usize = 16 << 20;
-/// The interval between pings.
-const PING_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Another member, with three separate connections to it.
-pub struct RaftPeer {
-    pub member: RaftMember,
+/// One address of another member, with three separate connections to it.
+pub struct Contact {
+    pub member: MemberAddr,
     /// For votes and log entries.
     pub control: RaftClient<Channel>,
     /// For heartbeats, which must not queue behind entries.
     pub heartbeats: RaftClient<Channel>,
     /// For snapshots, which must not delay anything else.
     pub snapshots: RaftClient<Channel>,
-    /// The round trip of the last answered ping, or 0 before the first.
-    round_trip_us: AtomicU64,
+    /// The round trip of the last answered greeting, or 0 before the first.
+    pub round_trip_us: AtomicU64,
+    /// The answer to the last greeting. `None` if there was none.
+    pub answer: Mutex<Option<Greeting>>,
 }
 
-impl RaftPeer {
-    /// Returns the round trip of the last answered ping, or 0 before the first.
-    pub fn round_trip_us(&self) -> u64 {
-        self.round_trip_us.load(Ordering::Relaxed)
+impl Contact {
+    /// Creates the channels, without connecting yet. Fails if the name or address is invalid.
+    pub fn new(member: &MemberAddr, dial: &Dialer) -> Result<Contact, ChannelError> {
+        let client = || {
+            dial(member).map(|channel| {
+                RaftClient::new(channel)
+                    .max_decoding_message_size(MESSAGE_BYTES)
+                    .max_encoding_message_size(MESSAGE_BYTES)
+            })
+        };
+        Ok(Contact {
+            member: member.clone(),
+            control: client()?,
+            heartbeats: client()?,
+            snapshots: client()?,
+            round_trip_us: AtomicU64::new(0),
+            answer: Mutex::new(None),
+        })
     }
 
-    /// Sends an empty pre-vote, which the member only echoes. Returns true if it answered.
-    async fn ping(&self, mut client: RaftClient<Channel>) -> bool {
-        let (peer, started) = (&self.member.name, Instant::now());
-        let call = client.pre_vote(RaftMessage::default());
-        let answer = tokio::time::timeout(PING_INTERVAL * 5, call).await;
-        if !matches!(answer, Ok(Ok(_))) {
-            tracing::debug!(%peer, ?answer, "a ping to a metadata member failed");
-            return false;
-        }
-        let micros = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
-        self.round_trip_us.store(micros, Ordering::Relaxed);
-        true
-    }
-
-    /// Pings the control and heartbeat connections forever. Logs when the member becomes reachable
-    /// or unreachable, and when its round trip exceeds the `heartbeat` interval.
-    pub async fn keep_warm(self: Arc<Self>, heartbeat: Duration) {
-        let peer = &self.member.name;
-        let (mut was_reachable, mut was_slow) = (true, false);
-        loop {
-            let control = self.ping(self.control.clone());
-            let (reachable, _) = tokio::join!(control, self.ping(self.heartbeats.clone()));
-            match (was_reachable, reachable) {
-                (true, false) => tracing::warn!(%peer, "a metadata member is unreachable"),
-                (false, true) => tracing::info!(%peer, "a metadata member is reachable again"),
-                _ => {}
-            }
-            let round_trip = Duration::from_micros(self.round_trip_us());
-            if round_trip > heartbeat && !was_slow {
-                tracing::warn!(
-                    %peer, ?round_trip, ?heartbeat,
-                    "the round trip exceeds heartbeat_ms: an idle leader will lose its lease; \
-                     raise timing.heartbeat_ms"
-                );
-            }
-            (was_reachable, was_slow) = (reachable, round_trip > heartbeat);
-            tokio::time::sleep(PING_INTERVAL).await;
-        }
+    fn reaches(&self, id: RaftId) -> bool {
+        self.answer
+            .lock()
+            .as_ref()
+            .is_some_and(|answer| answer.id == id)
     }
 }
 
-/// All members except this one. Clones share the connections.
-#[derive(Clone)]
+/// This member's place among the others.
 pub struct Peers {
-    pub by_id: BTreeMap<u64, Arc<RaftPeer>>,
-    /// How long an append may stay unanswered before its stream is abandoned. Equals
-    /// `election_max_ms`.
-    pub append_timeout: Duration,
+    pub settings: RaftSettings,
+    pub identity: Arc<FolderIdentity>,
+    pub dial: Dialer,
+    /// Set when another member's answer shows that this one must stop.
+    pub reason_to_stop: OnceLock<String>,
+    /// In order of preference.
+    contacts: Mutex<Vec<Arc<Contact>>>,
+    /// The last greeting from each of at most [`MAX_MEMBERS`] callers, by name.
+    callers: Mutex<BTreeMap<String, Greeting>>,
 }
 
 impl Peers {
-    /// Creates the channels to the other members, without connecting yet.
-    pub fn new(settings: &RaftSettings, dial: &Dialer) -> Self {
-        let others = settings.members.iter().filter(|m| m.id != settings.id);
-        let by_id = others.map(|member| {
-            let client = || {
-                RaftClient::new(dial(member))
-                    .max_decoding_message_size(MESSAGE_BYTES)
-                    .max_encoding_message_size(MESSAGE_BYTES)
-            };
-            let peer = RaftPeer {
-                member: member.clone(),
-                control: client(),
-                heartbeats: client(),
-                snapshots: client(),
-                round_trip_us: AtomicU64::new(0),
-            };
-            (member.id, Arc::new(peer))
-        });
-        Peers {
-            by_id: by_id.collect(),
-            append_timeout: Duration::from_millis(settings.timing.election_max_ms),
-        }
+    /// Starts without contacts. [`Peers::update`] creates them.
+    pub fn new(settings: RaftSettings, identity: Arc<FolderIdentity>, dial: Dialer) -> Arc<Self> {
+        Arc::new(Peers {
+            settings,
+            identity,
+            dial,
+            reason_to_stop: OnceLock::new(),
+            contacts: Mutex::default(),
+            callers: Mutex::default(),
+        })
     }
 
-    /// Returns the other members, reachable or not, in id order.
-    pub fn all(&self) -> impl Iterator<Item = &Arc<RaftPeer>> {
-        self.by_id.values()
+    pub fn contacts(&self) -> Vec<Arc<Contact>> {
+        self.contacts.lock().clone()
+    }
+
+    /// Returns the contact at which the folder `id` answered, or else the first of member `name`.
+    pub fn find(&self, id: RaftId, name: &str) -> Option<Arc<Contact>> {
+        let contacts = self.contacts.lock();
+        let named = || {
+            contacts
+                .iter()
+                .filter(|contact| contact.member.name == name)
+        };
+        named()
+            .find(|contact| contact.reaches(id))
+            .or(named().next())
+            .cloned()
+    }
+
+    /// Returns each address that answers, with its last answer.
+    pub fn answers(&self) -> Vec<(MemberAddr, Greeting)> {
+        let of =
+            |contact: &Arc<Contact>| Some((contact.member.clone(), contact.answer.lock().clone()?));
+        self.contacts.lock().iter().filter_map(of).collect()
+    }
+
+    /// Returns the last greeting of each member that has called this one.
+    pub fn callers(&self) -> Vec<Greeting> {
+        self.callers.lock().values().cloned().collect()
+    }
+
+    pub fn note_caller(&self, greeting: Greeting) {
+        let mut callers = self.callers.lock();
+        if callers.len() >= MAX_MEMBERS {
+            callers.pop_first();
+        }
+        callers.insert(greeting.member.name.clone(), greeting);
+    }
+
+    /// Creates and drops contacts to fit `membership`, and returns the new ones. Without a leader
+    /// the membership may be outdated, so all members in the settings are contacted too.
+    pub fn update(&self, membership: &Membership, has_leader: bool) -> Vec<Arc<Contact>> {
+        let is_member = |name: &str| membership.nodes().any(|(_, member)| member.name == name);
+        let mut wanted = self.settings.others();
+        wanted.retain(|member| !has_leader || is_member(&member.name));
+        wanted.extend(membership.nodes().map(|(_, member)| member.clone()));
+        let old = self.contacts();
+        for caller in self.callers() {
+            let reaches =
+                |known: &Arc<Contact>| wanted.contains(&known.member) && known.reaches(caller.id);
+            if is_member(&caller.member.name) && !old.iter().any(reaches) {
+                wanted.push(caller.member);
+            }
+        }
+        let own = self.settings.own();
+        let (mut all, mut new) = (Vec::<Arc<Contact>>::new(), Vec::new());
+        for member in wanted {
+            if member.name == own.name || all.iter().any(|known| known.member == member) {
+                continue;
+            }
+            if let Some(known) = old.iter().find(|known| known.member == member) {
+                all.push(known.clone());
+                continue;
+            }
+            match Contact::new(&member, &self.dial).map(Arc::new) {
+                Ok(contact) => {
+                    all.push(contact.clone());
+                    new.push(contact);
+                }
+                Err(why) => tracing::debug!(%why, "a member named an invalid address"),
+            }
+        }
+        *self.contacts.lock() = all;
+        new
     }
 }

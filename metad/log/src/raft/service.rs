@@ -1,10 +1,17 @@
-//! The answering side of Raft's gRPC service. Only configured members may call it.
+//! The answering side of Raft's gRPC service. It passes on only the calls that are meant for this
+//! data folder and its log (invariant H8).
 
+use super::greeter::own_greeting;
+use super::greeting::Greeting;
 use super::network::SnapshotHead;
+use super::peers::Peers;
+use super::route::Route;
 use super::types::{AppendRequest, Raft, Snapshot, decode, encode};
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt};
 use seam_grpc::RaftMessage;
+use seam_transport::Role;
+use seam_transport::grpc::require_role;
 use serde::Serialize;
 use std::fmt::Display;
 use std::sync::Arc;
@@ -13,24 +20,34 @@ use tonic::{Request, Response, Status, Streaming};
 /// A member refuses to receive a larger snapshot.
 const MAX_SNAPSHOT_BYTES: u64 = 1 << 30;
 
-/// Returns `Ok` if the verified peer certificate in a request's extensions is a member's.
-pub type Admit = Arc<dyn Fn(&tonic::Extensions) -> Result<(), Status> + Send + Sync>;
-
 type Reply<T = RaftMessage> = Result<Response<T>, Status>;
 
 /// Passes the calls of other members to this member's openraft instance.
 #[derive(Clone)]
 pub struct RaftService {
     pub(super) raft: Raft,
-    /// Checks the caller of every request.
-    pub(super) admit: Admit,
+    pub(super) peers: Arc<Peers>,
 }
 
 impl RaftService {
-    /// Returns the request's body if the caller is a member.
-    fn authorize<T>(&self, request: Request<T>) -> Result<T, Status> {
-        (self.admit)(request.extensions())?;
-        Ok(request.into_inner())
+    /// Returns the request's body if a metad sent it to this folder. The first such request binds a
+    /// blank folder to the sender's log.
+    async fn authorize<T>(&self, request: Request<T>) -> Result<T, Status> {
+        let (caller, own) = (
+            require_role(&request, &[Role::Metad])?,
+            &self.peers.identity,
+        );
+        let route = Route::of(&request);
+        let failed = |why| Status::unavailable(format!("cannot write the file `member`: {why}"));
+        if let Some(route) = route.filter(|route| route.to == own.id())
+            && own.join(route.log).await.map_err(failed)?
+        {
+            return Ok(request.into_inner());
+        }
+        tracing::debug!(%caller, ?route, "refused a Raft call");
+        Err(Status::permission_denied(
+            "this call is for another data folder or another log",
+        ))
     }
 }
 
@@ -53,29 +70,49 @@ fn append_requests(stream: Streaming<RaftMessage>) -> impl Stream<Item = AppendR
 #[tonic::async_trait]
 impl seam_grpc::raft_server::Raft for RaftService {
     async fn vote(&self, request: Request<RaftMessage>) -> Reply {
-        reply(self.raft.vote(decode(&self.authorize(request)?)?).await)
+        reply(
+            self.raft
+                .vote(decode(&self.authorize(request).await?)?)
+                .await,
+        )
     }
 
-    /// An empty message is a ping, and is echoed.
     async fn pre_vote(&self, request: Request<RaftMessage>) -> Reply {
-        let message = self.authorize(request)?;
-        if message.body.is_empty() {
-            return Ok(Response::new(message));
+        reply(
+            self.raft
+                .pre_vote(decode(&self.authorize(request).await?)?)
+                .await,
+        )
+    }
+
+    async fn greet(&self, request: Request<RaftMessage>) -> Reply {
+        let caller = require_role(&request, &[Role::Metad])?;
+        let greeting: Greeting = decode(request.get_ref())?;
+        if *greeting.member.name != *caller.name || !greeting.member.is_valid() {
+            let why = format!("{caller} must greet with its own name and a valid address");
+            return Err(Status::permission_denied(why));
         }
-        reply(self.raft.pre_vote(decode(&message)?).await)
+        self.peers.note_caller(Greeting {
+            leads: None,
+            ..greeting
+        });
+        Ok(Response::new(encode(&own_greeting(
+            &self.raft,
+            &self.peers,
+        ))))
     }
 
     type AppendStream = BoxStream<'static, Result<RaftMessage, Status>>;
 
     async fn append(&self, request: Request<Streaming<RaftMessage>>) -> Reply<Self::AppendStream> {
-        let requests = append_requests(self.authorize(request)?);
+        let requests = append_requests(self.authorize(request).await?);
         let results = self.raft.stream_append(requests);
         let answers = results.map(|result| reply(result).map(Response::into_inner));
         Ok(Response::new(answers.boxed()))
     }
 
     async fn snapshot(&self, request: Request<Streaming<RaftMessage>>) -> Reply {
-        let mut stream = self.authorize(request)?;
+        let mut stream = self.authorize(request).await?;
         let head = stream.message().await?.unwrap_or_default();
         let SnapshotHead { vote, meta, bytes } = decode(&head)?;
         if bytes > MAX_SNAPSHOT_BYTES {
@@ -100,7 +137,7 @@ impl seam_grpc::raft_server::Raft for RaftService {
     }
 
     async fn transfer_leader(&self, request: Request<RaftMessage>) -> Reply {
-        let request = decode(&self.authorize(request)?)?;
+        let request = decode(&self.authorize(request).await?)?;
         reply(self.raft.handle_transfer_leader(request).await)
     }
 }

@@ -1,18 +1,29 @@
 //! The settings of the embedded Raft log.
 
 use crate::LogLimits;
+use seam_wire::members::MemberAddr;
 use std::path::PathBuf;
+use std::time::Duration;
 use thiserror::Error;
 
 /// One member of the Raft cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RaftMember {
-    /// Unique in the cluster. The member with the lowest id forms the cluster.
+    /// Unique in the cluster. The member with the lowest id founds the cluster.
     pub id: u64,
     /// The name in the member's certificate.
     pub name: String,
     /// The `host:port` at which the local member reaches this one.
     pub addr: String,
+}
+
+impl From<&RaftMember> for MemberAddr {
+    fn from(member: &RaftMember) -> Self {
+        MemberAddr {
+            name: member.name.clone(),
+            addr: member.addr.clone(),
+        }
+    }
 }
 
 /// Raft's timeouts. When the leader fails, a follower waits `election_max_ms` for the leader's
@@ -28,6 +39,13 @@ pub struct RaftTiming {
     /// The upper bound of the random election timeout. Must exceed `election_min_ms`. It is also
     /// the length of the leader's lease and the timeout of an append.
     pub election_max_ms: u64,
+}
+
+impl RaftTiming {
+    /// The pause before a member looks again for other members, or for a leader.
+    pub(super) fn retry_pause(&self) -> Duration {
+        Duration::from_millis(self.heartbeat_ms) / 4
+    }
 }
 
 impl Default for RaftTiming {
@@ -68,11 +86,11 @@ impl Default for RaftStorageLimits {
 pub struct RaftSettings {
     /// This member's id, one of `members`.
     pub id: u64,
-    /// The folder for this member's journal and snapshot. Never start a member with an emptied one:
-    /// it would forget its votes.
+    /// The folder for this member's journal and snapshot. It may be emptied, but never restored
+    /// from a backup: the member would forget votes.
     pub data_dir: PathBuf,
-    /// All members, including this one. Only the addresses may differ from member to member. The
-    /// set cannot change once the cluster is formed.
+    /// The members to contact, including this one. They are the voters of a new cluster. After
+    /// that, the log says who is a member.
     pub members: Vec<RaftMember>,
     pub timing: RaftTiming,
     pub limits: LogLimits,
@@ -118,10 +136,16 @@ impl RaftSettings {
         Ok(())
     }
 
-    /// Returns the name of member `id`, if it is configured.
-    pub(super) fn name_of(&self, id: u64) -> Option<String> {
-        let member = self.members.iter().find(|member| member.id == id)?;
-        Some(member.name.clone())
+    /// Returns this member. Panics unless the settings are valid.
+    pub(super) fn own(&self) -> MemberAddr {
+        let own = self.members.iter().find(|member| member.id == self.id);
+        own.expect("the settings were validated").into()
+    }
+
+    /// Returns all members in the settings except this one.
+    pub(super) fn others(&self) -> Vec<MemberAddr> {
+        let others = self.members.iter().filter(|member| member.id != self.id);
+        others.map(MemberAddr::from).collect()
     }
 }
 

@@ -55,9 +55,8 @@ impl SnapshotFile {
 }
 
 fn damaged() -> io::Error {
-    let text = "the metadata snapshot is damaged; restore an intact copy of the same snapshot, or \
-                leave this member stopped (metad works while a majority runs); never start it \
-                with an emptied data folder";
+    let text = "the metadata snapshot is damaged; empty the data folder, and this member copies \
+                the state from the others (see docs/metad-members.md)";
     io::Error::new(io::ErrorKind::InvalidData, text)
 }
 

@@ -138,7 +138,7 @@ impl LogStore {
     }
 
     /// Journals a record, waits until it is durable, and only then applies it to the image.
-    async fn write(&self, record: LogRecord) -> io::Result<()> {
+    pub async fn write(&self, record: LogRecord) -> io::Result<()> {
         let (done, durable) = oneshot::channel();
         let (lsn, _) = self.queue(&record, |result| _ = done.send(result)).await?;
         durable

@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use seam_grpc::RaftMessage;
+use seam_wire::members::MemberAddr;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -26,14 +27,18 @@ impl fmt::Display for EncodedCommand {
 }
 
 openraft::declare_raft_types!(
-    /// The log stores only the members' ids. Their addresses come from the local settings.
+    /// The log stores the name and the last known address of each member.
     pub Types:
         D = EncodedCommand,
         R = Bytes,
-        NodeId = u64,
-        Node = openraft::EmptyNode,
+        NodeId = RaftId,
+        Node = MemberAddr,
 );
 
+/// The random identity of one data folder.
+pub type RaftId = u64;
+/// The voters and the learners.
+pub type Membership = openraft::Membership<RaftId, MemberAddr>;
 /// A handle to the running openraft instance.
 pub type Raft = openraft::Raft<Types, super::machine::RaftMachine>;
 

@@ -1,7 +1,6 @@
 //! Background tasks that run until openraft stops. Two of them limit the log in bytes, because
 //! openraft's own limits count only entries.
 
-use super::settings::RaftSettings;
 use super::store::LogStore;
 use super::types::Raft;
 use crate::Leadership;
@@ -37,19 +36,18 @@ pub async fn purge_by_bytes(raft: Raft, store: LogStore, keep_bytes: u64) {
 }
 
 /// Publishes each change of term or leader on `out`. A stopped member is shown as not leading.
-pub async fn publish_leadership(
-    raft: Raft,
-    settings: RaftSettings,
-    out: watch::Sender<Leadership>,
-) {
+pub async fn publish_leadership(raft: Raft, out: watch::Sender<Leadership>) {
     let mut metrics = raft.metrics();
     loop {
         let leadership = {
             let metrics = metrics.borrow_and_update();
+            let leader = metrics
+                .current_leader
+                .and_then(|id| metrics.membership_config.get_node(&id));
             Leadership {
                 term: metrics.current_term,
                 is_leader: metrics.running_state.is_ok() && metrics.state.is_leader(),
-                leader: metrics.current_leader.and_then(|id| settings.name_of(id)),
+                leader: leader.map(|member| member.name.clone()),
             }
         };
         leadership.publish(&out);

@@ -65,7 +65,7 @@ fn settings(dir: &Path) -> RaftSettings {
 }
 
 async fn start(dir: &Path, state: Sum) -> Arc<RaftLog> {
-    let dial: Dialer = Arc::new(|_: &RaftMember| unreachable!("a cluster of one dials nobody"));
+    let dial: Dialer = Arc::new(|_| unreachable!("a cluster of one dials nobody"));
     let started = Instant::now();
     // A log that was just shut down may still hold the lock on its folder.
     let log = loop {

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod bounded;
+mod members;
 mod memory;
 mod raft;
 mod relay;

@@ -5,7 +5,7 @@ use crate::relay::{Delay, relay};
 use crate::suite::{self, Backend, Cluster, Recorder, until};
 use metad_log::MetaLog;
 use metad_log::raft::{Dialer, RaftLog, RaftMember, RaftSettings, RaftStorageLimits, RaftTiming};
-use seam_transport::grpc::{GrpcConfig, GrpcServer, Peer, channel};
+use seam_transport::grpc::{GrpcConfig, GrpcServer, channel};
 use seam_transport::pki::DevCa;
 use seam_transport::{Role, TlsMaterial};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
@@ -14,7 +14,6 @@ use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 use tokio::task::JoinSet;
-use tonic::Status;
 use tonic::service::Routes;
 
 suite::conformance_tests!(Embedded::new());
@@ -66,6 +65,13 @@ impl Embedded {
         }
     }
 
+    /// Gives a stopped member a new address, which only its own next start knows.
+    pub fn relocate(&mut self, at: usize) {
+        let free = TcpListener::bind((self.listen_addrs[at].ip(), 0)).unwrap();
+        self.listen_addrs[at] = free.local_addr().unwrap();
+        self.dial_addrs[at] = self.listen_addrs[at];
+    }
+
     /// Prepares members with the default timeouts, and starts relays that add `delay` microseconds
     /// to their links in each direction.
     pub async fn with_long_links(delay: Delay) -> Self {
@@ -77,7 +83,7 @@ impl Embedded {
         members
     }
 
-    fn settings(&self, at: usize) -> RaftSettings {
+    pub fn settings(&self, at: usize) -> RaftSettings {
         let members = (0..3).map(|at| RaftMember {
             id: at as u64 + 1,
             name: suite::name(at),
@@ -98,13 +104,6 @@ impl Embedded {
     }
 }
 
-fn admit(extensions: &tonic::Extensions) -> Result<(), Status> {
-    match extensions.get::<Peer>() {
-        Some(peer) if peer.identity.role == Role::Metad => Ok(()),
-        _ => Err(Status::permission_denied("members only")),
-    }
-}
-
 impl Backend for Embedded {
     type Log = RaftLog;
     type Error = Box<dyn std::error::Error>;
@@ -112,11 +111,11 @@ impl Backend for Embedded {
     async fn start(&mut self, at: usize, state: Recorder) -> Result<Arc<RaftLog>, Self::Error> {
         let tls = self.tls[at].clone();
         let server = GrpcServer::bind(self.listen_addrs[at], &tls, GrpcConfig::default()).await?;
-        let dial: Dialer = Arc::new(move |member: &RaftMember| {
-            channel(&member.addr, &member.name, &tls, &GrpcConfig::default()).unwrap()
+        let dial: Dialer = Arc::new(move |member| {
+            channel(&member.addr, &member.name, &tls, &GrpcConfig::default())
         });
         let log = RaftLog::start(self.settings(at), Box::new(state), dial).await?;
-        let routes = Routes::new(log.service(Arc::new(admit)));
+        let routes = Routes::new(log.service());
         let serving = server.serve(routes, std::future::pending());
         self.servers[at].spawn(async { serving.await.unwrap() });
         Ok(log)

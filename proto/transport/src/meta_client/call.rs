@@ -64,7 +64,7 @@ impl MemberRotation {
         if was_silent && !self.silent.contains(&self.at) {
             self.silent.push(self.at);
         }
-        if self.silent.len() == self.members {
+        if self.silent.len() >= self.members {
             self.silent.clear();
         }
         self.hints = 0;
@@ -127,7 +127,8 @@ impl MetaClient {
             let status = match tokio::time::timeout_at(until, answer).await {
                 Ok(Ok(answer)) => {
                     // A follower's answer names the leader. Any other answer is the leader's.
-                    members.set_leader(members.named_in(answer.metadata()).unwrap_or(rotation.at));
+                    let named = members.named_in(answer.metadata(), Some(rotation.at));
+                    members.set_leader(named.unwrap_or(rotation.at));
                     return Ok(answer.into_inner());
                 }
                 Ok(Err(status)) => status,
@@ -138,7 +139,8 @@ impl MetaClient {
             if next == AfterFailure::GiveUp || (next == AfterFailure::Settle && settled) {
                 return Err(MetaError::Refused(status));
             }
-            let hint = members.named_in(status.metadata());
+            let hint = members.named_in(status.metadata(), Some(rotation.at));
+            rotation.members = members.count();
             // Only a status that this process made has a cause: the member sent nothing.
             let cause = || std::error::Error::source(&status);
             let unconnected = cause().and_then(NoConnection::of);

@@ -6,11 +6,16 @@ use crate::grpc::Channel;
 use crate::grpc::{ChannelError, GrpcConfig, channel};
 use crate::tls::TlsMaterial;
 use parking_lot::Mutex;
+use seam_wire::members::MemberAddr;
+use std::sync::Arc;
 use tokio::sync::watch;
 use tonic::metadata::MetadataMap;
 
 /// The gRPC metadata key under which a member sends the leader's name.
 pub const LEADER_KEY: &str = "seam-leader";
+
+/// The gRPC metadata key under which a member lists all members, as `name=host:port,...`.
+pub const MEMBERS_KEY: &str = "seam-members";
 
 /// One metad member and the channel to it.
 pub(super) struct MemberChannel {
@@ -19,9 +24,36 @@ pub(super) struct MemberChannel {
     pub channel: Channel,
 }
 
-/// All members. Fields and methods name a member by its index in the settings.
+impl MemberChannel {
+    fn new(
+        name: &str,
+        addr: &str,
+        tls: &TlsMaterial,
+        grpc: &GrpcConfig,
+    ) -> Result<Arc<Self>, ChannelError> {
+        let channel = channel(addr, name, tls, grpc)?;
+        let (name, addr) = (name.to_owned(), addr.to_owned());
+        Ok(Arc::new(MemberChannel {
+            name,
+            addr,
+            channel,
+        }))
+    }
+
+    fn is(&self, member: &MemberAddr) -> bool {
+        self.name == member.name && self.addr == member.addr
+    }
+}
+
+/// All members. Fields and methods name a member by its index. An index can become outdated when a
+/// member is removed, which costs a call one redirection.
 pub(super) struct Members {
-    all: Vec<MemberChannel>,
+    /// The members in the settings, then the further ones that metad named last.
+    all: Mutex<Vec<Arc<MemberChannel>>>,
+    /// The number of members in the settings. They are never forgotten.
+    configured: usize,
+    tls: TlsMaterial,
+    grpc: GrpcConfig,
     /// The presumed leader, or `None` if it is unknown.
     leader: watch::Sender<Option<usize>>,
     /// The last leader that failed, until a new one is known. Calls ask it last.
@@ -41,17 +73,13 @@ impl Members {
         if members.is_empty() {
             return Err(ChannelError::NoMembers);
         }
-        let dial = |member: &MetaMember| {
-            let channel = channel(&member.addr, &member.name, tls, grpc)?;
-            Ok(MemberChannel {
-                name: member.name.clone(),
-                addr: member.addr.clone(),
-                channel,
-            })
-        };
+        let dial = |member: &MetaMember| MemberChannel::new(&member.name, &member.addr, tls, grpc);
         let all = members.iter().map(dial).collect::<Result<_, _>>()?;
         Ok(Members {
-            all,
+            all: Mutex::new(all),
+            configured: members.len(),
+            tls: tls.clone(),
+            grpc: grpc.clone(),
             leader: watch::Sender::new(None),
             failed: Mutex::new(None),
             seen: Seen::default(),
@@ -59,12 +87,13 @@ impl Members {
     }
 
     pub fn count(&self) -> usize {
-        self.all.len()
+        self.all.lock().len()
     }
 
     /// Returns the member at index `at`, modulo their number.
-    pub fn get(&self, at: usize) -> &MemberChannel {
-        &self.all[at % self.all.len()]
+    pub fn get(&self, at: usize) -> Arc<MemberChannel> {
+        let all = self.all.lock();
+        all[at % all.len()].clone()
     }
 
     pub fn leader(&self) -> Option<usize> {
@@ -101,10 +130,32 @@ impl Members {
         }
     }
 
-    /// Returns the member that an answer's metadata names as the leader. `None` if it names nobody,
-    /// or a member that the settings lack.
-    pub fn named_in(&self, metadata: &MetadataMap) -> Option<usize> {
-        let name = metadata.get(LEADER_KEY)?.to_str().ok()?;
-        self.all.iter().position(|member| member.name == name)
+    /// Takes over metad's `list` of its members. Ignores a list that is empty or malformed.
+    pub fn learn(&self, list: &str) {
+        let Some(listed) = MemberAddr::parse_list(list) else {
+            return;
+        };
+        let mut all = self.all.lock();
+        let learned = all.split_off(self.configured).into_iter();
+        all.extend(learned.filter(|known| listed.iter().any(|member| known.is(member))));
+        for member in &listed {
+            if !all.iter().any(|known| known.is(member)) {
+                match MemberChannel::new(&member.name, &member.addr, &self.tls, &self.grpc) {
+                    Ok(new) => all.push(new),
+                    Err(why) => tracing::debug!(%why, "metad named an invalid member"),
+                }
+            }
+        }
+    }
+
+    /// Learns the members that an answer's metadata lists, and returns the one that it names as the
+    /// leader, if any. `from` is the member that answered; of a leader's addresses that one is
+    /// preferred.
+    pub fn named_in(&self, metadata: &MetadataMap, from: Option<usize>) -> Option<usize> {
+        let text = |key| metadata.get(key)?.to_str().ok();
+        self.learn(text(MEMBERS_KEY).unwrap_or_default());
+        let (name, all) = (text(LEADER_KEY)?, self.all.lock());
+        let is_leader = |at: &usize| all.get(*at).is_some_and(|member| member.name == name);
+        from.into_iter().chain(0..all.len()).find(is_leader)
     }
 }

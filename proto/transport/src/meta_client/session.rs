@@ -123,7 +123,7 @@ impl MetaSession {
 
     /// Records the new leader if `status` names one, and returns `status`.
     fn learn_from(&self, status: Status) -> Status {
-        if let Some(leader) = self.members.named_in(status.metadata()) {
+        if let Some(leader) = self.members.named_in(status.metadata(), self.member) {
             self.members.set_leader(leader);
         }
         status

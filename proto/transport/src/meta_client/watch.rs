@@ -165,7 +165,7 @@ impl WatchLoop {
         let answer =
             tokio::time::timeout(self.config.attempt_timeout(), client.watch(request)).await;
         let answer = answer.map_err(|_| Status::deadline_exceeded("no answer"))??;
-        let leader = self.members.named_in(answer.metadata());
+        let leader = self.members.named_in(answer.metadata(), Some(at));
         let (stream, parts) = (answer.into_inner(), Vec::new());
         Ok((MemberStream { at, stream, parts }, leader))
     }
@@ -209,6 +209,7 @@ impl WatchLoop {
                 Ok(Ok(Some(message))) => message,
             };
             *tries = 0;
+            self.members.learn(&message.members);
             let update = match seam_wire::codec::decode(&message.update) {
                 Ok(update) => source.assemble(update),
                 Err(why) => return format!("an update does not parse: {why}"),

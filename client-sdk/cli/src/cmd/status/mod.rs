@@ -1,6 +1,7 @@
 //! `seam status`: shows the health of the whole cluster.
 
 mod clocks;
+mod members;
 mod survey;
 
 use super::copies_view;

@@ -4,7 +4,7 @@
 use super::clocks::{WrongClock, wrong_clocks};
 use crate::units::count;
 use anyhow::Result;
-use futures::future::{join, join_all};
+use futures::future::{join, join_all, join3};
 use seamlog::{Client, ClientConfig, CopyHealth, HealthState, NodeInfo, Peer, RangeHealth, Status};
 use serde::Serialize;
 
@@ -44,7 +44,8 @@ pub struct Survey {
 pub struct PeerStatus {
     pub name: String,
     pub addr: String,
-    /// `leader`, `follower` or `no leader` for a member, `answers` for a router, or `no answer`.
+    /// `leader`, `follower`, `lagging`, `learner`, `joining` or `no leader` for a member, `answers`
+    /// for a router, or `no answer`.
     pub state: &'static str,
     /// Why the query failed; `None` if the process answered.
     pub error: Option<String>,
@@ -61,15 +62,17 @@ impl Survey {
             join_all(bounded.routers.iter().map(|peer| router(&bounded, peer))),
         );
         let admin = whole.admin();
-        let ((members, routers), health) = join(processes, admin.health()).await;
+        let ((members, routers), health, listed) =
+            join3(processes, admin.health(), admin.list_members()).await;
         let (metad, answers): (Vec<_>, Vec<_>) = members.into_iter().unzip();
+        let metad = super::members::combine(metad, listed.as_deref().unwrap_or_default().to_vec());
         let mut survey = Survey {
             metad,
             routers,
             wrong_clocks: wrong_clocks(answers.iter().flatten()),
             ..Survey::default()
         };
-        match health {
+        match listed.and(health) {
             Ok(health) => {
                 survey.copies = Some(health.copies);
                 survey.nodes = Some(health.nodes);
@@ -138,6 +141,7 @@ async fn member(config: &ClientConfig, peer: &Peer) -> (PeerStatus, Option<Statu
     let status = async { Client::connect(alone)?.admin().status().await }.await;
     let answer = status.as_ref().ok().cloned();
     let state = status.map(|status| match status.leader.as_str() {
+        _ if status.joining => "joining",
         "" => "no leader",
         leader if leader == peer.name => "leader",
         _ => "follower",

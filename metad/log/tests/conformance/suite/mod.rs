@@ -77,7 +77,7 @@ pub struct Recorded {
 }
 
 impl Recorded {
-    fn contains(&self, command: &str) -> bool {
+    pub fn contains(&self, command: &str) -> bool {
         self.commands.iter().any(|(_, text)| text == command)
     }
 }

@@ -1,0 +1,74 @@
+//! Combines what metad's members say about themselves with what their leader says about them.
+
+use super::survey::PeerStatus;
+use seamlog::{MemberInfo, MemberState};
+
+/// Returns one row for each member that the leader has `listed`, also if the config file lacks it.
+/// `asked` has the answers of the members in that file; it is returned as it is if the list is
+/// empty. A member is healthy only if both sides say so.
+pub fn combine(mut asked: Vec<PeerStatus>, listed: Vec<MemberInfo>) -> Vec<PeerStatus> {
+    if listed.is_empty() {
+        return asked;
+    }
+    let row = |MemberInfo { name, addr, state }| {
+        let own = asked.extract_if(.., |peer| peer.name == name).next();
+        let text = match state {
+            MemberState::Silent | MemberState::Awaited => "no answer",
+            state => state.as_str(),
+        };
+        match own {
+            Some(own) if state.is_healthy() || own.error.is_some() => own,
+            Some(own) if own.state == "joining" && state != MemberState::Learner => own,
+            _ => {
+                let error =
+                    (text == "no answer").then(|| "it does not answer the leader".to_owned());
+                PeerStatus {
+                    name,
+                    addr,
+                    state: text,
+                    error,
+                }
+            }
+        }
+    };
+    listed.into_iter().map(row).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_leader_says_who_is_a_member_and_who_is_behind() {
+        let asked = [
+            ("a", "follower"),
+            ("b", "follower"),
+            ("c", "joining"),
+            ("gone", "no answer"),
+        ];
+        let asked = asked.map(|(name, state)| PeerStatus {
+            name: name.into(),
+            addr: String::new(),
+            state,
+            error: None,
+        });
+        let listed = [
+            ("a", MemberState::Lagging),
+            ("b", MemberState::Silent),
+            ("c", MemberState::Silent),
+            ("new", MemberState::Leader),
+        ];
+        let listed = listed.map(|(name, state)| MemberInfo {
+            name: name.into(),
+            addr: String::new(),
+            state,
+        });
+        let states = combine(asked.into(), listed.into())
+            .into_iter()
+            .map(|row| row.state);
+        assert_eq!(
+            Vec::from_iter(states),
+            ["lagging", "no answer", "joining", "leader"]
+        );
+    }
+}

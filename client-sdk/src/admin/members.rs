@@ -1,0 +1,42 @@
+//! Lists, adds and removes the members of metad.
+
+use super::{Admin, change_error};
+use crate::error::Error;
+use seam_wire::admin::AdminRequest;
+use seam_wire::members::{MemberAddr, MemberInfo, MembersRequest};
+
+impl Admin {
+    /// Returns metad's members as its leader sees them, sorted by name. The list is empty if the
+    /// log is in etcd, where members do not know of each other.
+    pub async fn list_members(&self) -> Result<Vec<MemberInfo>, Error> {
+        self.read("list members", AdminRequest::Members(MembersRequest::List))
+            .await
+    }
+
+    /// Allows the metad with the certificate `name` to join from `addr` (`host:port`). It gets its
+    /// vote once it runs and has caught up; this call does not wait for that. Fails if the log is
+    /// in etcd, or if a different member has the name or the address.
+    pub async fn add_member(&self, name: &str, addr: &str) -> Result<(), Error> {
+        let member = MemberAddr {
+            name: name.to_owned(),
+            addr: addr.to_owned(),
+        };
+        self.change_members(&format!("add {name}"), MembersRequest::Add(member))
+            .await
+    }
+
+    /// Removes a member, which then stops. Succeeds if there is no such member. Fails if the log is
+    /// in etcd, or if no working majority would be left.
+    pub async fn remove_member(&self, name: &str) -> Result<(), Error> {
+        self.change_members(
+            &format!("remove {name}"),
+            MembersRequest::Remove(name.to_owned()),
+        )
+        .await
+    }
+
+    async fn change_members(&self, what: &str, change: MembersRequest) -> Result<(), Error> {
+        let answer = self.meta().admin(AdminRequest::Members(change)).await;
+        answer.map_err(|error| change_error(what, error))
+    }
+}

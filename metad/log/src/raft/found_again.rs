@@ -1,0 +1,157 @@
+//! Starts a new log with a given state in the folder of a stopped member, after a majority of the
+//! old log's members was lost. No member of the old log can talk to the new one.
+
+use super::StartError;
+use super::greeter::greet;
+use super::greeting::Greeting;
+use super::member_file::{LogName, MemberFile};
+use super::peers::{Contact, Dialer};
+use super::record::LogRecord;
+use super::settings::RaftSettings;
+use super::snapshot::SnapshotFile;
+use super::store::LogStore;
+use super::types::{LogId, Membership, SnapshotMeta, StoredMembership, Vote};
+use bytes::Bytes;
+use futures::future::join_all;
+use openraft::EntryPayload;
+use seam_journal::Disk;
+use seam_wire::members::MemberAddr;
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+
+/// The locked data folder of a member that does not run. Its methods block on the disk.
+pub struct StoppedMember {
+    /// The state in the folder's snapshot, if it has one.
+    pub snapshot: Option<Bytes>,
+    /// All commands after the snapshot, since the lost members may have committed any of them.
+    pub commands: Vec<Bytes>,
+    settings: RaftSettings,
+    home: Arc<dyn Disk>,
+    store: LogStore,
+    /// The last entry in the snapshot or the journal.
+    last: Option<LogId>,
+    /// The members that the old log names.
+    members: Vec<MemberAddr>,
+}
+
+impl StoppedMember {
+    /// Reads the folder, which may be empty. Fails if it is in use, damaged, or another member's.
+    pub async fn open(settings: RaftSettings) -> Result<StoppedMember, StartError> {
+        settings.validate()?;
+        let home = seam_journal::open_shared_dir(&settings.data_dir).map_err(io::Error::other)?;
+        let store = LogStore::open(&settings, 0).await?;
+        MemberFile::claim(&home, &settings.own().name, &store).await?;
+        let (meta, snapshot) = SnapshotFile::new(home.clone()).read()?.unzip();
+        let meta = meta.unwrap_or_default();
+        if store.image().purged > meta.last_log_id {
+            return Err(StartError::Incomplete("the snapshot is missing"));
+        }
+        let (mut last, mut commands) = (meta.last_log_id, Vec::new());
+        let mut membership = meta.last_membership.membership().clone();
+        let entries = store
+            .image()
+            .read(last.map_or(0, |id| id.index + 1), u64::MAX, u64::MAX);
+        // A crash can leave entries of an older leader behind an installed snapshot.
+        for entry in entries
+            .into_iter()
+            .take_while(|entry| Some(entry.log_id) > meta.last_log_id)
+        {
+            last = Some(entry.log_id);
+            match entry.payload {
+                EntryPayload::Blank => {}
+                EntryPayload::Normal(command) => commands.push(command.0),
+                EntryPayload::Membership(newer) => membership = newer,
+            }
+        }
+        let members = membership
+            .nodes()
+            .map(|(_, member)| member.clone())
+            .collect();
+        Ok(StoppedMember {
+            snapshot,
+            commands,
+            settings,
+            home,
+            store,
+            last,
+            members,
+        })
+    }
+
+    /// Returns the name of a member, from the settings or the old log, that runs and is not blank.
+    pub async fn running_member(&self, dial: &Dialer) -> Option<String> {
+        let own = Greeting {
+            member: self.settings.own(),
+            ..Greeting::default()
+        };
+        let ask = async |member: MemberAddr| {
+            let client = Contact::new(&member, dial).ok()?.control;
+            greet(client, &member.name, &own)
+                .await
+                .ok()?
+                .log
+                .map(|_| member.name)
+        };
+        let members = [self.settings.others(), self.members.clone()].concat();
+        join_all(members.into_iter().map(ask))
+            .await
+            .into_iter()
+            .flatten()
+            .next()
+    }
+
+    /// Replaces the folder's log with one that starts from `state`. This member is its only voter,
+    /// and the others in the settings may join. After a crash the folder has the old or the new
+    /// state, and no member starts on it until this call is repeated.
+    pub async fn found_again(self, lineage: u64, state: &[u8]) -> Result<(), StartError> {
+        let (own, id) = (self.settings.own(), rand::random());
+        let log = Some(LogName {
+            founder: id,
+            lineage,
+        });
+        let mut file = MemberFile {
+            name: own.name.clone(),
+            id,
+            log,
+            founding_again: true,
+        };
+        file.write(&self.home).await?;
+
+        // The new snapshot lies beyond the whole journal, so the next start purges the old entries.
+        let (term, index) = self
+            .last
+            .map_or((0, 0), |last| (last.leader_id.term, last.index));
+        let voted = self
+            .store
+            .image()
+            .vote
+            .map_or(0, |vote| vote.leader_id.term);
+        let vote = Vote::new_committed(term.max(voted) + 1, id);
+        self.store.write(LogRecord::Vote(vote)).await?;
+        let last_log_id = Some(LogId::new(
+            vote.leader_id,
+            index.max(self.store.last_index()) + 1,
+        ));
+        let awaited = self
+            .settings
+            .others()
+            .into_iter()
+            .map(|member| (rand::random(), member));
+        let members = BTreeMap::from_iter(awaited.chain([(id, own)]));
+        let membership = Membership::new(vec![[id].into()], members).map_err(io::Error::other)?;
+        let last_membership = StoredMembership::new(last_log_id, membership);
+        SnapshotFile::new(self.home.clone()).write(
+            &SnapshotMeta {
+                last_log_id,
+                last_membership,
+            },
+            state,
+        )?;
+
+        file.founding_again = false;
+        file.write(&self.home).await?;
+        self.store.close().await;
+        Ok(())
+    }
+}

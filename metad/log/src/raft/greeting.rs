@@ -1,0 +1,112 @@
+//! What members tell each other about themselves, outside of Raft, and what follows from it: who
+//! may found a cluster, and who must stop. This file does no I/O.
+
+use super::member_file::LogName;
+use super::types::RaftId;
+use seam_wire::members::MemberAddr;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A member's description of itself. It is both the request and the answer of the call `Greet`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Greeting {
+    /// The member's name, with the address in its own settings.
+    pub member: MemberAddr,
+    pub id: RaftId,
+    /// `None` for a blank folder.
+    pub log: Option<LogName>,
+    /// The latest term that the member knows.
+    pub term: u64,
+    /// The names of all members, if this member leads and has committed their latest change.
+    pub leads: Option<BTreeSet<String>>,
+}
+
+impl Greeting {
+    /// Returns why this member must stop, if `answer` shows that. The member must have made this
+    /// greeting before the other one made its answer.
+    pub fn reason_to_stop(&self, answer: &Greeting) -> Option<String> {
+        let (own, other, members) = (self.log?, answer.log?, answer.leads.as_ref()?);
+        let (name, leader) = (&self.member.name, &answer.member.name);
+        if other.lineage > own.lineage {
+            return Some(format!(
+                "the cluster was founded again, and {leader} leads it; to let {name} join, empty \
+                 its data folder"
+            ));
+        }
+        // A deposed leader does not know the members that were added after its term.
+        let is_current = other == own && (1..=answer.term).contains(&self.term);
+        (is_current && !members.contains(name)).then(|| {
+            format!("{name} was removed from the cluster; `seam metad add` lets it join again")
+        })
+    }
+}
+
+/// Returns the other voters of a new cluster, or says why none may be founded. `others` are the
+/// other members in the settings, and `heard` has the latest greetings from anybody.
+pub fn cofounders(
+    others: &[MemberAddr],
+    heard: &[Greeting],
+) -> Result<BTreeMap<RaftId, MemberAddr>, String> {
+    if let Some(used) = heard.iter().find(|greeting| greeting.log.is_some()) {
+        return Err(format!(
+            "{} belongs to a cluster, whose leader must take this member in. A new member needs \
+             `seam metad add`. If a majority is lost for good, see docs/metad-members.md",
+            used.member.name
+        ));
+    }
+    let find = |member: &MemberAddr| {
+        let name = &member.name;
+        let greeting = heard.iter().find(|greeting| greeting.member.name == *name);
+        let silent = || format!("{name} does not answer, and a new cluster needs all [[members]]");
+        Ok((greeting.ok_or_else(silent)?.id, member.clone()))
+    };
+    others.iter().map(find).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn greeting(name: &str, log: Option<(RaftId, u64)>, term: u64) -> Greeting {
+        let log = log.map(|(founder, lineage)| LogName { founder, lineage });
+        let mut greeting = Greeting {
+            log,
+            term,
+            ..Greeting::default()
+        };
+        greeting.member.name = name.to_owned();
+        greeting
+    }
+
+    #[test]
+    fn blank_members_found_no_cluster_beside_one_that_they_heard_of() {
+        let blank = greeting("b", None, 0);
+        let others = [blank.member.clone()];
+        assert!(cofounders(&others, std::slice::from_ref(&blank)).is_ok());
+        assert!(cofounders(&others, &[]).is_err());
+        assert!(cofounders(&others, &[greeting("b", Some((1, 0)), 1)]).is_err());
+        let added_later = greeting("c", Some((1, 0)), 1);
+        assert!(cofounders(&others, &[blank, added_later]).is_err());
+    }
+
+    #[test]
+    fn only_a_current_leader_or_a_later_lineage_stops_a_member() {
+        let stops = |log, term, member: &str| {
+            let leads = Some([member.to_owned()].into());
+            let answer = Greeting {
+                leads,
+                ..greeting("b", Some(log), term)
+            };
+            greeting("a", Some((1, 1)), 5)
+                .reason_to_stop(&answer)
+                .is_some()
+        };
+        assert!(stops((1, 1), 5, "b") && stops((2, 2), 1, "a"));
+        assert!(!stops((1, 1), 5, "a"), "it is a member");
+        assert!(!stops((1, 1), 4, "b"), "the leader is deposed");
+        assert!(
+            !stops((2, 1), 9, "b") && !stops((2, 0), 9, "b"),
+            "another log"
+        );
+    }
+}

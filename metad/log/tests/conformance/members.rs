@@ -1,0 +1,144 @@
+//! Members of the Raft log lose their folders, leave, join, and found the log again.
+
+use crate::raft::Embedded;
+use crate::suite::{Backend, Cluster, PATIENCE, Recorder, name, until};
+use metad_log::raft::{MembersError, RaftLog, StoppedMember};
+use metad_log::{MetaLog, StateMachine};
+use std::time::{Duration, Instant};
+
+async fn started() -> Cluster<Embedded> {
+    let cluster = Cluster::start(Embedded::new()).await;
+    cluster.commit_everywhere("first").await;
+    cluster
+}
+
+async fn wipe(cluster: &mut Cluster<Embedded>, at: usize) {
+    cluster.kill(at).await;
+    std::fs::remove_dir_all(cluster.backend.settings(at).data_dir).unwrap();
+}
+
+async fn rejoin(cluster: &mut Cluster<Embedded>, at: usize) {
+    cluster.restart(at).await;
+    until("the member votes", || cluster.log(at).votes()).await;
+}
+
+/// Repeats `attempt` until it succeeds.
+async fn eventually<T, E: std::fmt::Debug>(mut attempt: impl AsyncFnMut() -> Result<T, E>) -> T {
+    let began = Instant::now();
+    loop {
+        match attempt().await {
+            Ok(done) => return done,
+            Err(why) => assert!(began.elapsed() < PATIENCE, "{why:?}"),
+        }
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+async fn on_leader(
+    cluster: &Cluster<Embedded>,
+    call: impl AsyncFn(&RaftLog) -> Result<(), MembersError>,
+) {
+    eventually(async || call(&*cluster.leader_log().await).await).await;
+}
+
+async fn await_stop(cluster: &Cluster<Embedded>, at: usize, reason: &str) {
+    let failed = || cluster.log(at).status().failed;
+    until(reason, || failed().is_some_and(|why| why.contains(reason))).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stale_member_and_a_blank_one_are_no_majority() {
+    let mut cluster = started().await;
+    cluster.kill(2).await;
+    cluster.commit("missed").await;
+    cluster.kill(1).await;
+    // The blank member is the one that would found a new cluster.
+    wipe(&mut cluster, 0).await;
+    cluster.restart(2).await;
+    cluster.restart(0).await;
+    let served = tokio::time::timeout(Duration::from_secs(3), cluster.log(0).caught_up()).await;
+    assert!(served.is_err(), "a blank member must serve no watch");
+    assert_eq!(cluster.log(0).status().term, 0, "H8: a blank member voted");
+    cluster.restart(1).await;
+    cluster.commit_everywhere("last").await;
+    assert!(cluster.state(0).contains("missed"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn all_folders_are_replaced_one_by_one_at_new_addresses() {
+    let mut cluster = started().await;
+    for number in 0..40 {
+        cluster
+            .commit(&format!("enough for a snapshot: {number}"))
+            .await;
+    }
+    for at in 0..3 {
+        wipe(&mut cluster, at).await;
+        cluster.backend.relocate(at);
+        rejoin(&mut cluster, at).await;
+    }
+    cluster.kill(cluster.leader().await).await;
+    cluster.commit_everywhere("last").await;
+    assert!(cluster.state(cluster.leader().await).contains("first"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_leader_is_removed_stops_and_is_added_again() {
+    let mut cluster = started().await;
+    let old = cluster.leader().await;
+    let member = cluster.log(old).members().remove(old);
+    on_leader(&cluster, async |log| log.remove_member(&member.name).await).await;
+    await_stop(&cluster, old, "was removed").await;
+    wipe(&mut cluster, old).await;
+    on_leader(&cluster, async |log| log.add_member(member.clone()).await).await;
+    rejoin(&mut cluster, old).await;
+
+    // The leader must not count on a member that died a moment ago.
+    let leader = cluster.leader().await;
+    cluster.kill((leader + 1) % 3).await;
+    let refused = cluster
+        .log(leader)
+        .remove_member(&name((leader + 2) % 3))
+        .await;
+    assert!(refused.is_err());
+    cluster.commit_everywhere("last").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_lost_only_its_journal_does_not_start() {
+    let mut cluster = started().await;
+    cluster.kill(1).await;
+    std::fs::remove_dir_all(cluster.backend.settings(1).data_dir.join("journal")).unwrap();
+    eventually(async || {
+        let why = cluster
+            .backend
+            .start(1, Recorder::default())
+            .await
+            .err()
+            .unwrap()
+            .to_string();
+        why.find("the journal is missing").ok_or(why)
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_survivor_founds_the_log_again_and_a_member_of_the_old_log_stops() {
+    let mut cluster = started().await;
+    wipe(&mut cluster, 0).await;
+    cluster.kill(1).await;
+    cluster.kill(2).await;
+    let survivor =
+        eventually(async || StoppedMember::open(cluster.backend.settings(1)).await).await;
+    let mut state = Recorder::default();
+    for (command, index) in survivor.commands.iter().zip(1..) {
+        state.apply(index, command);
+    }
+    survivor.found_again(1, &state.snapshot()).await.unwrap();
+    cluster.restart_all().await;
+    await_stop(&cluster, 2, "founded again").await;
+    wipe(&mut cluster, 2).await;
+    rejoin(&mut cluster, 2).await;
+    cluster.commit_everywhere("last").await;
+    assert!(cluster.state(0).contains("first"));
+}

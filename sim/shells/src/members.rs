@@ -1,0 +1,124 @@
+//! An operator who wipes, adds and removes metad's members during the load and the other faults.
+//! The operator waits for `seam metad list` to show all members as well before each change.
+
+use crate::plan::MemberChange;
+use crate::process::{ADDED, Process};
+use anyhow::{Result, ensure};
+use seamlog::{Admin, Client, ClientConfig, TopicConfig, TopicInfo};
+use std::cell::RefCell;
+use std::net::{IpAddr, Ipv4Addr};
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout};
+
+/// The address of the operator's host.
+pub const OPERATOR: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 4, 2));
+/// How long one step may take.
+const PATIENCE: Duration = Duration::from_secs(90);
+/// The pause between two attempts, and after an order.
+const PAUSE: Duration = Duration::from_millis(100);
+/// Long enough for two members to elect a leader, if they can.
+const ELECTION: Duration = Duration::from_secs(6);
+const TOPIC: &str = "missed-by-one";
+
+/// What the simulator must do to a host, which no simulated process can do.
+#[derive(Clone, Copy, Debug)]
+pub enum HostOrder {
+    Kill,
+    /// Kills the process and empties its disk.
+    Wipe,
+    /// Starts the process unless it runs.
+    Start,
+}
+
+thread_local! {
+    static ORDERS: RefCell<Vec<(Process, HostOrder)>> = const { RefCell::new(Vec::new()) };
+}
+
+/// Returns the orders since the last call, oldest first.
+pub fn take_orders() -> Vec<(Process, HostOrder)> {
+    ORDERS.take()
+}
+
+async fn order(member: u8, order: HostOrder) {
+    tracing::info!(member, ?order, "the operator acts");
+    ORDERS.with_borrow_mut(|orders| orders.push((Process::Metad(member), order)));
+    sleep(PAUSE).await;
+}
+
+/// Carries out `changes`. Fails if one of them does not end with all members voting.
+pub async fn operate(config: ClientConfig, changes: Vec<MemberChange>) -> Result<()> {
+    let admin = Client::connect(config)?.admin();
+    let all_vote = async || {
+        let members = admin.list_members().await?;
+        ensure!(
+            members.iter().all(|member| member.state.is_healthy()),
+            "{members:?}"
+        );
+        Ok(())
+    };
+    // The load creates its topic first.
+    sleep(Duration::from_secs(2)).await;
+    for change in changes {
+        retry(all_vote).await?;
+        match change {
+            MemberChange::Wipe(member) => {
+                order(member, HostOrder::Wipe).await;
+                order(member, HostOrder::Start).await;
+            }
+            MemberChange::WipeBesideStale { blank, stale } => {
+                wipe_beside_stale(&admin, blank, stale).await?
+            }
+            MemberChange::Add => {
+                let new = ADDED.peer();
+                retry(async || Ok(admin.add_member(&new.name, &new.addr).await?)).await?;
+            }
+            MemberChange::Remove(member) => {
+                let name = Process::Metad(member).to_string();
+                retry(async || Ok(admin.remove_member(&name).await?)).await?;
+            }
+        }
+        retry(all_vote).await?;
+    }
+    Ok(())
+}
+
+async fn wipe_beside_stale(admin: &Admin, blank: u8, stale: u8) -> Result<()> {
+    let third = 1 + 2 + 3 - blank - stale;
+    let check = |topics: Vec<TopicInfo>| {
+        ensure!(
+            topics.iter().any(|topic| topic.name == TOPIC),
+            "H8: a committed topic is gone"
+        );
+        Ok(())
+    };
+    order(stale, HostOrder::Kill).await;
+    retry(async || match admin.describe_topic(TOPIC).await {
+        Ok(topic) => Ok(topic),
+        Err(_) => Ok(admin.create_topic(TOPIC, TopicConfig::default()).await?),
+    })
+    .await?;
+    order(third, HostOrder::Kill).await;
+    order(blank, HostOrder::Wipe).await;
+    order(stale, HostOrder::Start).await;
+    order(blank, HostOrder::Start).await;
+    // An answer is not wrong in itself: the end of another fault may have started the third member.
+    if let Ok(Ok(topics)) = timeout(ELECTION, admin.list_topics()).await {
+        check(topics)?;
+    }
+    order(third, HostOrder::Start).await;
+    check(retry(async || Ok(admin.list_topics().await?)).await?)
+}
+
+async fn retry<T>(attempt: impl AsyncFn() -> Result<T>) -> Result<T> {
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        match attempt().await {
+            Ok(done) => return Ok(done),
+            Err(why) => ensure!(
+                Instant::now() < deadline,
+                "a change of members is stuck: {why}"
+            ),
+        }
+        sleep(PAUSE).await;
+    }
+}
