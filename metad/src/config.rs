@@ -157,6 +157,9 @@ pub struct LimitsConfig {
     pub watchers: usize,
     /// Milliseconds without an update after which a watcher gets a keep-alive message.
     pub watch_idle_ms: u64,
+    /// The average rate, in bytes per second, at which each node gets backups of the metadata. A
+    /// large state is backed up less often, but at least every 30 minutes.
+    pub backup_bytes_per_s: u64,
 }
 
 impl Default for LimitsConfig {
@@ -171,6 +174,7 @@ impl Default for LimitsConfig {
             watch_bytes: 32 << 20,
             watchers: 4096,
             watch_idle_ms: 1000,
+            backup_bytes_per_s: 64 << 10,
         }
     }
 }

@@ -9,12 +9,14 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod admin;
+mod backups;
 mod clocks;
 pub mod config;
 mod copies;
 mod copy_metrics;
 mod engine;
 mod entry;
+mod found_again;
 mod history;
 mod hub;
 mod leadership;

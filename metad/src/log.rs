@@ -96,7 +96,7 @@ async fn start_etcd(
 
 /// Fails if the data folder was used with another log, and marks a new folder that is used with
 /// etcd. A member that changed its log would silently start without any topics.
-fn claim_folder(dir: &Path, etcd_prefix: Option<&str>) -> Result<(), StartError> {
+pub fn claim_folder(dir: &Path, etcd_prefix: Option<&str>) -> Result<(), StartError> {
     let check = || {
         let home = open_shared_dir(dir)?;
         seam_journal::folder::claim(&*home)?;

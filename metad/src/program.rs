@@ -14,6 +14,14 @@ struct Args {
     /// This member's settings file (TOML). See docs/settings.md.
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
+    /// After a majority of the members is lost for good: start a new log from the newest state that
+    /// this member or any node has, and exit. Stop all members first. See docs/metad-members.md.
+    #[arg(long)]
+    found_again: bool,
+    /// The address of any running segd node. Needed if this member's data folder is empty, or the
+    /// log was in etcd.
+    #[arg(long, value_name = "HOST:PORT", requires = "found_again")]
+    from_node: Option<String>,
 }
 
 /// Parses the command line and runs a member until SIGTERM, SIGINT or a failure.
@@ -25,6 +33,10 @@ pub fn main() -> ExitCode {
 fn run(args: Args) -> anyhow::Result<()> {
     let config: MetadConfig = seam_transport::config::load_toml(&args.config)?;
     tokio::runtime::Runtime::new()?.block_on(async {
+        if args.found_again {
+            seam_transport::install_default();
+            return crate::found_again::run(&config, args.from_node).await;
+        }
         let (telemetry, stop) = seam_transport::service::init("metad", &config.name)?;
         let outcome = Metad::start(config).await?.run_until(stop).await;
         telemetry.shutdown().await;

@@ -1,6 +1,7 @@
 //! Starts, runs and stops one member.
 
 use crate::admin::AdminService;
+use crate::backups::BackupsService;
 use crate::config::MetadConfig;
 use crate::engine::{Applier, Engine};
 use crate::hub::Hub;
@@ -10,6 +11,7 @@ use crate::{leadership, metrics};
 use metad_log::raft::StartError as LogError;
 use metad_log::{MetaLog, StateMachine};
 use seam_grpc::admin_server::AdminServer;
+use seam_grpc::backups_server::BackupsServer;
 use seam_grpc::metadata_server::MetadataServer;
 use seam_transport::grpc::{ChannelError, GrpcError, GrpcServer, MAX_MESSAGE_BYTES, channel};
 use seam_transport::metrics::{MetricsServer, Registry, serve_metrics};
@@ -84,7 +86,7 @@ pub struct Metad {
 }
 
 /// Checks that the member's name agrees with its certificate and with its entry in `[[members]]`.
-fn check_names(config: &MetadConfig, tls: &TlsMaterial) -> Result<(), StartError> {
+pub fn check_names(config: &MetadConfig, tls: &TlsMaterial) -> Result<(), StartError> {
     let (id, name, identity) = (config.id, config.name.clone(), tls.identity());
     if *identity.name != *name || identity.role != Role::Metad {
         let certificate = identity.to_string();
@@ -254,7 +256,11 @@ fn routes(config: &MetadConfig, engine: &Arc<Engine>, log: &Log) -> Routes {
     let admin = AdminServer::new(admin)
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES);
-    log.routes().add_service(nodes).add_service(admin)
+    let backups = BackupsService::new(engine.clone(), config.limits.backup_bytes_per_s);
+    log.routes()
+        .add_service(BackupsServer::new(backups))
+        .add_service(nodes)
+        .add_service(admin)
 }
 
 /// Waits until the log has failed permanently, and returns the reason.

@@ -106,12 +106,16 @@ pub struct SegdLimits {
     pub repair_reserve_bytes: u64,
     /// The interval between heartbeats to metad, in milliseconds. Values below 10 count as 10.
     pub heartbeat_ms: u64,
+    /// The interval at which the node asks for a newer backup of metad's state, in milliseconds.
+    /// Values below 10 count as 10.
+    pub meta_backup_ms: u64,
 }
 
 impl Default for SegdLimits {
     fn default() -> Self {
         SegdLimits {
             journal_file_bytes: 64 << 20,
+            meta_backup_ms: 10_000,
             input_queue: 8192,
             history_sync_ms: 5000,
             journal_retry_ms: 2000,

@@ -17,6 +17,7 @@ pub mod inventory;
 pub mod links;
 pub mod listen;
 pub mod meta;
+pub mod meta_backup;
 pub mod node_loop;
 pub mod program;
 pub mod registration;

@@ -6,6 +6,7 @@ use crate::appends;
 use crate::config::SegdLimits;
 use crate::counters::NodeMetrics;
 use crate::fill::Fills;
+use crate::meta_backup::MetaBackup;
 use crate::node_loop::Inbox;
 use crate::store::Store;
 use crate::tails;
@@ -28,6 +29,7 @@ pub struct StreamContext {
     pub fills: Arc<Fills>,
     pub counters: Arc<NodeMetrics>,
     pub limits: SegdLimits,
+    pub meta_backup: Arc<MetaBackup>,
     /// The id for the next append stream.
     pub next_stream: Arc<AtomicU64>,
 }
@@ -62,9 +64,14 @@ async fn serve_connection(accepted: Accepted, shared: StreamContext) {
             tokio::join!(messages, fetches);
         }
         (Role::Segd, None) => refuse("a segd certificate must be named segd-<id>"),
-        (Role::Metad | Role::Client, _) => {
+        (Role::Metad, _) => {
+            while let Ok((send, recv)) = connection.accept_bi().await {
+                shared.meta_backup.serve(send, recv).await;
+            }
+        }
+        (Role::Client, _) => {
             shared.counters.not_authorized.inc();
-            refuse("segd serves routers and other segd nodes only");
+            refuse("segd serves routers, metad and other segd nodes only");
         }
     }
 }

@@ -9,6 +9,7 @@ use crate::health::NodeHealth;
 use crate::links::PeerLinks;
 use crate::listen::{StreamContext, accept_loop};
 use crate::meta::MetadLink;
+use crate::meta_backup::MetaBackup;
 use crate::node_loop::{Inbox, NodeEvent, NodeLoop};
 use crate::registration::{Exit, Registration};
 use crate::status;
@@ -112,9 +113,9 @@ impl Server {
         store.on_copy_changed(move |segment| drop(events.send(NodeEvent::CopyChanged(segment))));
         let scrub = crate::store::scrub(Arc::clone(&store), config.limits.clone());
         let handshake_timeout = config.quic.handshake_timeout();
-let fills = Fills::new(&config, &endpoint, &store, &inbox, &counters);
+        let fills = Fills::new(&config, &endpoint, &store, &inbox, &counters);
         let metad = Arc::new(MetadLink {
-fills: Arc::clone(&fills),
+            fills: Arc::clone(&fills),
             client,
             config: config.clone(),
             incarnation,
@@ -145,8 +146,11 @@ fills: Arc::clone(&fills),
             failed.push(Input::JournalFailed);
         });
         let stop = CancellationToken::new();
+        let meta_backup = MetaBackup::new(metad.client.clone(), store.home(), &registry);
+        let backups = Arc::clone(&meta_backup).keep_fresh(config.limits.meta_backup_ms);
         let shared = StreamContext {
-fills: Arc::clone(&fills),
+            fills: Arc::clone(&fills),
+            meta_backup,
             inbox,
             store: Arc::clone(&store),
             counters,
@@ -160,7 +164,8 @@ fills: Arc::clone(&fills),
         let (refuse, refusal) = oneshot::channel();
         let mut tasks = JoinSet::new();
         tasks.spawn(scrub);
-tasks.spawn(fills.run());
+        tasks.spawn(fills.run());
+        tasks.spawn(backups);
         tasks.spawn(accept_loop(acceptor, shared));
         tasks.spawn(Arc::clone(&metad).watch());
         tasks.spawn(Arc::clone(&metad).keep_history_stored());

@@ -7,12 +7,14 @@
 //! This is a separate crate because building `etcd-client` needs `protoc`.
 
 mod election;
+mod fill;
 mod follow;
 mod keys;
 mod settings;
 mod shared;
 mod store;
 
+pub use fill::fill_empty_log;
 pub use settings::{EtcdSettings, SettingsError, TlsFiles};
 
 use bytes::Bytes;
@@ -40,6 +42,8 @@ pub enum StartError {
     /// gives the last error.
     #[error("the metadata log cannot be read from etcd: {0}")]
     Unreachable(String),
+    #[error("etcd has a log or a leader below this prefix; stop all members, and delete its keys")]
+    NotEmpty,
 }
 
 /// One member of a log in etcd. Members talk only to etcd, never to each other.

@@ -4,6 +4,7 @@
 //! deadline and ends in an answer or a [`MetaError`]. All calls are idempotent, so the client
 //! repeats one whose answer was lost.
 
+mod backup;
 mod call;
 mod config;
 mod error;
@@ -12,10 +13,11 @@ mod seen;
 mod session;
 mod watch;
 
+pub use backup::BackupParts;
 pub use config::{MetaClientConfig, MetaMember};
 pub use error::{MetaError, RETRY_KEY};
-pub use seen::SEEN_KEY;
 pub use members::{LEADER_KEY, MEMBERS_KEY};
+pub use seen::SEEN_KEY;
 pub use session::MetaSession;
 pub use watch::MetaWatch;
 

@@ -7,6 +7,7 @@
 
 pub mod admin;
 mod backoff;
+pub mod backup;
 pub mod batch;
 mod choice;
 pub mod codec;

@@ -30,8 +30,9 @@ pub enum Family {
     ToSegd = 3,
     FromSegd = 4,
     Peer = 5,
-Fetch = 10,
-Fetched = 11,
+    Fetch = 10,
+    Fetched = 11,
+    Backup = 12,
 }
 
 impl Family {
@@ -42,8 +43,9 @@ impl Family {
             3 => Ok(Family::ToSegd),
             4 => Ok(Family::FromSegd),
             5 => Ok(Family::Peer),
-10 => Ok(Family::Fetch),
-11 => Ok(Family::Fetched),
+            10 => Ok(Family::Fetch),
+            11 => Ok(Family::Fetched),
+            12 => Ok(Family::Backup),
             _ => Err(FrameError::UnknownFamily(family)),
         }
     }

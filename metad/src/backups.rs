@@ -1,0 +1,89 @@
+//! The gRPC service `Backups`, from which each node fetches a recent backup of the state.
+//!
+//! Taking a backup holds the engine's lock, and every node stores it. So the leader reuses a backup
+//! for a time that grows with its size.
+
+use crate::engine::Engine;
+use crate::history::check_caller;
+use crate::status::{authorize, read_failed};
+use bytes::Bytes;
+use futures::stream::{self, BoxStream, StreamExt};
+use parking_lot::Mutex;
+use seam_grpc::backups_server::Backups;
+use seam_grpc::{BackupPart, BackupRequest};
+use seam_transport::Role;
+use seam_wire::backup::{self, PART_BYTES};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+use tonic::{Request, Response, Status};
+
+/// No backup is reused for longer, so that the nodes' backups are less than an hour old.
+const LONGEST_REUSE: Duration = Duration::from_secs(30 * 60);
+
+#[derive(Clone)]
+pub struct BackupsService {
+    engine: Arc<Engine>,
+    /// A backup is reused for as long as it would take to send at this rate.
+    bytes_per_s: u64,
+    /// The last backup, with the time until which it is reused.
+    last: Arc<Mutex<Option<(Bytes, Instant)>>>,
+}
+
+impl BackupsService {
+    pub fn new(engine: Arc<Engine>, bytes_per_s: u64) -> Self {
+        BackupsService {
+            engine,
+            bytes_per_s,
+            last: Arc::default(),
+        }
+    }
+
+    /// Returns the last backup, or takes a new one if that is due. Blocks meanwhile.
+    fn recent(&self) -> Bytes {
+        let mut last = self.last.lock();
+        if let Some((bytes, _)) = last.as_ref().filter(|(_, until)| Instant::now() < *until) {
+            return bytes.clone();
+        }
+        let guard = self.engine.lock();
+        let (version, snapshot) = (guard.meta().version(), guard.meta().snapshot());
+        drop(guard);
+        let bytes = Bytes::from(backup::encode(version, &snapshot));
+        let reuse = Duration::from_millis(bytes.len() as u64 * 1000 / self.bytes_per_s.max(1));
+        *last = Some((bytes.clone(), Instant::now() + reuse.min(LONGEST_REUSE)));
+        bytes
+    }
+}
+
+#[tonic::async_trait]
+impl Backups for BackupsService {
+    type FetchStream = BoxStream<'static, Result<BackupPart, Status>>;
+
+    async fn fetch(
+        &self,
+        request: Request<BackupRequest>,
+    ) -> Result<Response<Self::FetchStream>, Status> {
+        let (engine, newer_than) = (&self.engine, request.get_ref().newer_than);
+        authorize(engine, &request, &[Role::Segd])?;
+        engine
+            .log()
+            .barrier()
+            .await
+            .map_err(|why| read_failed(engine, &why))?;
+        check_caller(engine, request.metadata()).await?;
+        let mut parts = Vec::new();
+        if engine.lock().meta().version() > newer_than {
+            let service = self.clone();
+            let taken = seam_work::blocking(move || service.recent()).await;
+            let whole = taken.map_err(|why| Status::internal(why.to_string()))?;
+            if backup::version_of(&whole) > Some(newer_than) {
+                let part = |data| BackupPart {
+                    data: whole.slice_ref(data),
+                    total_bytes: whole.len() as u64,
+                };
+                parts.extend(whole.chunks(PART_BYTES).map(part));
+            }
+        }
+        Ok(Response::new(stream::iter(parts).map(Ok).boxed()))
+    }
+}

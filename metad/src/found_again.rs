@@ -1,0 +1,119 @@
+//! `metad --found-again`: starts a new lineage of a cluster whose log has lost its majority.
+//!
+//! The command takes the newest state that this member's folder or any reachable node has, and
+//! writes it as the start of a new log. It then exits, so that no restart can repeat it.
+
+mod nodes;
+
+use crate::config::MetadConfig;
+use crate::entry::LogEntry;
+use crate::log::{claim_folder, dialer};
+use anyhow::{Context, Result, anyhow, bail, ensure};
+use metad_core::{HistoryMismatch, Meta};
+use metad_log::raft::StoppedMember;
+use seam_transport::TlsMaterial;
+use seam_wire::identity::Lineage;
+
+/// Founds the cluster again and prints what it did. `from_node` is the address of any node, which
+/// is needed if the member has no log. Fails without a change while the old cluster shows life.
+pub async fn run(config: &MetadConfig, from_node: Option<String>) -> Result<()> {
+    let tls = TlsMaterial::load(&config.tls)?;
+    crate::server::check_names(config, &tls)?;
+    claim_folder(
+        &config.data_dir,
+        config.etcd.as_ref().map(|etcd| &*etcd.prefix),
+    )?;
+    if let Some(_etcd) = &config.etcd {
+        #[cfg(not(feature = "etcd"))]
+        bail!(crate::StartError::BuiltWithoutEtcd);
+        #[cfg(feature = "etcd")]
+        {
+            let settings = _etcd.settings(config).await?;
+            let (_, state) = new_lineage(Meta::default(), from_node, &tls).await?;
+            metad_etcd::fill_empty_log(&settings, &state).await?;
+            println!("The cluster is founded again in etcd. Start all members as usual.");
+            return Ok(());
+        }
+    }
+    let member = StoppedMember::open(config.log_settings()).await?;
+    if let Some(name) = member.running_member(&dialer(config, &tls)).await {
+        bail!("{name} still runs with a log: stop all members first; nothing was changed");
+    }
+    let (lineage, state) = new_lineage(replay(&member)?, from_node, &tls).await?;
+    member.found_again(lineage.number.into(), &state).await?;
+    println!(
+        "The cluster is founded again. Start {} as usual, and the others with empty data folders.",
+        config.name
+    );
+    Ok(())
+}
+
+/// Builds the state from the member's own folder. It is empty for a blank folder.
+fn replay(member: &StoppedMember) -> Result<Meta> {
+    let mut meta = member
+        .snapshot
+        .as_deref()
+        .map(Meta::restore)
+        .transpose()?
+        .unwrap_or_default();
+    for entry in &member.commands {
+        let entry = LogEntry::decode(entry).map_err(|why| anyhow!("cannot read the log: {why}"))?;
+        meta.apply(&entry.command);
+    }
+    Ok(meta)
+}
+
+/// Returns a lineage above all that the nodes know, and the snapshot with which it starts.
+async fn new_lineage(
+    own: Meta,
+    from_node: Option<String>,
+    tls: &TlsMaterial,
+) -> Result<(Lineage, Vec<u8>)> {
+    ensure!(
+        from_node.is_some() || own.nodes().next().is_some(),
+        "this member has no log that names a node: add --from-node with the address of any node"
+    );
+    let own_version = own.version();
+    let (mut meta, seen) = nodes::newest_state(own, from_node, tls).await?;
+    let point = meta
+        .history_point()
+        .context("this node has no backup: name another one")?;
+    let diverges = |seen| {
+        matches!(
+            meta.check_history(seen),
+            Err(HistoryMismatch::Diverged { .. })
+        )
+    };
+    ensure!(
+        point.version > own_version || !seen.iter().any(diverges),
+        "the nodes know another history than this member: empty its data folder, and use \
+         --from-node; nothing was changed"
+    );
+    let newest = seen
+        .iter()
+        .max_by_key(|seen| seen.version)
+        .unwrap_or(&point);
+    println!(
+        "Using version {} of {}; topics: {}.",
+        point.version,
+        point.cluster,
+        meta.topics().count()
+    );
+    if newest.version > point.version {
+        println!(
+            "The nodes saw version {}. Later topics and segments stay on their disks as orphans.",
+            newest.version
+        );
+    }
+    let number = newest
+        .lineage
+        .number
+        .max(point.lineage.number)
+        .saturating_add(1);
+    let lineage = Lineage {
+        number,
+        tag: rand::random(),
+    };
+    meta.found_again(lineage)?;
+    Ok((lineage, meta.snapshot()))
+}
