@@ -1,7 +1,7 @@
 //! The command line, and the arguments that several commands share. Each command's own arguments
 //! are in its module. The doc comments of the arguments are the help texts.
 
-use crate::commands::{bench, replay, roll, soak, verify};
+use crate::commands::{bench, repair, replay, roll, soak, verify};
 use crate::{clock::RunClock, cluster::ProducerArgs, report::contract::RunConfig};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Parser};
@@ -25,7 +25,9 @@ pub enum Cli {
     Roll(roll::RollArgs),
     /// Measure the throughput and the latency of one topic.
     Bench(bench::BenchArgs),
-    /// Write a file to a topic, read it back, and compare it byte for byte.
+/// Measure how long the repair of a lost disk takes, and how much writers notice it.
+Repair(repair::RepairArgs),
+/// Write a file to a topic, read it back, and compare it byte for byte.
     Replay(replay::ReplayArgs),
     /// Check that every acked record is kept, once and in order, optionally under faults.
     Verify(verify::VerifyArgs),
@@ -115,7 +117,7 @@ impl TopicArgs {
     }
 }
 
-/// The shape of the load of `roll` and `bench`.
+/// The shape of the load of `roll`, `bench` and `repair`.
 #[derive(Args)]
 pub struct LoadArgs {
     /// The size of a record's value; smaller sizes are raised to 32 bytes.

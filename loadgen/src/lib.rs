@@ -4,6 +4,7 @@
 //! load, and [`measure`] computes figures from it. [`verify`] records a history and injects faults.
 //! [`report`] and [`html`] present the results.
 
+pub mod archive;
 pub mod cli;
 pub mod clock;
 pub mod cluster;

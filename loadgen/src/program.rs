@@ -2,9 +2,9 @@
 //! cleans up, and writes the report.
 
 use crate::cli::{Cli, ClusterArgs};
-use crate::commands::{bench, replay, roll, soak};
+use crate::commands::{bench, repair, replay, roll, soak};
 use crate::report::contract::{Environment, RunReport};
-use crate::report::{roll_table, verify_table};
+use crate::report::{self, roll_table, verify_table};
 use crate::verify::{self, FaultTarget, faults::open_lab};
 use crate::{cluster::ClusterTarget, environment, html, progress};
 use anyhow::{Context, Result, anyhow};
@@ -82,7 +82,13 @@ async fn dispatch(cli: Cli) -> Result<bool> {
             let work = bench::run(&cluster.target, args, machine);
             (&args.cluster, cluster.run(work, bench::render).await?)
         }
-        Cli::Replay(args) => {
+Cli::Repair(args) => {
+let (cluster, machine) = Connection::open(&args.cluster)?;
+let lab = open_lab(cluster.dir.as_deref(), &[])?;
+let work = repair::run(&cluster.target, args, lab, machine);
+(&args.cluster, cluster.run(work, report::repair::render).await?)
+}
+Cli::Replay(args) => {
             let (mut cluster, machine) = Connection::open(&args.cluster)?;
             cluster.keep_topics |= args.topic.is_some();
             let work = replay::run(&cluster.target, args, machine);

@@ -1,6 +1,7 @@
 //! The subcommands of `loadgen`. Each has its arguments, and a function that runs it.
 
 pub mod bench;
+pub mod repair;
 pub mod replay;
 pub mod roll;
 pub mod soak;

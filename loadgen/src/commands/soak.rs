@@ -1,32 +1,43 @@
 //! `loadgen soak`: repeats `verify` with random faults until the time is up or a round fails. It
-//! also watches the cluster's processes for leaks.
+//! also watches the cluster's processes for leaks, and audits the copies on the disks.
 
 use super::verify::VerifyArgs;
+use crate::archive::Archive;
 use crate::cluster::ClusterTarget;
 use crate::report::contract::{Environment, RunReport};
-use crate::report::{claim::JudgedClaim, text::duration, verify_table};
+use crate::report::claim::{self, JudgedClaim};
+use crate::report::{text::duration, verify_table};
 use crate::verify::faults::{FaultKind, open_lab};
 use crate::verify::{self, FaultTarget, VerifySettings, leaks::LeakDetector};
 use rand::{RngExt, SeedableRng, rngs::SmallRng, seq::SliceRandom};
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-const FAULTS_PER_ROUND: usize = 4;
+/// Each round has this many faults that pass, and this many that destroy a disk or a machine.
+const FAULTS_PER_ROUND: [usize; 2] = [3, 2];
+/// How much each round adds to the topic that lasts for the whole run.
+const ARCHIVE_BYTES_PER_ROUND: u64 = 2 << 20;
+/// The size at which that topic stops growing, so that a repair fits into `--patience-s`.
+const ARCHIVE_BYTES_MAX: u64 = 256 << 20;
 /// The shortest time for which a lasting fault, such as a cut link, stays in place.
 const PAUSE_MIN: Duration = Duration::from_secs(2);
 
 const AFTER_HELP: &str = "\
-Each round is a `loadgen verify` with a new topic and four random faults. The same seed gives the
-same faults in the same order, and every fault comes once before any is repeated. The first round
-that fails ends the run and keeps its topic. The run also fails if a process leaks memory or file
-descriptors.
+Each round is a `loadgen verify` with a new topic and five random faults, two of them from the group
+`machines`. The same seed gives the same faults in the same order. One more topic grows before each
+round and lasts for the whole run, so that repairs have old segments to copy.
+
+After each round, that topic is read back, and every sealed segment must have all its copies on the
+disks. The first round that fails ends the run and keeps its topics. The run also fails if a process
+leaks memory, file descriptors or segment files.
 
 Without --fault all kinds are used, which needs `seam dev up --netns --disks`. On other local
-clusters pass `--fault all`. --rounds has no effect here.
+clusters pass `--fault all,machines`. --rounds has no effect here.
 
 Examples:
   loadgen soak --json soak.json --minutes 10 --fault all
-  loadgen soak --json soak.json --minutes 60 --seed 7 --fault all,links,disks";
+  loadgen soak --json soak.json --minutes 60 --seed 7 --fault all,links,disks,machines";
 
 #[derive(clap::Args)]
 #[command(after_help = AFTER_HELP)]
@@ -49,7 +60,7 @@ fn draw(deck: &mut Vec<FaultKind>, all: &[FaultKind], random: &mut SmallRng) -> 
 }
 
 /// Runs the rounds on the local cluster in `dir` and prints their results. Deletes the topic of
-/// every round but the last. Returns the last round's report, with an added claim about leaks.
+/// every round but the last. Returns the last round's report, with added claims about the whole run.
 pub async fn run(
     target: &ClusterTarget,
     args: &SoakArgs,
@@ -63,15 +74,26 @@ pub async fn run(
     let lab = open_lab(dir, &kinds)?;
     let (seed, count, minutes) = (template.seed, kinds.len(), args.minutes);
     println!("seed {seed}: {count} kinds of faults for {minutes} minutes");
-    let (mut random, mut deck) = (SmallRng::seed_from_u64(seed), Vec::new());
-    let (started, mut leaks) = (Instant::now(), LeakDetector::default());
-    let (mut round, mut acked, mut rolls, mut faults) = (0, 0, 0, 0);
+    let mut random = SmallRng::seed_from_u64(seed);
+let groups: [Vec<_>; 2] = kinds.iter().copied().partition(|kind| kind.group() != "machines").into();
+let mut decks = [Vec::new(), Vec::new()];
+let name = format!("{}-archive", template.topic);
+let mut archive = Archive::create(target, name, &template.topic_config).await?;
+let (started, mut leaks) = (Instant::now(), LeakDetector::default());
+    let (mut round, mut acked, mut rolls, mut faults) = (0, 0, 0, BTreeMap::new());
     let mut report = loop {
         round += 1;
-        let drawn = (0..FAULTS_PER_ROUND.min(count)).map(|_| draw(&mut deck, &kinds, &mut random));
+if round * ARCHIVE_BYTES_PER_ROUND <= ARCHIVE_BYTES_MAX {
+archive.grow(ARCHIVE_BYTES_PER_ROUND).await?;
+}
+let mut drawn = Vec::new();
+for ((all, deck), count) in groups.iter().zip(&mut decks).zip(FAULTS_PER_ROUND) {
+drawn.extend((0..count.min(all.len())).map(|_| draw(deck, all, &mut random)));
+}
+drawn.shuffle(&mut random);
         let settings = VerifySettings {
             topic: format!("{}-{round}", template.topic),
-            faults: drawn.collect(),
+            faults: drawn,
             pause: random.random_range(PAUSE_MIN..=template.pause.max(PAUSE_MIN)),
             seed: random.random(),
             ..template.clone()
@@ -82,8 +104,10 @@ pub async fn run(
             // Short pauses stay short, to test victims that return before another node takes over.
             until_survived: false,
         };
-        let report = verify::run(target, &settings, Some(cluster), machine.clone()).await?;
-        for process in lab.processes()? {
+        let mut report = verify::run(target, &settings, Some(cluster), machine.clone()).await?;
+let audit = lab.audit(&target.client.admin(), template.patience).await;
+report.claims.extend([JudgedClaim::fully_replicated(audit), archive.verify().await]);
+for process in lab.processes()? {
             if let Some(pid) = process.pid()? {
                 leaks.sample(pid, &process.name);
             }
@@ -91,7 +115,7 @@ pub async fn run(
         let found = report.verify.as_ref().expect("`verify` fills in its part");
         acked += found.records_acked;
         rolls += found.rolls;
-        faults += found.faults.len();
+        for row in &found.faults { *faults.entry(row.fault).or_insert(0) += 1; }
         let seconds = started.elapsed().as_secs();
         println!(
             "{:>4}:{:02}  round {round} {}: {} acked, {} rolls, longest silence {}; {}",
@@ -106,15 +130,24 @@ pub async fn run(
         if seconds >= 60 * minutes || !report.all_hold() {
             break report;
         }
-        target.delete_created_topics().await;
+        target.delete_topic(&settings.topic).await;
     };
     report.claims.push(nothing_grows(&leaks));
-    println!("{round} rounds: {acked} records acked, {rolls} rolls, {faults} faults");
+let total: u64 = faults.values().sum();
+println!("{round} rounds: {acked} records acked, {rolls} rolls, {total} faults");
+faults.retain(|kind, _| kind.group() == "machines");
+if !faults.is_empty() {
+let counts = faults.iter().map(|(kind, count)| format!("{count} {kind}"));
+println!("  among them {}", Vec::from_iter(counts).join(", "));
+}
     for (role, usage) in leaks.peaks() {
         println!("  a {role} used up to {usage}");
     }
-    if !report.all_hold() {
-        print!("{}", verify_table::render(&report));
+if report.all_hold() {
+print!("{}", claim::render(&report.claims));
+println!("Every segment is fully replicated, and no acknowledged record is missing.");
+} else {
+print!("{}", verify_table::render(&report));
         println!("To repeat the run: loadgen soak --seed {seed}, with the same options");
     }
     Ok(report)

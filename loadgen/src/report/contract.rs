@@ -6,16 +6,16 @@ use crate::drive::priority::Priority;
 use crate::measure::integrity::Integrity;
 use crate::measure::latency::Summary;
 use crate::measure::lateness::Lateness;
-use crate::report::{claim::JudgedClaim, roll::Run, verify::Verify};
+use crate::report::{claim::JudgedClaim, repair::RepairFigures, roll::Run, verify::Verify};
 use seamlog::{AckMode, TopicConfig};
 use serde::{Deserialize, Serialize};
 
-/// The result of one command. Of `bench`, `replay` and `verify`, only the command's own is set.
+/// The result of one command. Of the optional parts, only the command's own is set.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct RunReport {
     /// The version of the format. It rises when the meaning of a key changes.
     pub schema: u32,
-    /// `roll`, `bench`, `replay` or `verify`. `soak` reports its last round as `verify`.
+    /// `roll`, `bench`, `repair`, `replay` or `verify`. `soak` reports its last round as `verify`.
     pub command: String,
     pub config: RunConfig,
     pub environment: Environment,
@@ -28,7 +28,9 @@ pub struct RunReport {
     #[serde(skip_serializing_if = "Option::is_none", skip_deserializing)]
     pub bench: Option<Bench>,
     #[serde(skip_serializing_if = "Option::is_none", skip_deserializing)]
-    pub replay: Option<ReplayFigures>,
+pub repair: Option<RepairFigures>,
+#[serde(skip_serializing_if = "Option::is_none", skip_deserializing)]
+pub replay: Option<ReplayFigures>,
     #[serde(skip_serializing_if = "Option::is_none", skip_deserializing)]
     pub verify: Option<Verify>,
 }

@@ -6,7 +6,7 @@ use std::fmt;
 
 /// One way to break a cluster. "The primary" is that of the loaded topic's head.
 ///
-/// The order matters: process faults come first, then link faults, then disk faults.
+/// The order matters: process faults come first, then those of links, disks and machines.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ValueEnum,
 )]
@@ -58,7 +58,17 @@ pub enum FaultKind {
     /// Writes and syncs on the primary's disk fail.
     FailingDisk,
     /// Each write and each sync on the primary's disk takes 100 ms longer.
-    SlowDisk,
+SlowDisk,
+/// Kills one of the head's replicas, and starts it on an empty disk.
+ReplaceDisk,
+/// Adds a node, and removes the primary from the cluster.
+RemoveNode,
+/// Adds a node, destroys the primary with its disk, and removes it from the cluster.
+RemoveDeadNode,
+/// Kills a metad member, and starts it on an empty disk.
+WipeMember,
+/// Adds a metad member, and removes another.
+ReplaceMember,
 }
 
 impl FaultKind {
@@ -67,10 +77,11 @@ impl FaultKind {
         Self::value_variants()
     }
 
-    /// The group name that selects this kind on the command line: `links`, `disks`, or `all` for
-    /// the kinds that need nothing but processes.
-    pub(super) fn group(self) -> &'static str {
+    /// The group name that selects this kind on the command line: `links`, `disks`, `machines`, or
+    /// `all` for the kinds that affect nothing but processes.
+    pub fn group(self) -> &'static str {
         match self {
+kind if kind >= Self::ReplaceDisk => "machines",
             kind if kind >= Self::PowerLoss => "disks",
             kind if kind >= Self::CutPrimary => "links",
             _ => "all",
@@ -93,7 +104,7 @@ pub fn parse_kinds(text: &str) -> Result<Vec<FaultKind>, String> {
         if !all.clone().any(|kind| matches(&kind)) {
             let names = all.map(ToString::to_string).collect::<Vec<_>>().join(", ");
             return Err(format!(
-                "unknown fault {word:?}: use all, links, disks, {names}"
+                "unknown fault {word:?}: use all, links, disks, machines, {names}"
             ));
         }
         kinds.extend(all.filter(matches));
@@ -113,7 +124,7 @@ mod tests {
         }
         let two = [FaultKind::KillRouter, FaultKind::KillAgent];
         assert_eq!(parse("kill-router,kill-agent"), two);
-        assert_eq!(parse("all,links,disks"), FaultKind::all());
+        assert_eq!(parse("all,links,disks,machines"), FaultKind::all());
         assert_eq!((parse("all").len(), parse("links").len()), (10, 8));
         let error = parse_kinds("kill-primry").expect_err("a typo");
         assert!(error.contains("kill-primary, kill-follower"), "{error}");

@@ -5,6 +5,7 @@
 mod disks;
 mod kind;
 mod links;
+mod machines;
 mod observe;
 mod outcome;
 mod processes;
@@ -25,12 +26,14 @@ use tokio::time::{Instant, sleep_until, timeout};
 const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Opens the local cluster in `dir`, the `[dev] dir` of the client settings. Fails if there is
-/// none, or if it lacks the `--netns` or `--disks` that one of `kinds` needs.
+/// none, or if it lacks the `--netns`, `--disks` or members that one of `kinds` needs.
 pub fn open_lab(dir: Option<&Path>, kinds: &[FaultKind]) -> Result<Lab> {
     let lab = Lab::at(dir.context("faults need a local cluster, started with `seam dev up`")?)?;
     let topology = lab.topology()?;
     for kind in kinds {
-        let flag = match kind.group() {
+let members = topology.of(LabRole::Metad).count();
+ensure!(*kind != FaultKind::WipeMember || members >= 3, "{kind} needs at least 3 metad members");
+let flag = match kind.group() {
             "links" if topology.netns.is_none() => "--netns",
             "disks" if !topology.disks => "--disks",
             _ => continue,
@@ -81,7 +84,6 @@ impl FaultInjector {
     pub async fn inject(&self, kind: FaultKind) -> FaultOutcome {
         // One draw per fault, so that a seed means the same however many attempts a fault takes.
         let drawn = self.draw();
-        let power_loss_seed = drawn.is_multiple_of(2).then_some(drawn >> 32);
         let attempt = async || {
             let outcome = FaultOutcome {
                 kind,
@@ -92,7 +94,7 @@ impl FaultInjector {
                 lab: &self.lab,
                 outcome,
             };
-            attempt.run(power_loss_seed).await
+            attempt.run(drawn).await
         };
         outcome::retry_misses(attempt).await
     }
@@ -107,9 +109,10 @@ struct Attempt<'a> {
 }
 
 impl Attempt<'_> {
-    /// Breaks the cluster and, even after a failure, repairs it. With a `seed`, a power loss keeps
-    /// a random part of the unsynced data.
-    async fn run(mut self, seed: Option<u64>) -> FaultOutcome {
+    /// Breaks the cluster and, even after a failure, repairs it. The random number `drawn`
+/// picks the victim where there is a choice, and the unsynced data that a power loss keeps.
+async fn run(mut self, drawn: u64) -> FaultOutcome {
+let (seed, choice) = (drawn.is_multiple_of(2).then_some(drawn >> 32), drawn as usize);
         let injected = match self.outcome.kind {
             FaultKind::KillPrimary => self.kill_primary().await,
             FaultKind::KillFollower => self.kill_follower().await,
@@ -134,6 +137,11 @@ impl Attempt<'_> {
             FaultKind::FullDisk => self.bad_disk(disks::NEARLY_FULL).await,
             FaultKind::FailingDisk => self.bad_disk(DiskFault::Fail).await,
             FaultKind::SlowDisk => self.bad_disk(disks::SLOW).await,
+FaultKind::ReplaceDisk => self.replace_disk(choice).await,
+FaultKind::RemoveNode => self.replace_node(false).await,
+FaultKind::RemoveDeadNode => self.replace_node(true).await,
+FaultKind::WipeMember => self.wipe_member(choice).await,
+FaultKind::ReplaceMember => self.replace_member(choice).await,
         };
         let repaired = self.repair().await;
         let healthy = self.await_healthy().await;

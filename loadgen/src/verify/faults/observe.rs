@@ -8,7 +8,7 @@ use super::Attempt;
 use crate::verify::live::wait_until;
 use anyhow::{Context, Result, bail, ensure};
 use lab::ProcessState;
-use seamlog::SegmentInfo;
+use seamlog::{HealthState, SegmentInfo};
 use std::time::{Duration, Instant};
 
 /// Short, because a recovery takes only milliseconds.
@@ -121,8 +121,8 @@ impl Attempt<'_> {
         Ok(())
     }
 
-    /// Waits until every process runs, metad has a leader and sees all nodes live, the head is not
-    /// in recovery, and new records are acknowledged and reach every tail.
+    /// Waits until every process runs, metad has a leader and sees all nodes live with all their
+    /// copies, the head is not in recovery, and new records are acknowledged and reach every tail.
     pub(super) async fn await_healthy(&self) -> Result<()> {
         let (began, live, timeout) = (Instant::now(), &self.injector.live, self.injector.timeout);
         while let Err(error) = self.check_health().await {
@@ -149,7 +149,14 @@ impl Attempt<'_> {
         }
         let leader = self.injector.client.admin().status().await?.leader;
         ensure!(!leader.is_empty(), "metad has no leader");
-        for node in self.injector.client.admin().list_nodes().await? {
+        let health = self.injector.client.admin().health().await?;
+        ensure!(
+            health.copies.state == HealthState::Healthy,
+            "{:?} in {:?}",
+            health.copies,
+            health.ranges
+        );
+        for node in health.nodes {
             ensure!(node.state == "live", "{} is {}", node.name, node.state);
         }
         let segments = self.segments().await?;

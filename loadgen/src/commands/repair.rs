@@ -1,0 +1,206 @@
+//! `loadgen repair`: measures how long a local cluster needs to refill a lost disk, and how much
+//! that slows its writers down.
+
+use super::{micros, topic_prefix};
+use crate::cli::{ClusterArgs, LoadArgs, TopicArgs};
+use crate::drive::topic::{LoadedTopic, OpenLoop};
+use crate::measure::{latency::Summary, sample::Side};
+use crate::report::claim::JudgedClaim;
+use crate::report::contract::{Environment, RunReport};
+use crate::report::repair::{RepairFigures, RepairPair};
+use crate::{archive::Archive, clock::RunClock, cluster::ClusterTarget, progress, target::Target};
+use anyhow::{Context, Result, ensure};
+use lab::Lab;
+use seam_wire::units::{bytes_rough, parse_bytes};
+use seamlog::{Admin, CheckAnswer, CheckFor, HealthState, NodeInfo};
+use std::fs::{self, File};
+use std::io::{Read, Write};
+use std::time::{Duration, Instant};
+
+/// The unmeasured start of each block, in which the roll ends and the repair gets under way.
+const SETTLE_US: u64 = 2_000_000;
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The run fails if an unhealthy cluster makes no progress for this long.
+const PATIENCE: Duration = Duration::from_secs(120);
+
+const AFTER_HELP: &str = "\
+The run writes old records until one node holds --disk-bytes, and times a plain copy of that node's
+files. It then DESTROYS the node's disk, and times the repair. Each pair runs the open loop of
+`loadgen bench` twice: without a repair, and during the repair of another such loss.
+
+It needs a cluster from `seam dev up`. With `--segd 3` it takes three times --disk-bytes of space.
+
+Examples:
+  loadgen repair --json repair.json
+  loadgen repair --disk-bytes 10GiB --pairs 0";
+
+#[derive(clap::Args)]
+#[command(after_help = AFTER_HELP)]
+pub struct RepairArgs {
+    #[command(flatten)]
+    pub cluster: ClusterArgs,
+    /// How much the lost disk holds. Its repair must last longer than one block.
+    #[arg(long, value_name = "SIZE", value_parser = parse_bytes, default_value = "640MiB")]
+    disk_bytes: u64,
+    /// How many pairs of blocks to measure.
+    #[arg(long, value_name = "N", default_value_t = 5)]
+    pairs: u32,
+    /// The measured length of each block.
+    #[arg(long, value_name = "S", default_value_t = 10.0)]
+    duration_s: f64,
+    /// Records a second in each block.
+    #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u64).range(1..))]
+    rate: u64,
+    /// The size at which a segment rolls.
+    #[arg(long, value_name = "SIZE", value_parser = parse_bytes, default_value = "64MiB")]
+    segment_bytes: u64,
+    #[command(flatten)]
+    load: LoadArgs,
+    #[command(flatten)]
+    topic: TopicArgs,
+}
+
+/// Runs the measurement on the cluster of `lab`. `machine` becomes the report's environment.
+pub async fn run(target: &ClusterTarget, args: &RepairArgs, lab: Lab, machine: Environment) -> Result<RunReport> {
+    let (clock, admin) = (RunClock::start(), target.client.admin());
+    let config = args.topic.config(args.segment_bytes);
+    let mut archive = Archive::create(target, topic_prefix() + "-archive", &config).await?;
+    let node = loop {
+        archive.grow(args.segment_bytes.max(args.disk_bytes / 40)).await?;
+        let nodes = admin.list_nodes().await?.into_iter();
+        let fullest = nodes.max_by_key(|node| node.copies.held_bytes).context("there is no node")?;
+        let held = fullest.copies.held_bytes;
+        progress::announce(&format!("{} holds {}", fullest.name, bytes_rough(held)), None);
+        if held >= args.disk_bytes {
+            break fullest.name;
+        }
+    };
+    let victim = Victim { admin, lab, node };
+    let mut figures = victim.time_repair().await?;
+
+    let name = topic_prefix() + "-writers";
+    target.create_topic(&name, &config).await?;
+    let mut topic = LoadedTopic::open(target, &name, clock, &args.load).await?;
+    let mut block = async || {
+        // A new head has all its replicas, so the two blocks differ only in the repair.
+        victim.admin.roll_topic(&name, None).await?;
+        let block = topic.open_loop(OpenLoop {
+            rate_per_s: args.rate,
+            poisson_seed: args.load.poisson.then_some(args.load.seed),
+            duration_us: SETTLE_US + micros(args.duration_s.max(0.1)),
+            settle_us: SETTLE_US,
+        });
+        Ok(block.await.latencies(Side::Append).summary())
+    };
+    for pair in 1..=args.pairs {
+        progress::announce(&format!("pair {pair} of {}", args.pairs), None);
+        figures.pairs.push(victim.measure_pair(&mut block).await?);
+    }
+
+    progress::announce("reading everything back", None);
+    let load = args.load.describe(args.rate, clock);
+    let mut report = RunReport::new("repair", &config, load, machine);
+    report.claims = figures.claims();
+    if args.pairs > 0 {
+        topic.report_generator(&mut report.environment);
+        report.claims.extend([
+            JudgedClaim::verified("verified", topic.integrity(), topic.errors.count),
+            JudgedClaim::generator_on_time(&report.environment, args.load.allow_late),
+        ]);
+    }
+    let audit = victim.lab.audit(&victim.admin, PATIENCE).await;
+    report.claims.extend([JudgedClaim::fully_replicated(audit), archive.verify().await]);
+    report.repair = Some(figures);
+    Ok(report)
+}
+
+/// The node that loses its disk.
+struct Victim {
+    admin: Admin,
+    lab: Lab,
+    /// The node's name.
+    node: String,
+}
+
+impl Victim {
+    async fn info(&self) -> Result<NodeInfo> {
+        let mut nodes = self.admin.list_nodes().await?.into_iter();
+        nodes.find(|node| node.name == self.node).context("the node was removed")
+    }
+
+    /// Returns all figures but the pairs.
+    async fn time_repair(&self) -> Result<RepairFigures> {
+        self.await_healthy().await?;
+        let copies = self.info().await?.copies;
+        progress::announce("timing a plain copy, and then the repair", None);
+        let plain_copy = self.time_plain_copy().context("copying segment files")?;
+        let started = self.replace_disk().await?;
+        self.await_healthy().await?;
+        Ok(RepairFigures {
+            node: self.node.clone(),
+            lost_bytes: copies.held_bytes,
+            repair_bytes_per_s: copies.repair_bytes_per_s,
+            repair_us: started.elapsed().as_micros() as u64,
+            plain_copy_us: plain_copy.as_micros() as u64,
+            pairs: Vec::new(),
+        })
+    }
+
+    /// Copies and syncs each segment file. `fs::copy` would not do: it may share blocks instead.
+    fn time_plain_copy(&self) -> Result<Duration> {
+        let copy = self.lab.data_dir("plain-copy");
+        let (mut buffer, mut took) = (vec![0; 1 << 20], Duration::ZERO);
+        for file in self.lab.segment_files(&self.node)? {
+            let started = Instant::now();
+            let (mut from, mut to) = (File::open(file.path)?, File::create(&copy)?);
+            while let read @ 1.. = from.read(&mut buffer)? {
+                to.write_all(&buffer[..read])?;
+            }
+            to.sync_data()?;
+            took += started.elapsed();
+            fs::remove_file(&copy)?;
+        }
+        Ok(took)
+    }
+
+    /// Runs `block` in the healthy cluster and during a repair, and waits until that has ended.
+    async fn measure_pair(&self, block: &mut impl AsyncFnMut() -> Result<Summary>) -> Result<RepairPair> {
+        let without_repair = block().await?;
+        self.replace_disk().await?;
+        let with_repair = block().await?;
+        let copies = self.info().await?.copies;
+        self.await_healthy().await?;
+        Ok(RepairPair {
+            without_repair,
+            with_repair,
+            filled_bytes: copies.held_bytes.saturating_sub(copies.bytes_left),
+            repair_lasted: copies.bytes_left > 0,
+        })
+    }
+
+    /// Replaces the disk, unless that would lose records. Returns when the empty node was started.
+    async fn replace_disk(&self) -> Result<Instant> {
+        let NodeInfo { id, name, .. } = self.info().await?;
+        let check = self.admin.check_node(id, CheckFor::Wipe).await?;
+        let reasons = check.reasons.join("; ");
+        ensure!(check.answer == CheckAnswer::Yes, "cannot wipe {name}: {reasons}");
+        self.lab.lose_disk(&name)?;
+        let started = Instant::now();
+        self.lab.restart(&name).await?;
+        Ok(started)
+    }
+
+    async fn await_healthy(&self) -> Result<()> {
+        let (mut last, mut changed) = (None, Instant::now());
+        loop {
+            let copies = self.admin.health().await?.copies;
+            if copies.state == HealthState::Healthy {
+                return Ok(());
+            } else if last.replace(copies) != Some(copies) {
+                changed = Instant::now();
+            }
+            ensure!(changed.elapsed() < PATIENCE, "the repair has stopped: see `seam status`");
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+}
