@@ -1,0 +1,97 @@
+//! Copies move when nodes join, leave or stay away, and when a topic asks for more or fewer. They
+//! stay spread over the zones, and no record is lost.
+
+use crate::faults::verify;
+use crate::rig::{Cluster, SMALL, Topic, assert_contains, eventually, read_all};
+use seamlog::{ClusterHealth, TopicConfig};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Asserts that each open and sealed segment has a copy in each of the three zones.
+async fn assert_spread(topic: &Topic) {
+    let nodes = topic.client.admin().list_nodes().await.expect("nodes");
+    let zone_of = BTreeMap::from_iter(nodes.into_iter().map(|node| (node.id, node.zone)));
+    for segment in topic.chain().await {
+        let holders = segment.copies.holders.iter();
+        let zones = BTreeSet::from_iter(holders.map(|holder| &zone_of[&holder.node]));
+        assert_eq!(zones.len(), 3, "{segment:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn new_nodes_get_old_data_and_take_over_from_removed_and_dead_ones() {
+    let cluster = Cluster::up(&format!("{SMALL} --set metad.repair.away_ms=1s"));
+    let (topic, records) = cluster.with_sealed(TopicConfig::default(), 12).await;
+    cluster.refuses("nodes remove segd-1", &["events"]);
+    cluster.refuses("nodes remove segd-9", &["there is no node"]);
+    assert!(!cluster.seam("nodes").contains("leaving"));
+
+    // segd-4 joins the zone of segd-1, and segd-5 that of segd-2.
+    cluster.seam("dev scale segd=5");
+    let is_even = |now: &ClusterHealth| {
+        let held = |index: usize| now.nodes[index].copies.held_bytes;
+        now.copies.moving == 0 && [0, 1, 3, 4].iter().all(|index| held(*index) * 4 > held(2))
+    };
+    cluster.await_health("evenly filled disks", is_even).await;
+    assert_spread(&topic).await;
+
+    assert_contains(&cluster.seam("nodes remove segd-1"), &["segd-1 is removed"]);
+    cluster.kill("segd-2");
+    let is_replaced = |now: &ClusterHealth| {
+        let node = &now.nodes[0];
+        node.name == "segd-2" && node.copies.held == 0 && node.replicas == 0
+    };
+    cluster.await_health("the dead node to be replaced", is_replaced).await;
+    cluster.seam("nodes remove segd-2");
+    assert_spread(&topic).await;
+
+    // The last of the original disks goes too, so the new nodes have the only copies.
+    for node in ["segd-1", "segd-2"] {
+        assert!(!cluster.seam("nodes").contains(node));
+        let removed = cluster.lab.remove_node(node, &lab::Progress::silent()).await;
+        removed.expect("deleted");
+    }
+    cluster.audit().await;
+    cluster.lab.lose_disk("segd-3").expect("lost");
+    assert_eq!(read_all(&topic).await, records);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_replica_count_applies_to_old_segments() {
+    let cluster = Cluster::up(&format!("{SMALL} --set metad.repair.spare_ms=100"));
+    let single = TopicConfig { replicas: 1, ack_quorum: 1, ..TopicConfig::default() };
+    let (topic, records) = cluster.with_sealed(single, 4).await;
+    cluster.refuses("topic alter events --replicas 4", &["nodes"]);
+    for replicas in [3, 2] {
+        cluster.seam(&format!("topic alter events --replicas {replicas}"));
+        let has_rolled = async || topic.head().await.replicas.len() as u64 == replicas;
+        eventually("a new head", has_rolled).await;
+        let is_exact = async || {
+            let audit = cluster.audit().await;
+            audit.copies + audit.spares == replicas * audit.segments
+        };
+        eventually("the right number of files", is_exact).await;
+    }
+    assert_eq!(read_all(&topic).await, records);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_one_of_two_operators_may_take_a_node_down() {
+    let cluster = Cluster::up(SMALL);
+    cluster.with_sealed(TopicConfig::default(), 1).await;
+    let reserve = |node| format!("nodes check segd-{node} --for stop --reserve");
+    cluster.answers(&reserve(1), 0, &["yes: ", "reserved"]).await;
+    assert_contains(&cluster.seam("nodes"), &["reserved for stop"]);
+    cluster.restart("metad").await;
+    cluster.answers(&reserve(2), 11, &["segd-1 is reserved"]).await;
+    cluster.seam("nodes release segd-1");
+    cluster.answers(&(reserve(2) + " --wait 60s"), 0, &[]).await;
+    cluster.restart("segd-2").await;
+    cluster.answers(&(reserve(3) + " --wait 60s"), 0, &[]).await;
+}
+
+#[test]
+fn disks_nodes_and_members_are_replaced_under_load() {
+    let more = crate::rig::short_or_full("", ",remove-node,wipe-member");
+    let faults = format!("replace-disk,remove-dead-node,replace-member{more}");
+    verify(&Cluster::up("--segd 3 --router 1"), &faults, "--rate 200");
+}
