@@ -181,7 +181,12 @@ impl Victim {
     /// Replaces the disk, unless that would lose records. Returns when the empty node was started.
     async fn replace_disk(&self) -> Result<Instant> {
         let NodeInfo { id, name, .. } = self.info().await?;
-        let check = self.admin.check_node(id, CheckFor::Wipe).await?;
+        let asked = Instant::now();
+let mut check = self.admin.check_node(id, CheckFor::Wipe).await?;
+while check.answer == CheckAnswer::Unknown && asked.elapsed() < PATIENCE {
+tokio::time::sleep(POLL_INTERVAL).await;
+check = self.admin.check_node(id, CheckFor::Wipe).await?;
+}
         let reasons = check.reasons.join("; ");
         ensure!(check.answer == CheckAnswer::Yes, "cannot wipe {name}: {reasons}");
         self.lab.lose_disk(&name)?;

@@ -66,7 +66,7 @@ pub fn remedies(copies: &CopyHealth) -> impl Iterator<Item = String> {
         ),
         (
             copies.blocked,
-            "without a node for another copy: bring a node back, free disk space, or add a node",
+            "without a node for another copy: bring a node back, or add one",
         ),
     ];
     let present = all.into_iter().filter(|(segments, _)| *segments > 0);

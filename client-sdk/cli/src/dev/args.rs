@@ -57,7 +57,7 @@ pub enum DevCommand {
         after_help = "docs/settings.md lists the keys. Sizes and times may have units.
 
 Example:
-  seam dev set segd.limits.cache_bytes=16MiB"
+  seam dev set segd.limits.repair_bytes_per_s=200MiB metad.repair.away_ms=30s"
     )]
     Set {
         #[arg(required = true, value_name = "ROLE.KEY=VALUE")]

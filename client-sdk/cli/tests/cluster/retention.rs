@@ -19,11 +19,8 @@ fn value(offset: u64) -> bytes::Bytes {
 
 /// Returns the ids of the segments that have a file on `node`.
 fn files(cluster: &Cluster, node: u32) -> BTreeSet<u64> {
-    let dir = cluster.lab.data_dir(&format!("segd-{node}"));
-    let files = std::fs::read_dir(dir.join("segments")).expect("readable");
-    let names = files.map(|file| file.expect("readable").file_name());
-    let ids = names.filter_map(|name| name.to_str()?.strip_suffix(".log")?.parse().ok());
-    ids.collect()
+let files = cluster.lab.segment_files(&format!("segd-{node}")).expect("readable");
+files.iter().map(|file| file.segment).collect()
 }
 
 /// Waits until nodes 1 to `last_node` have files only for segments that metad still lists.

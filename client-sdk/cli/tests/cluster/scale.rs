@@ -13,8 +13,9 @@ async fn scale_under_load() {
     let targets = [ScaleTarget::Segd(7), ScaleTarget::Router(3)];
     let scaled = cluster.lab.scale(&targets, &Progress::silent()).await;
     scaled.expect("scaled");
-    let nodes = topic.client.admin().list_nodes().await.expect("nodes");
-    assert_eq!(nodes.iter().filter(|node| node.state == "live").count(), 7);
+cluster.await_all_live().await;
+let nodes = topic.client.admin().list_nodes().await.expect("nodes");
+    assert_eq!(nodes.len(), 7);
     for node in [6, 7] {
         let is_used = |range: &RangeInfo| range.chain().any(|one| one.replicas.contains(&node));
         topic.await_range("a replica on a new node", is_used).await;

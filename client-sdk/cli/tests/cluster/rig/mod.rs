@@ -2,6 +2,7 @@
 //! fails or exceeds [`TIMEOUT`]. `what` names the awaited event in the panic message.
 
 mod cluster;
+mod copies;
 mod footprint;
 mod load;
 pub mod otlp;
