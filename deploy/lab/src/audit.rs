@@ -83,14 +83,21 @@ impl Lab {
     }
 }
 
-/// Returns the checksums of the batches in a file. Fails unless the file is undamaged, is closed,
-/// and has every offset of `segment`.
+/// Returns the checksums of the batches in a file. Fails unless the file is closed and has every
+/// offset of `segment` undamaged.
 fn checksums(path: &Path, segment: &SegmentInfo) -> Result<Vec<u32>> {
     let file = fs::read(path)?;
     let (mut rest, mut next) = (&file[..], segment.start);
     let (mut checksums, mut is_closed) = (Vec::new(), false);
     while !rest.is_empty() {
-        let (envelope, body, length) = envelope::decode(rest)?;
+        let (envelope, body, length) = match envelope::decode(rest) {
+// A crash can leave a torn entry between the last batch and the footer.
+Err(_) if next == segment.end => {
+(rest, is_closed) = (&rest[1..], false);
+continue;
+}
+decoded => decoded?,
+};
         ensure!(
             envelope.segment.0 == segment.id,
             "it has an entry of {}",
@@ -106,7 +113,7 @@ fn checksums(path: &Path, segment: &SegmentInfo) -> Result<Vec<u32>> {
             next = Some(batch.next_offset().0);
             checksums.push(batch.crc);
         }
-        is_closed = envelope.kind as u8 == 10;
+        is_closed = envelope.kind == EnvelopeKind::Footer;
         rest = &rest[length..];
     }
     ensure!(
