@@ -27,7 +27,12 @@ impl<T: Target> Archive<T> {
     /// Creates the empty topic.
     pub async fn create(target: &T, topic: String, config: &TopicConfig) -> Result<Self> {
         target.create_topic(&topic, config).await?;
-        Ok(Archive { target: target.clone(), topic, maker: RecordMaker::new(RECORD_BYTES as usize), records: 0 })
+        Ok(Archive {
+            target: target.clone(),
+            topic,
+            maker: RecordMaker::new(RECORD_BYTES as usize),
+            records: 0,
+        })
     }
 
     /// Appends at least `bytes`, and waits for all acks.
@@ -38,7 +43,10 @@ impl<T: Target> Archive<T> {
         let mut acks = sent.buffered(WINDOW);
         while let Some(ack) = acks.next().await {
             let (offset, expected) = (ack.context("appending to the archive")?, self.records);
-            ensure!(offset == expected, "record {expected} of the archive got offset {offset}");
+            ensure!(
+                offset == expected,
+                "record {expected} of the archive got offset {offset}"
+            );
             self.records += 1;
         }
         Ok(())
@@ -52,7 +60,10 @@ impl<T: Target> Archive<T> {
             while read < acked {
                 let record = tokio::time::timeout(TIMEOUT, consumer.next()).await??;
                 let expected = (read, self.maker.make(0, read, 0).0);
-                ensure!(record == Some(expected), "the next one is missing or changed");
+                ensure!(
+                    record == Some(expected),
+                    "the next one is missing or changed"
+                );
                 read += 1;
             }
             Ok(())
@@ -60,6 +71,10 @@ impl<T: Target> Archive<T> {
         let error = compared.await.err().map(|error| format!(": {error:#}"));
         let evidence = format!("{read} of {acked} acked records read back unchanged");
         let holds = error.is_none() && acked > 0;
-        JudgedClaim::new("old_records_kept", holds, evidence + &error.unwrap_or_default())
+        JudgedClaim::new(
+            "old_records_kept",
+            holds,
+            evidence + &error.unwrap_or_default(),
+        )
     }
 }

@@ -25,9 +25,9 @@ pub enum Cli {
     Roll(roll::RollArgs),
     /// Measure the throughput and the latency of one topic.
     Bench(bench::BenchArgs),
-/// Measure how long the repair of a lost disk takes, and how much writers notice it.
-Repair(repair::RepairArgs),
-/// Write a file to a topic, read it back, and compare it byte for byte.
+    /// Measure how long the repair of a lost disk takes, and how much writers notice it.
+    Repair(repair::RepairArgs),
+    /// Write a file to a topic, read it back, and compare it byte for byte.
     Replay(replay::ReplayArgs),
     /// Check that every acked record is kept, once and in order, optionally under faults.
     Verify(verify::VerifyArgs),

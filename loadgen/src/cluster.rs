@@ -52,20 +52,22 @@ impl ClusterTarget {
         self.created.lock().clone()
     }
 
-/// Calls [`Self::delete_topic`] for each created topic.
-pub async fn delete_created_topics(&self) {
-for topic in self.created_topics() { self.delete_topic(&topic).await; }
-}
+    /// Calls [`Self::delete_topic`] for each created topic.
+    pub async fn delete_created_topics(&self) {
+        for topic in self.created_topics() {
+            self.delete_topic(&topic).await;
+        }
+    }
 
-/// Deletes a created topic. If that fails, prints a message and keeps the topic on the list.
-pub async fn delete_topic(&self, topic: &str) {
-match self.client.admin().delete_topic(topic).await {
-Err(error) if error.code() != Some(ErrorCode::UnknownTopic) => {
-eprintln!("loadgen: a topic is left ({error}); run `seam topic delete {topic}`");
-}
-_ => self.created.lock().retain(|other| other != topic),
-}
-}
+    /// Deletes a created topic. If that fails, prints a message and keeps the topic on the list.
+    pub async fn delete_topic(&self, topic: &str) {
+        match self.client.admin().delete_topic(topic).await {
+            Err(error) if error.code() != Some(ErrorCode::UnknownTopic) => {
+                eprintln!("loadgen: a topic is left ({error}); run `seam topic delete {topic}`");
+            }
+            _ => self.created.lock().retain(|other| other != topic),
+        }
+    }
 }
 
 /// Returns a function that turns an error into the message "`action` topic `topic`: error".

@@ -82,13 +82,16 @@ async fn dispatch(cli: Cli) -> Result<bool> {
             let work = bench::run(&cluster.target, args, machine);
             (&args.cluster, cluster.run(work, bench::render).await?)
         }
-Cli::Repair(args) => {
-let (cluster, machine) = Connection::open(&args.cluster)?;
-let lab = open_lab(cluster.dir.as_deref(), &[])?;
-let work = repair::run(&cluster.target, args, lab, machine);
-(&args.cluster, cluster.run(work, report::repair::render).await?)
-}
-Cli::Replay(args) => {
+        Cli::Repair(args) => {
+            let (cluster, machine) = Connection::open(&args.cluster)?;
+            let lab = open_lab(cluster.dir.as_deref(), &[])?;
+            let work = repair::run(&cluster.target, args, lab, machine);
+            (
+                &args.cluster,
+                cluster.run(work, report::repair::render).await?,
+            )
+        }
+        Cli::Replay(args) => {
             let (mut cluster, machine) = Connection::open(&args.cluster)?;
             cluster.keep_topics |= args.topic.is_some();
             let work = replay::run(&cluster.target, args, machine);

@@ -91,13 +91,13 @@ fn checksums(path: &Path, segment: &SegmentInfo) -> Result<Vec<u32>> {
     let (mut checksums, mut is_closed) = (Vec::new(), false);
     while !rest.is_empty() {
         let (envelope, body, length) = match envelope::decode(rest) {
-// A crash can leave a torn entry between the last batch and the footer.
-Err(_) if next == segment.end => {
-(rest, is_closed) = (&rest[1..], false);
-continue;
-}
-decoded => decoded?,
-};
+            // A crash can leave a torn entry between the last batch and the footer.
+            Err(_) if next == segment.end => {
+                (rest, is_closed) = (&rest[1..], false);
+                continue;
+            }
+            decoded => decoded?,
+        };
         ensure!(
             envelope.segment.0 == segment.id,
             "it has an entry of {}",

@@ -61,16 +61,28 @@ pub struct RepairArgs {
 }
 
 /// Runs the measurement on the cluster of `lab`. `machine` becomes the report's environment.
-pub async fn run(target: &ClusterTarget, args: &RepairArgs, lab: Lab, machine: Environment) -> Result<RunReport> {
+pub async fn run(
+    target: &ClusterTarget,
+    args: &RepairArgs,
+    lab: Lab,
+    machine: Environment,
+) -> Result<RunReport> {
     let (clock, admin) = (RunClock::start(), target.client.admin());
     let config = args.topic.config(args.segment_bytes);
     let mut archive = Archive::create(target, topic_prefix() + "-archive", &config).await?;
     let node = loop {
-        archive.grow(args.segment_bytes.max(args.disk_bytes / 40)).await?;
+        archive
+            .grow(args.segment_bytes.max(args.disk_bytes / 40))
+            .await?;
         let nodes = admin.list_nodes().await?.into_iter();
-        let fullest = nodes.max_by_key(|node| node.copies.held_bytes).context("there is no node")?;
+        let fullest = nodes
+            .max_by_key(|node| node.copies.held_bytes)
+            .context("there is no node")?;
         let held = fullest.copies.held_bytes;
-        progress::announce(&format!("{} holds {}", fullest.name, bytes_rough(held)), None);
+        progress::announce(
+            &format!("{} holds {}", fullest.name, bytes_rough(held)),
+            None,
+        );
         if held >= args.disk_bytes {
             break fullest.name;
         }
@@ -109,7 +121,9 @@ pub async fn run(target: &ClusterTarget, args: &RepairArgs, lab: Lab, machine: E
         ]);
     }
     let audit = victim.lab.audit(&victim.admin, PATIENCE).await;
-    report.claims.extend([JudgedClaim::fully_replicated(audit), archive.verify().await]);
+    report
+        .claims
+        .extend([JudgedClaim::fully_replicated(audit), archive.verify().await]);
     report.repair = Some(figures);
     Ok(report)
 }
@@ -125,7 +139,9 @@ struct Victim {
 impl Victim {
     async fn info(&self) -> Result<NodeInfo> {
         let mut nodes = self.admin.list_nodes().await?.into_iter();
-        nodes.find(|node| node.name == self.node).context("the node was removed")
+        nodes
+            .find(|node| node.name == self.node)
+            .context("the node was removed")
     }
 
     /// Returns all figures but the pairs.
@@ -164,7 +180,10 @@ impl Victim {
     }
 
     /// Runs `block` in the healthy cluster and during a repair, and waits until that has ended.
-    async fn measure_pair(&self, block: &mut impl AsyncFnMut() -> Result<Summary>) -> Result<RepairPair> {
+    async fn measure_pair(
+        &self,
+        block: &mut impl AsyncFnMut() -> Result<Summary>,
+    ) -> Result<RepairPair> {
         let without_repair = block().await?;
         self.replace_disk().await?;
         let with_repair = block().await?;
@@ -182,13 +201,16 @@ impl Victim {
     async fn replace_disk(&self) -> Result<Instant> {
         let NodeInfo { id, name, .. } = self.info().await?;
         let asked = Instant::now();
-let mut check = self.admin.check_node(id, CheckFor::Wipe).await?;
-while check.answer == CheckAnswer::Unknown && asked.elapsed() < PATIENCE {
-tokio::time::sleep(POLL_INTERVAL).await;
-check = self.admin.check_node(id, CheckFor::Wipe).await?;
-}
+        let mut check = self.admin.check_node(id, CheckFor::Wipe).await?;
+        while check.answer == CheckAnswer::Unknown && asked.elapsed() < PATIENCE {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            check = self.admin.check_node(id, CheckFor::Wipe).await?;
+        }
         let reasons = check.reasons.join("; ");
-        ensure!(check.answer == CheckAnswer::Yes, "cannot wipe {name}: {reasons}");
+        ensure!(
+            check.answer == CheckAnswer::Yes,
+            "cannot wipe {name}: {reasons}"
+        );
         self.lab.lose_disk(&name)?;
         let started = Instant::now();
         self.lab.restart(&name).await?;
@@ -204,7 +226,10 @@ check = self.admin.check_node(id, CheckFor::Wipe).await?;
             } else if last.replace(copies) != Some(copies) {
                 changed = Instant::now();
             }
-            ensure!(changed.elapsed() < PATIENCE, "the repair has stopped: see `seam status`");
+            ensure!(
+                changed.elapsed() < PATIENCE,
+                "the repair has stopped: see `seam status`"
+            );
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }

@@ -4,8 +4,8 @@
 use super::verify::VerifyArgs;
 use crate::archive::Archive;
 use crate::cluster::ClusterTarget;
-use crate::report::contract::{Environment, RunReport};
 use crate::report::claim::{self, JudgedClaim};
+use crate::report::contract::{Environment, RunReport};
 use crate::report::{text::duration, verify_table};
 use crate::verify::faults::{FaultKind, open_lab};
 use crate::verify::{self, FaultTarget, VerifySettings, leaks::LeakDetector};
@@ -60,7 +60,8 @@ fn draw(deck: &mut Vec<FaultKind>, all: &[FaultKind], random: &mut SmallRng) -> 
 }
 
 /// Runs the rounds on the local cluster in `dir` and prints their results. Deletes the topic of
-/// every round but the last. Returns the last round's report, with added claims about the whole run.
+/// every round but the last. Returns the last round's report, with added claims about the whole
+/// run.
 pub async fn run(
     target: &ClusterTarget,
     args: &SoakArgs,
@@ -75,22 +76,26 @@ pub async fn run(
     let (seed, count, minutes) = (template.seed, kinds.len(), args.minutes);
     println!("seed {seed}: {count} kinds of faults for {minutes} minutes");
     let mut random = SmallRng::seed_from_u64(seed);
-let groups: [Vec<_>; 2] = kinds.iter().copied().partition(|kind| kind.group() != "machines").into();
-let mut decks = [Vec::new(), Vec::new()];
-let name = format!("{}-archive", template.topic);
-let mut archive = Archive::create(target, name, &template.topic_config).await?;
-let (started, mut leaks) = (Instant::now(), LeakDetector::default());
+    let groups: [Vec<_>; 2] = kinds
+        .iter()
+        .copied()
+        .partition(|kind| kind.group() != "machines")
+        .into();
+    let mut decks = [Vec::new(), Vec::new()];
+    let name = format!("{}-archive", template.topic);
+    let mut archive = Archive::create(target, name, &template.topic_config).await?;
+    let (started, mut leaks) = (Instant::now(), LeakDetector::default());
     let (mut round, mut acked, mut rolls, mut faults) = (0, 0, 0, BTreeMap::new());
     let mut report = loop {
         round += 1;
-if round * ARCHIVE_BYTES_PER_ROUND <= ARCHIVE_BYTES_MAX {
-archive.grow(ARCHIVE_BYTES_PER_ROUND).await?;
-}
-let mut drawn = Vec::new();
-for ((all, deck), count) in groups.iter().zip(&mut decks).zip(FAULTS_PER_ROUND) {
-drawn.extend((0..count.min(all.len())).map(|_| draw(deck, all, &mut random)));
-}
-drawn.shuffle(&mut random);
+        if round * ARCHIVE_BYTES_PER_ROUND <= ARCHIVE_BYTES_MAX {
+            archive.grow(ARCHIVE_BYTES_PER_ROUND).await?;
+        }
+        let mut drawn = Vec::new();
+        for ((all, deck), count) in groups.iter().zip(&mut decks).zip(FAULTS_PER_ROUND) {
+            drawn.extend((0..count.min(all.len())).map(|_| draw(deck, all, &mut random)));
+        }
+        drawn.shuffle(&mut random);
         let settings = VerifySettings {
             topic: format!("{}-{round}", template.topic),
             faults: drawn,
@@ -105,9 +110,11 @@ drawn.shuffle(&mut random);
             until_survived: false,
         };
         let mut report = verify::run(target, &settings, Some(cluster), machine.clone()).await?;
-let audit = lab.audit(&target.client.admin(), template.patience).await;
-report.claims.extend([JudgedClaim::fully_replicated(audit), archive.verify().await]);
-for process in lab.processes()? {
+        let audit = lab.audit(&target.client.admin(), template.patience).await;
+        report
+            .claims
+            .extend([JudgedClaim::fully_replicated(audit), archive.verify().await]);
+        for process in lab.processes()? {
             if let Some(pid) = process.pid()? {
                 leaks.sample(pid, &process.name);
             }
@@ -115,7 +122,9 @@ for process in lab.processes()? {
         let found = report.verify.as_ref().expect("`verify` fills in its part");
         acked += found.records_acked;
         rolls += found.rolls;
-        for row in &found.faults { *faults.entry(row.fault).or_insert(0) += 1; }
+        for row in &found.faults {
+            *faults.entry(row.fault).or_insert(0) += 1;
+        }
         let seconds = started.elapsed().as_secs();
         println!(
             "{:>4}:{:02}  round {round} {}: {} acked, {} rolls, longest silence {}; {}",
@@ -133,21 +142,21 @@ for process in lab.processes()? {
         target.delete_topic(&settings.topic).await;
     };
     report.claims.push(nothing_grows(&leaks));
-let total: u64 = faults.values().sum();
-println!("{round} rounds: {acked} records acked, {rolls} rolls, {total} faults");
-faults.retain(|kind, _| kind.group() == "machines");
-if !faults.is_empty() {
-let counts = faults.iter().map(|(kind, count)| format!("{count} {kind}"));
-println!("  among them {}", Vec::from_iter(counts).join(", "));
-}
+    let total: u64 = faults.values().sum();
+    println!("{round} rounds: {acked} records acked, {rolls} rolls, {total} faults");
+    faults.retain(|kind, _| kind.group() == "machines");
+    if !faults.is_empty() {
+        let counts = faults.iter().map(|(kind, count)| format!("{count} {kind}"));
+        println!("  among them {}", Vec::from_iter(counts).join(", "));
+    }
     for (role, usage) in leaks.peaks() {
         println!("  a {role} used up to {usage}");
     }
-if report.all_hold() {
-print!("{}", claim::render(&report.claims));
-println!("Every segment is fully replicated, and no acknowledged record is missing.");
-} else {
-print!("{}", verify_table::render(&report));
+    if report.all_hold() {
+        print!("{}", claim::render(&report.claims));
+        println!("Every segment is fully replicated, and no acknowledged record is missing.");
+    } else {
+        print!("{}", verify_table::render(&report));
         println!("To repeat the run: loadgen soak --seed {seed}, with the same options");
     }
     Ok(report)

@@ -48,19 +48,21 @@ impl JudgedClaim {
         JudgedClaim::new(name, found.is_clean() && acked > 0 && errors == 0, evidence)
     }
 
-/// Claims that the `audit` of a local cluster's files has passed, and had something to check.
-pub fn fully_replicated(audit: anyhow::Result<lab::CopyAudit>) -> Self {
-let evidence = match &audit {
-Ok(found) => format!(
+    /// Claims that the `audit` of a local cluster's files has passed, and had something to check.
+    pub fn fully_replicated(audit: anyhow::Result<lab::CopyAudit>) -> Self {
+        let evidence = match &audit {
+            Ok(found) => format!(
                 "{} copies of {} sealed segments read from the disks, all complete and equal; \
-                 {} spares, no other files", found.copies, found.segments, found.spares),
-Err(error) => format!("{error:#}"),
-};
-let holds = audit.is_ok_and(|found| found.segments > 0);
-JudgedClaim::new("fully_replicated", holds, evidence)
-}
+                 {} spares, no other files",
+                found.copies, found.segments, found.spares
+            ),
+            Err(error) => format!("{error:#}"),
+        };
+        let holds = audit.is_ok_and(|found| found.segments > 0);
+        JudgedClaim::new("fully_replicated", holds, evidence)
+    }
 
-/// Claims that at most 1 % of the records were submitted late. Always holds with `allow_late`.
+    /// Claims that at most 1 % of the records were submitted late. Always holds with `allow_late`.
     pub fn generator_on_time(environment: &Environment, allow_late: bool) -> Self {
         let share = environment.generator_late_share;
         let evidence = format!(

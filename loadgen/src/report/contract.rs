@@ -28,9 +28,9 @@ pub struct RunReport {
     #[serde(skip_serializing_if = "Option::is_none", skip_deserializing)]
     pub bench: Option<Bench>,
     #[serde(skip_serializing_if = "Option::is_none", skip_deserializing)]
-pub repair: Option<RepairFigures>,
-#[serde(skip_serializing_if = "Option::is_none", skip_deserializing)]
-pub replay: Option<ReplayFigures>,
+    pub repair: Option<RepairFigures>,
+    #[serde(skip_serializing_if = "Option::is_none", skip_deserializing)]
+    pub replay: Option<ReplayFigures>,
     #[serde(skip_serializing_if = "Option::is_none", skip_deserializing)]
     pub verify: Option<Verify>,
 }

@@ -60,15 +60,33 @@ impl RepairFigures {
 
 /// Formats a `repair` report for the terminal. Returns an empty text for any other report.
 pub fn render(report: &RunReport) -> String {
-    let Some(repair) = &report.repair else { return String::new(); };
+    let Some(repair) = &report.repair else {
+        return String::new();
+    };
     let [lost, pace] = [repair.lost_bytes, repair.repair_bytes_per_s].map(bytes_rough);
-    let mut out = format!("{} lost {lost}, and repairs at up to {pace}/s\n", repair.node);
+    let mut out = format!(
+        "{} lost {lost}, and repairs at up to {pace}/s\n",
+        repair.node
+    );
     out += &format!("  fully replicated after {}\n", duration(repair.repair_us));
-    out += &format!("  a plain copy takes     {}\n", duration(repair.plain_copy_us));
+    out += &format!(
+        "  a plain copy takes     {}\n",
+        duration(repair.plain_copy_us)
+    );
     let row = |cells: [String; 5]| cells.map(|cell| format!("{cell:>14}")).concat() + "\n";
     if !repair.pairs.is_empty() {
-        out += &format!("Appends at {} records/s, without and with a repair\n", report.config.rate_per_s);
-        out += &row(["p50 without", "p50 with", "p99 without", "p99 with", "filled"].map(String::from));
+        out += &format!(
+            "Appends at {} records/s, without and with a repair\n",
+            report.config.rate_per_s
+        );
+        out += &row([
+            "p50 without",
+            "p50 with",
+            "p99 without",
+            "p99 with",
+            "filled",
+        ]
+        .map(String::from));
     }
     for pair in &repair.pairs {
         out += &row([
@@ -93,7 +111,10 @@ mod tests {
             filled_bytes: 1,
             repair_lasted,
         });
-        let figures = RepairFigures { pairs: pairs.into(), ..RepairFigures::default() };
+        let figures = RepairFigures {
+            pairs: pairs.into(),
+            ..RepairFigures::default()
+        };
         figures.claims().iter().map(JudgedClaim::status).collect()
     }
 

@@ -43,8 +43,10 @@ async fn await_stuck(topic: &Topic) -> String {
 
 /// Waits until the range is stuck for a reason that contains `text`, with no node down.
 async fn await_reason(topic: &Topic, text: &str) {
-let matches = |why: &String| why.contains(text) && !why.contains("down");
-topic.await_range(text, |range| range.stuck.iter().any(matches)).await;
+    let matches = |why: &String| why.contains(text) && !why.contains("down");
+    topic
+        .await_range(text, |range| range.stuck.iter().any(matches))
+        .await;
 }
 
 fn accept_command(topic: &str, segment: u64) -> String {
@@ -99,8 +101,8 @@ async fn two_of_three_disks_are_lost(cluster: &Cluster) -> Topic {
     cluster.resume("metad");
     for node in &victims {
         cluster.restart(node).await;
-}
-await_reason(&topic, "lost its copy").await;
+    }
+    await_reason(&topic, "lost its copy").await;
 
     // The records of the third replica survive. New records come after the gap.
     let next = accept_loss(cluster, &topic).await;
@@ -147,7 +149,7 @@ async fn all_replicas_crash_without_syncs(cluster: &Cluster) -> Topic {
     write(&topic, 0..RECORDS).await;
     cluster.kill("all");
     cluster.restart("all").await;
-await_reason(&topic, "the end of it").await;
+    await_reason(&topic, "the end of it").await;
 
     let next = accept_loss(cluster, &topic).await;
     let (numbers, gaps) = read(&topic, ReadFrom::Earliest).await;

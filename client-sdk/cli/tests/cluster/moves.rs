@@ -40,14 +40,19 @@ async fn new_nodes_get_old_data_and_take_over_from_removed_and_dead_ones() {
         let node = &now.nodes[0];
         node.name == "segd-2" && node.copies.held == 0 && node.replicas == 0
     };
-    cluster.await_health("the dead node to be replaced", is_replaced).await;
+    cluster
+        .await_health("the dead node to be replaced", is_replaced)
+        .await;
     cluster.seam("nodes remove segd-2");
     assert_spread(&topic).await;
 
     // The last of the original disks goes too, so the new nodes have the only copies.
     for node in ["segd-1", "segd-2"] {
         assert!(!cluster.seam("nodes").contains(node));
-        let removed = cluster.lab.remove_node(node, &lab::Progress::silent()).await;
+        let removed = cluster
+            .lab
+            .remove_node(node, &lab::Progress::silent())
+            .await;
         removed.expect("deleted");
     }
     cluster.audit().await;
@@ -58,7 +63,11 @@ async fn new_nodes_get_old_data_and_take_over_from_removed_and_dead_ones() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_replica_count_applies_to_old_segments() {
     let cluster = Cluster::up(&format!("{SMALL} --set metad.repair.spare_ms=100"));
-    let single = TopicConfig { replicas: 1, ack_quorum: 1, ..TopicConfig::default() };
+    let single = TopicConfig {
+        replicas: 1,
+        ack_quorum: 1,
+        ..TopicConfig::default()
+    };
     let (topic, records) = cluster.with_sealed(single, 4).await;
     cluster.refuses("topic alter events --replicas 4", &["nodes"]);
     for replicas in [3, 2] {
@@ -79,10 +88,14 @@ async fn only_one_of_two_operators_may_take_a_node_down() {
     let cluster = Cluster::up(SMALL);
     cluster.with_sealed(TopicConfig::default(), 1).await;
     let reserve = |node| format!("nodes check segd-{node} --for stop --reserve");
-    cluster.answers(&reserve(1), 0, &["yes: ", "reserved"]).await;
+    cluster
+        .answers(&reserve(1), 0, &["yes: ", "reserved"])
+        .await;
     assert_contains(&cluster.seam("nodes"), &["reserved for stop"]);
     cluster.restart("metad").await;
-    cluster.answers(&reserve(2), 11, &["segd-1 is reserved"]).await;
+    cluster
+        .answers(&reserve(2), 11, &["segd-1 is reserved"])
+        .await;
     cluster.seam("nodes release segd-1");
     cluster.answers(&(reserve(2) + " --wait 60s"), 0, &[]).await;
     cluster.restart("segd-2").await;

@@ -17,22 +17,37 @@ async fn a_node_that_was_down_gets_what_it_missed_and_serves_it_alone() {
     let records = load.finish().await;
     let written = cluster.seam_bytes("consume events");
 
-    cluster.await_health("absent copies", |now| now.copies.away >= 6).await;
+    cluster
+        .await_health("absent copies", |now| now.copies.away >= 6)
+        .await;
     let lacking = ["healing: ", " away)", "events range 0", "segd-3 is dead"];
     cluster.answers("status --check", 10, &lacking).await;
-    assert_contains(&cluster.seam("topic describe events"), &["sealed, under-replicated", "segd-3 (away)"]);
+    assert_contains(
+        &cluster.seam("topic describe events"),
+        &["sealed, under-replicated", "segd-3 (away)"],
+    );
     assert!(cluster.metric("metad", "segments_under_replicated", "away") >= 6.0);
-    cluster.answers("nodes check segd-1 --for stop", 11, &["no: "]).await;
-    cluster.answers("nodes check segd-1 --for wipe", 11, &["too few copies"]).await;
+    cluster
+        .answers("nodes check segd-1 --for stop", 11, &["no: "])
+        .await;
+    cluster
+        .answers("nodes check segd-1 --for wipe", 11, &["too few copies"])
+        .await;
 
     cluster.restart("segd-3").await;
     cluster.seam("roll events");
     cluster.audit().await;
-    cluster.answers("status --wait 60s", 0, &["healthy: ", "fully replicated"]).await;
+    cluster
+        .answers("status --wait 60s", 0, &["healthy: ", "fully replicated"])
+        .await;
     assert!(cluster.metric("metad", "repair_copies", "") > 0.0);
     cluster.kill("segd-1");
     cluster.kill("segd-2");
-    assert!(cluster.seam_bytes(&format!("consume events --follow --from 0 --count {records}")) == written);
+    assert!(
+        cluster.seam_bytes(&format!(
+            "consume events --follow --from 0 --count {records}"
+        )) == written
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -56,7 +71,14 @@ async fn a_flipped_bit_and_a_deleted_file_are_repaired_without_a_reader() {
     let eager = "--set segd.limits.scrub_pause_ms=200 --set segd.limits.folder_check_ms=200";
     let cluster = Cluster::up(&format!("{SMALL} {eager}"));
     let (topic, records) = cluster.with_sealed(TopicConfig::default(), 3).await;
-    let first_file = |node| cluster.lab.segment_files(node).expect("listed").remove(0).path;
+    let first_file = |node| {
+        cluster
+            .lab
+            .segment_files(node)
+            .expect("listed")
+            .remove(0)
+            .path
+    };
 
     // The paused node cannot repair the damage before the audit has shown that it notices it.
     cluster.pause("segd-1");
@@ -70,49 +92,91 @@ async fn a_flipped_bit_and_a_deleted_file_are_repaired_without_a_reader() {
     fs::remove_file(first_file("segd-2")).expect("removed");
 
     cluster.audit().await;
-    until("two counted repairs", || cluster.metric("metad", "repair_copies", "") >= 2.0);
+    until("two counted repairs", || {
+        cluster.metric("metad", "repair_copies", "") >= 2.0
+    });
     assert_eq!(read_all(&topic).await, records);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_slow_repair_shows_what_is_left_and_continues_at_a_new_pace() {
-    let cluster = Cluster::up(&format!("{SMALL} --set segd.limits.repair_bytes_per_s=16KiB"));
+    let cluster = Cluster::up(&format!(
+        "{SMALL} --set segd.limits.repair_bytes_per_s=16KiB"
+    ));
     let (topic, records) = cluster.with_sealed(TopicConfig::default(), 12).await;
     cluster.seam("dev replace-disk segd-2");
-    cluster.await_health("missing copies", |now| now.copies.missing > 0).await;
+    cluster
+        .await_health("missing copies", |now| now.copies.missing > 0)
+        .await;
 
-    let filling = ["filling segd-2 at up to 16 KiB/s", " missing)", " to copy, about "];
+    let filling = [
+        "filling segd-2 at up to 16 KiB/s",
+        " missing)",
+        " to copy, about ",
+    ];
     cluster.answers("status --check", 10, &filling).await;
     let status = cluster.json("status");
-    assert!(status["healthy"] == false && status["nodes"][1]["state"] == "filling", "{status}");
+    assert!(
+        status["healthy"] == false && status["nodes"][1]["state"] == "filling",
+        "{status}"
+    );
     let [bytes, seconds] = ["bytes_left", "seconds_left"].map(|key| number(&status["copies"][key]));
     assert!(bytes > 0 && seconds >= bytes / (16 << 10), "{status}");
-    for name in ["repair_bytes_left", "repair_seconds_left", "segments_under_replicated"] {
+    for name in [
+        "repair_bytes_left",
+        "repair_seconds_left",
+        "segments_under_replicated",
+    ] {
         assert!(cluster.metric("metad", name, "") > 0.0, "{name}");
     }
     assert_eq!(cluster.metric("metad", "copies_healthy", ""), 0.0);
 
-    cluster.refuses("dev set segd.limits.pace=1", &["old settings apply again", "pace"]);
+    cluster.refuses(
+        "dev set segd.limits.pace=1",
+        &["old settings apply again", "pace"],
+    );
     cluster.seam("dev set segd.limits.repair_bytes_per_s=32MiB");
     cluster.audit().await;
-    until("the metric", || cluster.metric("metad", "copies_healthy", "") == 1.0);
+    until("the metric", || {
+        cluster.metric("metad", "copies_healthy", "") == 1.0
+    });
     assert_eq!(read_all(&topic).await, records);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_single_copy_is_called_unprotected_and_its_loss_needs_an_operator() {
     let cluster = Cluster::up("--metad 1 --segd 1 --router 1");
-    let single = TopicConfig { replicas: 1, ack_quorum: 1, ..TopicConfig::default() };
+    let single = TopicConfig {
+        replicas: 1,
+        ack_quorum: 1,
+        ..TopicConfig::default()
+    };
     cluster.with_sealed(single, 2).await;
-    cluster.answers("status --check", 0, &["unprotected", TOPIC]).await;
+    cluster
+        .answers("status --check", 0, &["unprotected", TOPIC])
+        .await;
     assert_eq!(cluster.json("status")["unprotected"], json!([TOPIC]));
-    cluster.answers("nodes check segd-1 --for stop", 0, &["unavailable", TOPIC]).await;
-    cluster.answers("nodes check segd-1 --for wipe", 11, &["lost with its disk", TOPIC]).await;
+    cluster
+        .answers("nodes check segd-1 --for stop", 0, &["unavailable", TOPIC])
+        .await;
+    cluster
+        .answers(
+            "nodes check segd-1 --for wipe",
+            11,
+            &["lost with its disk", TOPIC],
+        )
+        .await;
 
     cluster.seam("dev replace-disk segd-1");
-    cluster.await_health("the loss", |now| now.copies.unreadable >= 2).await;
-    cluster.answers("status --check", 11, &["UNREADABLE", "accept-loss"]).await;
+    cluster
+        .await_health("the loss", |now| now.copies.unreadable >= 2)
+        .await;
+    cluster
+        .answers("status --check", 11, &["UNREADABLE", "accept-loss"])
+        .await;
     assert!(cluster.metric("metad", "segments_unreadable", "") >= 2.0);
     cluster.kill("metad");
-    cluster.answers("status --check", 12, &["unknown: metad-1 (no answer)"]).await;
+    cluster
+        .answers("status --check", 12, &["unknown: metad-1 (no answer)"])
+        .await;
 }

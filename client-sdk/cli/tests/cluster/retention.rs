@@ -19,8 +19,11 @@ fn value(offset: u64) -> bytes::Bytes {
 
 /// Returns the ids of the segments that have a file on `node`.
 fn files(cluster: &Cluster, node: u32) -> BTreeSet<u64> {
-let files = cluster.lab.segment_files(&format!("segd-{node}")).expect("readable");
-files.iter().map(|file| file.segment).collect()
+    let files = cluster
+        .lab
+        .segment_files(&format!("segd-{node}"))
+        .expect("readable");
+    files.iter().map(|file| file.segment).collect()
 }
 
 /// Waits until nodes 1 to `last_node` have files only for segments that metad still lists.

@@ -13,8 +13,8 @@ async fn scale_under_load() {
     let targets = [ScaleTarget::Segd(7), ScaleTarget::Router(3)];
     let scaled = cluster.lab.scale(&targets, &Progress::silent()).await;
     scaled.expect("scaled");
-cluster.await_all_live().await;
-let nodes = topic.client.admin().list_nodes().await.expect("nodes");
+    cluster.await_all_live().await;
+    let nodes = topic.client.admin().list_nodes().await.expect("nodes");
     assert_eq!(nodes.len(), 7);
     for node in [6, 7] {
         let is_used = |range: &RangeInfo| range.chain().any(|one| one.replicas.contains(&node));

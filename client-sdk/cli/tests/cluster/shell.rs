@@ -100,7 +100,9 @@ fn a_cluster_grows_and_shrinks_under_load() {
 
     cluster.seam("dev scale segd=5 router=2");
     let nodes = || array(&cluster.json("nodes")).to_vec().into_iter();
-until("five live nodes", || nodes().filter(|node| node["state"] == "live").count() == 5);
+    until("five live nodes", || {
+        nodes().filter(|node| node["state"] == "live").count() == 5
+    });
     cluster.feed("produce events", &lines(2_000..6_000));
     until("a replica on a new node", || {
         let used = replicas(&cluster, "events", &["ready", "open", "sealed"]);
@@ -111,8 +113,8 @@ until("five live nodes", || nodes().filter(|node| node["state"] == "live").count
     cluster.seam("dev scale segd=4 router=1");
     assert!(status(&cluster, "segd-5").is_null() && status(&cluster, "router-2").is_null());
     assert!(cluster.seam("consume events --from earliest") == lines(0..6_000));
-assert_eq!(nodes().count(), 4);
-cluster.seam("status --wait 60s");
+    assert_eq!(nodes().count(), 4);
+    cluster.seam("status --wait 60s");
 }
 
 #[test]

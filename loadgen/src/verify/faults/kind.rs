@@ -58,17 +58,17 @@ pub enum FaultKind {
     /// Writes and syncs on the primary's disk fail.
     FailingDisk,
     /// Each write and each sync on the primary's disk takes 100 ms longer.
-SlowDisk,
-/// Kills one of the head's replicas, and starts it on an empty disk.
-ReplaceDisk,
-/// Adds a node, and removes the primary from the cluster.
-RemoveNode,
-/// Adds a node, destroys the primary with its disk, and removes it from the cluster.
-RemoveDeadNode,
-/// Kills a metad member, and starts it on an empty disk.
-WipeMember,
-/// Adds a metad member, and removes another.
-ReplaceMember,
+    SlowDisk,
+    /// Kills one of the head's replicas, and starts it on an empty disk.
+    ReplaceDisk,
+    /// Adds a node, and removes the primary from the cluster.
+    RemoveNode,
+    /// Adds a node, destroys the primary with its disk, and removes it from the cluster.
+    RemoveDeadNode,
+    /// Kills a metad member, and starts it on an empty disk.
+    WipeMember,
+    /// Adds a metad member, and removes another.
+    ReplaceMember,
 }
 
 impl FaultKind {
@@ -81,7 +81,7 @@ impl FaultKind {
     /// `all` for the kinds that affect nothing but processes.
     pub fn group(self) -> &'static str {
         match self {
-kind if kind >= Self::ReplaceDisk => "machines",
+            kind if kind >= Self::ReplaceDisk => "machines",
             kind if kind >= Self::PowerLoss => "disks",
             kind if kind >= Self::CutPrimary => "links",
             _ => "all",

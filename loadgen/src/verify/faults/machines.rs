@@ -21,7 +21,10 @@ impl Attempt<'_> {
     pub(super) async fn replace_node(&mut self, is_dead: bool) -> Result<()> {
         let (silent, limit) = (Progress::silent(), self.injector.timeout);
         let nodes = self.lab.topology()?.of(LabRole::Segd).count() as u32;
-        let scaled = self.lab.scale(&[ScaleTarget::Segd(nodes + 1)], &silent).await?;
+        let scaled = self
+            .lab
+            .scale(&[ScaleTarget::Segd(nodes + 1)], &silent)
+            .await?;
         self.note(format!("added {}", scaled.added.join(" ")));
         let victim = &self.aim_at_head().await?[0];
         match is_dead {

@@ -31,9 +31,12 @@ pub fn open_lab(dir: Option<&Path>, kinds: &[FaultKind]) -> Result<Lab> {
     let lab = Lab::at(dir.context("faults need a local cluster, started with `seam dev up`")?)?;
     let topology = lab.topology()?;
     for kind in kinds {
-let members = topology.of(LabRole::Metad).count();
-ensure!(*kind != FaultKind::WipeMember || members >= 3, "{kind} needs at least 3 metad members");
-let flag = match kind.group() {
+        let members = topology.of(LabRole::Metad).count();
+        ensure!(
+            *kind != FaultKind::WipeMember || members >= 3,
+            "{kind} needs at least 3 metad members"
+        );
+        let flag = match kind.group() {
             "links" if topology.netns.is_none() => "--netns",
             "disks" if !topology.disks => "--disks",
             _ => continue,
@@ -110,9 +113,12 @@ struct Attempt<'a> {
 
 impl Attempt<'_> {
     /// Breaks the cluster and, even after a failure, repairs it. The random number `drawn`
-/// picks the victim where there is a choice, and the unsynced data that a power loss keeps.
-async fn run(mut self, drawn: u64) -> FaultOutcome {
-let (seed, choice) = (drawn.is_multiple_of(2).then_some(drawn >> 32), drawn as usize);
+    /// picks the victim where there is a choice, and the unsynced data that a power loss keeps.
+    async fn run(mut self, drawn: u64) -> FaultOutcome {
+        let (seed, choice) = (
+            drawn.is_multiple_of(2).then_some(drawn >> 32),
+            drawn as usize,
+        );
         let injected = match self.outcome.kind {
             FaultKind::KillPrimary => self.kill_primary().await,
             FaultKind::KillFollower => self.kill_follower().await,
@@ -137,11 +143,11 @@ let (seed, choice) = (drawn.is_multiple_of(2).then_some(drawn >> 32), drawn as u
             FaultKind::FullDisk => self.bad_disk(disks::NEARLY_FULL).await,
             FaultKind::FailingDisk => self.bad_disk(DiskFault::Fail).await,
             FaultKind::SlowDisk => self.bad_disk(disks::SLOW).await,
-FaultKind::ReplaceDisk => self.replace_disk(choice).await,
-FaultKind::RemoveNode => self.replace_node(false).await,
-FaultKind::RemoveDeadNode => self.replace_node(true).await,
-FaultKind::WipeMember => self.wipe_member(choice).await,
-FaultKind::ReplaceMember => self.replace_member(choice).await,
+            FaultKind::ReplaceDisk => self.replace_disk(choice).await,
+            FaultKind::RemoveNode => self.replace_node(false).await,
+            FaultKind::RemoveDeadNode => self.replace_node(true).await,
+            FaultKind::WipeMember => self.wipe_member(choice).await,
+            FaultKind::ReplaceMember => self.replace_member(choice).await,
         };
         let repaired = self.repair().await;
         let healthy = self.await_healthy().await;

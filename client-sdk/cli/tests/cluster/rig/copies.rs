@@ -8,7 +8,10 @@ impl Cluster {
     /// Creates [`TOPIC`] with `config` and at least `segments` small sealed segments, and waits
     /// until they have all their copies. Returns the topic and its number of records.
     pub async fn with_sealed(&self, config: TopicConfig, segments: usize) -> (Topic, u64) {
-        let config = TopicConfig { segment_bytes: 64 << 10, ..config };
+        let config = TopicConfig {
+            segment_bytes: 64 << 10,
+            ..config
+        };
         let topic = self.create(TOPIC, config).await;
         let load = super::Load::start(&topic, 500).await;
         topic.await_rolls(segments).await;
@@ -24,7 +27,11 @@ impl Cluster {
     }
 
     /// Polls metad until `condition` holds, and returns that answer. Tolerates errors from metad.
-    pub async fn await_health(&self, what: &str, condition: impl Fn(&ClusterHealth) -> bool) -> ClusterHealth {
+    pub async fn await_health(
+        &self,
+        what: &str,
+        condition: impl Fn(&ClusterHealth) -> bool,
+    ) -> ClusterHealth {
         let admin = self.client().admin();
         find(what, async || admin.health().await.ok().filter(&condition)).await
     }
