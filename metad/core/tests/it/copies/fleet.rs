@@ -9,7 +9,7 @@ use seam_wire::health::{CopyHealth, HealthState};
 use seam_wire::meta::{SegmentState, SegmentView};
 use seam_wire::report::Report;
 use seam_wire::topic::{AlterTopic, TopicConfig};
-use seam_wire::{Incarnation, NodeId, Offset, SegmentId};
+use seam_wire::{Incarnation, NodeId, SegmentId};
 use std::collections::BTreeMap;
 
 pub const GOOD: CopyState = CopyState::Closed(Digest(7));
@@ -30,6 +30,8 @@ pub struct Disk {
     pub fills: Vec<Fill>,
     pub fills_hang: bool,
     pub fills_fail: bool,
+    /// How many records at a segment's start the node finds when no copy is good.
+    pub salvages: u64,
     /// Number of fills that the node was ever ordered to make.
     pub ordered: usize,
     /// The session, its next page, and what its pages have listed.
@@ -156,10 +158,16 @@ impl Fleet {
 
     /// Returns the running nodes that have a good copy of the segment.
     pub fn copies(&self, id: SegmentId) -> Vec<u32> {
+        let right = self
+            .rig
+            .meta
+            .digest(id)
+            .filter(|_| !self.rig.meta.holes(id).is_empty());
+        let right = right.map_or(GOOD, CopyState::Closed);
         let good = self
             .disks
             .iter()
-            .filter(|(_, disk)| disk.copies.get(&id) == Some(&GOOD));
+            .filter(|(_, disk)| disk.copies.get(&id) == Some(&right));
         good.map(|(node, _)| *node)
             .filter(|node| self.rig.running.contains_key(node))
             .collect()
@@ -260,6 +268,10 @@ impl Fleet {
         let disk = self.disk(node);
         let fill = (!disk.fills_hang && !disk.fills.is_empty()).then(|| disk.fills.remove(0))?;
         let segment = fill.segment;
+        if let Some(patched) = fill.digest.filter(|_| !fill.holes.is_empty()) {
+            disk.copies.insert(segment, CopyState::Closed(patched));
+            return None;
+        }
         let readable = fill
             .sources
             .iter()
@@ -268,8 +280,15 @@ impl Fleet {
             self.disk(node).copies.insert(segment, GOOD);
             return None;
         }
-        let holes = Vec::from_iter((!readable).then_some(Offset(0)..Offset(1)));
-        Some(FailedFill { segment, holes })
+        let state = self.rig.meta.segment(segment)?.state;
+        let hole = state.start()?.plus(self.disk(node).salvages)..state.decision()?.end;
+        let patched = (!readable).then_some(Digest(100 + hole.start.0));
+        let holes = Vec::from_iter((!readable).then_some(hole));
+        Some(FailedFill {
+            segment,
+            holes,
+            patched,
+        })
     }
 
     /// Sends a heartbeat with the node's changes, and obeys the answer.

@@ -2,6 +2,7 @@
 
 mod checks;
 mod fleet;
+mod holes;
 mod moves;
 mod repairs;
 mod spares;

@@ -1,0 +1,118 @@
+//! Tests that an operator can give up unreadable sealed records, and no others.
+
+use super::fleet::*;
+use metad_core::Answer;
+use seam_wire::admin::AdminChange;
+use seam_wire::loss::{LossConsent, SealedLoss};
+use seam_wire::{NodeId, Offset};
+
+impl Fleet {
+    /// Returns a cluster whose only copies of its `sealed` segments are on the dead node 3.
+    fn with_absent_copies(sealed: u64) -> Fleet {
+        let mut fleet = Fleet::new(3, 3, sealed);
+        fleet.rig.kill(3);
+        fleet.start_blank(1);
+        fleet.start_blank(2);
+        fleet
+    }
+
+    fn loss(&self) -> SealedLoss {
+        self.rig
+            .planner
+            .sealed_loss(self.rig.now, &self.rig.meta, "t", 0)
+            .unwrap()
+    }
+
+    #[track_caller]
+    fn assert_refused(&self, answer: Answer, why: &str) {
+        assert!(
+            matches!(&answer, Answer::Failed(error) if error.detail.contains(why)),
+            "{answer:?}"
+        );
+        assert_eq!(self.rig.meta.holes(FIRST), []);
+    }
+}
+
+fn accept(code: u64, also_absent: &[String]) -> AdminChange {
+    let consent = LossConsent {
+        code,
+        also_absent: also_absent.to_vec(),
+    };
+    AdminChange::AcceptSealedLoss {
+        name: "t".into(),
+        range_index: 0,
+        consent,
+    }
+}
+
+#[test]
+fn the_list_waits_for_every_holder_and_spares_what_one_of_them_has() {
+    let mut fleet = Fleet::with_absent_copies(1);
+    fleet.disk(2).salvages = 2;
+    fleet.disk(2).fills_hang = true;
+    fleet.run(3000);
+    assert!(fleet.loss().segments.is_empty() && fleet.loss().searching > 0);
+    fleet.disk(2).fills_hang = false;
+    fleet.run(3000);
+    let loss = fleet.loss();
+    for (request, why) in [
+        (accept(loss.code, &[]), "--also-absent segd-3"),
+        (accept(loss.code ^ 1, &loss.absent), "list them again"),
+    ] {
+        let answer = fleet.rig.call(request);
+        fleet.assert_refused(answer, why);
+    }
+    assert_eq!(
+        fleet.rig.call(accept(loss.code, &loss.absent)),
+        Answer::HolesAccepted
+    );
+    assert_eq!(fleet.rig.meta.holes(FIRST), [Offset(2)..Offset(3)]);
+}
+
+#[test]
+fn a_holder_that_returns_just_before_the_command_saves_the_records() {
+    let mut fleet = Fleet::with_absent_copies(1);
+    fleet.run(3000);
+    let loss = fleet.loss();
+    fleet.rig.restart(3); // The log has not applied the registration yet.
+    let answer = fleet.rig.call(accept(loss.code, &loss.absent));
+    fleet.assert_refused(answer, "has just returned");
+    fleet.until(10_000, |fleet| fleet.copies(FIRST) == [1, 2, 3]);
+}
+
+#[test]
+fn a_copy_that_returns_after_the_command_is_neither_counted_nor_deleted() {
+    let mut fleet = Fleet::with_absent_copies(20);
+    fleet.run(8000);
+    let loss = fleet.loss();
+    assert!(loss.segments.len() >= 20, "{loss:?}");
+    assert_eq!(
+        fleet.rig.call(accept(loss.code, &loss.absent)),
+        Answer::HolesAccepted
+    );
+    fleet.start_blank(4);
+    fleet.until(10_000, |fleet| fleet.copies(FIRST) == [1, 2, 4]);
+    fleet.rig.restart(3);
+    fleet.disk(3).fills_hang = true;
+    fleet.run(2 * SPARE_MS);
+    assert_eq!(
+        fleet.rig.view(1).holders[..3].iter().max(),
+        Some(&NodeId(4))
+    );
+    assert_eq!(fleet.disk(3).copies[&FIRST], GOOD);
+}
+
+#[test]
+fn a_segment_without_any_live_holder_is_given_up_whole_and_moves() {
+    let mut fleet = Fleet::new(2, 1, 1);
+    let holder = fleet.rig.primary(1);
+    fleet.rig.kill(holder);
+    fleet.run(3000);
+    let loss = fleet.loss();
+    assert_eq!(
+        fleet.rig.call(accept(loss.code, &loss.absent)),
+        Answer::HolesAccepted
+    );
+    assert_eq!(fleet.rig.meta.holes(FIRST), [Offset(0)..Offset(3)]);
+    fleet.until(3000, |fleet| fleet.copies(FIRST) == [3 - holder]);
+}
