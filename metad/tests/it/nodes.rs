@@ -76,7 +76,8 @@ impl FakeNodes {
         self.beats[&id].abort();
     }
 
-    /// Asks the leader for each node's state, in id order: `live`, `draining`, `silent` or `dead`.
+    /// Asks the leader for each node's state, in id order. A fake node lists no replicas, so it is
+    /// `filling` in place of `live` once a segment names it.
     pub async fn states(&self) -> Vec<String> {
         let nodes = list_nodes(&self.admin).await;
         nodes.into_iter().map(|node| node.state).collect()

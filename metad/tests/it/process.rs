@@ -136,7 +136,7 @@ async fn a_paused_leader_is_replaced_and_declares_no_node_dead_when_it_resumes()
     assert_ne!(leader(&client).await, old);
     processes[old].signal(Signal::CONT);
     nodes.roll(&next).await;
-    assert_eq!(nodes.states().await, ["live"; 3]);
+    assert_eq!(nodes.states().await, ["filling"; 3]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -156,7 +156,7 @@ async fn a_pause_of_all_members_beyond_the_heartbeat_timeout_kills_no_node() {
     let next = nodes.roll(&head).await;
     // After a full heartbeat timeout, the leader would have declared the nodes dead.
     tokio::time::sleep(Duration::from_millis(SUSPECT_MS * 2)).await;
-    assert_eq!(nodes.states().await, ["live"; 3]);
+    assert_eq!(nodes.states().await, ["filling"; 3]);
     nodes.roll(&next).await;
     assert!(paused.elapsed() < TIMEOUT);
 }

@@ -156,7 +156,10 @@ async fn operators_change_topics_and_nodes() {
         drain: true,
     };
     admin.admin::<()>(drain).await.unwrap();
-    assert_eq!(nodes.states().await, ["live", "live", "live", "draining"]);
+    assert_eq!(
+        nodes.states().await,
+        ["filling", "filling", "filling", "draining"]
+    );
     delete("clicks").await.unwrap();
     assert_eq!(topics().await.unwrap(), []);
 }
