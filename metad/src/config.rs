@@ -86,6 +86,12 @@ pub struct TimingConfig {
     /// Milliseconds without a heartbeat after which the leader declares a node dead and recovers
     /// its segments. While all nodes are silent, it declares none dead.
     pub node_suspect_ms: u64,
+    /// The leader moves the primaries off a node that has missed more than this many heartbeats
+    /// while most other nodes are well. 0 turns this off.
+    pub node_late_heartbeats: u64,
+    /// The leader moves the primaries off a node whose disk has finished no write for this many
+    /// milliseconds while most other nodes are well. 0 turns this off.
+    pub node_disk_wait_ms: u64,
     /// Milliseconds that a node has to reconnect after its session breaks, before the leader
     /// declares it dead. A distant node gets eight round trips if that is longer. No node gets more
     /// than `node_suspect_ms`.
@@ -121,6 +127,8 @@ impl Default for TimingConfig {
             election_max_ms: log.election_max_ms,
             node_heartbeat_ms: nodes.node_heartbeat_ms,
             node_suspect_ms: nodes.node_suspect_ms,
+            node_late_heartbeats: nodes.node_late_heartbeats,
+            node_disk_wait_ms: nodes.node_disk_wait_ms,
             session_grace_ms: nodes.session_grace_ms,
             journal_commit_ms: nodes.journal_commit_ms,
             found_again_wait_ms: nodes.found_again_wait_ms,
@@ -155,7 +163,8 @@ pub struct LimitsConfig {
     /// Maximum number of watch streams that are open on this member at the same time. Further ones
     /// are refused.
     pub watchers: usize,
-    /// Milliseconds without an update after which a watcher gets a keep-alive message.
+    /// Milliseconds without an update after which a watcher gets a keep-alive message. Keep it
+    /// well below the 700 ms after which a watcher leaves a silent member.
     pub watch_idle_ms: u64,
     /// The average rate, in bytes per second, at which each node gets backups of the metadata. A
     /// large state is backed up less often, but at least every 30 minutes.
@@ -173,7 +182,7 @@ impl Default for LimitsConfig {
             watch_updates: 16_384,
             watch_bytes: 32 << 20,
             watchers: 4096,
-            watch_idle_ms: 1000,
+            watch_idle_ms: 200,
             backup_bytes_per_s: 64 << 10,
         }
     }
@@ -187,6 +196,8 @@ impl MetadConfig {
         PlannerTiming {
             node_heartbeat_ms: timing.node_heartbeat_ms,
             node_suspect_ms: timing.node_suspect_ms,
+            node_late_heartbeats: timing.node_late_heartbeats,
+            node_disk_wait_ms: timing.node_disk_wait_ms,
             session_grace_ms: timing.session_grace_ms,
             journal_commit_ms: timing.journal_commit_ms,
             found_again_wait_ms: timing.found_again_wait_ms,

@@ -165,7 +165,13 @@ impl Engine {
         }
         let runner = &mut core.runner;
         runner.machine.set_wall_clock(self.clock.now(), unix_ms());
+        let suspects_before = runner.machine.suspects().to_vec();
         runner.step(input, &core.meta);
+        for node in runner.machine.suspects() {
+            if !suspects_before.contains(node) {
+                tracing::warn!(%node, "a node is suspect: check its disk, its load and its links");
+            }
+        }
         while let Some(effect) = runner.next_effect() {
             match effect {
                 Effect::Propose { token, mut command } => {

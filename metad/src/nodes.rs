@@ -176,6 +176,24 @@ impl Metadata for NodesService {
         }
     }
 
+    async fn unreachable(
+        &self,
+        request: Request<seam_grpc::UnreachableRequest>,
+    ) -> Result<Response<seam_grpc::UnreachableResponse>, Status> {
+        authorize(&self.engine, &request, &[Role::Router])?;
+        if !*self.engine.leads.borrow() {
+            return Err(not_leader(&self.engine));
+        }
+        let nodes = request
+            .into_inner()
+            .node_ids
+            .into_iter()
+            .map(NodeId)
+            .collect();
+        self.engine.handle(Input::Unreachable { nodes });
+        Ok(Response::new(Default::default()))
+    }
+
     type WatchStream = BoxStream<'static, Result<WatchUpdate, Status>>;
 
     async fn watch(

@@ -69,6 +69,7 @@ async fn answer_heartbeat(
         free_bytes: beat.free_bytes,
         write_bytes_per_s: beat.write_bytes_per_s,
         disk_failed: beat.disk_failed,
+        disk_wait_ms: beat.disk_wait_ms,
         session,
         round_trip_us: beat.round_trip_us,
         journal_end: beat.journal_end,

@@ -57,6 +57,9 @@ pub struct RouterLimits {
     pub client_acks: usize,
     /// How long a request waits for the connection to a segd node.
     pub node_wait_ms: u64,
+    /// The interval at which the router pings the nodes while it has clients. After four intervals
+    /// without an answer, it asks metad to move the node's primaries. 0 turns the pings off.
+    pub ping_ms: u64,
     /// The deadline for finding a range's committed end, a copy of a sealed segment, or a replica
     /// for a bounded tail. Keep it below the 4 s after which the SDK leaves a silent router.
     pub query_ms: u64,
@@ -90,6 +93,7 @@ impl Default for RouterLimits {
             append_deadline_ms: 60_000,
             client_acks: 65_536,
             node_wait_ms: 2_000,
+            ping_ms: 150,
             query_ms: 3_000,
             tails: 4_096,
             tail_window_bytes: 1 << 20,

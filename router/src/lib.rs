@@ -10,6 +10,7 @@ mod metadata;
 mod metrics;
 mod nodes;
 mod offsets;
+mod pings;
 mod produce;
 mod program;
 mod range;

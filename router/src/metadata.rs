@@ -4,9 +4,9 @@
 use crate::metrics::RouterMetrics;
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 use router_core::{Chains, Changes};
-use seam_wire::RangeId;
 use seam_wire::meta::MetaUpdate;
-use std::collections::BTreeMap;
+use seam_wire::{NodeId, RangeId};
+use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::watch;
 
 #[derive(Default)]
@@ -42,6 +42,17 @@ impl MetadataCache {
             metrics.meta_version.set(version as i64);
         }
         changes
+    }
+
+    /// Names the nodes that tails should avoid, and wakes all subscribers if that is a change.
+    pub fn avoid(&self, nodes: BTreeSet<NodeId>) {
+        if self.read().avoided != nodes {
+            self.chains.write().avoided = nodes;
+            self.notify(&Changes {
+                nodes: true,
+                ..Changes::default()
+            });
+        }
     }
 
     /// Wakes the subscribers of the changed ranges, or all of them if a node changed. Forgets the

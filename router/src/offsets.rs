@@ -39,7 +39,7 @@ fn no_segment(range: RangeId) -> WireError {
 pub async fn latest(router: &Router, range: RangeId) -> Result<Offset, WireError> {
     let deadline = Instant::now() + router.limits.query();
     let mut error = no_segment(range);
-    while let Ok(result) = timeout_at(deadline, ask_head(router, range)).await {
+    while let Ok(result) = timeout_at(deadline, ask_current_head(router, range)).await {
         match result {
             Ok(Some(end)) => return Ok(end),
             Ok(None) => {}
@@ -56,6 +56,23 @@ pub async fn latest(router: &Router, range: RangeId) -> Result<Offset, WireError
         error.detail = format!("{why}: {head}; {}", error.detail);
     }
     Err(error)
+}
+
+/// Like [`ask_head`], but returns `None` as soon as a recovery has ended the head that it asked
+/// first, whose primary may never answer.
+async fn ask_current_head(router: &Router, range: RangeId) -> Result<Option<Offset>, WireError> {
+    let mut changes = router.metadata.subscribe(range);
+    let head = router.metadata.read().head(range);
+    let is_recovered = |(): &()| {
+        let chains = router.metadata.read();
+        let view = head.and_then(|head| chains.segment(head));
+        view.is_some_and(|view| view.recovery.is_some() && view.state.decision().is_some())
+    };
+    tokio::select! {
+        biased;
+        answer = ask_head(router, range) => answer,
+        _ = changes.wait_for(is_recovered) => Ok(None),
+    }
 }
 
 /// Asks metad's head, then each successor that metad has not recorded yet. Returns `None` if the

@@ -41,6 +41,8 @@ impl Server {
         let metad = MetaClient::new(&config.metad, &tls, &config.grpc, Default::default())?;
         let updates = metad.watch(0, &config.name);
         let mut server = Server::start_with(config, tls, updates).await?;
+        let pings = crate::pings::run(server.router.clone(), metad.clone());
+        server.tasks.spawn(pings);
         server.metad = Some(metad);
         Ok(server)
     }

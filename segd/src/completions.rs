@@ -7,6 +7,7 @@ use crate::node_loop::Inbox;
 use parking_lot::Mutex;
 use segd_core::io::{Input, Token};
 use std::collections::{BTreeSet, VecDeque};
+use tokio::time::Instant;
 
 /// Reorders the journal's completions and sends them to the node loop as `Input::Persisted`.
 pub struct Completions {
@@ -21,6 +22,8 @@ struct WriteOrder {
     issued: VecDeque<Token>,
     /// The writes in `issued` that have finished.
     done: BTreeSet<Token>,
+    /// Since when the first of `issued` has been the first. `None` if there is none.
+    waiting_since: Option<Instant>,
 }
 
 impl Completions {
@@ -31,7 +34,14 @@ impl Completions {
 
     /// Registers a write. Call this before the write goes to the journal.
     pub fn issue(&self, token: Token) {
-        self.order.lock().issued.push_back(token);
+        let mut order = self.order.lock();
+        order.issued.push_back(token);
+        order.waiting_since.get_or_insert_with(Instant::now);
+    }
+
+    /// Returns since when writes wait and none was reported. `None` if none waits.
+    pub fn waiting_since(&self) -> Option<Instant> {
+        self.order.lock().waiting_since
     }
 
     /// Marks a write as finished, and reports it once all older writes have finished too. One
@@ -39,6 +49,7 @@ impl Completions {
     pub fn complete(&self, token: Token) {
         let mut order = self.order.lock();
         if let Some(token) = order.complete(token) {
+            order.waiting_since = order.issued.front().map(|_| Instant::now());
             // Send under the lock, so that tokens reach the core in order.
             self.inbox.push(Input::Persisted { token });
         }
@@ -68,7 +79,7 @@ mod tests {
     fn an_early_completion_waits_for_the_older_ones() {
         let mut order = WriteOrder {
             issued: [Token(1), Token(4), Token(5)].into(),
-            done: BTreeSet::new(),
+            ..WriteOrder::default()
         };
         assert_eq!(order.complete(Token(4)), None);
         assert_eq!(order.complete(Token(1)), Some(Token(4)));

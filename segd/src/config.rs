@@ -136,7 +136,7 @@ repair_slow_sync_ms: 20,
 repair_timeout_ms: 5_000,
 repair_reserve_bytes: 1 << 30,
             inventory_copies: seam_wire::copies::MAX_INVENTORY_COPIES,
-            heartbeat_ms: 500,
+            heartbeat_ms: 200,
         }
     }
 }

@@ -1,9 +1,13 @@
 //! The node's condition, as `/healthz` and the heartbeats report it. A node that has registered
 //! once stays healthy while metad is unreachable.
 
+use crate::completions::Completions;
 use parking_lot::Mutex;
 use segd_core::node::Load;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// Shared by the node loop, the session with metad and the HTTP server.
 #[derive(Default)]
@@ -14,6 +18,12 @@ pub struct NodeHealth {
     pub copies: Mutex<segd_core::inventory::CopyList>,
     /// Set when a disk write or sync has failed. Only a restart clears it.
     pub disk_failed: AtomicBool,
+    /// The journal's unfinished writes. Set when the node loop starts.
+    pub writes: OnceLock<Arc<Completions>>,
+    /// Since when the node loop takes no traffic because the disk is behind, if it is.
+    pub behind_since: Mutex<Option<Instant>>,
+    /// When metad last accepted a heartbeat.
+    answered_at: Mutex<Option<Instant>>,
     /// Set once metad has accepted a heartbeat of this process.
     was_accepted: AtomicBool,
     /// The last error of the session with metad. An accepted heartbeat clears it.
@@ -23,6 +33,7 @@ pub struct NodeHealth {
 impl NodeHealth {
     /// Records that metad accepted a heartbeat.
     pub fn metad_answered(&self) {
+        *self.answered_at.lock() = Some(Instant::now());
         self.was_accepted.store(true, Ordering::Relaxed);
         *self.metad_error.lock() = None;
     }
@@ -30,6 +41,23 @@ impl NodeHealth {
     /// Records that metad refused this node or could not be reached.
     pub fn metad_failed(&self, why: String) {
         *self.metad_error.lock() = Some(why);
+    }
+
+    /// Returns for how long the node has waited for its disk without any progress.
+    pub fn disk_wait(&self) -> Duration {
+        let journal = self.writes.get().and_then(|writes| writes.waiting_since());
+        let since = journal.into_iter().chain(*self.behind_since.lock()).min();
+        since.map_or(Duration::ZERO, |since| since.elapsed())
+    }
+
+    /// Returns whether the disk works, and both it and metad have answered within `patience`.
+    pub fn keeps_up(&self, patience: Duration) -> bool {
+        !self.disk_failed.load(Ordering::Relaxed)
+            && self.disk_wait() < patience
+            && self
+                .answered_at
+                .lock()
+                .is_some_and(|at| at.elapsed() < patience)
     }
 
     /// Returns the text for `/healthz`. It is `Err` before metad first accepts a heartbeat, and

@@ -6,18 +6,21 @@ use crate::appends;
 use crate::config::SegdLimits;
 use crate::counters::NodeMetrics;
 use crate::fill::Fills;
+use crate::health::NodeHealth;
 use crate::meta_backup::MetaBackup;
 use crate::node_loop::Inbox;
 use crate::store::Store;
 use crate::tails;
 use seam_transport::Role;
 use seam_transport::quic::{self, Accepted, Acceptor, RecvStream, SendStream, code};
-use seam_transport::stream::{FrameReader, StreamError};
+use seam_transport::stream::{FrameReader, FrameWriter, StreamError};
 use seam_wire::NodeId;
-use seam_wire::msg::{Peer, ToSegd};
+use seam_wire::frame::Frame;
+use seam_wire::msg::{FromSegd, Peer, ToSegd};
 use segd_core::io::Input;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::time::Duration;
 
 /// The handles that every stream's task needs.
 #[derive(Clone)]
@@ -29,6 +32,7 @@ pub struct StreamContext {
     pub fills: Arc<Fills>,
     pub counters: Arc<NodeMetrics>,
     pub limits: SegdLimits,
+    pub health: Arc<NodeHealth>,
     pub meta_backup: Arc<MetaBackup>,
     /// The id for the next append stream.
     pub next_stream: Arc<AtomicU64>,
@@ -118,6 +122,7 @@ async fn router_stream(send: SendStream, recv: RecvStream, shared: StreamContext
                 tails::serve(request, send, reader, shared).await;
             }
             ToSegd::Committed => tails::committed(frame.segment, send, shared).await,
+            ToSegd::Ping => answer_ping(send, &shared).await,
             ToSegd::Append { .. } => {
                 shared.counters.bad_frames.inc();
                 reader.stop(code::BAD_FRAME);
@@ -125,6 +130,19 @@ async fn router_stream(send: SendStream, recv: RecvStream, shared: StreamContext
         },
         Ok(None) => {}
         Err(error) => shared.count_bad_frame(&error, "a router"),
+    }
+}
+
+async fn answer_ping(send: SendStream, shared: &StreamContext) {
+    let three_heartbeats = Duration::from_millis(shared.limits.heartbeat_ms.saturating_mul(3));
+    let keeps_up = shared.health.keeps_up(three_heartbeats);
+    let mut writer = FrameWriter::new(send);
+    if writer
+        .write(&Frame::new(FromSegd::Pong { keeps_up }))
+        .await
+        .is_ok()
+    {
+        let _ = writer.finish(); // This fails only if the router has left.
     }
 }
 

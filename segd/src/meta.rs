@@ -97,6 +97,7 @@ self.fills.on_new_session();
         let load = *self.health.load.lock();
         HeartbeatRequest {
             unix_ms: seam_transport::clock::unix_ms(),
+            disk_wait_ms: self.health.disk_wait().as_millis() as u64,
             node_id: self.config.id,
             incarnation: self.incarnation.0,
             free_bytes: self.home.free_bytes().unwrap_or(0),

@@ -123,6 +123,8 @@ impl NodeLoop {
     /// acknowledged records, for [`Store::shutdown`].
     pub async fn run(mut self, stop: CancellationToken) -> BTreeSet<SegmentId> {
         let mut upkeep_due = Tick(0);
+        let mut was_behind = false;
+        self.health.writes.get_or_init(|| self.completions.clone());
         loop {
             let now = self.clock.now();
             if now >= upkeep_due {
@@ -132,6 +134,9 @@ impl NodeLoop {
             }
             // While the disk is behind, peers and routers wait. This bounds the node's memory.
             let behind = self.store.is_behind();
+            if std::mem::replace(&mut was_behind, behind) != behind {
+                *self.health.behind_since.lock() = behind.then(tokio::time::Instant::now);
+            }
             let poll_us = if behind { BEHIND_POLL_US } else { IDLE_POLL_US };
             self.runner.alarm.ring_by(Some(Tick(now.0 + poll_us)));
             let event = tokio::select! {

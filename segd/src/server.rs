@@ -151,6 +151,7 @@ impl Server {
         let shared = StreamContext {
             fills: Arc::clone(&fills),
             meta_backup,
+            health: Arc::clone(&metad.health),
             inbox,
             store: Arc::clone(&store),
             counters,

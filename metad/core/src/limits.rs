@@ -37,6 +37,12 @@ pub struct PlannerTiming {
     /// The leader declares a node dead after this time without a heartbeat, unless all nodes are
     /// silent.
     pub node_suspect_ms: u64,
+    /// The leader moves the primaries off a node that has missed more than this many heartbeats
+    /// while most other nodes are well. 0 turns this off.
+    pub node_late_heartbeats: u64,
+    /// The leader moves the primaries off a node whose disk has finished no write for this many
+    /// milliseconds while most other nodes are well. 0 turns this off.
+    pub node_disk_wait_ms: u64,
     /// Time that a node has to replace a broken session before the leader declares it dead. A
     /// distant node gets more, but none gets more than `node_suspect_ms`.
     pub session_grace_ms: u64,
@@ -64,7 +70,9 @@ pub struct PlannerTiming {
 impl Default for PlannerTiming {
     fn default() -> Self {
         PlannerTiming {
-            node_heartbeat_ms: 500,
+            node_heartbeat_ms: 200,
+            node_late_heartbeats: 3,
+            node_disk_wait_ms: 500,
             node_suspect_ms: 3000,
             session_grace_ms: 150,
             journal_commit_ms: 60_000,

@@ -20,7 +20,8 @@ pub enum Fitness {
     Unresponsive,
     /// The node is declared dead. It can still become a follower if no better node is left.
     Dead,
-    /// The node's disk is out of service. The node never gets a replica.
+    /// The node's disk is out of service. The node only fills a follower's place if no other node
+    /// can, so that the other replicas go on.
     DiskFailed,
 }
 
@@ -66,6 +67,8 @@ pub struct PlacementRequest<'a> {
     /// Nodes to choose last, because they have just failed to open a candidate. They still come
     /// before any unusable node.
     pub avoid: Vec<NodeId>,
+    /// Nodes to choose even after those in `avoid`.
+    pub suspects: &'a [NodeId],
 }
 
 impl<'a> PlacementRequest<'a> {
@@ -77,6 +80,7 @@ impl<'a> PlacementRequest<'a> {
             min_usable: config.replicas.into(),
             rotation: 0,
             avoid: Vec::new(),
+            suspects: &[],
         }
     }
 }
@@ -87,15 +91,14 @@ impl<'a> PlacementRequest<'a> {
 pub struct TooFewNodes(String);
 
 /// Returns distinct nodes for all replicas, primary first. Fails if fewer than `min_usable` nodes
-/// are usable, or if fewer nodes than replicas have a working disk. Round-robin, and the primary
+/// are usable, or if there are fewer nodes than replicas. Round-robin, and the primary
 /// that sticky keeps, ignore full disks.
 pub fn place(
     nodes: &[NodeLoad],
     request: &PlacementRequest<'_>,
 ) -> Result<Vec<NodeId>, TooFewNodes> {
     let needed = usize::from(request.config.replicas);
-    let with_disk = nodes.iter().filter(|n| n.fitness != Fitness::DiskFailed);
-    let (usable, spare): (Vec<_>, _) = with_disk.partition(|n| n.fitness == Fitness::Usable);
+    let (usable, spare): (Vec<_>, _) = nodes.iter().partition(|n| n.fitness == Fitness::Usable);
     if usable.len() < request.min_usable || usable.len() + spare.len() < needed {
         let count = |fitness| nodes.iter().filter(|n| n.fitness == fitness).count();
         return Err(TooFewNodes(format!(
@@ -111,7 +114,8 @@ pub fn place(
     }
     let mut chosen = usable.clone();
     let old_primary = request.prior.first().copied();
-    let is_avoided = |node: &&NodeLoad| request.avoid.contains(&node.id);
+    let is_suspect = |node: &&NodeLoad| request.suspects.contains(&node.id);
+    let is_avoided = |node: &&NodeLoad| request.avoid.contains(&node.id) || is_suspect(node);
     match request.config.placement {
         Placement::Balanced => chosen.clear(),
         // Sticking to an avoided node would let one hanging disk block the roll forever.
@@ -120,7 +124,7 @@ pub fn place(
             // The nodes after the old primary come first.
             chosen.sort_by_key(|node| (Some(node.id) <= old_primary, node.id));
             chosen.rotate_left(request.rotation % usable.len());
-            chosen.sort_by_key(is_avoided);
+            chosen.sort_by_key(|node| (is_suspect(node), is_avoided(node)));
             chosen.truncate(needed);
         }
     }
@@ -146,7 +150,15 @@ fn best_node<'a>(
     let unchosen = pool.iter().filter(|n| chosen.iter().all(|c| c.id != n.id));
     unchosen.copied().min_by_key(|node| {
         let full = node.free_bytes.is_some_and(|free| free < room);
-        let drawbacks = (full, request.avoid.contains(&node.id), node.fitness);
+        let failed = node.fitness == Fitness::DiskFailed;
+        let suspect = request.suspects.contains(&node.id);
+        let drawbacks = (
+            failed,
+            full,
+            suspect,
+            request.avoid.contains(&node.id),
+            node.fitness,
+        );
         let same_zone = chosen.iter().filter(|c| c.zone == node.zone).count();
         let segments = match chosen {
             [] => (node.primaries, node.replicas),
@@ -251,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn a_successor_may_use_a_dead_follower_but_never_a_failed_disk() {
+    fn a_successor_may_use_a_follower_that_is_dead_or_has_a_failed_disk() {
         let (config, mut nodes) = (config(Balanced), nodes_in("aaa"));
         let mut request = PlacementRequest::new(&config, &[]);
         request.min_usable = 2;
@@ -259,6 +271,9 @@ mod tests {
         let replicas = place(&nodes, &request).expect("two usable nodes");
         assert_eq!(replicas, [2, 3, 1].map(NodeId));
         nodes[0].fitness = Fitness::DiskFailed;
-        place(&nodes, &request).expect_err("only two working disks");
+        assert_eq!(
+            place(&nodes, &request).expect("two working disks"),
+            replicas
+        );
     }
 }

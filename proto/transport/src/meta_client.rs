@@ -133,6 +133,16 @@ impl MetaClient {
         Ok(MetaSession::new(members, timeout, beats, answers))
     }
 
+    /// Tells the leader that `nodes` do not answer this router.
+    pub async fn unreachable(&self, nodes: &[NodeId]) -> Result<(), MetaError> {
+        let node_ids = nodes.iter().map(|node| node.0).collect();
+        let request = rpc::UnreachableRequest { node_ids };
+        let attempt = |channel, request: rpc::UnreachableRequest| async move {
+            metadata(channel).unreachable(request).await
+        };
+        self.call("unreachable", &request, attempt).await.map(drop)
+    }
+
     /// Sends a node's report to the leader, under `trace` if given and else under the current span.
     /// If the answer's `done` is false, the node must send the report again later.
     pub async fn report(

@@ -62,6 +62,22 @@ pub fn load<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
     Ok(value)
 }
 
+/// Like [`store`], but compresses the result as one LZ4 block behind its length, a little-endian
+/// u32. Use it inside another stored value, for a long list that repeats its field names.
+pub fn store_compressed<T: Serialize + ?Sized>(value: &T) -> Box<[u8]> {
+    lz4_flex::compress_prepend_size(&store(value))[..].into()
+}
+
+/// Decodes what [`store_compressed`] wrote.
+pub fn load_compressed<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
+    let (len, block) = lz4_flex::block::uncompressed_size(bytes).map_err(malformed)?;
+    // LZ4 expands by less than this factor, so a wrong length cannot exhaust the memory.
+    if len / 256 > block.len() {
+        return Err(malformed("the length of a compressed block is too large"));
+    }
+    load(&lz4_flex::decompress(block, len).map_err(malformed)?)
+}
+
 /// Encodes `value` as a message to another process.
 pub fn encode<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
     postcard::to_extend(value, vec![MESSAGE_VERSION]).expect("plain data always encodes")

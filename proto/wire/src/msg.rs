@@ -91,6 +91,8 @@ pub enum ToSegd {
     },
     /// The only frame of a query stream. Asks for the segment's committed end.
     Committed,
+    /// The only frame of a stream that checks the link to the node.
+    Ping,
 }
 
 /// A message from a segd node to a router.
@@ -116,6 +118,9 @@ pub enum FromSegd {
     Records { next: Offset },
     /// The segment is decided: it ends at `end`, and `next` follows. This is the last frame.
     End { end: Offset, next: SegmentId },
+    /// Answers `Ping`. `keeps_up` is false while the node's disk or its link to metad fails or
+    /// hangs. Readers are then better served by other nodes.
+    Pong { keeps_up: bool },
     /// Answers `Committed` with the segment's first offset (`None`: not begun), its committed end,
     /// and its final end (`None`: not decided).
     Committed {

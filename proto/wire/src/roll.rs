@@ -189,6 +189,8 @@ pub enum RecoveryCause {
     DiskFailed,
     /// A node reported that the segment makes no progress.
     Stalled,
+    /// The primary's disk hung, or a router could not reach the primary.
+    Suspect,
     /// The primary's session with the leader broke, and the node opened no new one in time.
     SessionBroken,
 }

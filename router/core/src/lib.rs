@@ -9,6 +9,7 @@
 
 pub mod chain;
 pub mod forwarder;
+pub mod reach;
 pub mod tail;
 
 pub use chain::{Chains, Changes};

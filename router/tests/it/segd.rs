@@ -135,6 +135,7 @@ impl FakeNode {
         let last = match request.msg {
             ToSegd::AppendOpen => self.appends(id, reader, writer).await?,
             ToSegd::TailOpen { from, until: None } => self.tail(id, from, writer).await?,
+            ToSegd::Ping => FromSegd::Pong { keeps_up: true },
             ToSegd::Committed => FromSegd::Committed {
                 start: segment.start,
                 committed: segment.end,

@@ -34,6 +34,8 @@ pub struct Heartbeat {
     /// The node's disk is out of service. The leader recovers or moves the node's heads and gives
     /// it no new segments.
     pub disk_failed: bool,
+    /// For how long the node's disk has had writes to do and finished none.
+    pub disk_wait_ms: u64,
     /// The session on which the heartbeat arrived.
     pub session: SessionId,
     /// Round-trip time of the previous heartbeat, measured by the node. 0 if not known yet.
@@ -61,6 +63,8 @@ pub enum Input {
     Inventory(InventoryPage, ReplyId),
     /// A node's heartbeat stream ended, and the leader did not close it.
     SessionBroken { session: SessionId },
+    /// A router gets no answer from these nodes.
+    Unreachable { nodes: Vec<NodeId> },
     /// This incarnation of `node` reports on one segment.
     Report {
         node: NodeId,

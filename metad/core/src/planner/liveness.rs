@@ -42,6 +42,11 @@ pub(super) struct NodeLiveness {
     /// This leader has declared the node dead. The log may not have recorded that yet. An accepted
     /// heartbeat clears the flag.
     pub declared_dead: bool,
+    /// The number of periodic checks since the latest heartbeat. Unlike a time, it does not grow
+    /// while this leader is held up itself.
+    pub missed_checks: u64,
+    /// Until this time, a router's report that it cannot reach the node counts.
+    pub unreachable_until: Tick,
     /// The incarnation of another process that tries to register with this node's id, and the time
     /// of its first try.
     pub rival: Option<(Incarnation, Tick)>,
@@ -78,6 +83,10 @@ pub(super) struct Liveness {
     /// No node was responsive at the last check, so the leader declares none dead. All timeouts
     /// restart when that ends.
     isolated: bool,
+    /// The suspect nodes, in id order.
+    pub suspects: Vec<NodeId>,
+    /// No node is suspect before this time, because most nodes were unwell a moment ago.
+    pub no_suspects_until: Tick,
     /// When this leader was elected or last resumed from a pause.
     pub observing_since: Tick,
     /// When the leader next looks for dead nodes.
@@ -91,6 +100,8 @@ impl Liveness {
         Liveness {
             nodes: ids.map(|id| (*id, NodeLiveness::new(cx.now))).collect(),
             isolated: false,
+            suspects: Vec::new(),
+            no_suspects_until: cx.now,
             observing_since: cx.now,
             next_check: cx.now,
         }
@@ -118,6 +129,7 @@ impl Liveness {
     fn restart_timeouts(&mut self, now: Tick) {
         for node in self.nodes.values_mut() {
             node.last_seen = now;
+            node.missed_checks = 0;
             // The new `last_seen` must not count as proof that the node outlived a rival's try.
             node.rival = None;
         }
@@ -154,6 +166,7 @@ impl Planner {
         health.last_seen = cx.now;
         health.heartbeat = Some(beat);
         health.declared_dead = false;
+        health.missed_checks = 0;
         // Only a newer session replaces a broken one. A late heartbeat does not repair it.
         health.session.take_if(|session| session.id < beat.session);
         let session = health.session.get_or_insert(Session {
@@ -162,6 +175,9 @@ impl Planner {
         });
         if session.id == beat.session {
             session.round_trip_us = beat.round_trip_us;
+        }
+        if beat.disk_wait_ms > self.timing.node_disk_wait_ms {
+            self.update_suspects(cx);
         }
     }
 
@@ -194,6 +210,7 @@ impl Planner {
         for node in cx.meta.nodes() {
             let health = self.liveness.nodes.entry(node.id);
             let health = health.or_insert(NodeLiveness::new(cx.now));
+            health.missed_checks += 1;
             let mut timed_out = cx.now > health.last_seen.after_ms(self.timing.node_suspect_ms);
             match health.session.and_then(|session| session.grace_ends_at) {
                 Some(end) if end <= cx.now => timed_out = true,

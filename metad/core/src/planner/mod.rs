@@ -21,6 +21,7 @@ mod recovery;
 mod registration;
 mod reports;
 mod retention;
+mod suspects;
 mod uptime;
 
 pub use copies::{InventoryPage, RepairSettings};
@@ -139,6 +140,7 @@ impl Machine for Planner {
                 self.reply(reply, Answer::NotLeader)
             }
             _ if !self.leads => {}
+            Input::Unreachable { nodes } => self.on_unreachable(cx, &nodes),
             Input::SessionBroken { session } => self.on_session_broken(now, session),
             Input::Register(registration, reply) => self.on_register(cx, registration, reply),
             Input::Heartbeat(heartbeat, reply) => self.on_heartbeat(cx, heartbeat, reply),
@@ -174,6 +176,7 @@ impl Machine for Planner {
         }
         if now >= self.liveness.next_check {
             self.detect_dead_nodes(cx);
+            self.update_suspects(cx);
         }
         self.count_copies(cx);
         if now >= self.next_sweep {

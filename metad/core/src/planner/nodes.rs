@@ -114,10 +114,12 @@ impl Planner {
         let mut request = PlacementRequest::new(config, prior);
         request.min_usable = config.quorum().open();
         request.avoid = earlier.iter().map(primary).collect();
+        request.suspects = self.suspects();
         place(&self.node_loads(cx), &request)
     }
 
-    /// Chooses healthy replicas for the first segment of each range of a new topic, in range order.
+    /// Chooses the replicas for the first segment of each range of a new topic, in range order.
+    /// Only the quorum that opens a segment must be healthy.
     pub(super) fn place_topic(
         &self,
         cx: Context<'_>,
@@ -125,6 +127,8 @@ impl Planner {
     ) -> Result<Vec<Vec<NodeId>>, TooFewNodes> {
         let mut nodes = self.node_loads(cx);
         let mut request = PlacementRequest::new(config, &[]);
+        request.min_usable = config.quorum().open();
+        request.suspects = self.suspects();
         let place_range = |index| {
             request.rotation = index;
             place(&nodes, &request).inspect(|replicas| add_load(&mut nodes, replicas))

@@ -182,7 +182,9 @@ impl Planner {
     /// Returns whether the candidate's primary works and its replicas need not move.
     fn is_viable(&self, cx: Context<'_>, candidate: SegmentId) -> bool {
         let candidate = cx.meta.record(candidate);
-        !self.primary_failed(cx, candidate) && !self.should_move(cx, candidate)
+        !self.primary_failed(cx, candidate)
+            && !self.should_move(cx, candidate)
+            && !self.has_suspect_primary(cx, candidate)
     }
 
     /// Asks the old primary to release the oldest unviable candidate, or else the oldest. Only one

@@ -45,15 +45,15 @@ pub(super) struct AgentTimes {
 }
 
 impl Planner {
-    /// Returns whether head `id` is under recovery, has a failed primary, or was recently reported
-    /// stalled.
+    /// Returns whether head `id` is under recovery, has a failed or suspect primary, or was
+    /// recently reported stalled.
     pub(super) fn needs_recovery(&self, cx: Context<'_>, id: SegmentId) -> bool {
         let segment = cx.meta.record(id);
         let expiry_ms = self.timing.recovery_patience_ms * STALL_EXPIRY_FACTOR;
         let stalled_at = self.stalled_at.get(&id);
         let stalled = stalled_at.is_some_and(|at| cx.now < at.after_ms(expiry_ms));
         let failed = self.primary_failed(cx, segment) || cx.meta.is_inherited(id);
-        segment.recovery.is_some() || failed || stalled
+        segment.recovery.is_some() || failed || stalled || self.should_take_over(cx, id)
     }
 
     /// Proposes a recovery agent for head `id`, unless one is in flight or working; for a working
@@ -128,7 +128,8 @@ impl Planner {
     }
 
     /// Picks one of `nodes`. Above all it avoids damaged replicas, which have nothing to copy from;
-    /// then the agent that just failed; then the primary, where the fault most likely is.
+    /// then suspect nodes; then the agent that just failed; then the primary, where the fault most
+    /// likely is.
     fn choose_agent(
         &self,
         cx: Context<'_>,
@@ -144,6 +145,7 @@ impl Planner {
             let is_damaged = damaged.is_some_and(|damaged| damaged.contains(&node));
             (
                 is_damaged,
+                self.suspects().contains(&node),
                 Some(node) == previous,
                 node == segment.primary(),
             )
@@ -216,6 +218,13 @@ impl Planner {
             (RecoveryCause::Silent, primary.last_seen)
         } else if let Some(reported_at) = self.stalled_at.get(&id) {
             (RecoveryCause::Stalled, *reported_at)
+        } else if self.suspects().contains(&segment.primary()) {
+            let is_late = primary.missed_checks > self.timing.node_late_heartbeats;
+            if is_late {
+                (RecoveryCause::Silent, primary.last_seen)
+            } else {
+                (RecoveryCause::Suspect, at)
+            }
         } else {
             return; // Only the leader that appointed the agent knew the cause.
         };

@@ -55,7 +55,7 @@ impl Meta {
             return Err(Refusal::BadReplicas(why));
         }
         for replicas in placements {
-            self.check_replicas(replicas, config, config.replicas.into())?;
+            self.check_replicas(replicas, config, config.quorum().open())?;
         }
 
         let topic = TopicRecord {

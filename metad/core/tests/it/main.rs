@@ -8,6 +8,7 @@ mod disks;
 mod histories;
 mod copies;
 mod liveness;
+mod one_of_three;
 mod planner;
 mod recovery;
 mod registration;

@@ -76,6 +76,8 @@ pub struct Rig {
     pub failed_disks: BTreeSet<u32>,
     /// The journal end that each node's heartbeats report; 0 if it has no entry.
     pub journal_ends: BTreeMap<u32, u64>,
+    /// Since when the disk of each of these nodes hangs.
+    pub hanging_disks: BTreeMap<u32, Tick>,
     /// While set, no node reports a candidate as ready.
     pub opens_hang: bool,
     /// While set, primaries keep rolling and agents finish their recoveries without the test's
@@ -212,6 +214,10 @@ impl Rig {
             incarnation: Incarnation(self.running.get(&node).copied().unwrap_or(0)),
             free_bytes: 1 << 40,
             write_bytes_per_s: 0,
+            disk_wait_ms: self
+                .hanging_disks
+                .get(&node)
+                .map_or(0, |at| self.now.since(*at) / 1000),
             disk_failed: self.failed_disks.contains(&node),
             session: *self.sessions.entry(node).or_insert(SessionId(reply.0)),
             round_trip_us: 500,
@@ -400,7 +406,7 @@ impl Rig {
 
     fn run_nodes(&mut self) {
         if self.now >= self.next_beat {
-            self.next_beat = self.now.after_ms(500);
+            self.next_beat = self.now.after_ms(self.timing.node_heartbeat_ms);
             for node in self.running.keys().copied().collect::<Vec<_>>() {
                 if !self.heartbeat(node) && self.planner.leads() {
                     self.ask_to_register(node, self.running[&node]);

@@ -28,6 +28,8 @@ pub struct Chains {
     /// The version of metad's state that the newest update carried. 0 before the first.
     version: u64,
     nodes: BTreeMap<NodeId, NodeView>,
+    /// The nodes from which tails read sealed segments last. The router's own pings name them.
+    pub avoided: BTreeSet<NodeId>,
     /// All topics, deleted ones included.
     topics: BTreeMap<TopicId, TopicView>,
     /// The ids of the topics that are not deleted.

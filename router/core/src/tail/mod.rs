@@ -27,6 +27,8 @@ struct SourceReplica {
     segment: SegmentId,
     node: NodeId,
     stream: TailStream,
+    /// The relay chose the node for a sealed segment although it is avoided, and so stays there.
+    last_resort: bool,
     /// Decides when silence on `stream` makes the relay ask for the committed end or leave.
     silence: SilenceTimer,
 }

@@ -7,6 +7,13 @@ use seam_wire::{Certainty, ErrorCode, NodeId, Offset, SegmentId, WireError};
 /// The relay believes `OffsetOutOfRange` after this many rounds over all replicas.
 const OUT_OF_RANGE_ROUNDS: u32 = 2;
 
+/// Returns the nodes that can serve `segment` and are not avoided.
+fn preferred(chains: &Chains, segment: SegmentId) -> Vec<NodeId> {
+    let mut nodes = chains.readable_replicas(segment);
+    nodes.retain(|node| !chains.avoided.contains(node));
+    nodes
+}
+
 impl TailRelay {
     /// Counts a broken stream. Leaves the replica if it was the current stream, and schedules a new
     /// one if it was a candidate's. Ignores other streams. `error` is the cause, if known.
@@ -39,7 +46,7 @@ impl TailRelay {
     }
 
     /// Reacts once metad shows the current segment as sealed, when any replica can serve it: leaves
-    /// a dead node at once, and starts the stall timer for a live one.
+    /// a dead or avoided node at once, and starts the stall timer for a live one.
     pub(super) fn notice_seal(&mut self, cx: &mut Context<'_>) {
         if let RelayState::Reading(source) = &mut self.state
             && cx.chains.decision(source.segment).is_some()
@@ -47,6 +54,12 @@ impl TailRelay {
             let SourceReplica { node, stream, .. } = *source;
             if !cx.chains.is_alive(node) {
                 let error = WireError::retry(ErrorCode::Unavailable, format!("{node} is dead"));
+                self.on_broken(cx, stream, Some(error));
+            } else if cx.chains.avoided.contains(&node)
+                && !source.last_resort
+                && !preferred(cx.chains, source.segment).is_empty()
+            {
+                let error = WireError::retry(ErrorCode::Unavailable, format!("{node} is slow"));
                 self.on_broken(cx, stream, Some(error));
             } else if !source.silence.is_sealed() {
                 source.silence = SilenceTimer::Sealed(cx.now);
@@ -93,6 +106,10 @@ impl TailRelay {
         // Without a replica the relay waits for the next change of the metadata.
         self.state = RelayState::searching(segment);
         if let Some(segment) = segment.filter(|_| !nodes.is_empty()) {
+            // An avoided node may have the only copy, so it gets its turn after the others failed.
+            let better = preferred(chains, segment);
+            let untried = !better.is_empty() && self.failures as usize <= better.len();
+            let nodes = if untried { better } else { nodes };
             let node = nodes[(self.rotation % nodes.len() as u64) as usize];
             let source = self.open(cx, segment, node, Some(from));
             self.state = RelayState::Reading(source);
@@ -134,6 +151,7 @@ impl TailRelay {
             segment,
             node,
             stream,
+            last_resort: cx.chains.decision(segment).is_some() && cx.chains.avoided.contains(&node),
             silence: SilenceTimer::start(cx.now, &self.settings),
         }
     }

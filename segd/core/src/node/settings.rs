@@ -7,10 +7,10 @@ pub struct NodeSettings {
     pub report_retry_us: u64,
     /// The delay before a report is repeated that metad answered with "not done yet".
     pub report_later_us: u64,
-    /// The interval at which a roll is announced again while there is no usable candidate. If a
-    /// candidate has been ready for longer and is silent, the primary asks for another.
+    /// The interval at which a roll is announced again while there is no usable candidate.
     pub announce_retry_us: u64,
-    /// The interval at which the old primary pings its ready candidates.
+    /// The interval at which the old primary pings its ready candidates. If one leaves three pings
+    /// unanswered, the primary asks for another.
     pub ping_interval_us: u64,
     /// The interval at which `Open`, `SubscribeSeal` and a recovery's requests are repeated. A
     /// segment that has not begun repeats `SubscribeSeal` eight times more slowly.
@@ -62,7 +62,7 @@ impl Default for NodeSettings {
             ask_retry_us: 250_000,
             begin_retry_us: 50_000,
             resend_us: 500_000,
-            full_patience_us: 1_000_000,
+            full_patience_us: 500_000,
             stall_patience_us: 2_000_000,
             record_delay_us: 20_000,
             measures_delay_us: 500_000,

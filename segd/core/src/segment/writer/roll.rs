@@ -39,7 +39,7 @@ pub(crate) struct OutgoingRoll {
     requests_seen: u32,
     /// When the first `SoftMark` report was made.
     first_announced_at: Option<Tick>,
-    /// When the latest `SoftMark` report was made.
+    /// When the latest `SoftMark` report was made. Cleared when a candidate falls silent.
     last_announced_at: Option<Tick>,
     /// When the latest candidate became ready.
     ready_at: Option<Tick>,
@@ -72,11 +72,10 @@ impl OutgoingRoll {
     }
 
     /// Returns the attempt number to ask metad for. It exceeds that of the latest candidate, and so
-    /// asks for another one, if a ready candidate has not answered for a retry interval.
-    fn attempt_to_request(&self, cx: &Context<'_>) -> u32 {
-        let silent = self.handoff.ready().any(|(_, ready)| !ready.answers);
-        let ready_for_us = self.ready_at.map_or(0, |at| cx.now.since(at));
-        let replace = silent && ready_for_us > cx.settings.announce_retry_us;
+    /// asks for another one, if all ready candidates are silent.
+    fn attempt_to_request(&self) -> u32 {
+        let is_silent = |(id, _)| self.unanswered_pings.get(&id) > Some(&MAX_UNANSWERED_PINGS);
+        let replace = self.handoff.ready().next().is_some() && self.handoff.ready().all(is_silent);
         (self.handoff.last_attempt() + u32::from(replace)).max(1)
     }
 }
@@ -135,7 +134,7 @@ impl Writer {
             end: self.primary.assigned(),
             rate_bytes_per_s: self.marks.pace(now).rate_bytes_per_s,
             soft_mark_bytes: roll.stats.soft_mark_bytes,
-            attempt: roll.attempt_to_request(cx),
+            attempt: roll.attempt_to_request(),
             trace: cx.metadata.trace_ending(cx.segment),
         });
     }
@@ -199,6 +198,9 @@ impl Writer {
         for (id, candidate) in roll.handoff.ready().collect::<Vec<_>>() {
             let unanswered = roll.unanswered_pings.entry(id).or_default();
             *unanswered += 1;
+            if *unanswered == MAX_UNANSWERED_PINGS + 1 {
+                roll.last_announced_at = None; // Ask for another candidate at once.
+            }
             if *unanswered > MAX_UNANSWERED_PINGS {
                 roll.handoff.answers(id, false);
             }

@@ -1,0 +1,107 @@
+//! Moves the primaries away from a node that is not dead, but holds its ranges up.
+//!
+//! A node is *suspect* if its heartbeats are late, its disk hangs, or a router cannot reach it. The
+//! leader recovers its heads and places segments there last. Nothing is committed about the node,
+//! so a wrong suspicion costs one roll for each of its heads.
+//!
+//! Suspicion is relative. Unless most live nodes are clearly well, the cause is likely this leader,
+//! the network or an overload, where recoveries would only add work. No node is suspect then.
+
+use super::liveness::NodeLiveness;
+use super::{Context, Planner};
+use crate::state::records::SegmentRecord;
+use seam_wire::{NodeId, SegmentId};
+
+/// How a node looks by itself, from best to worst.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Condition {
+    Well,
+    /// Past half of a limit. Nodes that stall together cross the limit one after another, and this
+    /// margin keeps the first of them from becoming suspect.
+    Doubtful,
+    Bad,
+}
+
+impl Condition {
+    /// A `limit` of 0 means no limit.
+    fn of(value: u64, limit: u64) -> Condition {
+        if limit == 0 || value <= limit.div_ceil(2) {
+            Condition::Well
+        } else if value <= limit {
+            Condition::Doubtful
+        } else {
+            Condition::Bad
+        }
+    }
+}
+
+impl Planner {
+    /// Returns the suspect nodes, in id order.
+    pub fn suspects(&self) -> &[NodeId] {
+        &self.liveness.suspects
+    }
+
+    /// Notes that a router cannot reach `nodes`. That counts for `node_suspect_ms`.
+    pub(super) fn on_unreachable(&mut self, cx: Context<'_>, nodes: &[NodeId]) {
+        for id in nodes {
+            if let Some(health) = self.liveness.nodes.get_mut(id) {
+                health.unreachable_until = cx.now.after_ms(self.timing.node_suspect_ms);
+            }
+        }
+        self.update_suspects(cx);
+    }
+
+    /// Decides which nodes are suspect, and marks all ranges for reconciling if that changed.
+    pub(super) fn update_suspects(&mut self, cx: Context<'_>) {
+        let (mut live, mut well, mut suspects) = (0, 0, Vec::new());
+        for &id in cx.meta.nodes.keys().filter(|id| !self.is_lost(cx, **id)) {
+            live += 1;
+            match self.condition(cx, &self.health(cx, id)) {
+                Condition::Well => well += 1,
+                Condition::Doubtful => {}
+                Condition::Bad => suspects.push(id),
+            }
+        }
+        if well * 2 <= live && !suspects.is_empty() {
+            // Nodes also leave a common stall one after another. Do not blame the last of them.
+            self.liveness.no_suspects_until = cx.now.after_ms(3 * self.timing.node_heartbeat_ms);
+        }
+        if cx.now < self.liveness.no_suspects_until {
+            suspects.clear();
+        }
+        if suspects != self.liveness.suspects {
+            self.liveness.suspects = suspects;
+            self.dirty.extend(cx.meta.ranges.keys());
+        }
+    }
+
+    fn condition(&self, cx: Context<'_>, health: &NodeLiveness) -> Condition {
+        let (Some(beat), timing) = (health.heartbeat, &self.timing) else {
+            return Condition::Doubtful;
+        };
+        if cx.now < health.unreachable_until {
+            return Condition::Bad;
+        }
+        // A node waits for each answer, so a distant one sends fewer heartbeats.
+        let two_round_trips = beat.round_trip_us / 500 / timing.node_heartbeat_ms.max(1);
+        let missed = health.missed_checks.saturating_sub(two_round_trips);
+        Condition::of(missed, timing.node_late_heartbeats)
+            .max(Condition::of(beat.disk_wait_ms, timing.node_disk_wait_ms))
+    }
+
+    /// Returns whether the segment's primary is suspect, and a new segment would get a better one.
+    pub(super) fn has_suspect_primary(&self, cx: Context<'_>, segment: &SegmentRecord) -> bool {
+        let place = || self.place_candidate(cx, cx.meta.config_of(segment), &segment.replicas, &[]);
+        self.suspects().contains(&segment.primary())
+            && place().is_ok_and(|replicas| !self.suspects().contains(&replicas[0]))
+    }
+
+    /// Returns whether head `id` has a suspect primary, and its other replicas can recover it and
+    /// acknowledge records without that node.
+    pub(super) fn should_take_over(&self, cx: Context<'_>, id: SegmentId) -> bool {
+        let head = cx.meta.record(id);
+        let helps = |id: &&NodeId| self.is_reachable(cx, **id) && !self.suspects().contains(id);
+        self.has_suspect_primary(cx, head)
+            && head.replicas.iter().filter(helps).count() >= head.quorum().open()
+    }
+}

@@ -1,0 +1,150 @@
+//! Compares what this build writes with golden bytes: recorded bytes that lie beside the tests.
+//!
+//! A test only names its types. This crate makes up values that cover all their fields and
+//! variants, so none can be added or changed unnoticed. With `SEAM_RECORD=1` the tests write the
+//! files. `docs/formats.md` says when that is right.
+
+mod sample;
+
+use seam_wire::codec::{self, CodecError};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+/// Ends the label of stored bytes that this build no longer writes, but must still read.
+const EARLIER: &str = " (earlier)";
+const BYTES_PER_LINE: usize = 48;
+
+/// A label, whose first word names the format, and its bytes.
+type Entry = (String, Vec<u8>);
+type Loader = fn(&[u8]) -> Result<(), CodecError>;
+
+/// Collects the bytes for one golden file.
+#[must_use = "call `check`"]
+pub struct Golden {
+    path: PathBuf,
+    entries: Vec<Entry>,
+    /// Reads each stored format, by its name.
+    loaders: BTreeMap<&'static str, Loader>,
+    empty_field: Option<&'static str>,
+}
+
+impl Golden {
+    /// Starts the file `tests/golden/NAME.hex` of the crate under test.
+    pub fn new(name: &str) -> Self {
+        Golden {
+            path: format!("tests/golden/{name}.hex").into(),
+            entries: Vec::new(),
+            loaders: BTreeMap::new(),
+            empty_field: None,
+        }
+    }
+
+    /// Leaves lists in fields of this name empty, because made-up elements would be invalid.
+    pub fn with_empty(mut self, field: &'static str) -> Self {
+        self.empty_field = Some(field);
+        self
+    }
+
+    /// Adds all variants of a stored type. `name` is one word.
+    pub fn stored<T: Serialize + DeserializeOwned>(mut self, name: &'static str) -> Self {
+        for (variants, value) in sample::all::<T>(self.empty_field) {
+            self = self.stored_value(name, &variants, &value);
+        }
+        self
+    }
+
+    /// Adds one value of a stored type.
+    pub fn stored_value<T: Serialize + DeserializeOwned>(
+        mut self,
+        name: &'static str,
+        label: &str,
+        value: &T,
+    ) -> Self {
+        let bytes = codec::store(value);
+        let again = codec::load::<T>(&bytes).map(|value| codec::store(&value));
+        assert_eq!(
+            again.as_ref(),
+            Ok(&bytes),
+            "{name} {label} does not survive a round trip"
+        );
+        self.loaders
+            .insert(name, |bytes| codec::load::<T>(bytes).map(drop));
+        self.bytes(&format!("{name} {label}"), &bytes)
+    }
+
+    /// Adds all variants of a message type. `name` is one word.
+    pub fn message<T: Serialize + DeserializeOwned>(mut self, name: &str) -> Self {
+        for (variants, value) in sample::all::<T>(self.empty_field) {
+            self = self.bytes(&format!("{name} {variants}"), &codec::encode(&value));
+        }
+        self
+    }
+
+    /// Adds bytes that have a layout of their own, such as a header.
+    pub fn bytes(mut self, label: &str, bytes: &[u8]) -> Self {
+        self.entries
+            .push((label.trim_end().to_owned(), bytes.to_vec()));
+        self
+    }
+
+    /// Panics if this build cannot read some recorded stored bytes, or writes other bytes than the
+    /// recorded ones. With `SEAM_RECORD` set, it rewrites the file in the second case.
+    pub fn check(mut self) {
+        let text = std::fs::read_to_string(&self.path).unwrap_or_default();
+        let (recorded, path) = (parse(&text), self.path.display());
+        for (label, bytes) in &recorded {
+            let name = label.split(' ').next().unwrap_or_default();
+            let Some(load) = self.loaders.get(name) else {
+                continue;
+            };
+            if let Err(why) = load(bytes) {
+                panic!("{path}: this build cannot read the stored {label}: {why}");
+            }
+            if !self.entries.iter().any(|(_, written)| written == bytes) {
+                let label = format!("{}{EARLIER}", label.trim_end_matches(EARLIER));
+                self.entries.push((label, bytes.clone()));
+            }
+        }
+        if std::env::var_os("SEAM_RECORD").is_some() {
+            std::fs::create_dir_all("tests/golden").expect("the crate's folder is writable");
+            return std::fs::write(&self.path, print(&self.entries)).expect("the file is writable");
+        }
+        let is_changed =
+            |entry: &&Entry| !recorded.contains(entry) || !self.entries.contains(entry);
+        let changed = self.entries.iter().chain(&recorded).filter(is_changed);
+        let labels = Vec::from_iter(changed.map(|(label, _)| label));
+        assert!(
+            labels.is_empty(),
+            "{path}: the format changed; see docs/formats.md: {labels:#?}"
+        );
+    }
+}
+
+/// Writes each label on a line, and its bytes in hexadecimal on indented lines below.
+fn print(entries: &[Entry]) -> String {
+    let mut text = String::new();
+    for (label, bytes) in entries {
+        text += label;
+        for line in bytes.chunks(BYTES_PER_LINE) {
+            text += "\n  ";
+            text.extend(line.iter().map(|byte| format!("{byte:02x}")));
+        }
+        text += "\n";
+    }
+    text
+}
+
+fn parse(text: &str) -> Vec<Entry> {
+    let mut entries: Vec<Entry> = Vec::new();
+    for line in text.lines() {
+        if let (Some(hex), Some((_, bytes))) = (line.strip_prefix("  "), entries.last_mut()) {
+            let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).expect("hexadecimal digits");
+            bytes.extend((0..hex.len()).step_by(2).map(byte));
+        } else {
+            entries.push((line.to_owned(), Vec::new()));
+        }
+    }
+    entries
+}

@@ -1,0 +1,58 @@
+//! Pings the live nodes while clients use this router. Tails avoid a node that is silent or does
+//! not keep up, and metad learns of a silent one, so that it moves the node's primaries.
+
+use crate::router::Router;
+use router_core::reach::Reach;
+use seam_transport::meta_client::MetaClient;
+use seam_wire::NodeId;
+use seam_wire::frame::Frame;
+use seam_wire::msg::{FromSegd, ToSegd};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::task::JoinSet;
+
+/// Runs a round every `limits.ping_ms`. Returns at once if that is 0, and otherwise never.
+pub async fn run(router: Arc<Router>, metad: MetaClient) {
+    let (mut pings, mut reports) = (JoinSet::new(), JoinSet::new());
+    let (mut reach, mut logged) = (Reach::default(), Vec::new());
+    let period = Duration::from_millis(router.limits.ping_ms);
+    while !period.is_zero() {
+        tokio::time::sleep(period).await;
+        while let Some(Ok((node, answer))) = pings.try_join_next() {
+            reach.end_ping(node, answer);
+        }
+        let mut nodes = BTreeSet::new();
+        if !router.streams.is_empty() {
+            nodes.extend(router.metadata.read().live_nodes().map(|node| node.id));
+        }
+        for node in reach.begin_round(&nodes) {
+            let router = router.clone();
+            pings.spawn(async move {
+                let answer = tokio::time::timeout(router.limits.query(), ping(&router, node));
+                (node, answer.await.ok().flatten())
+            });
+        }
+        router.metadata.avoid(reach.avoided());
+
+        let silent = reach.unreachable();
+        for node in silent.iter().filter(|node| !logged.contains(*node)) {
+            tracing::warn!(%node, "a node does not answer; check it and this router's link to it");
+        }
+        logged.clone_from(&silent);
+        if let Some(Ok(Err(error))) = reports.try_join_next() {
+            tracing::debug!(?error, "cannot tell metad about silent nodes");
+        }
+        if reports.is_empty() && !silent.is_empty() {
+            let metad = metad.clone();
+            reports.spawn(async move { metad.unreachable(&silent).await });
+        }
+    }
+}
+
+/// Returns whether `node` keeps up, or `None` if it gave no answer.
+async fn ping(router: &Router, node: NodeId) -> Option<bool> {
+    let request = router.nodes.request(node, Frame::new(ToSegd::Ping));
+    let answer = request.await.ok()?.read::<FromSegd>().await.ok()??;
+    Some(answer.msg == FromSegd::Pong { keeps_up: true })
+}
