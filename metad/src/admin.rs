@@ -6,7 +6,7 @@
 use crate::engine::{Engine, EngineGuard};
 use crate::log::Log;
 use crate::status::{authorize, bad_request, name_leader, not_leader, read_failed, rejection};
-use crate::views::{cluster_health, node_infos, topic_info};
+use crate::views::{cluster_health, node_infos, topic_info, topic_infos};
 use metad_core::{Answer, Input};
 use seam_grpc::admin_server::Admin;
 use seam_grpc::{AdminMessage, StatusRequest, StatusResponse};
@@ -83,8 +83,7 @@ impl Admin for AdminService {
             AdminRequest::Members(request) => self.serve_members(request).await?,
             AdminRequest::ListTopics => {
                 let guard = self.lock_current().await?;
-                let topics = guard.meta().topics().map(|topic| topic_info(&guard, topic));
-                AdminMessage::pack(&Vec::from_iter(topics))
+                AdminMessage::pack(&topic_infos(&guard))
             }
             AdminRequest::DescribeTopic(name) => {
                 let guard = self.lock_current().await?;

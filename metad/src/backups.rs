@@ -45,9 +45,8 @@ impl BackupsService {
         if let Some((bytes, _)) = last.as_ref().filter(|(_, until)| Instant::now() < *until) {
             return bytes.clone();
         }
-        let guard = self.engine.lock();
-        let (version, snapshot) = (guard.meta().version(), guard.meta().snapshot());
-        drop(guard);
+        let meta = self.engine.state();
+        let (version, snapshot) = (meta.version(), meta.snapshot());
         let bytes = Bytes::from(backup::encode(version, &snapshot));
         let reuse = Duration::from_millis(bytes.len() as u64 * 1000 / self.bytes_per_s.max(1));
         *last = Some((bytes.clone(), Instant::now() + reuse.min(LONGEST_REUSE)));

@@ -114,6 +114,12 @@ impl Engine {
         EngineGuard { core, now }
     }
 
+    /// Returns a copy of the state, for work that is too slow to do under the lock. The copy shares
+    /// the records of the segments.
+    pub fn state(&self) -> Meta {
+        self.lock().meta().clone()
+    }
+
     /// Returns a higher number on each call, for session and reply ids.
     pub fn unique_number(&self) -> u64 {
         self.next_number.fetch_add(1, Ordering::Relaxed)
@@ -248,7 +254,7 @@ impl StateMachine for Applier {
     }
 
     fn snapshot(&self) -> Vec<u8> {
-        self.0.lock().meta().snapshot()
+        self.0.state().snapshot()
     }
 
     fn restore(&mut self, _index: u64, snapshot: &[u8]) -> Result<(), RestoreError> {

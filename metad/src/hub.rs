@@ -47,6 +47,9 @@ pub enum HubRead {
 }
 
 const MAX_UPDATES_PER_READ: usize = 64;
+/// A larger update, such as the deletion of a huge topic, might not fit into a gRPC message.
+/// Watchers then get the whole state, which comes in parts.
+const MAX_UPDATE_ITEMS: usize = 32_768;
 
 /// Encodes a [`MetaUpdate`]. `reset` marks it as part of a snapshot that replaces all that the
 /// watcher knows.
@@ -73,6 +76,9 @@ impl Hub {
     /// Adds an update and wakes the watchers. `version` must be one above the newest. Evicts old
     /// updates beyond the limits.
     pub fn publish(&self, version: u64, items: Vec<MetaItem>) {
+        if items.len() > MAX_UPDATE_ITEMS {
+            return self.reset(version);
+        }
         let update = encode_update(version, false, items);
         let mut ring = self.ring.lock();
         debug_assert_eq!(ring.base + ring.updates.len() as u64 + 1, version);
@@ -154,6 +160,19 @@ mod tests {
         }
         assert_eq!(versions(hub.after(7)), [8, 9]);
         assert_eq!(hub.after(6), HubRead::TooOld);
+    }
+
+    #[test]
+    fn a_huge_update_sends_watchers_to_the_whole_state() {
+        let (hub, next_segment) = (Hub::new(8, usize::MAX), seam_wire::SegmentId(1));
+        hub.publish(
+            1,
+            vec![MetaItem::Ids { next_segment }; MAX_UPDATE_ITEMS + 1],
+        );
+        assert_eq!(
+            (hub.after(0), hub.after(1)),
+            (HubRead::TooOld, HubRead::UpToDate)
+        );
     }
 
     #[test]

@@ -113,11 +113,11 @@ pub fn register(registry: &Registry, engine: Arc<Engine>, log: Log) {
 pub fn status_json(engine: &Engine, name: &str) -> String {
     let log = engine.log().status();
     let leadership = engine.log().leadership().borrow().clone();
-    let guard = engine.lock();
+    let meta = engine.state();
     serde_json::json!({
         "name": name,
         "leader": leadership.leader,
-        "leads": guard.planner().leads(),
+        "leads": *engine.leads.borrow(),
         "term": log.term,
         "last_index": log.last_index,
         "applied_index": log.applied_index,
@@ -126,9 +126,9 @@ pub fn status_json(engine: &Engine, name: &str) -> String {
         "log_bytes": log.log_bytes,
         "snapshot_bytes": log.snapshot_bytes,
         "failed": log.failed,
-        "version": guard.meta().version(),
-        "state_hash": format!("{:016x}", guard.meta().hash()),
-        "candidates": guard.meta().counters(),
+        "version": meta.version(),
+        "state_hash": format!("{:016x}", meta.hash()),
+        "candidates": meta.counters(),
         "watchers": engine.metrics.watchers.get(),
     })
     .to_string()

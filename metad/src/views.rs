@@ -7,16 +7,48 @@ use seam_wire::admin::{NodeInfo, RangeInfo, RecoveryInfo, SegmentInfo, TopicInfo
 use seam_wire::health::{ClusterHealth, NodeCopies};
 use seam_wire::meta::{NodeState, TopicView};
 
+/// An answer lists about this many segments at most. That keeps it below gRPC's message limit, and
+/// bounds the time under the engine's lock.
+const MAX_LISTED_SEGMENTS: usize = 50_000;
+
+/// Describes all topics, in name order.
+pub fn topic_infos(view: &EngineGuard<'_>) -> Vec<TopicInfo> {
+    let topics = Vec::from_iter(view.meta().topics());
+    let limit = chain_limit(view, &topics);
+    Vec::from_iter(topics.into_iter().map(|topic| describe(view, topic, limit)))
+}
+
 /// Describes a topic with the chain and the candidates of each range.
 pub fn topic_info(view: &EngineGuard<'_>, topic: TopicView) -> TopicInfo {
+    let limit = chain_limit(view, std::slice::from_ref(&topic));
+    describe(view, topic, limit)
+}
+
+/// Returns how many segments of each chain an answer about `topics` may list.
+fn chain_limit(view: &EngineGuard<'_>, topics: &[TopicView]) -> usize {
+    let sealed = topics
+        .iter()
+        .map(|topic| view.meta().sealed_count(topic.id));
+    if sealed.sum::<u64>() <= MAX_LISTED_SEGMENTS as u64 {
+        return usize::MAX;
+    }
+    MAX_LISTED_SEGMENTS.div_ceil(topics.iter().map(|topic| topic.ranges.len()).sum())
+}
+
+fn describe(view: &EngineGuard<'_>, topic: TopicView, chain_limit: usize) -> TopicInfo {
     let meta = view.meta();
     let ranges = topic.ranges.iter().filter_map(|id| meta.range(*id));
     let ranges = ranges.map(|range| {
-        let ids = meta.chain(range.id).chain(meta.candidates(range.id));
+        let chain = meta.chain_end(range.id, chain_limit);
+        let ids = chain
+            .iter()
+            .copied()
+            .chain(meta.candidates_after(range.id, &chain));
         RangeInfo {
             id: range.id.0,
             index: range.index,
             segments: ids.filter_map(|id| segment_info(view, id)).collect(),
+            truncated: chain.first().copied() != meta.chain(range.id).next(),
             start: range.start.0,
             sealed_bytes: range.sealed_bytes,
             stuck: view.planner().stuck(view.now, meta, range.id),

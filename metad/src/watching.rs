@@ -8,7 +8,6 @@ use bytes::Bytes;
 use futures::Stream;
 use seam_grpc::WatchUpdate;
 use seam_wire::meta::MetaItem;
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -30,7 +29,7 @@ struct Watcher {
     /// All updates up to and including this version are sent or in `unsent`.
     version: u64,
     /// Encoded updates to send next, oldest first.
-    unsent: VecDeque<Bytes>,
+    unsent: Box<dyn Iterator<Item = Bytes> + Send>,
     /// After this time without an update, the stream sends an empty one as a keep-alive.
     idle: Duration,
     /// Since when this member has applied less than the watcher has seen, if it has. The stream
@@ -51,16 +50,14 @@ pub fn watch(
         _open: GaugeGuard::new(&engine.metrics.watchers),
         changes: engine.hub.changes(),
         version: after_version,
-        unsent: VecDeque::new(),
+        unsent: Box::new(std::iter::empty()),
         idle,
         behind_since: None,
     };
     if after_version == 0 || engine.hub.after(after_version) == HubRead::TooOld {
-        let guard = engine.lock();
-        watcher.version = guard.meta().version();
-        let items = guard.meta().all_items();
-        drop(guard);
-        watcher.unsent = snapshot_parts(watcher.version, items).into();
+        let meta = engine.state();
+        watcher.version = meta.version();
+        watcher.unsent = Box::new(snapshot_parts(watcher.version, meta.into_items()));
         engine.metrics.watch_snapshots.inc();
     }
     futures::stream::try_unfold(watcher, |mut watcher| async move {
@@ -78,14 +75,14 @@ pub fn watch(
 impl Watcher {
     async fn next(&mut self) -> Result<Bytes, Status> {
         loop {
-            if let Some(update) = self.unsent.pop_front() {
+            if let Some(update) = self.unsent.next() {
                 return Ok(update);
             }
             match self.engine.hub.after(self.version) {
                 HubRead::Updates(updates) => {
                     self.behind_since = None;
                     self.version += updates.len() as u64;
-                    self.unsent = updates.into();
+                    self.unsent = Box::new(updates.into_iter());
                     continue;
                 }
                 HubRead::TooOld => {
@@ -114,13 +111,16 @@ impl Watcher {
 
 /// Splits a snapshot into messages of bounded size. All but the last carry version 0, so a watcher
 /// that is interrupted asks for a new snapshot.
-fn snapshot_parts(version: u64, mut items: Vec<MetaItem>) -> Vec<Bytes> {
-    let mut parts = Vec::new();
-    while items.len() > PART_ITEMS {
-        parts.push(encode_update(0, true, items.drain(..PART_ITEMS).collect()));
-    }
-    parts.push(encode_update(version, true, items));
-    parts
+fn snapshot_parts(
+    version: u64,
+    items: impl Iterator<Item = MetaItem>,
+) -> impl Iterator<Item = Bytes> {
+    let mut rest = Some(items.peekable());
+    std::iter::from_fn(move || {
+        let part = rest.as_mut()?.take(PART_ITEMS).collect();
+        let is_last = rest.take_if(|rest| rest.peek().is_none()).is_some();
+        Some(encode_update(if is_last { version } else { 0 }, true, part))
+    })
 }
 
 #[cfg(test)]
@@ -135,14 +135,13 @@ mod tests {
     fn a_large_snapshot_comes_in_parts_and_only_the_last_has_its_version() {
         let ids = (0..=PART_ITEMS as u64 * 2).map(seam_wire::SegmentId);
         let items = Vec::from_iter(ids.map(|next_segment| MetaItem::Ids { next_segment }));
-        let parts: Vec<MetaUpdate> = snapshot_parts(9, items.clone())
-            .iter()
-            .map(|part| seam_wire::codec::decode(part).unwrap())
+        let parts: Vec<MetaUpdate> = snapshot_parts(9, items.iter().cloned())
+            .map(|part| seam_wire::codec::decode(&part).unwrap())
             .collect();
         assert_eq!(Vec::from_iter(parts.iter().map(|p| p.version)), [0, 0, 9]);
         assert!(parts.iter().all(|part| part.reset));
         assert!(parts.into_iter().flat_map(|part| part.items).eq(items));
-        assert_eq!(snapshot_parts(3, Vec::new()).len(), 1);
+        assert_eq!(snapshot_parts(3, std::iter::empty()).count(), 1);
     }
 
     /// Returns an engine whose hub has room for four updates.

@@ -4,6 +4,7 @@
 
 mod cluster;
 mod copies;
+mod million;
 mod nodes;
 mod process;
 #[path = "../../log/tests/conformance/relay.rs"]

@@ -51,6 +51,7 @@ async fn a_client_leaves_a_frozen_member_for_another() {
     let config = MetaClientConfig {
         attempt_timeout_ms: 300,
         stall_ms: 300,
+        first_update_ms: 300,
         ..MetaClientConfig::default()
     };
     let tls = cluster.tls("segd-1", Role::Segd);

@@ -14,7 +14,7 @@ pub fn list(topics: &[TopicInfo], out: &mut Out) -> Result<()> {
     }
     let row = |topic: &TopicInfo| {
         let config = &topic.config;
-        let segments = topic.ranges.iter().flat_map(RangeInfo::chain);
+        let heads = topic.ranges.iter().filter_map(RangeInfo::head);
         vec![
             topic.name.clone(),
             config.ranges.to_string(),
@@ -23,7 +23,7 @@ pub fn list(topics: &[TopicInfo], out: &mut Out) -> Result<()> {
             units::bytes_rough(config.segment_bytes),
             config.anticipation.to_string(),
             config.placement.to_string(),
-            segments.count().to_string(),
+            (topic.copies.sealed + heads.count() as u64).to_string(),
             copies_cell(topic).to_owned(),
         ]
     };
@@ -61,6 +61,9 @@ pub fn describe(topic: &TopicInfo, out: &mut Out) -> Result<()> {
         let RangeInfo { index, start, .. } = range;
         let sealed = units::bytes_rough(range.sealed_bytes) + " in sealed segments";
         out.line(format!("\nrange {index}, from offset {start}, {sealed}"))?;
+        if range.truncated {
+            out.line("the topic has too many segments to list; these are the newest")?;
+        }
         if let Some(why) = &range.stuck {
             let remedy = format!("seam range accept-loss {} --range {index}", topic.name);
             out.line(format!("  STUCK: {why} (`{remedy}`)"))?;

@@ -50,7 +50,7 @@ impl Meta {
         let counts = self.counters;
         let add_up = counts.made == counts.used + counts.reclaimed + counts.open;
         checker(counts)(add_up, "R10: candidates made = used + reclaimed + open")?;
-        for (id, segment) in changed.filter_map(|id| self.segments.get_key_value(id)) {
+        for (id, segment) in changed.filter_map(|id| Some((id, self.segments.get(id)?))) {
             self.check_segment(*id, segment)?;
         }
         if self.segments.len() <= FULL_CHECK_MAX_SEGMENTS {
@@ -62,7 +62,7 @@ impl Meta {
     /// Checks the whole state, and returns the first broken invariant.
     pub(super) fn check_invariants(&self) -> Result<(), BrokenInvariant> {
         self.check_references()?;
-        for (id, segment) in &self.segments {
+        for (id, segment) in self.segments.iter() {
             self.check_segment(*id, segment)?;
         }
         for range in self.ranges.keys() {
@@ -76,7 +76,7 @@ impl Meta {
         const RULE: &str = "every id was allocated, and names a record that exists or may be gone";
         let exists = |id: &SegmentId| self.segments.contains_key(id);
         let resolves = |id, may_be_gone| exists(&id) || (may_be_gone && self.is_gone(id));
-        for (id, s) in &self.segments {
+        for (id, s) in self.segments.iter() {
             let topic = self.topics.get(&s.topic);
             let agent_candidate = s.recovery.as_ref().map(|recovery| recovery.candidate);
             let valid = id.0 < self.next_segment
@@ -213,7 +213,7 @@ impl Meta {
             reclaimed: self.removed_unchosen,
             open: 0,
         };
-        for (id, s) in &self.segments {
+        for (id, s) in self.segments.iter() {
             holdings.add(s);
             counts.made += 1;
             counts.used += u64::from(s.chosen);

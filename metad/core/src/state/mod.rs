@@ -19,6 +19,7 @@ mod reclaim;
 pub(crate) mod records;
 mod roll;
 mod snapshot;
+mod table;
 mod topics;
 mod transitions;
 mod trim;
@@ -39,6 +40,7 @@ use seam_wire::meta::{MetaItem, NodeView, SegmentView};
 use seam_wire::{NodeId, RangeId, SegmentId, TopicId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use table::SegmentTable;
 
 /// What became of all candidates so far. `made == used + reclaimed + open` (invariant R10).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -79,7 +81,7 @@ pub struct Meta {
     pub(crate) ranges: BTreeMap<RangeId, RangeRecord>,
     /// Every segment that may still be on the disk of a live node. A segment also stays until its
     /// candidates are removed.
-    pub(crate) segments: BTreeMap<SegmentId, SegmentRecord>,
+    pub(crate) segments: SegmentTable,
     /// An index of the reclaiming and trimmed segments, which wait for their replicas to delete
     /// them.
     discarded: BTreeSet<SegmentId>,
@@ -152,7 +154,7 @@ impl Meta {
             topics: BTreeMap::new(),
             names: BTreeMap::new(),
             ranges: BTreeMap::new(),
-            segments: BTreeMap::new(),
+            segments: SegmentTable::default(),
             discarded: BTreeSet::new(),
             counters: CandidateCounts::default(),
             holdings: Holdings::default(),

@@ -163,11 +163,34 @@ impl Meta {
         std::iter::successors(first, |id| self.segments.get(id)?.next_in_chain())
     }
 
+    /// Returns the last `count` segments of [`Meta::chain`], without walking the others.
+    pub fn chain_end(&self, range: RangeId, count: usize) -> Vec<SegmentId> {
+        let head = self.ranges.get(&range).and_then(|range| range.head);
+        let prior = |id: &SegmentId| {
+            self.record(*id)
+                .prior
+                .filter(|id| self.sealed(*id).is_some())
+        };
+        let mut ids = Vec::from_iter(std::iter::successors(head, prior).take(count));
+        ids.reverse();
+        ids
+    }
+
+    /// Returns the number of a topic's sealed segments that are not trimmed.
+    pub fn sealed_count(&self, topic: TopicId) -> u64 {
+        self.holdings.by_topic.get(topic).count
+    }
+
     /// Returns a range's planned, ready and reclaiming candidates, in id order. Omits the
     /// candidates of segments that have left the chain.
     pub fn candidates(&self, range: RangeId) -> Vec<SegmentId> {
+        self.candidates_after(range, &Vec::from_iter(self.chain(range)))
+    }
+
+    /// Like [`Meta::candidates`], for only this part of the chain.
+    pub fn candidates_after(&self, range: RangeId, chain: &[SegmentId]) -> Vec<SegmentId> {
         let roots = self.ranges.get(&range).into_iter().flat_map(|r| &r.roots);
-        let successors = self.chain(range).flat_map(|id| &self.record(id).candidates);
+        let successors = chain.iter().flat_map(|id| &self.record(*id).candidates);
         let mut found = self.with_descendants(roots.chain(successors).copied().collect());
         found.sort_unstable();
         found
@@ -212,14 +235,24 @@ impl Meta {
     /// Returns everything that a new watcher needs: all nodes, topics (deleted ones too) and
     /// segments, and the next segment id. That id is left out if no segment was ever created.
     pub fn all_items(&self) -> Vec<MetaItem> {
+        self.clone().into_items().collect()
+    }
+
+    /// Like [`Meta::all_items`], but builds each segment's view only when it is needed.
+    pub fn into_items(self) -> impl Iterator<Item = MetaItem> {
         let topics = self.topics.keys().filter_map(|id| self.topic(*id));
+        let mut first: Vec<_> = self.nodes().cloned().map(MetaItem::Node).collect();
+        first.extend(topics.map(MetaItem::Topic));
         let next_segment = self.next_segment();
-        let mut items: Vec<_> = self.nodes().cloned().map(MetaItem::Node).collect();
-        items.extend(topics.map(MetaItem::Topic));
-        items.extend(self.segments().map(MetaItem::Segment));
-        items.extend((next_segment > SegmentId(1)).then_some(MetaItem::Ids { next_segment }));
-        items.extend(self.history_point().map(MetaItem::History));
-        items
+        let ids = (next_segment > SegmentId(1)).then_some(MetaItem::Ids { next_segment });
+        let history = self.history_point().map(MetaItem::History);
+        let mut from = SegmentId(0);
+        let segments = std::iter::from_fn(move || {
+            let (&id, record) = self.segments.range(from..).next()?;
+            from = SegmentId(id.0 + 1);
+            Some(MetaItem::Segment(self.view(id, record)))
+        });
+        first.into_iter().chain(segments).chain(ids).chain(history)
     }
 
     /// Returns each reclaiming or trimmed segment, with the replicas that have not yet confirmed

@@ -60,7 +60,8 @@ impl Page {
     }
 
     fn stored(&self) -> &Bytes {
-        self.stored.get_or_init(|| codec::store_compressed(&self.rows).into())
+        self.stored
+            .get_or_init(|| codec::store_compressed(&self.rows).into())
     }
 }
 
@@ -111,18 +112,31 @@ impl SegmentTable {
         Some(record)
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = (&SegmentId, &SegmentRecord)> {
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = (&SegmentId, &SegmentRecord)> {
         self.range(..)
     }
 
-    pub fn range(&self, ids: impl RangeBounds<SegmentId>) -> impl Iterator<Item = (&SegmentId, &SegmentRecord)> {
+    pub fn range(
+        &self,
+        ids: impl RangeBounds<SegmentId>,
+    ) -> impl DoubleEndedIterator<Item = (&SegmentId, &SegmentRecord)> {
         let page = |bound: Bound<&SegmentId>| match bound {
             Bound::Included(id) | Bound::Excluded(id) => Bound::Included(page_of(id)),
             Bound::Unbounded => Bound::Unbounded,
         };
-        let pages = self.pages.range((page(ids.start_bound()), page(ids.end_bound())));
-        let rows = pages.flat_map(|(_, page)| &page.rows);
-        rows.filter_map(move |(id, record)| ids.contains(id).then_some((id, record)))
+        let pages = self
+            .pages
+            .range((page(ids.start_bound()), page(ids.end_bound())));
+        pages.flat_map(move |(_, page)| {
+            let (start, end) = (ids.start_bound(), ids.end_bound());
+            let from = page
+                .rows
+                .partition_point(|(id, _)| !(start, Bound::Unbounded).contains(id));
+            let to = page
+                .rows
+                .partition_point(|(id, _)| (Bound::Unbounded, end).contains(id));
+            page.rows[from..to].iter().map(|(id, record)| (id, record))
+        })
     }
 }
 
@@ -148,7 +162,9 @@ impl<'de> Deserialize<'de> for SegmentTable {
                 rows: codec::load_compressed(&stored).map_err(D::Error::custom)?,
                 stored: stored.into(),
             };
-            let ordered = page.rows.is_sorted_by(|(a, _), (b, _)| a < b && page_of(a) == page_of(b));
+            let ordered = page
+                .rows
+                .is_sorted_by(|(a, _), (b, _)| a < b && page_of(a) == page_of(b));
             let number = page.rows.first().map(|(id, _)| page_of(id));
             let number = number.filter(|number| ordered && !table.pages.contains_key(number));
             let number = number.ok_or_else(|| D::Error::custom("a page has the wrong segments"))?;

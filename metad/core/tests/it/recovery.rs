@@ -243,7 +243,7 @@ fn the_record_of_a_recovery_gives_its_cause_and_the_duration_of_each_step() {
     let record = record_after(Rig::stop);
     let stats = record.recovery.unwrap();
     assert_eq!(stats.cause, Some(RecoveryCause::Silent));
-    assert!((3_000_000..5_000_000).contains(&stats.detect_us));
+    assert!((600_000..1_000_000).contains(&stats.detect_us));
     assert_eq!((stats.epoch, stats.wait_us), (Epoch(1), 0));
     // The appointment waited in the log behind the command that marked the node dead.
     assert_eq!((stats.appoint_us, record.record_us), (6000, 3000));

@@ -29,6 +29,9 @@ pub struct MetaClientConfig {
     pub settle_ms: u64,
     /// The watch leaves a member that sends neither an update nor a keep-alive for this long.
     pub stall_ms: u64,
+    /// Takes the place of `stall_ms` until a stream has delivered its first whole update, which may
+    /// be large.
+    pub first_update_ms: u64,
     /// The most updates that may wait for the watch's consumer; then the watch pauses. 0 counts as
     /// 1.
     pub watch_queue: usize,
@@ -42,7 +45,8 @@ impl Default for MetaClientConfig {
             backoff_ms: 25,
             backoff_max_ms: 500,
             settle_ms: 3_000,
-            stall_ms: 4_000,
+            stall_ms: 700,
+            first_update_ms: 4_000,
             watch_queue: 256,
         }
     }

@@ -4,6 +4,7 @@
 use super::config::MetaClientConfig;
 use super::members::Members;
 use super::metadata;
+use futures::FutureExt;
 use seam_grpc::{WatchRequest, WatchUpdate};
 use seam_wire::identity::HistoryPoint;
 use seam_wire::meta::{MetaItem, MetaUpdate};
@@ -75,6 +76,10 @@ struct MemberStream {
     stream: Streaming<WatchUpdate>,
     /// The items of a snapshot whose last part has not arrived.
     parts: Vec<MetaItem>,
+    /// The leader that the member named, if that is another member.
+    leader: Option<usize>,
+    /// The stream has delivered a whole update or a keep-alive.
+    flows: bool,
 }
 
 impl MemberStream {
@@ -142,32 +147,48 @@ impl WatchLoop {
         }
     }
 
-    /// Opens a stream at member `at`, or at the leader that it names if that one answers.
+    /// Opens a stream at member `at`, or at the leader that it names if a first snapshot is due. A
+    /// watch that resumes must not wait for a leader that it may be cut off from.
     async fn open(&self, at: usize) -> Result<MemberStream, Status> {
-        let (source, leader) = self.open_at(at).await?;
+        let mut source = self.open_at(at).await?;
+        let leader = source.leader.take_if(|_| self.version == 0);
         Ok(self.open_at_leader(leader, at).await.unwrap_or(source))
     }
 
     /// Opens a stream at `leader`, unless that is unknown, unreachable or the `current` member.
-    async fn open_at_leader(&self, leader: Option<usize>, current: usize) -> Option<MemberStream> {
-        let leader = leader.filter(|leader| *leader != current)?;
-        Some(self.open_at(leader).await.ok()?.0)
+    fn open_at_leader(
+        &self,
+        leader: Option<usize>,
+        current: usize,
+    ) -> impl Future<Output = Option<MemberStream>> + use<> {
+        let opening = leader
+            .filter(|at| *at != current)
+            .map(|at| self.open_at(at));
+        async { opening?.await.ok() }
     }
 
-    /// Opens a stream at member `at`. Also returns the leader that the member names.
-    async fn open_at(&self, at: usize) -> Result<(MemberStream, Option<usize>), Status> {
+    /// Opens a stream at member `at`.
+    fn open_at(&self, at: usize) -> impl Future<Output = Result<MemberStream, Status>> + use<> {
         let mut client = metadata(self.members.get(at).channel.clone());
         let request = WatchRequest {
             after_version: self.version,
             who: self.who.clone(),
         };
         let request = self.members.seen.attach(Request::new(request));
-        let answer =
-            tokio::time::timeout(self.config.attempt_timeout(), client.watch(request)).await;
-        let answer = answer.map_err(|_| Status::deadline_exceeded("no answer"))??;
-        let leader = self.members.named_in(answer.metadata(), Some(at));
-        let (stream, parts) = (answer.into_inner(), Vec::new());
-        Ok((MemberStream { at, stream, parts }, leader))
+        let (members, patience) = (self.members.clone(), self.config.attempt_timeout());
+        async move {
+            let answer = tokio::time::timeout(patience, client.watch(request)).await;
+            let answer = answer.map_err(|_| Status::deadline_exceeded("no answer"))??;
+            let leader = members.named_in(answer.metadata(), Some(at));
+            let (stream, parts) = (answer.into_inner(), Vec::new());
+            Ok(MemberStream {
+                at,
+                stream,
+                parts,
+                leader: leader.filter(|leader| *leader != at),
+                flows: false,
+            })
+        }
     }
 
     /// Notes the point to which `update` leads. Returns false if the process must not act on it.
@@ -190,15 +211,24 @@ impl WatchLoop {
     /// Passes updates on until the stream fails, and returns the reason. Moves `source` to each new
     /// leader, and resets the backoff counter `tries` with each message.
     async fn follow(&mut self, source: &mut MemberStream, tries: &mut u32) -> String {
-        let stall = std::time::Duration::from_millis(self.config.stall_ms);
+        let mut to_leader = std::pin::pin!(self.open_at_leader(source.leader, source.at).fuse());
         loop {
+            let config = &self.config;
+            let stall_ms = if source.flows {
+                config.stall_ms
+            } else {
+                config.first_update_ms
+            };
+            let stall = std::time::Duration::from_millis(stall_ms);
             let message = tokio::select! {
                 message = tokio::time::timeout(stall, source.stream.message()) => message,
                 Ok(()) = self.leader.changed() => {
                     let leader = *self.leader.borrow_and_update();
-                    if let Some(better) = self.open_at_leader(leader, source.at).await {
-                        *source = better;
-                    }
+                    to_leader.set(self.open_at_leader(leader, source.at).fuse());
+                    continue;
+                }
+                Some(better) = &mut to_leader => {
+                    *source = better;
                     continue;
                 }
             };
@@ -214,6 +244,7 @@ impl WatchLoop {
                 Ok(update) => source.assemble(update),
                 Err(why) => return format!("an update does not parse: {why}"),
             };
+            source.flows |= update.is_some();
             // An update without a newer version is a keep-alive.
             if let Some(update) = update.filter(|new| new.reset || new.version > self.version) {
                 if !self.note_history(&update) {
