@@ -58,11 +58,11 @@ impl Planner {
     fn doubt(&self, cx: Context<'_>, node: NodeId) -> Option<String> {
         let unheard = cx.meta.nodes().find(|other| {
             let standing = self.standing(other.id);
-            let is_late = standing.is_present() && !self.is_responsive(cx, other.id);
+            let is_late = standing.is_present() && !self.is_prompt(cx, other.id);
             standing.is_unknown() || (is_late && other.id != node)
         });
         let what = match unheard {
-            Some(other) => format!("waits for {} to report its copies", other.name),
+            Some(other) => format!("cannot tell whether {} serves its copies", other.name),
             None if self.copies.is_counting() => "is counting copies".to_owned(),
             None => return None,
         };
@@ -107,8 +107,8 @@ impl Planner {
             }));
         }
         if purpose == CheckFor::Wipe && !unprotected.is_empty() {
-            let why = "topics with a single copy would lose records: give them more with `seam topic \
-                       alter --replicas`, or move them with `seam nodes remove`";
+            let why = "topics with a single copy would lose records: give them more with \
+                       `seam topic alter --replicas`, or move them with `seam nodes remove`";
             reasons.push(why.to_owned());
         }
         reasons

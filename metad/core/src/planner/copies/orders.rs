@@ -111,7 +111,7 @@ impl Planner {
         let due = self.copies.ledger.queue(task).take(MAX_DELETIONS);
         due.filter_map(|id| self.survey(cx, id))
             .filter(|survey| survey.is_due(task))
-            .filter(|survey| survey.witnesses().all(|id| self.is_responsive(cx, id)))
+            .filter(|survey| survey.witnesses().all(|id| self.is_prompt(cx, id)))
             .map(|survey| CopyOrder::DeleteSpare {
                 segment: survey.id,
                 holders_version: survey.segment.holders_version,

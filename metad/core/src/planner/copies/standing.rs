@@ -61,6 +61,12 @@ impl Planner {
         inventory.filter(|_| self.standing(node).is_present())
     }
 
+    /// Returns whether the node shows no early sign of failure. Such signs pass too quickly to be
+    /// part of a standing, but they postpone deletions and the answers to checks.
+    pub(super) fn is_prompt(&self, cx: Context<'_>, node: NodeId) -> bool {
+        self.is_responsive(cx, node) && !self.suspects().contains(&node)
+    }
+
     /// Recomputes all standings, and asks for a scan if one has changed.
     pub(super) fn update_standings(&mut self, cx: Context<'_>) {
         let nodes = cx.meta.nodes.keys();

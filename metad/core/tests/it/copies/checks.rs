@@ -74,6 +74,17 @@ fn the_answers_follow_the_copies_that_are_left() {
 }
 
 #[test]
+fn no_other_node_may_go_while_one_is_suspect() {
+    let mut fleet = Fleet::new(3, 3, 1);
+    fleet.rig.stop(3);
+    // The fleet would object to `healthy` before the leader can know of the silence.
+    fleet
+        .rig
+        .run_until(3000, |rig| !rig.planner.suspects().is_empty());
+    assert_eq!(answers(&fleet, 1), [Unknown, Unknown]);
+}
+
+#[test]
 fn a_single_copy_may_be_stopped_but_not_wiped() {
     let fleet = Fleet::new(3, 1, 1);
     assert_eq!(
