@@ -16,6 +16,8 @@ use std::time::{Duration, Instant};
 /// The wait after the process lacked memory or a file descriptor.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
+type TaggedFile = (Arc<dyn DiskFile>, Tag);
+
 /// A replica that waits to be closed.
 pub struct Closing {
     pub log: Arc<SegmentLog>,
@@ -82,7 +84,7 @@ impl Closing {
     }
 
     /// Returns the file and its tag, or `None` after a step of a scan that is not finished.
-    fn read(&mut self) -> Result<Option<(Arc<dyn DiskFile>, Tag)>, ReadError> {
+    fn read(&mut self) -> Result<Option<TaggedFile>, ReadError> {
         let (log, offsets) = (&self.log, self.sealed.start..self.sealed.decision.end);
         // The writer's handle would hide that somebody has deleted the file.
         let by_name = log
