@@ -1,6 +1,6 @@
 //! The gRPC service `Backups`, from which each node fetches a recent backup of the state.
 //!
-//! Taking a backup holds the engine's lock, and every node stores it. So the leader reuses a backup
+//! Taking a backup encodes the whole state, and every node stores it. So the leader reuses a backup
 //! for a time that grows with its size.
 
 use crate::engine::Engine;

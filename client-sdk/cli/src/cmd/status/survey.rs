@@ -99,6 +99,11 @@ impl Survey {
             };
             found.push((state, format!("{} ({})", peer.name, peer.state)));
         }
+        // Members that all lost their disks found an empty cluster, which the nodes refuse.
+        if self.nodes.as_ref().is_some_and(Vec::is_empty) {
+            let text = "no node has registered (if metad lost its data, see docs/metad-members.md)";
+            found.push((HealthState::NeedsOperator, text.to_owned()));
+        }
         for node in self.nodes.iter().flatten() {
             if node.disk_failed && node.state != "dead" && !node.leaving {
                 found.push((
