@@ -206,7 +206,10 @@ fn unknown(segment: SegmentId) -> WireError {
 }
 
 fn cannot_read(segment: SegmentId, error: &ReadError) -> WireError {
-    tracing::error!(%segment, %error, "cannot read a committed record from this replica");
+    // The store has logged the damage once. Readers ask again until it is repaired.
+    if !matches!(error, ReadError::Missing { .. }) {
+        tracing::error!(%segment, %error, "cannot read a committed record from this replica");
+    }
     WireError::retry(ErrorCode::Unavailable, error.to_string())
 }
 

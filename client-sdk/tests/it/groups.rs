@@ -293,3 +293,36 @@ async fn describe_hides_the_offsets_of_a_topic_that_was_recreated() {
     cluster.plan.first_range.store(70, Ordering::Relaxed);
     assert_eq!(progress(&client).await, [(None, Some(10)); 4]);
 }
+
+/// The records, the batch that a search probes, or the group's log have no copy for a while.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_hears_once_of_a_missing_copy_and_skips_nothing() {
+    use seamlog::ConsumeError::NoCopy;
+    let (earliest, by_time) = (ReadFrom::Earliest, ReadFrom::Timestamp(0));
+    for (from, in_log) in [(earliest, false), (by_time, false), (earliest, true)] {
+        let cluster = Cluster::start(1, 1).await;
+        let producer = start_producer(cluster.producer()).await;
+        drop(producer.send(Record::new(number(0))).await.unwrap());
+        producer.close().await;
+        let tail = if in_log {
+            &cluster.groups.plan.tail
+        } else {
+            &cluster.plan.tail
+        };
+        *tail.lock() = Box::new(|n| {
+            if n < 5 {
+                TailFate::NoCopy
+            } else {
+                TailFate::Served
+            }
+        });
+        let builder = cluster.client().consumer(TOPIC).group("g").from(from);
+        let mut consumer = builder.build().await.unwrap();
+        let first = in_time(consumer.next()).await;
+        assert!(
+            matches!(first, Some(Err(NoCopy { range: 0, .. }))),
+            "{first:?}"
+        );
+        assert_eq!(take(&mut consumer).await, (0, 0));
+    }
+}

@@ -44,6 +44,8 @@ pub enum TailFate {
     Repeated,
     /// Ends the stream with the error that retention has deleted the batch.
     Trimmed,
+    /// Ends the stream with the error that no node has the batch.
+    NoCopy,
 }
 
 /// A step of the protocol before which a server can fail.

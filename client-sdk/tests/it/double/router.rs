@@ -196,6 +196,13 @@ impl ServedStream {
                 TailFate::Broken => return self.close_connection(),
                 TailFate::Silent => std::future::pending().await,
                 TailFate::Trimmed => return self.refuse(WireError::trimmed(at, next)).await,
+                TailFate::NoCopy => {
+                    let code = ErrorCode::NoCopy {
+                        from: at,
+                        end: Some(next),
+                    };
+                    return self.refuse(WireError::retry(code, "on purpose")).await;
+                }
                 TailFate::Refused => {
                     let error = WireError::retry(ErrorCode::Unavailable, "on purpose");
                     return self.refuse(error).await;
