@@ -187,6 +187,11 @@ impl Metad {
         *self.engine.leads.borrow()
     }
 
+    /// Returns a copy of the state, as far as this member has applied the log.
+    pub fn state(&self) -> metad_core::Meta {
+        self.engine.state()
+    }
+
     /// Returns the version and the hash of the state. Members with the same version must have the
     /// same hash (invariant R11).
     pub fn fingerprint(&self) -> (u64, u64) {

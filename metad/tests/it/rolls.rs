@@ -73,7 +73,7 @@ async fn the_leader_may_die_at_every_step_of_a_roll() {
 /// The state is a function of the log (invariant R11), also when all members restart from their
 /// disks.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restart_of_all_keeps_the_state_bit_for_bit() {
+async fn a_restart_of_all_keeps_the_state_and_its_history() {
     let mut cluster = Cluster::new();
     // Force a snapshot, so that the restart both restores and replays.
     cluster.limits.snapshot_log_entries = 24;
@@ -100,8 +100,9 @@ async fn a_restart_of_all_keeps_the_state_bit_for_bit() {
         }
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    let before = cluster.fingerprint().await;
     let leader = cluster.leader().await;
+    let before = cluster.members[leader].as_ref().unwrap().state();
+    let rolls = history(&nodes.admin).await;
     let admin = nodes.admin.clone();
     drop(nodes);
     // Kill the leader first, before it marks the nodes dead.
@@ -109,8 +110,16 @@ async fn a_restart_of_all_keeps_the_state_bit_for_bit() {
         cluster.kill(at).await;
     }
     cluster.start_all().await;
-    cluster.leader().await;
-    assert_eq!(cluster.fingerprint().await, before);
+    let leader = cluster.leader().await;
+    // The members agree bit for bit. They differ from `before` by the new leader's term.
+    cluster.fingerprint().await;
+    let after = cluster.members[leader].as_ref().unwrap().state();
+    after
+        .check_history(&before.history_point().unwrap())
+        .unwrap();
+    assert!(after.segments().eq(before.segments()) && after.nodes().eq(before.nodes()));
+    assert!(after.topics().eq(before.topics()) && after.counters() == before.counters());
+    assert_eq!(history(&admin).await, rolls);
     let states = segment_states(&admin).await;
     assert_eq!(states.iter().filter(|s| *s == "sealed").count(), rolled);
 }

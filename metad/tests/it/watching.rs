@@ -8,6 +8,7 @@ use seam_transport::Role;
 use seam_transport::grpc::GrpcConfig;
 use seam_transport::meta_client::{MetaClient, MetaClientConfig};
 use seam_wire::NodeId;
+use seam_wire::identity::{ClusterId, HistoryPoint};
 use seam_wire::meta::MetaUpdate;
 use std::time::Duration;
 
@@ -119,4 +120,34 @@ async fn an_idle_watch_sends_keep_alives() {
             .all(|update| update.items.is_empty() && update.version == seen[0].version),
         "{seen:?}"
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_caller_from_another_history_gets_no_session_and_no_watch() {
+    let cluster = Cluster::started().await;
+    let at = cluster.leader().await;
+    let ours = cluster.members[at]
+        .as_ref()
+        .unwrap()
+        .state()
+        .history_point()
+        .unwrap();
+    for theirs in [
+        HistoryPoint {
+            cluster: ClusterId(!ours.cluster.0),
+            ..ours
+        },
+        HistoryPoint {
+            term_tag: !ours.term_tag,
+            ..ours
+        },
+    ] {
+        let client = cluster.client("segd-1", Role::Segd);
+        client.note_seen(theirs);
+        let refusal = client.open_session(Default::default()).await.err().unwrap();
+        assert!(refusal.to_string().contains("--found-again") && !refusal.is_final());
+        let mut watch = client.watch(0, "segd-1");
+        let update = tokio::time::timeout(Duration::from_millis(500), watch.next()).await;
+        assert!(update.is_err(), "{update:?}");
+    }
 }
