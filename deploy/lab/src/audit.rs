@@ -46,6 +46,11 @@ impl Lab {
     }
 
     fn audit_files(&self, topics: &[TopicInfo]) -> Result<CopyAudit> {
+        let mut ranges = topics.iter().flat_map(|topic| &topic.ranges);
+        ensure!(
+            !ranges.any(|range| range.truncated),
+            "there are more segments than metad lists"
+        );
         let listed = topics.iter().flat_map(TopicInfo::segments);
         let listed = BTreeMap::from_iter(listed.map(|segment| (segment.id, &*segment.state)));
         let mut files = BTreeMap::new();

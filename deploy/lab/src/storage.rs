@@ -75,11 +75,11 @@ impl Lab {
         Ok(())
     }
 
-    /// The directory that holds the files of a service. With `--disks` that is the backing
+    /// The directory that holds the files of a service. With `--disks` that is in the backing
     /// directory, because only the service sees the mounted data directory.
     fn stored_dir(&self, name: &str) -> Result<PathBuf> {
         Ok(match self.topology()?.disks {
-            true => self.root.join("disks").join(name),
+            true => self.root.join("disks").join(name).join("files"),
             false => self.data_dir(name),
         })
     }

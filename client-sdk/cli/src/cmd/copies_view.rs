@@ -34,7 +34,8 @@ pub fn summary(copies: &CopyHealth) -> String {
         parts.push(format!("{} moving to other nodes", copies.moving));
     }
     if copies.bytes_left > 0 {
-        parts.push(work_left(copies.bytes_left, copies.seconds_left));
+        let wait = (copies.away > 0).then_some(", plus any wait for absent nodes");
+        parts.push(work_left(copies.bytes_left, copies.seconds_left) + wait.unwrap_or_default());
     }
     parts.join("; ")
 }
@@ -134,7 +135,7 @@ mod tests {
         (copies.under_replicated, copies.missing, copies.away) = (5, 3, 2);
         (copies.bytes_left, copies.seconds_left) = (6 << 30, Some(192));
         let expected = "900 sealed segments, 5 under-replicated (3 missing, 2 away); \
-                        6 GiB to copy, about 3 min";
+                        6 GiB to copy, about 3 min, plus any wait for absent nodes";
         assert_eq!(summary(&copies), expected);
         assert_eq!(remedies(&copies).count(), 0);
         copies.unreadable = 1;
