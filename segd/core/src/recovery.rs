@@ -131,6 +131,15 @@ impl Agent {
         self.choose_end()
     }
 
+    /// Returns whether the agent must wait for `node` while that lives. A new lineage ends heads
+    /// without asking an operator, so a slow replica must not cost acknowledged records.
+    pub fn depends_on(&self, node: NodeId) -> bool {
+        let is_silent = !self.has_answered(node) && !self.unable.contains(&node);
+        is_silent
+            && self.answers.len() < self.quorum
+            && Lineage::inherited(self.segment, self.epoch)
+    }
+
     /// Ends a retry round and stops waiting for silent replicas; after an accepted loss, only when
     /// the extra rounds are used up. Returns the decision only if this call made it.
     pub fn give_up_on_silent(&mut self) -> Option<Decision> {

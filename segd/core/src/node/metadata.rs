@@ -11,6 +11,8 @@ pub(crate) struct Metadata {
     pub views: BTreeMap<SegmentId, SegmentView>,
     /// The latest incarnation that metad has registered for each node.
     pub incarnations: BTreeMap<NodeId, Incarnation>,
+    /// The nodes that metad has marked dead.
+    pub dead: BTreeSet<NodeId>,
     /// The topics that metad has shown as deleted since this process started.
     pub deleted_topics: BTreeSet<TopicId>,
 }

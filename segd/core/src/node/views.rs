@@ -8,7 +8,7 @@ use super::{Node, Outbox};
 use crate::segment::{Segment, Writer};
 use seam_wire::SegmentId;
 use seam_wire::identity::Verdict;
-use seam_wire::meta::{MetaItem, MetaUpdate, SegmentState};
+use seam_wire::meta::{MetaItem, MetaUpdate, NodeState, SegmentState};
 use std::collections::BTreeSet;
 
 impl Node {
@@ -34,6 +34,10 @@ impl Node {
                 MetaItem::Node(node) => {
                     let was_stale = !metadata.is_current(self.id, self.incarnation);
                     metadata.incarnations.insert(node.id, node.incarnation);
+                    metadata.dead.remove(&node.id);
+                    metadata
+                        .dead
+                        .extend((node.state == NodeState::Dead).then_some(node.id));
                     became_current |= was_stale && metadata.is_current(self.id, self.incarnation);
                 }
                 MetaItem::Segment(view) => {

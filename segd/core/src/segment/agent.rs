@@ -78,7 +78,10 @@ impl RecoveryRun {
     /// Starts a new round: repeats all unanswered requests, and stops waiting for silent replicas
     /// where the others suffice.
     pub fn retry(&mut self, local: Option<&LocalReplica>, cx: &mut Context<'_>) {
-        if self.agent.give_up_on_silent().is_some() {
+        let is_awaited = |node| self.agent.depends_on(node) && !cx.metadata.dead.contains(&node);
+        if !self.replicas.iter().copied().any(is_awaited)
+            && self.agent.give_up_on_silent().is_some()
+        {
             self.measure_fencing(cx);
         }
         self.fetching = false;

@@ -4,6 +4,7 @@
 use crate::rig::*;
 use seam_wire::batch::{self, LOSS_GAP};
 use seam_wire::identity::Lineage;
+use seam_wire::meta::{NodeState, NodeView};
 use seam_wire::msg::SealEntry;
 use segd_core::table::ProducerTable;
 
@@ -194,4 +195,27 @@ fn a_new_lineage_skips_the_offsets_of_losses_that_it_does_not_know() {
     let id = SegmentId(SECOND.first_id());
     let begun = ready_after(recovering(true), id, BY_LOSS).receive(3, id, begin(OLD, BY_LOSS, END));
     assert!(gaps(begun, id)[0].1 > 1000 * LOSS_GAP);
+}
+
+#[test]
+fn a_new_lineage_gives_up_a_quorum_of_silent_replicas_only_if_they_are_dead() {
+    let (mut rig, mut view) = (Rig::new(vec![on_disk(END, None)]), recovering(true));
+    view.recovery.as_mut().unwrap().epoch = Epoch(SECOND.first_id());
+    rig.see([view]);
+    assert_eq!(rig.wait_seconds(10).reports(), []);
+    let dead = |id| {
+        MetaItem::Node(NodeView {
+            id: NodeId(id),
+            name: String::new(),
+            addr: String::new(),
+            zone: String::new(),
+            incarnation: INCARNATION,
+            state: NodeState::Dead,
+        })
+    };
+    rig.update(false, vec![dead(1), dead(3)]);
+    assert!(matches!(
+        rig.wait_seconds(10).reports()[0],
+        Report::Recovered { end: END, .. }
+    ));
 }
