@@ -49,7 +49,10 @@ async fn metad_paused() {
     let back = Instant::now();
     let rolls_again = async || {
         if let Ok(nodes) = admin.list_nodes().await {
-            let live = nodes.iter().filter(|node| node.state == "live");
+            // A node is filling until it has confirmed what was sealed during the pause.
+            let live = nodes
+                .iter()
+                .filter(|node| matches!(&*node.state, "live" | "filling"));
             assert_eq!(live.count(), 5, "{nodes:?}");
         }
         topic.chain().await.len() >= 5 && back.elapsed() > 2 * SUSPECTED_AFTER
