@@ -94,6 +94,8 @@ impl Survey<'_> {
     fn plan_fills(&self, found: &mut Assessment) {
         // A fill should not start from unfinished replicas when a closed copy is moments away.
         let too_early = self.count(Confirmed) == 0 && self.count(CatchingUp) > 0;
+        // A copy of one disputed copy would outvote the other, which may be the right one.
+        let disputed = self.count(Disputed) > 0;
         for copy in self.holders.iter().filter(|copy| self.keeps_copy(copy)) {
             if !matches!(copy.condition, Missing | Damaged) {
                 continue;
@@ -103,7 +105,7 @@ impl Survey<'_> {
             // Only a committed digest may condemn a closed copy.
             let outvoted =
                 matches!(copy.state, CopyState::Closed(_)) && self.segment.digest.is_none();
-            if !too_early && !outvoted {
+            if !too_early && !disputed && !outvoted {
                 let at = copy
                     .failure
                     .map_or(Tick(0), |failure| failure.retry_at(self.segment));

@@ -146,9 +146,11 @@ impl Planner {
 pub(super) fn unprotected_on(meta: &Meta, node: NodeId) -> Vec<String> {
     let topics = meta.topics().filter(|topic| topic.config.replicas == 1);
     let on_node = topics.filter(|topic| {
-        let mut heads = topic.ranges.iter().filter_map(|id| meta.ranges[id].head);
+        let heads = topic.ranges.iter().filter_map(|id| meta.ranges[id].head);
+        // A candidate takes records before metad hears of the roll.
+        let mut newest = meta.with_descendants(heads.collect()).into_iter();
         meta.holdings.by_node_and_topic.get((node, topic.id)).count > 0
-            || heads.any(|head| meta.has_replica(head, node))
+            || newest.any(|id| meta.record(id).state.is_unsealed() && meta.has_replica(id, node))
     });
     on_node.map(|topic| topic.name).collect()
 }

@@ -14,6 +14,9 @@ use seam_wire::meta::TopicView;
 use seam_wire::{NodeId, RangeId, SegmentId, Tick};
 use std::collections::BTreeMap;
 
+/// A measured rate counts after this many fills. Before that, most bytes are in unfinished ones.
+const MIN_MEASURED_FILLS: u64 = 8;
+
 impl Planner {
     /// Sums up the copies of one topic, or of the cluster for `None`.
     pub fn copy_health(&self, now: Tick, meta: &Meta, topic: Option<&TopicView>) -> CopyHealth {
@@ -88,7 +91,8 @@ impl Planner {
     /// that is lower. Never 0.
     fn fill_rate(&self, now: Tick, node: NodeId) -> Option<u64> {
         let inventory = self.present_inventory(node)?;
-        let measured = inventory.progress.and_then(|progress| {
+        let progress = inventory.progress.filter(|p| p.fills >= MIN_MEASURED_FILLS);
+        let measured = progress.and_then(|progress| {
             let elapsed_ms = now.since(progress.since) / 1000;
             progress.bytes.saturating_mul(1000).checked_div(elapsed_ms)
         });

@@ -19,7 +19,13 @@ use std::ops::Range;
 impl Planner {
     /// Lists the unreadable sealed records of range number `index` of `topic`. Fails while a node
     /// may be about to list its copies.
-    pub fn sealed_loss(&self, now: Tick, meta: &Meta, topic: &str, index: u32) -> Result<SealedLoss, WireError> {
+    pub fn sealed_loss(
+        &self,
+        now: Tick,
+        meta: &Meta,
+        topic: &str,
+        index: u32,
+    ) -> Result<SealedLoss, WireError> {
         Ok(self.find_holes(Context { now, meta }, topic, index)?.0)
     }
 
@@ -31,8 +37,15 @@ impl Planner {
         index: u32,
         consent: &LossConsent,
     ) -> Result<Command, WireError> {
+        // A node that returns counts as absent until its list is complete.
+        if let Some(name) = self.unknown_nodes(cx.now, cx.meta).first() {
+            return Err(unavailable(format!(
+                "{name} has not listed its copies, and may have the records: try again, or stop it"
+            )));
+        }
         let (mut loss, segments) = self.find_holes(cx, topic, index)?;
-        loss.absent.retain(|name| !consent.also_absent.contains(name));
+        loss.absent
+            .retain(|name| !consent.also_absent.contains(name));
         let why = if seam_wire::topic::is_internal(topic) {
             // Members that have read the lost entries would disagree with those that skip them.
             "a group's log cannot have holes; use `seam group delete --force`, then `seam group reset`".to_owned()
@@ -44,15 +57,28 @@ impl Planner {
         } else if segments.iter().any(|segment| segment.holders.is_empty()) {
             "no node can take the new copies; start or add one".to_owned()
         } else {
-            let nodes = cx.meta.nodes.keys().map(|&id| (id, cx.meta.live_incarnation(id))).collect();
+            let nodes = cx
+                .meta
+                .nodes
+                .keys()
+                .map(|&id| (id, cx.meta.live_incarnation(id)))
+                .collect();
             return Ok(Command::AcceptHoles(AcceptedHoles { segments, nodes }));
         };
         Err(invalid(format!("nothing was given up: {why}")))
     }
 
     /// Returns the list for the operator, and the change to each of its segments.
-    fn find_holes(&self, cx: Context<'_>, topic: &str, index: u32) -> Result<(SealedLoss, Vec<SegmentHoles>), WireError> {
-        let range = cx.meta.record(find_heads(cx.meta, topic, Some(index))?[0]).range;
+    fn find_holes(
+        &self,
+        cx: Context<'_>,
+        topic: &str,
+        index: u32,
+    ) -> Result<(SealedLoss, Vec<SegmentHoles>), WireError> {
+        let range = cx
+            .meta
+            .record(find_heads(cx.meta, topic, Some(index))?[0])
+            .range;
         if self.copies.awaits_inventory() {
             return Err(unavailable("a node is still listing its copies: try again"));
         }
@@ -73,11 +99,22 @@ impl Planner {
             let accepted = cx.meta.holes(survey.id);
             let new = holes.iter().filter(|hole| !accepted.contains(hole));
             let new: Vec<_> = new.map(|hole| hole.start.0..hole.end.0).collect();
-            for number in new.iter().flat_map(|hole| [survey.id.0, hole.start, hole.end]) {
+            for number in new
+                .iter()
+                .flat_map(|hole| [survey.id.0, hole.start, hole.end])
+            {
                 code.write(&number.to_le_bytes());
             }
-            loss.segments.push(SegmentLoss { segment: survey.id.0, holes: new });
-            absent.extend(survey.copies().filter(|copy| !copy.standing.is_present()).map(|copy| copy.node));
+            loss.segments.push(SegmentLoss {
+                segment: survey.id.0,
+                holes: new,
+            });
+            absent.extend(
+                survey
+                    .copies()
+                    .filter(|copy| !copy.standing.is_present())
+                    .map(|copy| copy.node),
+            );
             changes.push(SegmentHoles {
                 segment: survey.id,
                 holders_version: survey.segment.holders_version,
@@ -86,7 +123,10 @@ impl Planner {
                 holders: survey.holders_after_loss(),
             });
         }
-        loss.absent = absent.iter().filter_map(|id| Some(cx.meta.node(*id)?.name.clone())).collect();
+        loss.absent = absent
+            .iter()
+            .filter_map(|id| Some(cx.meta.node(*id)?.name.clone()))
+            .collect();
         loss.code = code.finish();
         Ok((loss, changes))
     }
@@ -111,7 +151,10 @@ impl Survey<'_> {
         }
         // The reports differ if a holder has a partial copy from a source that has died since.
         let lost = |holes: &[Range<Offset>]| {
-            holes.iter().map(|hole| hole.start.until(hole.end)).fold(0, u64::saturating_add)
+            holes
+                .iter()
+                .map(|hole| hole.start.until(hole.end))
+                .fold(0, u64::saturating_add)
         };
         if let Some(best) = reports.into_iter().min_by_key(|report| lost(&report.holes)) {
             return Some((best.holes.clone(), best.patched?));
@@ -121,12 +164,18 @@ impl Survey<'_> {
         }
         let all = self.segment.state.start()?..self.segment.state.decision()?.end;
         let entry = batch::gap(all.start, all.start.until(all.end)).ok()?;
-        Some((vec![all], Digest::EMPTY.with(&BatchHeader::parse(&entry).ok()?)))
+        Some((
+            vec![all],
+            Digest::EMPTY.with(&BatchHeader::parse(&entry).ok()?),
+        ))
     }
 
     /// Returns the present holders, or else one other node. Repairs add the rest.
     fn holders_after_loss(&self) -> Vec<NodeId> {
-        let present = self.holders.iter().filter(|copy| copy.standing.is_present());
+        let present = self
+            .holders
+            .iter()
+            .filter(|copy| copy.standing.is_present());
         let mut holders: Vec<_> = present.map(|copy| copy.node).collect();
         if holders.is_empty() {
             holders.extend(self.possible_holders().next());

@@ -65,7 +65,8 @@ pub(super) struct Copies {
     scan_due: bool,
     /// When the next step may run. `None` if the last step left no work.
     pub next_step: Option<Tick>,
-    /// The head of each range that last rolled under the limit `reroll_ms`, and when.
+    /// The next free segment id and the time at which each range last used the limit `reroll_ms`.
+    /// All segments below that id share the one use.
     rerolled: BTreeMap<RangeId, (SegmentId, Tick)>,
     rebalancing: Rebalancing,
     /// Number of fills that succeeded since the shell last asked.

@@ -27,6 +27,7 @@ pub(in crate::planner) struct FillOrder {
 #[derive(Clone, Copy, Debug)]
 pub(in crate::planner) struct FillProgress {
     pub since: Tick,
+    pub fills: u64,
     pub bytes: u64,
 }
 
@@ -100,6 +101,7 @@ impl Planner {
         let inventory = self.inventory_mut(node);
         let progress = inventory.progress.unwrap_or(FillProgress {
             since: cx.now,
+            fills: 0,
             bytes: 0,
         });
         inventory.progress = (!inventory.ordered.is_empty()).then_some(progress);
@@ -185,6 +187,7 @@ impl Planner {
             && let Some(progress) = &mut inventory.progress
         {
             progress.bytes = progress.bytes.saturating_add(cx.meta.record(id).bytes);
+            progress.fills += 1;
             self.copies.fills_done += 1;
         }
         self.copies.failures.remove(&(id, node));

@@ -33,7 +33,7 @@ pub struct RepairSettings {
     /// This bounds the wait of an urgent fill.
     pub queued_fill_bytes: u64,
     /// Minimum milliseconds between two rolls of a range away from replicas that a running node
-    /// failed to open or to keep.
+    /// failed to open or to keep. A head of this age also rolls if it could lie in more zones.
     pub reroll_ms: u64,
     /// Milliseconds after which a reservation ends even if its node has not restarted.
     pub reservation_ms: u64,

@@ -9,6 +9,7 @@ use seam_wire::copies::CopyState;
 use seam_wire::health::CopyCondition::{self, *};
 use seam_wire::meta::{BeginRight, RollReason};
 use seam_wire::{NodeId, SegmentId};
+use std::collections::BTreeSet;
 
 /// Iterates over all heads and their planned or ready candidates.
 pub(super) fn unsealed_segments(meta: &Meta) -> impl Iterator<Item = SegmentId> {
@@ -65,9 +66,22 @@ impl Planner {
         }
     }
 
+    /// Returns whether a successor of the segment would lie in more zones.
+    fn could_use_more_zones(&self, cx: Context<'_>, id: SegmentId) -> bool {
+        let segment = cx.meta.record(id);
+        let zones =
+            |ids: &[NodeId]| BTreeSet::from_iter(ids.iter().map(|id| &cx.meta.nodes[id].view.zone));
+        let used = zones(&segment.replicas);
+        let place = || self.place_candidate(cx, cx.meta.config_of(segment), &segment.replicas, &[]);
+        used.len() < segment.replicas.len()
+            && cx.meta.nodes().any(|node| !used.contains(&node.zone))
+            && place().is_ok_and(|replicas| zones(&replicas).len() > used.len())
+    }
+
     /// Returns why the segment should be replaced now. Counts that against the range's limit.
     fn reason_to_renew(&mut self, cx: Context<'_>, id: SegmentId) -> Option<RollReason> {
-        self.times_of(cx.now, id);
+        let planned_at = self.times_of(cx.now, id).planned_at;
+        let is_old = cx.now >= planned_at.after_ms(self.timing.repair.reroll_ms);
         let segment = cx.meta.record(id);
         // A node that has just returned may still open the replicas that it missed.
         let lost_in_session = self
@@ -87,6 +101,7 @@ impl Planner {
             .replicas
             .iter()
             .any(|node| cx.meta.is_departing(*node))
+            || (is_old && self.could_use_more_zones(cx, id))
         {
             (RollReason::Drain, false)
         } else {
@@ -96,7 +111,8 @@ impl Planner {
             return None;
         }
         let rerolled = &mut self.copies.rerolled;
-        let allowed = !may_recur || rerolled.entry(segment.range).or_insert((id, cx.now)).0 == id;
+        let new_use = (cx.meta.next_segment(), cx.now);
+        let allowed = !may_recur || id < rerolled.entry(segment.range).or_insert(new_use).0;
         allowed.then_some(reason)
     }
 }

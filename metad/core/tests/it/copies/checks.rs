@@ -102,3 +102,13 @@ fn constant_rolls_do_not_turn_the_answer_into_no() {
         assert_eq!(answers(&fleet, 1), [Yes, Yes]);
     }
 }
+
+#[test]
+fn the_node_of_a_ready_successor_with_a_single_copy_may_not_be_wiped() {
+    let mut fleet = Fleet::new(3, 1, 0);
+    fleet.rig.prepare_successor(1);
+    fleet.step();
+    let node = fleet.rig.primary(2);
+    assert_ne!(node, fleet.rig.primary(1));
+    assert_eq!(answers(&fleet, node), [Yes, No]);
+}

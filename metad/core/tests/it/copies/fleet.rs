@@ -19,6 +19,7 @@ pub const OUTAGE_MS: u64 = 40_000;
 pub const SPARE_MS: u64 = 15_000;
 pub const PATIENCE_MS: u64 = 20_000;
 pub const RESERVATION_MS: u64 = 20_000;
+pub const REROLL_MS: u64 = 50_000;
 const STEP_MS: u64 = 100;
 
 #[derive(Default)]
@@ -52,6 +53,7 @@ impl Fleet {
             away_ms: AWAY_MS,
             outage_ms: OUTAGE_MS,
             spare_ms: SPARE_MS,
+            reroll_ms: REROLL_MS,
             fill_patience_ms: PATIENCE_MS,
             reservation_ms: RESERVATION_MS,
             ..RepairSettings::default()

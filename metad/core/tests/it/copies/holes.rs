@@ -116,3 +116,15 @@ fn a_segment_without_any_live_holder_is_given_up_whole_and_moves() {
     assert_eq!(fleet.rig.meta.holes(FIRST), [Offset(0)..Offset(3)]);
     fleet.until(3000, |fleet| fleet.copies(FIRST) == [3 - holder]);
 }
+
+#[test]
+fn a_holder_that_has_registered_but_not_listed_its_copies_saves_the_records() {
+    let mut fleet = Fleet::with_absent_copies(1);
+    fleet.run(3000);
+    let loss = fleet.loss();
+    fleet.rig.restart(3);
+    fleet.rig.settle();
+    let answer = fleet.rig.call(accept(loss.code, &loss.absent));
+    fleet.assert_refused(answer, "segd-3 has not listed");
+    fleet.until(10_000, |fleet| fleet.copies(FIRST) == [1, 2, 3]);
+}

@@ -119,3 +119,20 @@ fn the_replica_count_changes_for_old_segments_and_the_head() {
         );
     }
 }
+
+#[test]
+fn an_idle_head_moves_once_to_a_zone_that_has_returned() {
+    let mut fleet = Fleet::new(3, 3, 0);
+    let uses_zone = |Fleet { rig, .. }: &Fleet| {
+        let head = rig.view(rig.head().unwrap().0);
+        head.spec.replicas.contains(&NodeId(2))
+    };
+    fleet.start_beside(4, 1);
+    fleet.rig.kill(2);
+    fleet.until(5000, |fleet| !uses_zone(fleet));
+    fleet.start_blank(2);
+    fleet.until(REROLL_MS + 3000, uses_zone);
+    let head = fleet.rig.head();
+    fleet.run(REROLL_MS + 3000);
+    assert_eq!(fleet.rig.head(), head);
+}

@@ -227,3 +227,39 @@ fn many_segments_are_counted_in_steps_and_filled_in_batches() {
         (Healing, COUNT)
     );
 }
+
+#[test]
+fn a_fill_does_not_decide_a_dispute() {
+    let mut fleet = Fleet::new(3, 3, 0);
+    fleet.write(1);
+    let other = CopyState::Closed(Digest(8));
+    fleet.disk(1).copies.insert(FIRST, other);
+    fleet.disk(3).copies.remove(&FIRST);
+    fleet.run(3000);
+    assert_eq!(fleet.health().state, NeedsOperator);
+    assert_eq!(fleet.disk(1).copies[&FIRST], other);
+    fleet.disk(1).copies.remove(&FIRST);
+    fleet.heal(3000);
+}
+
+#[test]
+fn a_head_rolls_although_its_successor_lost_a_replica_too() {
+    let mut fleet = Fleet::new(3, 3, 0);
+    fleet.rig.prepare_successor(1);
+    fleet.step();
+    for id in [FIRST, SegmentId(2)] {
+        fleet.disk(3).copies.insert(id, CopyState::Damaged);
+    }
+    fleet.heal(10_000);
+}
+
+#[test]
+fn one_slow_fill_does_not_inflate_the_time_left() {
+    let mut fleet = Fleet::new(3, 3, 4);
+    fleet.disk(3).copies.retain(|id, _| id.0 > 4);
+    fleet.disk(3).fills_hang = true;
+    fleet.run(4000);
+    fleet.disk(3).fills_hang = false;
+    fleet.step();
+    assert_eq!(fleet.health().seconds_left, Some(3));
+}
