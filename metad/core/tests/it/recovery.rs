@@ -245,8 +245,8 @@ fn the_record_of_a_recovery_gives_its_cause_and_the_duration_of_each_step() {
     assert_eq!(stats.cause, Some(RecoveryCause::Silent));
     assert!((600_000..1_000_000).contains(&stats.detect_us));
     assert_eq!((stats.epoch, stats.wait_us), (Epoch(1), 0));
-    // The appointment waited in the log behind the command that marked the node dead.
-    assert_eq!((stats.appoint_us, record.record_us), (6000, 3000));
+    // The node is only suspect, so no command that marks it dead delays the appointment.
+    assert_eq!((stats.appoint_us, record.record_us), (3000, 3000));
 
     let cause_after = |fail| record_after(fail).recovery.unwrap().cause;
     assert_eq!(cause_after(Rig::kill), Some(RecoveryCause::SessionBroken));
