@@ -85,7 +85,8 @@ impl Plan {
     /// Returns whether `process` may exit on its own, because this plan makes its disk fail or
     /// removes it.
     pub fn may_exit(&self, process: Process) -> bool {
-        let is_removed = matches!(process, Process::Metad(id) if self.changes.contains(&MemberChange::Remove(id)));
+        let removes = |id| self.changes.contains(&MemberChange::Remove(id));
+        let is_removed = matches!(process, Process::Metad(id) if removes(id));
         is_removed
             || self.faults.iter().any(
                 |planned| matches!(planned.fault, Fault::Disk { victim, .. } if victim == process),
