@@ -177,7 +177,10 @@ pub enum ConsumeError {
 impl ConsumeError {
     /// Whether the consumer continues after the error, which reports missed or unavailable records.
     pub fn is_passing(&self) -> bool {
-        matches!(self, Self::Trimmed { .. } | Self::Lost { .. } | Self::NoCopy { .. })
+        matches!(
+            self,
+            Self::Trimmed { .. } | Self::Lost { .. } | Self::NoCopy { .. }
+        )
     }
 }
 

@@ -96,12 +96,16 @@ impl Admin for AdminService {
             AdminRequest::ListOrphans => {
                 let guard = self.lock_current().await?;
                 AdminMessage::pack(&guard.planner().orphans(guard.meta()))
-}
+            }
             AdminRequest::SealedLoss { name, range_index } => {
                 let guard = self.lock_current().await?;
-                let loss = guard.planner().sealed_loss(guard.now, guard.meta(), &name, range_index);
+                let loss = guard
+                    .planner()
+                    .sealed_loss(guard.now, guard.meta(), &name, range_index);
                 drop(guard);
-                AdminMessage::pack(&loss.map_err(|why| rejection(&self.engine, Answer::Failed(why)))?)
+                AdminMessage::pack(
+                    &loss.map_err(|why| rejection(&self.engine, Answer::Failed(why)))?,
+                )
             }
             AdminRequest::RollHistory { name, last } => {
                 let guard = self.lock_current().await?;

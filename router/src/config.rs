@@ -138,7 +138,7 @@ impl RouterLimits {
             stall_us: self.tail_stall_ms.saturating_mul(1_000),
             silence_us: self.tail_silence_ms.saturating_mul(1_000),
             patience_us: patience_ms.saturating_mul(1_000),
-no_copy_us: self.query_ms.saturating_mul(1_000),
+            no_copy_us: self.query_ms.saturating_mul(1_000),
             ..RelaySettings::default()
         }
     }

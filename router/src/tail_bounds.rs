@@ -97,5 +97,7 @@ pub fn explain(router: &Router, range: RangeId, from: TailFrom, error: WireError
         TailFrom::Offset(offset) => Some(offset),
     };
     let wanted = wanted.filter(|offset| error.retryable && *offset >= chains.decided_end(range));
-    wanted.and_then(|offset| chains.no_copy(range, offset)).unwrap_or(error)
+    wanted
+        .and_then(|offset| chains.no_copy(range, offset))
+        .unwrap_or(error)
 }

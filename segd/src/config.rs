@@ -130,11 +130,11 @@ impl Default for SegdLimits {
             scrub_bytes_per_s: 2 << 20,
             scrub_pause_ms: 30_000,
             part_keep_ms: 3_600_000,
-repair_bytes_per_s: 32 << 20,
-repair_parallel: 4,
-repair_slow_sync_ms: 20,
-repair_timeout_ms: 5_000,
-repair_reserve_bytes: 1 << 30,
+            repair_bytes_per_s: 32 << 20,
+            repair_parallel: 4,
+            repair_slow_sync_ms: 20,
+            repair_timeout_ms: 5_000,
+            repair_reserve_bytes: 1 << 30,
             inventory_copies: seam_wire::copies::MAX_INVENTORY_COPIES,
             heartbeat_ms: 200,
         }
@@ -159,9 +159,18 @@ impl SegdConfig {
             "the settings name no [[metad]] member; list all members"
         );
         let limits = &self.limits;
-        anyhow::ensure!(limits.repair_bytes_per_s >= 1024, "limits.repair_bytes_per_s must be at least 1024");
-        anyhow::ensure!((1..=256).contains(&limits.repair_parallel), "limits.repair_parallel must be 1 to 256");
-        anyhow::ensure!(limits.repair_timeout_ms > 0, "limits.repair_timeout_ms must not be 0");
+        anyhow::ensure!(
+            limits.repair_bytes_per_s >= 1024,
+            "limits.repair_bytes_per_s must be at least 1024"
+        );
+        anyhow::ensure!(
+            (1..=256).contains(&limits.repair_parallel),
+            "limits.repair_parallel must be 1 to 256"
+        );
+        anyhow::ensure!(
+            limits.repair_timeout_ms > 0,
+            "limits.repair_timeout_ms must not be 0"
+        );
         Ok(())
     }
 }

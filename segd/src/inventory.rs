@@ -40,7 +40,7 @@ impl MetadLink {
             disk_bytes: self.home.total_bytes().unwrap_or(0),
             ..Inventory::default()
         };
-self.fills.report(&mut inventory);
+        self.fills.report(&mut inventory);
         // The copies come last, so that a fill which has just ended is listed as closed.
         let listed = self.health.copies.lock().next_inventory(self.page_copies());
         (inventory.copies, inventory.complete) = (listed.copies, listed.complete);

@@ -59,7 +59,7 @@ impl MetadLink {
         loop {
             let since = Instant::now();
             self.health.copies.lock().rewind();
-self.fills.on_new_session();
+            self.fills.on_new_session();
             let mut sent = SentAt::now();
             let mut session = self.client.open_session(self.heartbeat(round_trip)).await?;
             let why = loop {

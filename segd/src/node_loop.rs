@@ -4,7 +4,6 @@
 use crate::completions::Completions;
 use crate::counters::NodeMetrics;
 use crate::fill::FillFacts;
-use seam_wire::copies::Fill;
 use crate::health::NodeHealth;
 use crate::inventory::SentAt;
 use crate::links::PeerLinks;
@@ -17,6 +16,7 @@ use seam_transport::quic::Connection;
 use seam_transport::runner::Runner;
 use seam_transport::stream::FrameSender;
 use seam_wire::copies::CopyOrder;
+use seam_wire::copies::Fill;
 use seam_wire::frame::Frame;
 use seam_wire::meta::{MetaItem, NodeState};
 use seam_wire::msg::FromSegd;
@@ -181,7 +181,7 @@ impl NodeLoop {
                 age_us: sent.age_us(),
             },
             NodeEvent::Flush(_done) => return,
-NodeEvent::Fill(order, reply) => return drop(reply.send(self.fill_facts(&order))),
+            NodeEvent::Fill(order, reply) => return drop(reply.send(self.fill_facts(&order))),
             NodeEvent::Link(node, None) => return self.links.set_connection(node, None),
             NodeEvent::Link(node, connection) => {
                 self.links.set_connection(node, connection);
@@ -215,7 +215,11 @@ NodeEvent::Fill(order, reply) => return drop(reply.send(self.fill_facts(&order))
         FillFacts {
             view: self.runner.machine.view(order.segment),
             copy: self.runner.machine.copy_state(order.segment),
-            sources: order.sources.iter().filter_map(|node| self.links.peer(*node)).collect(),
+            sources: order
+                .sources
+                .iter()
+                .filter_map(|node| self.links.peer(*node))
+                .collect(),
         }
     }
 

@@ -50,7 +50,7 @@ impl Default for TailSettings {
             silence_max_us: 240_000_000,
             stuck_us: 2_000_000,
             give_up_us: None,
-no_copy_window_us: 15_000_000,
+            no_copy_window_us: 15_000_000,
         }
     }
 }
@@ -236,8 +236,8 @@ impl Tail {
             strikes: 0,
             unknown_since: None,
             failing_since: None,
-no_copy_heard: None,
-no_copy_reported: None,
+            no_copy_heard: None,
+            no_copy_reported: None,
             stuck_total: 0,
         }
     }

@@ -81,7 +81,7 @@ impl World {
                     assert_eq!(start.0, self.bounds[self.log_start]);
                     self.missed.extend(from.0..start.0);
                 }
-TailEffect::NoCopy(error) => panic!("no router said {error}"),
+                TailEffect::NoCopy(error) => panic!("no router said {error}"),
                 TailEffect::Finish => self.finished = true,
                 TailEffect::Fail(failure) => self.failed = Some(failure),
             }
@@ -386,9 +386,25 @@ fn a_missing_copy_is_reported_once_after_a_second_router_confirms_it() {
     tail.step(Tick(0), TailInput::Start, &(), &mut Vec::new());
     for (second, is_reported) in [(3, false), (100, false), (103, true), (106, false)] {
         let (now, mut out) = (Tick(second * 1_000_000), Vec::new());
-        tail.step(now, TailInput::Refused { error: error.clone() }, &(), &mut out);
+        tail.step(
+            now,
+            TailInput::Refused {
+                error: error.clone(),
+            },
+            &(),
+            &mut out,
+        );
         tail.step(now.after_ms(1_000), TailInput::Tick, &(), &mut out);
-        assert_eq!(out.pop(), Some(TailEffect::Open { from, elsewhere: true }));
-        assert_eq!(out.pop(), is_reported.then(|| TailEffect::NoCopy(error.clone())));
+        assert_eq!(
+            out.pop(),
+            Some(TailEffect::Open {
+                from,
+                elsewhere: true
+            })
+        );
+        assert_eq!(
+            out.pop(),
+            is_reported.then(|| TailEffect::NoCopy(error.clone()))
+        );
     }
 }

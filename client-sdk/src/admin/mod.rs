@@ -168,15 +168,29 @@ impl Admin {
 
     /// Lists the sealed records of the range with index `range` that no live node can read.
     pub async fn sealed_loss(&self, name: &str, range: u32) -> Result<SealedLoss, Error> {
-        let query = AdminRequest::SealedLoss { name: name.into(), range_index: range };
-        self.read(&format!("list the lost records of {name:?}"), query).await
+        let query = AdminRequest::SealedLoss {
+            name: name.into(),
+            range_index: range,
+        };
+        self.read(&format!("list the lost records of {name:?}"), query)
+            .await
     }
 
     /// Gives up the records that [`Admin::sealed_loss`] listed. This cannot be undone. Fails if the
     /// list has changed, or has an absent node that `consent` does not name.
-    pub async fn accept_sealed_loss(&self, name: &str, range: u32, consent: LossConsent) -> Result<(), Error> {
-        let change = AdminChange::AcceptSealedLoss { name: name.into(), range_index: range, consent };
-        self.change(&format!("accept the loss in {name:?}"), change).await
+    pub async fn accept_sealed_loss(
+        &self,
+        name: &str,
+        range: u32,
+        consent: LossConsent,
+    ) -> Result<(), Error> {
+        let change = AdminChange::AcceptSealedLoss {
+            name: name.into(),
+            range_index: range,
+            consent,
+        };
+        self.change(&format!("accept the loss in {name:?}"), change)
+            .await
     }
 
     /// Starts draining the node with this id, or stops if `drain` is `false`. A draining node gets

@@ -106,7 +106,7 @@ impl RangeReader {
                 Some(TailEffect::Trimmed { from, start }) => {
                     return Ok(Some(ReadEvent::Trimmed { from, start }));
                 }
-Some(TailEffect::NoCopy(error)) => return Ok(Some(ReadEvent::NoCopy(error))),
+                Some(TailEffect::NoCopy(error)) => return Ok(Some(ReadEvent::NoCopy(error))),
                 Some(TailEffect::Finish) => return Ok(None),
                 Some(TailEffect::Fail(failure)) => return Err(failure),
             };

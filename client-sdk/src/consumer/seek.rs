@@ -126,7 +126,7 @@ impl Locator<'_> {
                     return Ok((gap_start.unwrap_or(from)..next, i64::MAX, None));
                 }
                 ReadEvent::Lost { from, .. } => gap_start = gap_start.or(Some(from)),
-ReadEvent::NoCopy(error) => return Err(error),
+                ReadEvent::NoCopy(error) => return Err(error),
                 ReadEvent::Trimmed { from, start } => return Err(WireError::trimmed(from, start)),
             }
         }

@@ -6,8 +6,8 @@ use crate::connection::RouterConnector;
 use crate::error::{ConsumeError, Error, require};
 use crate::query;
 use client_core::tail::TailFailure;
-use futures::stream::{self, AbortHandle, Abortable, BoxStream, SelectAll};
 use futures::StreamExt;
+use futures::stream::{self, AbortHandle, Abortable, BoxStream, SelectAll};
 use seam_transport::clock::Clock;
 use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::msg::TailFrom;
@@ -67,11 +67,12 @@ impl TopicReader {
             reader.add(range, move || {
                 let source = Arc::clone(&source);
                 async move {
-                match from {
-                    ReadFrom::Earliest => Ok(TailFrom::Earliest),
-                    ReadFrom::Latest => Ok(TailFrom::Latest),
-                    _ => resolve(&source, range, from).await.map(TailFrom::Offset),
-                }}
+                    match from {
+                        ReadFrom::Earliest => Ok(TailFrom::Earliest),
+                        ReadFrom::Latest => Ok(TailFrom::Latest),
+                        _ => resolve(&source, range, from).await.map(TailFrom::Offset),
+                    }
+                }
             });
         }
         Ok(reader)
@@ -124,7 +125,10 @@ impl TopicReader {
                     let event = (!reported).then_some(Ok(ReadEvent::NoCopy(error)));
                     (stream::iter(event).boxed(), Some((start, source, true)))
                 }
-                Err(error) => (stream::iter([Err(TailFailure::Refused(error))]).boxed(), None),
+                Err(error) => (
+                    stream::iter([Err(TailFailure::Refused(error))]).boxed(),
+                    None,
+                ),
             })
         });
         let events = attempts.flatten().map(move |event| (range, event));
@@ -153,7 +157,7 @@ impl TopicReader {
                 Err(ConsumeError::Trimmed { range, from, start })
             }
             Ok(ReadEvent::Lost { from, next }) => Err(ConsumeError::Lost { range, from, next }),
-Ok(ReadEvent::NoCopy(error)) => Err(ConsumeError::NoCopy { range, error }),
+            Ok(ReadEvent::NoCopy(error)) => Err(ConsumeError::NoCopy { range, error }),
             Err(failure) => {
                 self.ranges.clear();
                 Err(consume_error(self.source.topic.clone(), range, failure))
@@ -192,9 +196,10 @@ fn consume_error(topic: String, range: u32, failure: TailFailure) -> ConsumeErro
                 ConsumeError::OffsetOutOfRange { range, detail }
             }
             (ErrorCode::NotAuthorized, detail) => ConsumeError::NotAuthorized(detail),
-            (ErrorCode::Unavailable | ErrorCode::DeadlineExceeded | ErrorCode::NoCopy { .. }, _) => {
-                ConsumeError::Unavailable { range, error }
-            }
+            (
+                ErrorCode::Unavailable | ErrorCode::DeadlineExceeded | ErrorCode::NoCopy { .. },
+                _,
+            ) => ConsumeError::Unavailable { range, error },
             _ => ConsumeError::Refused { range, error },
         },
     }

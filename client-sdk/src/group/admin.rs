@@ -218,9 +218,14 @@ impl Groups {
     pub async fn delete(&self, group: &str, force: bool) -> Result<(), GroupAdminError> {
         // Force must work even if the log cannot be read.
         if !force {
-            GroupLog::read(&self.client, group).await?.wait_until_idle(None).await?;
+            GroupLog::read(&self.client, group)
+                .await?
+                .wait_until_idle(None)
+                .await?;
         } else if !log::exists(&self.client, &log::topic(group)?).await? {
-            return Err(GroupAdminError::Unknown { group: group.to_owned() });
+            return Err(GroupAdminError::Unknown {
+                group: group.to_owned(),
+            });
         }
         let admin = self.client.admin();
         Ok(admin.delete_internal_topic(&topic_of(group)).await?)

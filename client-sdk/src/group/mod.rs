@@ -169,13 +169,14 @@ impl GroupConsumer {
             let (shared, source) = (Arc::clone(&self.shared), Arc::clone(&self.reader.source));
             let from = next.map_or(self.from, ReadFrom::Offset);
             self.reader.add(range, move || {
-let (shared, source) = (Arc::clone(&shared), Arc::clone(&source));
-async move {
-                let start = resolve(&source, range, from).await?;
-                shared.ownership.lock().set_start(range, term, start);
-                shared.progressed.notify_one();
-                Ok(TailFrom::Offset(start))
-}            });
+                let (shared, source) = (Arc::clone(&shared), Arc::clone(&source));
+                async move {
+                    let start = resolve(&source, range, from).await?;
+                    shared.ownership.lock().set_start(range, term, start);
+                    shared.progressed.notify_one();
+                    Ok(TailFrom::Offset(start))
+                }
+            });
         }
     }
 
@@ -188,7 +189,11 @@ async move {
     /// Counts `offset` as delivered, if the member may deliver it.
     fn try_deliver(&mut self, range: u32, offset: Offset) -> Permission {
         let (now, term) = (self.reader.source.clock.now(), self.terms[&range]);
-        let permission = self.shared.ownership.lock().try_deliver(now, range, term, offset);
+        let permission = self
+            .shared
+            .ownership
+            .lock()
+            .try_deliver(now, range, term, offset);
         if permission == Permission::Granted {
             self.last_delivered = Some((range, term));
             self.uncommitted.insert(range, (term, offset.plus(1)));

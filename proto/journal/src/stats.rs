@@ -61,7 +61,7 @@ impl JournalCounters {
             sync_p50: self.sync.quantile(0.5),
             sync_p99: self.sync.quantile(0.99),
             sync_max: self.sync.max,
-sync_total: self.sync.total,
+            sync_total: self.sync.total,
             ..self.stats
         }
     }
@@ -89,7 +89,7 @@ impl Histogram {
         let ns = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
         *self.buckets.entry(Self::upper_ns(ns)).or_default() += 1;
         self.max = self.max.max(took);
-self.total += took;
+        self.total += took;
     }
 
     fn count(&self) -> u64 {

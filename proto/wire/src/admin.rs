@@ -70,7 +70,11 @@ pub enum AdminChange {
     },
     /// Gives up the sealed records that no live node can read. Refused unless they are those that
     /// [`AdminRequest::SealedLoss`] listed. Answered with `()`.
-    AcceptSealedLoss { name: String, range_index: u32, consent: crate::loss::LossConsent },
+    AcceptSealedLoss {
+        name: String,
+        range_index: u32,
+        consent: crate::loss::LossConsent,
+    },
 }
 
 impl From<AdminChange> for AdminRequest {

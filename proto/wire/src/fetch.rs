@@ -22,7 +22,10 @@ pub struct Fetch {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Wanted {
     /// The first run of sound batches within `offsets`. One batch may exceed `max_bytes`.
-    Batches { offsets: Range<Offset>, max_bytes: u32 },
+    Batches {
+        offsets: Range<Offset>,
+        max_bytes: u32,
+    },
     /// The producer table at the segment's end, or else at its start.
     Table,
 }

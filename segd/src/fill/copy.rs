@@ -50,7 +50,11 @@ impl Fills {
         };
         let failure = outcome.transpose()?.unwrap_or_else(|error| {
             self.warn(format_args!("cannot fill {segment} for now: {error:#}"));
-            FailedFill { segment, holes: Vec::new(), patched: None }
+            FailedFill {
+                segment,
+                holes: Vec::new(),
+                patched: None,
+            }
         });
         self.counters.fills_failed.inc();
         Some(failure)
@@ -58,12 +62,24 @@ impl Fills {
 
     /// Returns `None` if the node has the copy already or the segment is being deleted. Waits for a
     /// view that fits the order, until `repair_timeout_ms` after `since`.
-    async fn look_up<'a>(&'a self, order: &'a Fill, since: Tick) -> Result<Option<RunningFill<'a>>> {
+    async fn look_up<'a>(
+        &'a self,
+        order: &'a Fill,
+        since: Tick,
+    ) -> Result<Option<RunningFill<'a>>> {
         loop {
             let (reply, facts) = oneshot::channel();
-            let _ = self.inbox.internal.send(NodeEvent::Fill(Box::new(order.clone()), reply));
-            let FillFacts { view, copy, sources } = facts.await.context("the node is stopping")?;
-            let is_done = matches!(copy, CopyState::Closed(own) if order.digest.is_none_or(|it| it == own));
+            let _ = self
+                .inbox
+                .internal
+                .send(NodeEvent::Fill(Box::new(order.clone()), reply));
+            let FillFacts {
+                view,
+                copy,
+                sources,
+            } = facts.await.context("the node is stopping")?;
+            let is_done =
+                matches!(copy, CopyState::Closed(own) if order.digest.is_none_or(|it| it == own));
             if is_done || view.as_ref().is_some_and(|view| view.state.is_discarded()) {
                 return Ok(None);
             }
@@ -71,7 +87,14 @@ impl Fills {
                 && let SegmentState::Sealed { start, end, next } = view.state
             {
                 let (fills, spec, decision) = (self, view.spec, Decision { end, next });
-                return Ok(Some(RunningFill { fills, order, spec, start, decision, sources }));
+                return Ok(Some(RunningFill {
+                    fills,
+                    order,
+                    spec,
+                    start,
+                    decision,
+                    sources,
+                }));
             }
             ensure!(
                 self.clock.now() < since.after_ms(self.limits.repair_timeout_ms),
@@ -85,14 +108,23 @@ impl Fills {
 impl RunningFill<'_> {
     /// Builds and installs the copy, or returns its holes.
     async fn run(&self) -> Result<Option<FailedFill>> {
-        let Self { fills, order, start, decision, .. } = *self;
+        let Self {
+            fills,
+            order,
+            start,
+            decision,
+            ..
+        } = *self;
         for ranking in source_rankings(fills.me, order, |node| fills.links.is_silent(node)) {
             let (store, spec) = (Arc::clone(&fills.store), self.spec.clone());
             let mut part = blocking(move || store.open_part(spec, start, decision)).await??;
-            let mut assembly = Assembly::new(order, &ranking, part.end()..decision.end, part.digest());
+            let mut assembly =
+                Assembly::new(order, &ranking, part.end()..decision.end, part.digest());
             loop {
                 match assembly.step() {
-                    FillStep::Read { node, offsets } => self.read(&mut assembly, node, offsets).await,
+                    FillStep::Read { node, offsets } => {
+                        self.read(&mut assembly, node, offsets).await
+                    }
                     FillStep::Write(batches) => part = self.write(part, batches).await?,
                     FillStep::Close => return self.install(part, &ranking).await.map(|()| None),
                     FillStep::Mismatch => break,
@@ -100,8 +132,14 @@ impl RunningFill<'_> {
                     FillStep::TooManyHoles => bail!("it has too many holes; bring a copy back"),
                     FillStep::Unreadable { holes, patched } => {
                         let (segment, patched) = (order.segment, Some(patched));
-                        fills.warn(format_args!("no live node has all of {segment}; see `seam status`"));
-                        return Ok(Some(FailedFill { segment, holes, patched }));
+                        fills.warn(format_args!(
+                            "no live node has all of {segment}; see `seam status`"
+                        ));
+                        return Ok(Some(FailedFill {
+                            segment,
+                            holes,
+                            patched,
+                        }));
                     }
                 }
             }
@@ -119,13 +157,19 @@ impl RunningFill<'_> {
         }
         let max_bytes = pacer.step_bytes();
         let why = match self.ask(node, Wanted::Batches { offsets, max_bytes }).await {
-            Ok(Frame { msg: Fetched::Batches, payload, .. }) => {
+            Ok(Frame {
+                msg: Fetched::Batches,
+                payload,
+                ..
+            }) => {
                 // Finding that this node has nothing takes no step.
                 if is_local && !payload.is_empty() {
                     pacer.begin_step().await;
                 }
                 pacer.end_step(payload.len());
-                let Err(why) = assembly.on_batches(node, payload) else { return };
+                let Err(why) = assembly.on_batches(node, payload) else {
+                    return;
+                };
                 self.fills.counters.bad_batches.inc();
                 why
             }
@@ -134,7 +178,10 @@ impl RunningFill<'_> {
                 answer.map_or_else(|error| format!("{error:#}"), |_| "wrong answer".to_owned())
             }
         };
-        self.fills.warn(format_args!("cannot read {} on {node}: {why}", self.spec.id));
+        self.fills.warn(format_args!(
+            "cannot read {} on {node}: {why}",
+            self.spec.id
+        ));
     }
 
     async fn write(&self, mut part: Part, batches: Bytes) -> Result<Part> {
@@ -177,7 +224,9 @@ impl RunningFill<'_> {
                 continue;
             }
             match self.ask(node, Wanted::Table).await.map(|frame| frame.msg) {
-                Ok(Fetched::Table(Some(table))) if table.0 == self.decision.end => return Some(table),
+                Ok(Fetched::Table(Some(table))) if table.0 == self.decision.end => {
+                    return Some(table);
+                }
                 Ok(Fetched::Table(Some(table))) if table.0 == self.start => found = Some(table),
                 Ok(_) | Err(_) => {}
             }
@@ -186,7 +235,10 @@ impl RunningFill<'_> {
     }
 
     async fn ask(&self, node: NodeId, wanted: Wanted) -> Result<Frame<Fetched>> {
-        let request = Frame::new(Fetch { start: self.start, wanted });
+        let request = Frame::new(Fetch {
+            start: self.start,
+            wanted,
+        });
         let request = request.range(self.spec.range).segment(self.spec.id);
         if node == self.fills.me {
             return self.fills.read_local(request).await;

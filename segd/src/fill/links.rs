@@ -31,7 +31,11 @@ pub struct SourceLinks {
 
 impl SourceLinks {
     pub fn new(endpoint: Endpoint, timeout: Duration) -> Self {
-        SourceLinks { endpoint, timeout, links: Mutex::default() }
+        SourceLinks {
+            endpoint,
+            timeout,
+            links: Mutex::default(),
+        }
     }
 
     /// Returns whether `node` has recently failed to answer.
@@ -41,7 +45,11 @@ impl SourceLinks {
     }
 
     /// Sends one request and waits for its answer. After a failure the next request dials again.
-    pub async fn ask(&self, node: &NodeView, request: Frame<Fetch>) -> anyhow::Result<Frame<Fetched>> {
+    pub async fn ask(
+        &self,
+        node: &NodeView,
+        request: Frame<Fetch>,
+    ) -> anyhow::Result<Frame<Fetched>> {
         let exchange = async {
             let connection = self.connection(node).await?;
             let (send, recv) = connection.open_bi().await?;
@@ -52,21 +60,27 @@ impl SourceLinks {
             answer.context("the stream ended without an answer")
         };
         let answer = tokio::time::timeout(self.timeout, exchange).await;
-        let answer = answer.context("no answer within limits.repair_timeout_ms").flatten();
+        let answer = answer
+            .context("no answer within limits.repair_timeout_ms")
+            .flatten();
         if answer.is_err() {
-            self.links.lock().insert(node.id, SourceLink::Failed(Instant::now()));
+            self.links
+                .lock()
+                .insert(node.id, SourceLink::Failed(Instant::now()));
         }
         answer
     }
 
     async fn connection(&self, node: &NodeView) -> anyhow::Result<Connection> {
-        if let Some(SourceLink::Connected(incarnation, connection)) = self.links.lock().get(&node.id)
+        if let Some(SourceLink::Connected(incarnation, connection)) =
+            self.links.lock().get(&node.id)
             && *incarnation == node.incarnation
             && connection.close_reason().is_none()
         {
             return Ok(connection.clone());
         }
-        let connection = quic::connect(&self.endpoint, &node.addr, &node.name, self.timeout).await?;
+        let connection =
+            quic::connect(&self.endpoint, &node.addr, &node.name, self.timeout).await?;
         let link = SourceLink::Connected(node.incarnation, connection.clone());
         self.links.lock().insert(node.id, link);
         Ok(connection)

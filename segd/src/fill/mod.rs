@@ -72,7 +72,7 @@ impl Fills {
             clock,
             queue: Mutex::default(),
             ordered: Notify::new(),
-is_admitted: AtomicBool::new(false),
+            is_admitted: AtomicBool::new(false),
             links: SourceLinks::new(endpoint.clone(), timeout),
             filling: Pacer::new(limits, store.journal(), clock),
             serving: Pacer::new(limits, store.journal(), clock),

@@ -30,12 +30,19 @@ impl Fills {
                 _ = writer.stopped() => return,
             }
         }
-        let answer = shared.fills.read_local(request).await.unwrap_or_else(|error| {
-            let error = WireError::retry(ErrorCode::Unavailable, error.to_string());
-            Frame::new(Fetched::Error(error))
-        });
+        let answer = shared
+            .fills
+            .read_local(request)
+            .await
+            .unwrap_or_else(|error| {
+                let error = WireError::retry(ErrorCode::Unavailable, error.to_string());
+                Frame::new(Fetched::Error(error))
+            });
         pacer.end_step(answer.payload.len());
-        shared.counters.fill_served_bytes.inc_by(answer.payload.len() as u64);
+        shared
+            .counters
+            .fill_served_bytes
+            .inc_by(answer.payload.len() as u64);
         if writer.write(&answer).await.is_ok() {
             let _ = writer.finish(); // This fails only if the other node has left.
         }
@@ -43,7 +50,10 @@ impl Fills {
 
     /// Answers a request from this node's disk.
     pub(super) async fn read_local(&self, request: Frame<Fetch>) -> anyhow::Result<Frame<Fetched>> {
-anyhow::ensure!(self.is_admitted.load(Ordering::Relaxed), "metad has not admitted it yet");
+        anyhow::ensure!(
+            self.is_admitted.load(Ordering::Relaxed),
+            "metad has not admitted it yet"
+        );
         let store = Arc::clone(&self.store);
         Ok(seam_work::blocking(move || read(&store, request)).await??)
     }
@@ -51,12 +61,15 @@ anyhow::ensure!(self.is_admitted.load(Ordering::Relaxed), "metad has not admitte
 
 fn read(store: &Store, request: Frame<Fetch>) -> Result<Frame<Fetched>, ReadError> {
     let (segment, expected) = (request.segment, (request.range, request.msg.start));
-    let is_foreign = store.origin(segment).is_some_and(|origin| origin != expected);
+    let is_foreign = store
+        .origin(segment)
+        .is_some_and(|origin| origin != expected);
     Ok(match request.msg.wanted {
         Wanted::Table => Frame::new(Fetched::Table(store.table(segment).filter(|_| !is_foreign))),
         Wanted::Batches { .. } if is_foreign => Frame::new(Fetched::Batches),
         Wanted::Batches { offsets, max_bytes } => {
-            let found = store.read_sound(segment, offsets.start, offsets.end, max_bytes as usize)?;
+            let found =
+                store.read_sound(segment, offsets.start, offsets.end, max_bytes as usize)?;
             Frame::new(Fetched::Batches).payload(found.unwrap_or_default().2)
         }
     })

@@ -64,7 +64,7 @@ impl RangeCommand {
             topic,
             range,
             i_accept_the_loss_of,
-also_absent,
+            also_absent,
         } = self;
         let admin = session::open(global)?.admin();
         let segment = match i_accept_the_loss_of {
@@ -96,7 +96,13 @@ pub(super) fn find_range(topic: &TopicInfo, index: u32) -> Result<&RangeInfo> {
 }
 
 /// Always fails, with a message that says what would be lost and how to confirm.
-async fn warn(admin: &Admin, topic: &str, range: u32, global: &Global, out: &mut Out) -> Result<()> {
+async fn warn(
+    admin: &Admin,
+    topic: &str,
+    range: u32,
+    global: &Global,
+    out: &mut Out,
+) -> Result<()> {
     let described = admin.describe_topic(topic).await?;
     let info = find_range(&described, range)?;
     let loss = sealed_loss::list(admin, topic, range).await?;
@@ -117,7 +123,9 @@ async fn warn(admin: &Admin, topic: &str, range: u32, global: &Global, out: &mut
     }
     if let Some(code) = &sealed_code {
         let (holes, absent) = (sealed_loss::describe(&loss), loss.absent.join(","));
-        lines.push(format!("range {range} of {topic:?}: no live node can read {holes}"));
+        lines.push(format!(
+            "range {range} of {topic:?}: no live node can read {holes}"
+        ));
         lines.push(format!("{confirm} {code}"));
         if !absent.is_empty() {
             lines.push(format!(

@@ -8,7 +8,11 @@ use serde::Serialize;
 
 /// Prints one item of a consumer's stream and returns the number of records printed, 1 or 0. An
 /// error after which the stream continues becomes a warning; any other error is returned.
-pub fn print(item: Result<ConsumedRecord, ConsumeError>, follow: bool, out: &mut Out) -> Result<u64> {
+pub fn print(
+    item: Result<ConsumedRecord, ConsumeError>,
+    follow: bool,
+    out: &mut Out,
+) -> Result<u64> {
     match item {
         Ok(record) if out.is_json() => out.json_line(&to_json(&record))?,
         Ok(record) => out.bytes_line(record.value.as_deref().unwrap_or_default())?,

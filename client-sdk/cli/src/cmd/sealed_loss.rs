@@ -14,7 +14,9 @@ pub async fn list(admin: &Admin, topic: &str, range: u32) -> Result<SealedLoss> 
     let since = Instant::now();
     loop {
         let loss = admin.sealed_loss(topic, range).await;
-        let is_early = loss.as_ref().map_or_else(|error| error.is_retryable(), |loss| loss.searching > 0);
+        let is_early = loss
+            .as_ref()
+            .map_or_else(|error| error.is_retryable(), |loss| loss.searching > 0);
         if !is_early || since.elapsed() >= SEARCH_WAIT {
             return Ok(loss?);
         }
@@ -23,10 +25,19 @@ pub async fn list(admin: &Admin, topic: &str, range: u32) -> Result<SealedLoss> 
 }
 
 /// Gives up the records that the user has confirmed, and prints them.
-pub async fn accept(admin: &Admin, topic: &str, range: u32, consent: LossConsent, out: &mut Out) -> Result<()> {
+pub async fn accept(
+    admin: &Admin,
+    topic: &str,
+    range: u32,
+    consent: LossConsent,
+    out: &mut Out,
+) -> Result<()> {
     let loss = list(admin, topic, range).await?;
     admin.accept_sealed_loss(topic, range, consent).await?;
-    let mut lines = vec![format!("{topic}, range {range}: gave up {}", describe(&loss))];
+    let mut lines = vec![format!(
+        "{topic}, range {range}: gave up {}",
+        describe(&loss)
+    )];
     lines.push("Readers go on as soon as the nodes have rebuilt these segments.".to_owned());
     lines.extend(remainder(&loss));
     let json = serde_json::json!({"topic": topic, "range": range, "segments": loss.segments});
@@ -35,9 +46,19 @@ pub async fn accept(admin: &Admin, topic: &str, range: u32, consent: LossConsent
 
 /// Counts the lost offsets, and lists each run of them on a line.
 pub fn describe(loss: &SealedLoss) -> String {
-    let holes: Vec<_> = loss.segments.iter().flat_map(|segment| &segment.holes).collect();
-    let offsets: u64 = holes.iter().map(|hole| hole.end.saturating_sub(hole.start)).sum();
-    let mut text = format!("{offsets} offset(s) in {} sealed segment(s):", loss.segments.len());
+    let holes: Vec<_> = loss
+        .segments
+        .iter()
+        .flat_map(|segment| &segment.holes)
+        .collect();
+    let offsets: u64 = holes
+        .iter()
+        .map(|hole| hole.end.saturating_sub(hole.start))
+        .sum();
+    let mut text = format!(
+        "{offsets} offset(s) in {} sealed segment(s):",
+        loss.segments.len()
+    );
     for run in holes.chunk_by(|one, next| one.end == next.start) {
         let (first, end) = (run[0].start, run[run.len() - 1].end);
         text += &format!("\n  {first} through {}", end.saturating_sub(1));
@@ -47,7 +68,11 @@ pub fn describe(loss: &SealedLoss) -> String {
 
 /// Says how many segments without a good copy the list leaves out, if any.
 pub fn remainder(loss: &SealedLoss) -> Option<String> {
-    let SealedLoss { searching, unlisted, .. } = loss;
+    let SealedLoss {
+        searching,
+        unlisted,
+        ..
+    } = loss;
     (searching + unlisted > 0).then(|| {
         format!(
             "Not listed: {searching} segment(s) that the nodes are still searching or repairing, \

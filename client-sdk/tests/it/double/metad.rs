@@ -48,6 +48,7 @@ impl MetadDouble {
             ..Default::default()
         };
         TopicInfo {
+            copies: Default::default(),
             id: 1,
             name,
             config,

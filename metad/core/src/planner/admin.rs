@@ -95,9 +95,11 @@ impl Planner {
                 }
                 return self.accept_loss(cx, head, reply);
             }
-            AdminChange::AcceptSealedLoss { name, range_index, consent } => {
-                self.accept_sealed_loss(cx, &name, range_index, &consent)?
-            }
+            AdminChange::AcceptSealedLoss {
+                name,
+                range_index,
+                consent,
+            } => self.accept_sealed_loss(cx, &name, range_index, &consent)?,
             AdminChange::RollTopic { name, range_index } => {
                 let heads = find_heads(cx.meta, &name, range_index)?;
                 self.roll_calls.entry(reply).or_default().outstanding = heads.len();
@@ -177,7 +179,11 @@ fn find_topic(meta: &Meta, name: &str) -> Result<TopicView, WireError> {
 }
 
 /// Returns the heads of a topic, or only the head of the range at `index`. Fails if there is none.
-pub(super) fn find_heads(meta: &Meta, name: &str, index: Option<u32>) -> Result<Vec<SegmentId>, WireError> {
+pub(super) fn find_heads(
+    meta: &Meta,
+    name: &str,
+    index: Option<u32>,
+) -> Result<Vec<SegmentId>, WireError> {
     let topic = find_topic(meta, name)?;
     let last = topic.ranges.len() - 1;
     if let Some(index) = index.filter(|index| *index as usize > last) {

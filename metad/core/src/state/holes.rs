@@ -36,7 +36,8 @@ pub struct SegmentHoles {
 impl Meta {
     /// Returns the offsets of a sealed segment whose loss an operator has accepted.
     pub fn holes(&self, id: SegmentId) -> Vec<Range<Offset>> {
-        self.sealed(id).map_or_else(Vec::new, |segment| segment.holes.to_vec())
+        self.sealed(id)
+            .map_or_else(Vec::new, |segment| segment.holes.to_vec())
     }
 
     /// Returns the incarnation of a node, unless it is dead.
@@ -53,11 +54,18 @@ impl Meta {
             return Ok(Outcome::Done);
         }
         for &(node, then) in &accepted.nodes {
-            if self.live_incarnation(node).is_some_and(|now| Some(now) != then) {
+            if self
+                .live_incarnation(node)
+                .is_some_and(|now| Some(now) != then)
+            {
                 return Err(Refusal::ReturnedMeanwhile(node));
             }
         }
-        if let Some(stale) = accepted.segments.iter().find(|new| self.fits(new) != Some(true)) {
+        if let Some(stale) = accepted
+            .segments
+            .iter()
+            .find(|new| self.fits(new) != Some(true))
+        {
             return Err(Refusal::StaleHoles(stale.segment));
         }
         for new in &accepted.segments {
@@ -74,7 +82,10 @@ impl Meta {
         let segment = self.sealed(new.segment)?;
         let (start, end) = (segment.state.start()?, segment.state.decision()?.end);
         let borders = new.holes.iter().flat_map(|hole| [hole.start, hole.end]);
-        let known = new.holders.iter().filter(|node| self.nodes.contains_key(node));
+        let known = new
+            .holders
+            .iter()
+            .filter(|node| self.nodes.contains_key(node));
         Some(
             segment.holders_version == new.holders_version
                 && (1..=MAX_HOLES).contains(&new.holes.len())

@@ -254,7 +254,7 @@ impl Meta {
                 Ok(Outcome::Done)
             }
             ChangeCopies(changes) => self.change_copies(changes),
-AcceptHoles(accepted) => self.accept_holes(accepted),
+            AcceptHoles(accepted) => self.accept_holes(accepted),
             Depart { node, departure } => self.depart(*node, departure),
             ConfirmReclaimed { segment, node } => self.confirm_reclaimed(*segment, *node),
             RequestRoll {

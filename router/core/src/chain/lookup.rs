@@ -199,9 +199,12 @@ impl Chains {
     /// sealed, or under recovery, or all its nodes are dead.
     pub fn may_lack_copies(&self, range: RangeId, offset: Offset) -> Option<&SegmentView> {
         let view = self.segment(self.locate(range, offset)?)?;
-        let is_orphaned = view.recovery.is_some() || !view.holders.iter().any(|id| self.is_alive(*id));
+        let is_orphaned =
+            view.recovery.is_some() || !view.holders.iter().any(|id| self.is_alive(*id));
         let sealed = view.state.decision();
-        sealed.map_or(is_orphaned, |sealed| offset < sealed.end).then_some(view)
+        sealed
+            .map_or(is_orphaned, |sealed| offset < sealed.end)
+            .then_some(view)
     }
 
     /// Returns the error for a reader that has waited in vain for the offset `from`, or `None`

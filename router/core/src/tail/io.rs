@@ -38,7 +38,7 @@ impl Default for RelaySettings {
             retry_min_us: 10_000,
             retry_max_us: 1_000_000,
             patience_us: 60_000_000,
-no_copy_us: 3_000_000,
+            no_copy_us: 3_000_000,
         }
     }
 }

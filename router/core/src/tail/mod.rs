@@ -122,7 +122,11 @@ impl Machine for TailRelay {
             RelayState::Searching { retry_at, .. } => {
                 let patience_us = self.settings.patience_us;
                 let give_up = self.unserved_since.map(|at| at.after_us(patience_us));
-                retry_at.into_iter().chain(give_up).chain(self.no_copy_at).min()
+                retry_at
+                    .into_iter()
+                    .chain(give_up)
+                    .chain(self.no_copy_at)
+                    .min()
             }
             RelayState::Reading(source) => {
                 let retries = self.successors.values().filter_map(Successor::retry_at);
@@ -155,7 +159,7 @@ impl TailRelay {
             rotation,
             failures: 0,
             unserved_since: None,
-no_copy_at: None,
+            no_copy_at: None,
             last_error: None,
             counters: RelayCounters::default(),
         }

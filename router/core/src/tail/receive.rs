@@ -25,7 +25,7 @@ impl TailRelay {
         let only_opened = matches!(msg, FromSegd::TailOpened { .. }) && source.silence.is_sealed();
         if !only_opened && !matches!(msg, FromSegd::Error { .. }) {
             self.unserved_since = None;
-self.no_copy_at = None;
+            self.no_copy_at = None;
             self.last_error = None;
         }
         let from = self.next_offset;

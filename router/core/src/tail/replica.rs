@@ -80,9 +80,13 @@ impl TailRelay {
         if let Some(start) = chains.earliest(self.range).filter(|start| from < *start) {
             return self.fail(cx, WireError::trimmed(from, start));
         }
-        let due = self.no_copy_at.unwrap_or(cx.now.after_us(self.settings.no_copy_us));
+        let due = self
+            .no_copy_at
+            .unwrap_or(cx.now.after_us(self.settings.no_copy_us));
         self.no_copy_at = chains.may_lack_copies(self.range, from).map(|_| due);
-        if cx.now >= due && let Some(error) = chains.no_copy(self.range, from) {
+        if cx.now >= due
+            && let Some(error) = chains.no_copy(self.range, from)
+        {
             return self.fail(cx, error);
         }
         if cx.now.since(*self.unserved_since.get_or_insert(cx.now)) >= self.settings.patience_us {

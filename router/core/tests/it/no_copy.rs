@@ -37,9 +37,16 @@ fn a_tail_tries_the_live_holders_and_then_names_all_of_them() {
     for breaks in [true, false] {
         let (error, seconds, tried) = read_in_vain(&chains, breaks);
         let (from, end) = (Offset(2), Some(Offset(9)));
-        assert_eq!((error.code, error.retryable), (ErrorCode::NoCopy { from, end }, true));
+        assert_eq!(
+            (error.code, error.retryable),
+            (ErrorCode::NoCopy { from, end }, true)
+        );
         assert_eq!((seconds, tried), (3, [30, 31].into()));
-        assert!(error.detail.contains("segd-30 (live), segd-31 (live), segd-32 (dead)"));
+        assert!(
+            error
+                .detail
+                .contains("segd-30 (live), segd-31 (live), segd-32 (dead)")
+        );
     }
 }
 

@@ -82,7 +82,10 @@ pub struct World {
 /// Returns a relay with default settings. `rotation` selects its first replica.
 pub fn relay(from: u64, until: Option<u64>, rotation: u64) -> TailRelay {
     // The model has no client that would open the tail again after `NoCopy`.
-    let settings = RelaySettings { no_copy_us: u64::MAX, ..RelaySettings::default() };
+    let settings = RelaySettings {
+        no_copy_us: u64::MAX,
+        ..RelaySettings::default()
+    };
     TailRelay::new(RANGE, Offset(from), until.map(Offset), rotation, settings)
 }
 

@@ -16,7 +16,10 @@ use std::ops::Range;
 pub enum FillStep {
     /// Read sound batches on `node`, which may be this one. Then call [`Assembly::on_batches`] or
     /// [`Assembly::on_silence`].
-    Read { node: NodeId, offsets: Range<Offset> },
+    Read {
+        node: NodeId,
+        offsets: Range<Offset>,
+    },
     /// Append these batches to the partial copy.
     Write(Bytes),
     /// The copy is complete, and has the ordered digest.
@@ -27,7 +30,10 @@ pub enum FillStep {
     Interrupted,
     /// No source can read `holes`, which include the accepted ones. A copy with gap entries in
     /// their place would have the digest `patched`.
-    Unreadable { holes: Vec<Range<Offset>>, patched: Digest },
+    Unreadable {
+        holes: Vec<Range<Offset>>,
+        patched: Digest,
+    },
     /// There are more than [`MAX_HOLES`] holes.
     TooManyHoles,
 }
@@ -68,7 +74,11 @@ pub struct Assembly {
 /// The node `me` prefers its own bytes only if a committed digest will prove them: a replica from a
 /// restored disk can have sound batches that are not the decided ones. `is_silent` tells which
 /// nodes have recently failed to answer; the first attempt asks them last.
-pub fn source_rankings(me: NodeId, order: &Fill, is_silent: impl Fn(NodeId) -> bool) -> Vec<Vec<NodeId>> {
+pub fn source_rankings(
+    me: NodeId,
+    order: &Fill,
+    is_silent: impl Fn(NodeId) -> bool,
+) -> Vec<Vec<NodeId>> {
     let mut nodes = order.sources.clone();
     nodes.retain(|node| *node != me);
     if order.digest.is_some() {
@@ -78,7 +88,9 @@ pub fn source_rankings(me: NodeId, order: &Fill, is_silent: impl Fn(NodeId) -> b
     }
     nodes.sort_by_key(|node| is_silent(*node));
     // The last ranking repeats the first, which may have failed for the partial copy's sake.
-    (0..=nodes.len()).map(|turn| [&nodes[turn..], &nodes[..turn]].concat()).collect()
+    (0..=nodes.len())
+        .map(|turn| [&nodes[turn..], &nodes[..turn]].concat())
+        .collect()
 }
 
 impl Assembly {
@@ -135,7 +147,9 @@ impl Assembly {
         let wanted = self.wanted();
         let headers = verify(&batches, wanted.end);
         let headers = headers.inspect_err(|_| self.set(node, SourceState::Failed))?;
-        let base = headers.first().map_or(wanted.end, |first| first.base_offset);
+        let base = headers
+            .first()
+            .map_or(wanted.end, |first| first.base_offset);
         match base.cmp(&wanted.start) {
             std::cmp::Ordering::Less => self.set(node, SourceState::Conflicting),
             std::cmp::Ordering::Equal => self.advance(&headers, batches),
@@ -178,7 +192,11 @@ impl Assembly {
         if self.has_new_hole {
             let (holes, patched) = (std::mem::take(&mut self.holes), self.digest);
             FillStep::Unreadable { holes, patched }
-        } else if self.order.digest.is_some_and(|digest| digest != self.digest) {
+        } else if self
+            .order
+            .digest
+            .is_some_and(|digest| digest != self.digest)
+        {
             FillStep::Mismatch
         } else {
             FillStep::Close
@@ -204,10 +222,15 @@ impl Assembly {
 fn verify(batches: &Bytes, until: Offset) -> Result<Vec<BatchHeader>, String> {
     let mut headers: Vec<BatchHeader> = Vec::new();
     for batch in batch::split(batches.clone()) {
-        let header = batch.and_then(|batch| batch::verify_crc(&batch).and(BatchHeader::parse(&batch)));
+        let header =
+            batch.and_then(|batch| batch::verify_crc(&batch).and(BatchHeader::parse(&batch)));
         let header = header.map_err(|why| why.to_string())?;
         let (base, next) = (header.base_offset, header.next_offset());
-        if next > until || headers.last().is_some_and(|last| last.next_offset() != base) {
+        if next > until
+            || headers
+                .last()
+                .is_some_and(|last| last.next_offset() != base)
+        {
             return Err(format!("the batch {base}..{next} is out of place"));
         }
         headers.push(header);

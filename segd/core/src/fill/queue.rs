@@ -13,8 +13,8 @@ pub struct FillQueue {
     /// The orders that have not begun, each with the time of its arrival.
     waiting: VecDeque<(Fill, Tick)>,
     running: BTreeSet<SegmentId>,
-    /// The running fills whose order is no longer the leader's latest. Their failures go unreported,
-    /// because the leader would take them for the result of another order.
+    /// The running fills whose order is no longer the leader's latest. Their failures go
+    /// unreported, because the leader would take them for the result of another order.
     outdated: BTreeSet<SegmentId>,
     failed: VecDeque<FailedFill>,
 }
@@ -24,7 +24,11 @@ impl FillQueue {
     /// segment is being filled or the queue is full.
     pub fn push(&mut self, now: Tick, fill: Fill) {
         let has_room = self.waiting.len() + self.failed.len() < MAX_FILLS;
-        if let Some(old) = self.waiting.iter_mut().find(|(old, _)| old.segment == fill.segment) {
+        if let Some(old) = self
+            .waiting
+            .iter_mut()
+            .find(|(old, _)| old.segment == fill.segment)
+        {
             *old = (fill, now);
         } else if self.running.contains(&fill.segment) {
             self.outdated.insert(fill.segment);
@@ -61,7 +65,9 @@ impl FillQueue {
     /// Moves the failures to `inventory`, as far as their holes fit, and lists all other fills.
     pub fn report(&mut self, inventory: &mut Inventory) {
         let mut holes = 0;
-        while holes < MAX_HOLES && let Some(failure) = self.failed.pop_front() {
+        while holes < MAX_HOLES
+            && let Some(failure) = self.failed.pop_front()
+        {
             holes += failure.holes.len();
             inventory.failed.push(failure);
         }

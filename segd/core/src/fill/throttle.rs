@@ -30,7 +30,11 @@ pub struct Throttle {
 
 impl Throttle {
     pub fn new(bytes_per_s: u64, slow_sync_us: u64) -> Self {
-        Throttle { bytes_per_s, slow_sync_us, ..Throttle::default() }
+        Throttle {
+            bytes_per_s,
+            slow_sync_us,
+            ..Throttle::default()
+        }
     }
 
     /// Returns how many bytes one step should move.
@@ -57,7 +61,9 @@ impl Throttle {
     pub fn observe_syncs(&mut self, now: Tick, syncs: u64, total_us: u64) {
         let (since, old_syncs, old_total_us) = self.window;
         if now.since(since) >= SYNC_WINDOW_US {
-            let allowed_us = syncs.saturating_sub(old_syncs).saturating_mul(self.slow_sync_us);
+            let allowed_us = syncs
+                .saturating_sub(old_syncs)
+                .saturating_mul(self.slow_sync_us);
             self.is_slow = total_us.saturating_sub(old_total_us) > allowed_us;
             self.window = (now, syncs, total_us);
         }

@@ -10,7 +10,10 @@ use std::ops::Range;
 /// Returns the batches of a picture with one character for every two offsets: a letter is a batch
 /// with that content, `W` a batch of four records, `!` a damaged batch, and `.` nothing.
 fn batches(picture: &str) -> Vec<Bytes> {
-    let present = (0..).step_by(2).zip(picture.bytes()).filter(|(_, mark)| *mark != b'.');
+    let present = (0..)
+        .step_by(2)
+        .zip(picture.bytes())
+        .filter(|(_, mark)| *mark != b'.');
     let build = |(base, mark)| {
         let mut builder = BatchBuilder::new(Compression::None, None);
         for _ in 0..if mark == b'W' { 4 } else { 2 } {
@@ -44,8 +47,17 @@ struct Filling {
 impl Filling {
     fn resuming(part: &str) -> Self {
         let digest = Some(digest(&batches("abcd")));
-        let order = Fill { segment: SegmentId(0), sources: Vec::new(), digest, holes: Vec::new() };
-        Filling { order, part: batches(part), pulled: 0 }
+        let order = Fill {
+            segment: SegmentId(0),
+            sources: Vec::new(),
+            digest,
+            holes: Vec::new(),
+        };
+        Filling {
+            order,
+            part: batches(part),
+            pulled: 0,
+        }
     }
 
     /// Runs all attempts against nodes with these pictures; `?` is a silent node.
@@ -53,12 +65,20 @@ impl Filling {
         self.order.sources = (1..nodes.len() as u32).map(NodeId).collect();
         for ranking in source_rankings(NodeId(0), &self.order, |_| false) {
             let from = self.part.last().map_or(Offset(0), |last| offsets(last).end);
-            let mut assembly = Assembly::new(&self.order, &ranking, from..Offset(8), digest(&self.part));
+            let mut assembly =
+                Assembly::new(&self.order, &ranking, from..Offset(8), digest(&self.part));
             loop {
                 match assembly.step() {
-                    FillStep::Read { node, .. } if nodes[node.0 as usize] == "?" => assembly.on_silence(node),
-                    FillStep::Read { node, offsets: wanted } => {
-                        let fits = |it: &Bytes| (wanted.start.plus(1)..=wanted.end).contains(&offsets(it).end);
+                    FillStep::Read { node, .. } if nodes[node.0 as usize] == "?" => {
+                        assembly.on_silence(node)
+                    }
+                    FillStep::Read {
+                        node,
+                        offsets: wanted,
+                    } => {
+                        let fits = |it: &Bytes| {
+                            (wanted.start.plus(1)..=wanted.end).contains(&offsets(it).end)
+                        };
                         let found = batches(nodes[node.0 as usize]).into_iter().find(fits);
                         self.pulled += usize::from(node.0 > 0 && found.is_some());
                         let _ = assembly.on_batches(node, found.unwrap_or_default());
@@ -74,7 +94,11 @@ impl Filling {
 
     /// Asserts that the fill yields the true copy, and returns the number of pulled batches.
     fn succeeds(mut self, nodes: &[&str]) -> usize {
-        assert_eq!((self.run(nodes), self.part), (FillStep::Close, batches("abcd")), "{nodes:?}");
+        assert_eq!(
+            (self.run(nodes), self.part),
+            (FillStep::Close, batches("abcd")),
+            "{nodes:?}"
+        );
         self.pulled
     }
 }
@@ -113,18 +137,36 @@ fn a_silent_source_interrupts_the_fill_and_makes_no_hole() {
 /// Tries every way in which three copies can be damaged.
 #[test]
 fn the_holes_are_exactly_what_no_node_has_and_their_digest_is_foretold() {
-    let picture = |bits: u32| String::from_iter("abcd".char_indices().map(|(at, mark)| if bits >> at & 1 == 1 { mark } else { '.' }));
+    let picture = |bits: u32| {
+        String::from_iter(
+            "abcd"
+                .char_indices()
+                .map(|(at, mark)| if bits >> at & 1 == 1 { mark } else { '.' }),
+        )
+    };
     for bits in 0..1 << 12 {
         let nodes = [bits, bits >> 4, bits >> 8].map(picture);
-        let (nodes, union) = (nodes.each_ref().map(String::as_str), picture(bits | bits >> 4 | bits >> 8));
+        let (nodes, union) = (
+            nodes.each_ref().map(String::as_str),
+            picture(bits | bits >> 4 | bits >> 8),
+        );
         let mut filling = Filling::resuming("");
         let FillStep::Unreadable { holes, patched } = filling.run(&nodes) else {
             filling.succeeds(&nodes);
             continue;
         };
         let lost = (0..8).filter(|offset| union.as_bytes()[*offset as usize / 2] == b'.');
-        assert!(holes.iter().flat_map(|hole| hole.start.0..hole.end.0).eq(lost), "{nodes:?}");
-        assert!(holes.windows(2).all(|pair| pair[0].end < pair[1].start), "{holes:?}");
+        assert!(
+            holes
+                .iter()
+                .flat_map(|hole| hole.start.0..hole.end.0)
+                .eq(lost),
+            "{nodes:?}"
+        );
+        assert!(
+            holes.windows(2).all(|pair| pair[0].end < pair[1].start),
+            "{holes:?}"
+        );
         (filling.order.holes, filling.order.digest) = (holes, Some(patched));
         // A full copy that returns now changes nothing.
         assert_eq!(filling.run(&["abcd"]), FillStep::Close);

@@ -28,7 +28,10 @@ fn the_rate_holds_for_any_size_of_step_and_falls_while_syncs_are_slow() {
         (2 << 30, 1 << 20, 500, 2048),
     ] {
         let steps = steps_per_second(rate, bytes, sync_us);
-        assert!(steps.abs_diff(expected) <= 1 + expected / 100, "{steps}, not {expected}");
+        assert!(
+            steps.abs_diff(expected) <= 1 + expected / 100,
+            "{steps}, not {expected}"
+        );
     }
 }
 
@@ -36,17 +39,35 @@ fn the_rate_holds_for_any_size_of_step_and_falls_while_syncs_are_slow() {
 fn a_fill_is_listed_until_it_ends_and_none_begins_without_a_leader() {
     let mut queue = FillQueue::default();
     for segment in [3, 1, 3, 2].map(SegmentId) {
-        queue.push(Tick(0), Fill { segment, sources: Vec::new(), digest: None, holes: Vec::new() });
+        queue.push(
+            Tick(0),
+            Fill {
+                segment,
+                sources: Vec::new(),
+                digest: None,
+                holes: Vec::new(),
+            },
+        );
     }
     let begun = [(); 3].map(|()| queue.begin(2).map(|(fill, _)| fill.segment.0));
     assert_eq!(begun, [Some(3), Some(1), None]);
     let fail = |queue: &mut FillQueue, segment| {
         let mut inventory = Inventory::default();
-        queue.end(segment, Some(FailedFill { segment, holes: Vec::new(), patched: None }));
+        queue.end(
+            segment,
+            Some(FailedFill {
+                segment,
+                holes: Vec::new(),
+                patched: None,
+            }),
+        );
         queue.report(&mut inventory);
         (inventory.failed.len(), inventory.filling)
     };
-    assert_eq!(fail(&mut queue, SegmentId(3)), (1, vec![SegmentId(1), SegmentId(2)]));
+    assert_eq!(
+        fail(&mut queue, SegmentId(3)),
+        (1, vec![SegmentId(1), SegmentId(2)])
+    );
     queue.on_session_ended();
     assert_eq!(fail(&mut queue, SegmentId(1)), (0, Vec::new()));
     assert_eq!(queue.begin(2), None);
