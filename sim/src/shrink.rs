@@ -34,7 +34,7 @@ pub fn shrink(plan: Plan) -> Option<Shrunk> {
     };
     loop {
         let mut smaller = false;
-        for step in [classes, single_faults, calmer, clients, nodes, time] {
+        for step in [episodes, classes, single_faults, calmer, clients, nodes, time] {
             while shrunk.take_first(step, &rule) {
                 smaller = true;
             }
@@ -87,6 +87,18 @@ fn classes(plan: &Plan) -> Vec<Plan> {
     kinds.into_iter().map(without).collect()
 }
 
+/// Returns plans that each lack one episode, or one fault of an episode.
+fn episodes(plan: &Plan) -> Vec<Plan> {
+    let mut plans = Vec::new();
+    for (episode, faults) in plan.episodes.iter().enumerate() {
+        plans.push(changed(plan, |plan| drop(plan.episodes.remove(episode))));
+        for index in 0..faults.len() {
+            plans.push(changed(plan, |plan| drop(plan.episodes[episode].remove(index))));
+        }
+    }
+    plans
+}
+
 fn single_faults(plan: &Plan) -> Vec<Plan> {
     (0..plan.faults.len())
         .map(|index| changed(plan, |plan| drop(plan.faults.remove(index))))
@@ -110,7 +122,8 @@ fn calmer(plan: &Plan) -> Vec<Plan> {
     add(|plan| plan.net.jitter_us = 0);
     add(|plan| plan.disk.slow_ppm = 0);
     add(|plan| plan.metad.retained = 4096);
-    add(|plan| plan.candidates = 4);
+add(|plan| plan.rebalance = false);add(|plan| plan.delete_after_us = None);
+ add(|plan| plan.candidates = 4);
     add(|plan| plan.load.tail_step_us = 0);
     add(|plan| plan.load.rolls_by_hand = 0);
     add(|plan| plan.load.max_records = 1);
@@ -151,7 +164,7 @@ fn nodes(plan: &Plan) -> Vec<Plan> {
                     to.retain(|who| *who != gone);
                 }
             }
-            plan.faults.retain(|(_, fault)| !fault.targets(gone));
+            for faults in plan.episodes.iter_mut().chain([&mut plan.faults]) { faults.retain(|(_, fault)| !fault.targets(gone)); }
         }));
     };
     if sizes.segds > plan.topic.replicas {

@@ -70,7 +70,7 @@ async fn wait_until(condition: fn(&mut World) -> bool) {
 }
 
 /// Repeats a request until it succeeds. A request that never does fails the run's liveness check.
-async fn retry<T, F: Future<Output = Result<T, seamlog::Error>>>(request: impl Fn() -> F) -> T {
+pub async fn retry<T, F: Future<Output = Result<T, seamlog::Error>>>(request: impl Fn() -> F) -> T {
     loop {
         match request().await {
             Ok(value) => return value,
@@ -163,7 +163,7 @@ async fn consume(client: &Client, who: Proc, n: u8) {
             let mut consumer = open(from, true).await;
             for _ in (0..).take_while(|count| pause_us == 0 || *count < RECORDS_PER_VISIT) {
                 let item = consumer.next().await.expect("R6: a tail has no end");
-                from = ReadFrom::Offset(world(|world| world.on_consumed(n, item)));
+                from = world(|world| world.on_consumed(n, item)).map_or(from, ReadFrom::Offset);
             }
             drop(consumer);
             host::sleep_us(pause_us).await;
@@ -190,8 +190,8 @@ async fn consume(client: &Client, who: Proc, n: u8) {
 }
 
 impl World {
-    /// Checks what consumer `n` has received, and returns the offset after it.
-    fn on_consumed(&mut self, n: u8, item: Result<ConsumedRecord, ConsumeError>) -> Offset {
+    /// Checks what consumer `n` has received, and returns the offset after it. `None` if the consumer has not moved.
+    fn on_consumed(&mut self, n: u8, item: Result<ConsumedRecord, ConsumeError>) -> Option<Offset> {
         trace!(
             self,
             "consumer {n}: {:?}",
@@ -216,8 +216,9 @@ impl World {
                 self.oracle.readers.lost(n, range, from..next);
                 next
             }
-            Err(error) => panic!("R6: consumer {n} failed: {error}"),
+Err(ConsumeError::NoCopy { .. }) => return None,
+ Err(error) => panic!("R6: consumer {n} failed: {error}"),
         };
-        *self.consumers[usize::from(n)].next.insert(next)
+        Some(*self.consumers[usize::from(n)].next.insert(next))
     }
 }

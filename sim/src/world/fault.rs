@@ -6,14 +6,43 @@
 use super::process::Proc;
 use serde::{Deserialize, Serialize};
 
-/// A step of a roll or a recovery that can trigger a fault.
+/// A step of a roll, a recovery or a repair that can trigger a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Moment {
     Switched,
     GateOpened,
     RecoveryStarted,
     RecoveryDone,
+    /// metad commits the node's registration.
+    Registered,
+    /// The leader orders the node to fill a copy.
+    FillOrdered,
+    /// The leader orders another node to fill a copy from this one.
+    SourceNamed,
+    /// The leader proposes to drop a holder, with this node as a witness.
+    DropProposed,
+    /// The leader orders the node to delete a spare.
+    DeleteOrdered,
 }
+
+/// What a [`Fault::OldDisk`] brings back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum OldDisk {
+    /// A snapshot of the running node's disk.
+    Snapshot,
+    /// The stopped node's disk, after the node has run on a clone of it.
+    Cloned,
+    /// The stopped node's disk, after the node has run on a blank one.
+    Former,
+    /// A snapshot of the folder `segments` alone.
+    Segments,
+    /// A snapshot of the folder `journal` alone.
+    Journal,
+}
+
+/// What happens to a segment file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Harm { FlipBit, Delete }
 
 /// A failure or an operator's action that the simulator injects.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,9 +111,37 @@ pub enum Fault {
     BreakLink { a: u8, b: u8 },
     /// Each connection of the process breaks with a chance of `percent`.
     BreakPipes { who: Proc, percent: u32 },
+    /// From now on the wall clock of the process is this number of days ahead.
+    ClockJump { who: Proc, days: i16 },
+    /// After `age_us` the node restarts with its disk as it is now.
+    OldDisk { node: u8, kind: OldDisk, age_us: u64 },
+    /// The node restarts with the disk of another node or another cluster, and later with its own.
+    ForeignDisk { node: u8, other_cluster: bool, for_us: u64 },
+    /// Each segment file of the node is harmed with a chance of `percent`.
+    HarmFiles { node: u8, harm: Harm, percent: u32 },
+    /// Each copy of one sealed segment is harmed in one of its first `batches`, and an operator
+    /// accepts any loss. With `away_us`, one holder is down for that time instead.
+    HarmAllCopies { harm: Harm, batches: usize, away_us: Option<u64> },
+    /// An operator asks metad to reserve the node, and wipes its disk if metad agrees.
+    Wipe { node: u8 },
+    /// An operator removes the node. It joins again once metad has forgotten it.
+    Remove { node: u8 },
+    /// An operator changes the topic's replica count.
+    SetReplicas { replicas: u8, ack_quorum: u8 },
+    /// An operator rolls all ranges.
+    Roll,
 }
 
 impl Fault {
+    /// Returns how long an episode must last for this fault's node to stay down as planned.
+    pub fn down_us(&self) -> u64 {
+        match *self {
+            Fault::Crash { down_us, .. } | Fault::LoseDisk { down_us, .. } => down_us,
+            Fault::HarmAllCopies { away_us, .. } => away_us.unwrap_or(0),
+            _ => 0,
+        }
+    }
+
     /// Returns the node whose disk this fault may destroy, if it names one.
     pub fn destroyed_disk(&self) -> Option<u8> {
         match *self {
@@ -99,7 +156,9 @@ impl Fault {
         let is_it = |node| Proc::Segd(node) == process;
         match *self {
             Fault::Crash { who, .. } | Fault::Pause { who, .. } => who == process,
-            Fault::BreakPipes { who, .. } => who == process,
+            Fault::OldDisk { node, .. } | Fault::ForeignDisk { node, .. } => is_it(node),
+Fault::HarmFiles { node, .. } | Fault::Wipe { node } | Fault::Remove { node } => is_it(node),
+Fault::BreakPipes { who, .. } | Fault::ClockJump { who, .. } => who == process,
             Fault::DiskError { node, .. } | Fault::SlowDisk { node, .. } => is_it(node),
             Fault::Drain { node, .. } => is_it(node),
             Fault::BreakLink { a, b } => is_it(a) || is_it(b),

@@ -1,11 +1,12 @@
 //! Injects the plan's faults, and ends them.
 
 use super::fault::{Fault, Moment, Triggered};
-use super::process::Proc;
+use super::episodes::track;
+use super::process::{Proc, index_of};
 use super::servers::{self, crash, draw, node_dir, pause, replace_disk};
 use super::settle::Stage;
 use super::trace::trace;
-use super::{MS, World, after, log, plan, world};
+use super::{MS, World, after, damage, log, maintenance, plan, swaps, world};
 use crate::host;
 use seam_journal::Disk;
 use seam_journal::sim::{Fault as DiskFault, SimDisk};
@@ -56,7 +57,7 @@ pub fn inject(fault: Fault) {
         Fault::LoseDisk { node, down_us } => replace_disk(node, down_us),
         Fault::Ruin { range, down_us } => {
             for node in world(|world| world.ruin_victims(range)).unwrap_or_default() {
-                replace_disk(node.0 as u8 - 1, down_us);
+                replace_disk(index_of(node), down_us);
             }
         }
         Fault::FailDisk { node } => {
@@ -116,6 +117,22 @@ pub fn inject(fault: Fault) {
         Fault::BreakLink { a, b } => {
             host::break_connections(Proc::Segd(a), |peer| peer == Proc::Segd(b))
         }
+Fault::ClockJump { who, days } => {
+            host::set_wall_clock(who, i64::from(days) * 24 * 3_600);
+            world(|world| world.see_clock_jump(who));
+        }
+        Fault::OldDisk { node, kind, age_us } => host::spawn(track(swaps::bring_back(node, kind, age_us))),
+        Fault::ForeignDisk { node, other_cluster, for_us } => host::spawn(track(swaps::mount_foreign(node, other_cluster, for_us))),
+        Fault::HarmFiles { node, harm, percent } => damage::harm_files(node, harm, percent),
+        Fault::HarmAllCopies { harm, batches, away_us } => {
+            if let Some(view) = damage::harm_all_copies(harm, batches, away_us) {
+                maintenance::start(|client| maintenance::rescue(client, view));
+            }
+        }
+        Fault::Wipe { node } => maintenance::start(|client| maintenance::wipe(client, node)),
+        Fault::Remove { node } => maintenance::start(|client| maintenance::remove(client, node)),
+        Fault::SetReplicas { replicas, ack_quorum } => maintenance::start(|client| maintenance::set_replicas(client, replicas, ack_quorum)),
+        Fault::Roll => maintenance::start(maintenance::roll),
         Fault::BreakPipes { who, percent } => {
             host::break_connections(who, |_| draw(who, |rng| rng.percent(percent)))
         }
@@ -178,8 +195,8 @@ fn flip_journal_bit(n: u8) {
 }
 
 impl World {
-    /// Schedules the first waiting `Fault::At` whose trigger is the event that `who` just counted.
-    pub(super) fn trigger_fault(&mut self, who: Proc, counter: Counter) {
+    /// Triggers a fault that waits for the event which `node` has just counted.
+    pub(super) fn trigger_fault(&mut self, node: NodeId, counter: Counter) {
         let moment = match counter {
             Counter::Switched => Moment::Switched,
             Counter::GateOpened => Moment::GateOpened,
@@ -187,6 +204,12 @@ impl World {
             Counter::RecoveryDone => Moment::RecoveryDone,
             _ => return,
         };
+self.reach_moment(node, moment);
+    }
+
+    /// Schedules the first waiting `Fault::At` whose trigger is `moment`, with `node` as its victim.
+    pub(super) fn reach_moment(&mut self, node: NodeId, moment: Moment) {
+        let who = Proc::Segd(index_of(node));
         if let Some(index) = self.armed.iter().position(|armed| armed.0 == moment) {
             let (_, delay_us, then) = self.armed.remove(index);
             let fault = match then {
@@ -208,8 +231,7 @@ impl World {
     }
 
     /// Picks an ack quorum of the head's nodes in the range with index `range`. Returns `None` if
-    /// their disks hold the last copy of a segment that may be decided: Seamlog cannot repair such
-    /// a segment yet, so it would block readers forever.
+    /// their disks hold the last copy of a segment that may be decided: this fault costs only a head.
     fn ruin_victims(&mut self, range: u32) -> Option<Vec<NodeId>> {
         let range = self.meta.range(*self.ranges().get(range as usize)?)?;
         let head = self.meta.segment(range.head?)?;
@@ -220,8 +242,8 @@ impl World {
         while victims.len() > usize::from(head.spec.ack_quorum) {
             victims.swap_remove(self.proc(Proc::Metad(0)).rng.index(victims.len()));
         }
-        let survives = |SegmentView { spec, state, .. }| {
-            let mut others = spec.replicas.iter().filter(|node| !victims.contains(node));
+        let survives = |SegmentView { spec, state, holders, .. }| {
+            let mut others = holders.iter().filter(|node| !victims.contains(node));
             match state {
                 SegmentState::Sealed { start, end, .. } => others
                     .any(|node| start == end || self.node_by_id(*node).synced(spec.id).end >= end),

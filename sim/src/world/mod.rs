@@ -3,14 +3,21 @@
 //!
 //! `servers` starts the services, `clients` and `operator` use them, and `inject` breaks them as
 //! the seed's `plan` says. `probe` shows every step of the cores to the `oracle`, and `settle` ends
-//! the run. A violation panics, and the campaign reports the seed.
+//! the run. `episodes` destroy data each time that the cluster has healed. A violation panics, and the campaign reports the seed.
 //!
 //! In these modules `n` is the index of a process among those of its kind, from 0. Times are
 //! microseconds since the start of the run.
 
 mod clients;
 pub mod coverage;
+mod damage;
+mod draw_episodes;
 mod draw_faults;
+mod episodes;
+mod files;
+mod healed;
+mod maintenance;
+mod swaps;
 pub mod fault;
 mod inject;
 mod metalog;
@@ -37,7 +44,7 @@ use plan::Plan;
 use process::Proc;
 use rng::{Rng, lane};
 use seam_wire::meta::SegmentView;
-use seam_wire::{NodeId, RangeId};
+use seam_wire::{NodeId, RangeId, SegmentId};
 use serde::{Deserialize, Serialize};
 use servers::ProcState;
 use settle::Stage;
@@ -75,6 +82,10 @@ struct World {
     busy_producers: u8,
     /// The `Fault::At` faults that wait for their trigger, each with its delay in microseconds.
     armed: Vec<(Moment, u64, Triggered)>,
+    /// The number of faults of the current episode that have begun and not ended.
+    running_faults: u32,
+    /// The operator's client, once it has created the topic.
+    operator: Option<seamlog::Client>,
     stage: Stage,
     oracle: Oracle,
     stats: Stats,
@@ -110,7 +121,7 @@ pub async fn run(plan: Plan, mode: TraceMode) -> Outcome {
         consumers: vec![ConsumerProgress::default(); sizes.consumers.into()],
         busy_producers: sizes.producers,
         armed: Vec::new(),
-        stage: Stage::Faults,
+running_faults: 0, operator: None, stage: Stage::Faults,
         oracle: Oracle::new(&plan),
         stats: Stats::default(),
         trace: Trace::new(mode),
@@ -120,7 +131,7 @@ pub async fn run(plan: Plan, mode: TraceMode) -> Outcome {
     for (at, fault) in plan.faults.clone() {
         after(at, move || inject::inject(fault));
     }
-    host::sleep_us(plan.heal_at_us).await;
+    tokio::join!(host::sleep_us(plan.heal_at_us), episodes::run());
     settle::settle().await;
     world(|world| Outcome {
         stats: world.stats,
@@ -178,6 +189,16 @@ impl World {
 
     fn range_index(&self, range: RangeId) -> u32 {
         self.meta.range(range).expect("no range is deleted").index
+    }
+
+    /// Returns the view of a segment that is sealed and retained.
+    fn sealed_view(&self, id: SegmentId) -> Option<SegmentView> {
+        self.meta.segment(id).filter(|view| files::sealed_offsets(view).is_some())
+    }
+
+    /// Returns the sealed segments of all ranges.
+    fn sealed(&self) -> impl Iterator<Item = SegmentView> {
+        self.chains().filter(|view| files::sealed_offsets(view).is_some())
     }
 
     /// Returns the segments in the chains of all ranges.

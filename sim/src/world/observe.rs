@@ -5,6 +5,7 @@ use super::World;
 use super::coverage::Situation;
 use super::process::Proc;
 use metad_core::{Command, Outcome, RollBy};
+use seam_journal::Disk;
 use seam_wire::meta::{BeginRight, MetaItem, NodeState, SegmentState, SegmentView};
 use seam_wire::msg::Peer;
 use seam_wire::topic::AckMode;
@@ -126,6 +127,8 @@ impl World {
 
     /// Observes node `n` just before it crashes.
     pub(super) fn see_segd_crash(&mut self, n: u8) {
+        let names = super::servers::node_dir(n, "segments").list().unwrap_or_default();
+        self.reached(Situation::FillInterrupted, names.iter().any(|name| name.ends_with(".part")));
         for view in self.own_segments(n) {
             let Some(primary) = self.primary_of(&view) else {
                 continue;
@@ -173,6 +176,11 @@ impl World {
             .zip(shown.min())
             .is_some_and(|(most, least)| most - least > 10_000);
         self.reached(Situation::ClocksApart, apart);
+    }
+
+    /// Observes that the wall clock of `who` has just jumped.
+    pub(super) fn see_clock_jump(&mut self, who: Proc) {
+        self.reached(Situation::LeaderClockJumps, self.leader.map(Proc::Metad) == Some(who));
     }
 
     /// Observes whether a resumed node still writes a segment that was sealed during its pause.

@@ -21,6 +21,7 @@ pub async fn start(client: Client) {
         host::sleep_us(120 * MS).await;
         let _ = client.admin().create_topic(TOPIC, plan.topic.clone()).await;
     }
+    world(|world| world.operator = Some(client.clone()));
     let mut rng = Rng::new(plan.seed, 4);
     for _ in 0..plan.load.rolls_by_hand {
         let (client, at) = (client.clone(), rng.between(200 * MS, plan.heal_at_us));

@@ -4,7 +4,7 @@
 //! microseconds, and those that end in `_ppm` are chances per million.
 
 use super::MS;
-use super::draw_faults;
+use super::{draw_episodes, draw_faults};
 use super::fault::Fault;
 use super::process::Proc;
 use super::rng::Rng;
@@ -178,7 +178,18 @@ pub struct Plan {
     pub candidates: u32,
     /// Each fault with its start time in microseconds, sorted by time.
     pub faults: Vec<(u64, Fault)>,
-    /// The time at which all faults end and stopped processes restart.
+    /// Groups of faults. Each begins when the cluster is healthy after the one before, and its
+    /// times count from there.
+    #[serde(default)]
+    pub episodes: Vec<Vec<(u64, Fault)>>,
+    /// Whether metad moves copies to even out the disks.
+    #[serde(default)]
+    pub rebalance: bool,
+    /// If set, a node loses its disk after the final checks, and an operator deletes the topic this
+    /// much later.
+    #[serde(default)]
+    pub delete_after_us: Option<u64>,
+    /// The time at which all faults end and stopped processes restart, unless episodes are left.
     pub heal_at_us: u64,
     /// The run fails if it has not finished this long after `heal_at_us`.
     pub settle_us: u64,
@@ -223,7 +234,7 @@ impl Plan {
                 retained: rng.pick(&[4, 64, 4096]),
             },
             candidates: Rng::new(seed, 8).pick(&[1, 2, 4, 4]),
-            faults: Vec::new(),
+            faults: Vec::new(), episodes: Vec::new(), rebalance: false, delete_after_us: None,
             heal_at_us,
             settle_us: 60_000 * MS,
             operator_us: None,
@@ -234,14 +245,19 @@ impl Plan {
         let long = long_patience_us();
         plan.load.append_patience_us = Rng::new(seed, 14).pick(&[long, long, long, 300 * MS]);
         if mode == FaultMode::All {
-            draw_faults::draw(&mut plan, &mut Rng::new(seed, 2));
+let has_episodes = Rng::new(seed, 16).percent(50);
+if has_episodes { draw_episodes::prepare(&mut plan, &mut Rng::new(seed, 17)); }
+draw_faults::draw(&mut plan, &mut Rng::new(seed, 2));
             draw_faults::draw_drift(&mut plan, &mut Rng::new(seed, 6));
             draw_faults::draw_damage(&mut plan, &mut Rng::new(seed, 7));
             draw_faults::draw_moments(&mut plan, &mut Rng::new(seed, 10));
             draw_faults::draw_drains_and_cuts(&mut plan, &mut Rng::new(seed, 12));
-            plan.faults.sort_by_key(|(at, _)| *at);
+draw_episodes::draw_clock_jumps(&mut plan, &mut Rng::new(seed, 18));
+plan.faults.sort_by_key(|(at, _)| *at);
+if has_episodes { draw_episodes::draw(&mut plan, &mut Rng::new(seed, 19)); } else {
             draw_faults::draw_replicated(&mut plan, &mut Rng::new(seed, 13));
             draw_faults::draw_losses(&mut plan, &mut Rng::new(seed, 15));
+}
         }
         plan
     }

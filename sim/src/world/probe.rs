@@ -3,12 +3,14 @@
 
 use super::coverage::Situation;
 use super::metalog::LogEvent;
-use super::process::Proc;
+use super::process::{Proc, id_of};
+use super::settle::Stage;
+use seam_wire::identity::Verdict;
 use super::servers::{crash, replace_disk};
 use super::trace::trace;
 use super::{MS, World, after};
 use crate::host::{self, Seen};
-use metad_core::{Command, Planner};
+use metad_core::Command;
 use seam_wire::meta::MetaItem;
 use seam_wire::msg::{FromSegd, Peer};
 use seam_wire::report::Report;
@@ -41,15 +43,14 @@ impl World {
                 let node: &Node = core.downcast_ref().expect("segd has one core");
                 match seen {
                     _ if self.node(n).process.is_dying => {}
+_ if self.node(n).has_foreign_disk => self.on_foreign_disk(n, seen),
                     Seen::Input(input) => self.on_input(n, node, cast(input)),
                     Seen::Stepped => self.on_stepped(n, node),
-                    Seen::Effect(effect) => self.on_effect(n, cast(effect)),
+                    Seen::Effect(effect) => self.on_effect(n, node, cast(effect)),
                 }
                 return !self.node(n).process.is_dying;
             }
-            (Proc::Metad(n), Seen::Stepped) if self.leader == Some(n) => {
-                self.backlog = cast::<Planner>(core).backlog()
-            }
+(Proc::Metad(n), seen) if self.leader == Some(n) => self.on_leader(n, cast(core), seen),
             (Proc::Router(_), Seen::Stepped) => {
                 if let Some(forwarder) = core.downcast_ref::<router_core::RangeForwarder>() {
                     forwarder.assert_invariants();
@@ -77,6 +78,14 @@ impl World {
         true
     }
 
+    /// Asserts that a node with the disk of another cluster takes no part in this one.
+    fn on_foreign_disk(&self, n: u8, seen: Seen<'_>) {
+        if let Seen::Input(input) = seen {
+            let joins = matches!(cast(input), Input::Admitted(_) | Input::Meta(_) | Input::Delete { .. });
+            assert!(!joins, "H7: metad serves {}, whose segments are another cluster's", id_of(n));
+        }
+    }
+
     fn on_input(&mut self, n: u8, node: &Node, input: &Input) {
         let who = Proc::Segd(n);
         let is_first = !std::mem::replace(&mut self.node(n).process.has_stepped, true);
@@ -92,14 +101,16 @@ impl World {
                 let is_slow = self.node(n).disk_is_slow;
                 self.reached(Situation::DiskSlow, is_slow);
             }
-            Input::StreamOpen { stream, segment } => {
+Input::Admitted(verdict) => self.on_admitted(n, verdict),
+ Input::StreamOpen { stream, segment } => {
                 self.node(n).process.streams.insert(stream, segment);
             }
             Input::Peer {
                 segment, ref msg, ..
             } => self.see_peer(node, segment, msg),
             Input::Meta(ref update) => {
-                let is_later = std::mem::replace(&mut self.node(n).process.has_metadata, true);
+self.node(n).process.may_vouch_anew = true;
+ let is_later = std::mem::replace(&mut self.node(n).process.has_metadata, true);
                 self.reached(Situation::WatchReset, update.reset && is_later);
             }
             // An operator restarts the node, and its disk works again.
@@ -113,25 +124,47 @@ impl World {
         }
     }
 
-    /// Asserts that a starting node has all that it had synced. A corrupted disk that has silently
-    /// lost something is replaced instead.
+    /// Asserts that a starting node has all that it had synced, unless a fault has taken it.
     fn check_restart(&mut self, n: u8, node: &Node) {
         let shadow = &mut self.nodes[usize::from(n)];
-        if let Err(loss) = shadow.restart(node) {
+        shadow.process.incarnation = node.incarnation();
+        if let Some((segment, loss)) = shadow.restart(node) {
             assert!(shadow.corrupted, "R1: {} restarts: {loss}", node.id());
-            shadow.process.is_dying = true;
-            self.reached(Situation::DamageLooksTorn, true);
-            return after(0, move || replace_disk(n, 1));
+            shadow.newest_loss = shadow.newest_loss.max(Some(segment));
+            shadow.lost_below = self.meta.next_segment();
         }
-        for replica in shadow.replicas.keys().filter_map(|id| node.replica(*id)) {
-            self.oracle
-                .promises
-                .restored(n, replica.id(), replica.epoch());
+        let intact = shadow.replicas.range(shadow.lost_below..);
+        for replica in intact.filter_map(|(id, _)| node.replica(*id)) {
+            self.oracle.promises.restored(n, replica.id(), replica.epoch());
+        }
+        for (segment, state) in node.copy_states() {
+            self.check_listed(n, segment, state);
+        }
+    }
+
+    /// Notes metad's verdict. Replaces a corrupted disk whose loss nobody could notice.
+    fn on_admitted(&mut self, n: u8, verdict: Verdict) {
+        let shadow = self.node(n);
+        shadow.disk_mark = Some(verdict.create_from);
+        shadow.process.admitted_at = Some(host::now_us());
+        shadow.process.may_vouch_anew = true;
+        match shadow.newest_loss.take() {
+            Some(segment) if segment >= verdict.lost_below => {
+                shadow.process.is_dying = true;
+                self.reached(Situation::DamageLooksTorn, true);
+                after(0, move || replace_disk(n, 1));
+            }
+            loss => self.reached(Situation::JournalGivenUp, loss.is_some()),
         }
     }
 
     fn on_stepped(&mut self, n: u8, node: &Node) {
         node.assert_invariants();
+        let shadow = self.node(n);
+        let has_lost = shadow.lost_below > SegmentId(0) && shadow.process.admitted_at.is_some();
+        if std::mem::take(&mut shadow.process.may_vouch_anew) && has_lost {
+            self.check_vouching(n, node);
+        }
         let shadow = self.node(n);
         for id in shadow.replicas.keys() {
             let copies = &mut shadow.process.primaries;
@@ -143,7 +176,7 @@ impl World {
         }
     }
 
-    fn on_effect(&mut self, n: u8, effect: &Effect) {
+    fn on_effect(&mut self, n: u8, node: &Node, effect: &Effect) {
         let (who, process) = (Proc::Segd(n), &mut self.node(n).process);
         match process.crash_after {
             Some((0, down_us)) => {
@@ -163,7 +196,8 @@ impl World {
                 ref writes,
                 durability,
             } => self.node(n).persist(token, segment, writes, durability),
-            Effect::MarkDisk { first } => self.node(n).disk_mark = Some(first),
+            Effect::CopyState { segment, state } => self.check_listed(n, segment, state),
+Effect::Report { report: Report::Disputed { segment }, .. } => panic!("R5: {who:?} disputes metad's view of {segment}"),
             Effect::Send {
                 segment, ref msg, ..
             } => self.check_promises(n, segment, msg),
@@ -186,7 +220,8 @@ impl World {
                 serves,
             } => {
                 let held = self.node(n).replica(segment).written.end;
-                let has_all = !serves || committed <= held.max(start.unwrap_or(committed));
+                let is_closed = node.replica(segment).is_none();
+let has_all = !serves || is_closed || committed <= held.max(start.unwrap_or(committed));
                 assert!(has_all, "R6: {who:?} has records below {held}: {effect:?}");
                 // A record that readers can see must be as safe as an acked one.
                 if serves && decision.is_none() && start.is_some_and(|start| start < committed) {
@@ -194,12 +229,13 @@ impl World {
                 }
                 self.oracle.published(segment, start, decision);
             }
-            Effect::LogStart { range, start } => {
+            Effect::LogStart { range, start } if self.stage != Stage::Deleting => {
                 let index = self.range_index(range);
                 self.oracle.readers.check_log_start(index, start);
             }
             Effect::Forget { segment, log_start } => {
-                self.stats.trimmed_replicas += u64::from(log_start.is_some());
+self.check_deletion(n, segment);
+ self.stats.trimmed_replicas += u64::from(log_start.is_some());
                 self.node(n).replicas.remove(&segment);
                 self.node(n).process.primaries.remove(&segment);
             }
@@ -214,7 +250,7 @@ impl World {
                 let leaderless = counter == Counter::Switched && self.leader.is_none();
                 self.reached(Situation::SwitchLeaderless, leaderless);
                 self.stats.count(counter);
-                self.trigger_fault(who, counter);
+                self.trigger_fault(id_of(n), counter);
             }
             _ => {}
         }
@@ -257,10 +293,12 @@ impl World {
 
     /// Follows metad's log: updates `meta` and `leader`, and checks each committed change.
     pub(super) fn on_log_event(&mut self, event: LogEvent<'_>) {
-        match event {
+self.oracle.health.log_changed_at = host::now_us();
+ match event {
             LogEvent::Committed(command, applied, meta) => {
                 trace!(self, "metad commits {command:?}: {:?}", applied.outcome);
-                self.meta = meta.clone();
+                let before = std::mem::replace(&mut self.meta, meta.clone());
+self.check_command(&before, command, applied);
                 self.note_losses(&applied.items);
                 self.oracle.decided.recorded(&applied.items);
                 self.see_commit(command, &applied.outcome, &applied.items);
@@ -281,6 +319,7 @@ impl World {
             LogEvent::LeaderLost => {
                 trace!(self, "metad has no leader");
                 self.leader = None;
+self.reached(Situation::LeaderLostDuringFill, self.oracle.health.has_fills());
                 self.stats.leaders_lost += 1;
             }
             LogEvent::LeaderCutOff => self.reached(Situation::LeaderCutOff, true),
@@ -303,6 +342,6 @@ impl World {
     }
 }
 
-fn cast<T: Any>(value: &dyn Any) -> &T {
+pub(super) fn cast<T: Any>(value: &dyn Any) -> &T {
     value.downcast_ref().expect("the process has one core")
 }

@@ -1,5 +1,6 @@
 //! The names of the simulated processes.
 
+use seam_wire::NodeId;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -12,6 +13,12 @@ pub enum Proc {
     /// An application. The producers come first, then the consumers.
     Client(u8),
 }
+
+/// Returns the id of the node with index `n`.
+pub fn id_of(n: u8) -> NodeId { NodeId(u32::from(n) + 1) }
+
+/// Returns the index of a node.
+pub fn index_of(node: NodeId) -> u8 { node.0 as u8 - 1 }
 
 impl fmt::Debug for Proc {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

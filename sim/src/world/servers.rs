@@ -16,6 +16,10 @@ use serde_json::{Value, json};
 use std::future::pending;
 
 const HEARTBEAT_MS: u64 = 100;
+pub const CATCH_UP_MS: u64 = 400;
+pub const DELETE_ORDER_US: u64 = 150 * MS;
+pub const INVENTORY_COPIES: usize = 8;
+pub const QUEUED_FILLS: usize = 6;
 
 pub struct ProcState {
     /// Whether the process has started and not crashed. A paused process is up.
@@ -106,10 +110,8 @@ pub fn replace_disk(n: u8, down_us: u64) {
     crash(Proc::Segd(n), down_us);
     host::wipe_disk(Proc::Segd(n));
     world(|world| {
-        trace!(world, "{:?} gets an empty disk", Proc::Segd(n));
-        world.stats.disks_lost += 1;
-        *world.node(n) = Default::default();
-        world.node(n).lost_below = world.meta.next_segment();
+world.stats.disks_lost += 1;
+world.on_disk_swapped(n, Situation::BlankDisk);
     });
 }
 
@@ -186,8 +188,25 @@ async fn run_metad(n: u8) {
             "recovery_patience_ms": 400,
             "sweep_ms": 200,
             "propose_timeout_ms": 600,
+            "uptime_commit_ms": 1_000,
+            "journal_commit_ms": if plan.episodes.is_empty() { 1_000 } else { 300 },
+        },
+        "repair": {
+            "catch_up_ms": CATCH_UP_MS,
+            "away_ms": 400,
+            "outage_ms": 1_000,
+            "inventory_wait_ms": 600,
+            "spare_ms": 300,
+            "fill_retry_ms": 30,
+            "fill_patience_ms": 1_000,
+            "queued_fills": QUEUED_FILLS,
+            "reroll_ms": 500,
+            "reservation_ms": 3_000,
+            "rebalance_ms": if plan.rebalance { 1_500 } else { 0 },
         },
     });
+    let clock = seam_transport::clock::Clock::new();
+    world(|world| world.oracle.health.clocks.insert(n, clock));
     let metad = metad::Metad::start_on(config(who, settings), |state| log().join(n, state));
     let stopped = metad.await.expect("metad starts").run_until(pending());
     panic!("{who:?} stopped: {:?}", stopped.await);
@@ -199,6 +218,7 @@ async fn run_router(who: Proc) {
         "metad": peers(Proc::Metad, plan.sizes.metads),
         "limits": {
             "append_deadline_ms": plan.load.append_patience_us / MS,
+            "query_ms": if plan.episodes.is_empty() { 3_000 } else { 600 },
             "tail_stall_ms": 200,
             "tail_silence_ms": 500,
         },
@@ -208,7 +228,9 @@ async fn run_router(who: Proc) {
     pending().await
 }
 
-async fn run_segd(n: u8) {
+pub fn segd_config(n: u8) -> segd::SegdConfig {
+    // Only episodes harm segment files, and other runs are faster without the search for that.
+    let scrub_ms = if plan().episodes.is_empty() { 2_000 } else { 500 };
     let who = Proc::Segd(n);
     let settings = json!({
         "id": n + 1,
@@ -222,14 +244,27 @@ async fn run_segd(n: u8) {
             "tail_chunk_bytes": 1_500,
             "sync_age_ms": 200,
             "sync_pause_ms": 20,
+            "close_delay_ms": 20,
+            "folder_check_ms": 300,
+            "scrub_pause_ms": scrub_ms,
+            "scrub_bytes_per_s": 1 << 30,
+            "part_keep_ms": 500,
+            "inventory_copies": INVENTORY_COPIES,
+            "history_sync_ms": 1_000,
+            "journal_retry_ms": 100,
+            "repair_timeout_ms": 200,
         },
     });
-    let config: segd::SegdConfig = config(who, settings);
+config(who, settings)
+}
+
+async fn run_segd(n: u8) {
+let (who, config) = (Proc::Segd(n), segd_config(n));
     let is_restart = world(|world| world.stage == Stage::Faults && world.proc(who).starts > 1);
     if is_restart && draw(who, |rng| rng.percent(10)) {
         // The node crashes again while it recovers its journal.
         node_dir(n, "journal").fault_after(draw(who, |rng| rng.below(8)), DiskFault::Crash);
-        let _store = segd::store::Store::open(&config.data_dir, &config.limits);
+        let _opened = segd::data_dir::try_open(&config, false);
         after(0, move || crash(who, 1));
         return pending().await;
     }
@@ -243,17 +278,27 @@ async fn run_segd(n: u8) {
         resend_us: 80 * MS,
         full_patience_us: 150 * MS,
         stall_patience_us: 300 * MS,
-        recent_bytes: 2_000,
+catch_up_us: 200 * MS, delete_order_us: DELETE_ORDER_US, recent_bytes: 2_000,
         chunk_bytes: 1_000,
         ..NodeSettings::default()
     };
-    match segd::Server::start_with(config, core).await {
-        Ok(mut server) => panic!("metad refused {who:?}: {}", server.refused().await),
-        Err(error) => world(|world| {
-            let is_corrupted = world.node(n).corrupted;
+    let started = segd::Server::start_with(config, core).await;
+    let is_foreign = world(|world| world.node(n).has_foreign_disk);
+    let mut server = match started {
+        Ok(server) => server,
+        Err(_) if is_foreign => return world(|world| world.reached(Situation::OtherNodesDisk, true)),
+        Err(error) => {
+            let is_corrupted = world(|world| world.node(n).corrupted);
             assert!(is_corrupted, "R1: {who:?} refuses a good disk: {error:#}");
-            world.reached(Situation::JournalRefuses, true);
-            after(0, move || replace_disk(n, 1));
-        }),
+            return after(0, move || replace_disk(n, 1));
+        }
+    };
+    world(|world| world.reached(Situation::OtherClustersDisk, is_foreign));
+    match server.refused().await {
+        segd::Exit::Restart(_) => world(|world| world.reached(Situation::RestartsItself, true)),
+        // After an injected disk error, an operator restarts the node.
+        segd::Exit::Refused(why) => assert!(why.contains("cannot write"), "metad refused {who:?}: {why}"),
     }
+    after(0, move || crash(who, 1));
+    pending().await
 }

@@ -1,17 +1,15 @@
 //! The end of a run. All faults stop, and the cluster must then settle: every append has an
 //! outcome, every tail is at the end, every roll is finished, and no stray candidate is left.
-//! Finally the log is read once more and checked.
+//! Finally the log is read once more and checked, and every segment must have all its copies.
 
 use super::coverage::Situation;
-use super::servers::node_dir;
-use super::{World, inject, log, world};
+use super::files::segments_on;
+use super::servers::replace_disk;
+use super::{World, inject, log, maintenance, plan, world};
 use crate::host;
-use seam_journal::Disk;
 use seam_wire::meta::SegmentState;
 use seam_wire::{NodeId, Offset, RangeId, SegmentId};
-use segd::entry::{self, Content};
 use segd_core::primary::Phase;
-use std::collections::BTreeMap;
 
 /// A run's message budget for each ack and each delivery. The busiest runs use a quarter of the
 /// budget, and a retry storm exceeds it many times.
@@ -32,17 +30,19 @@ pub enum Stage {
     Probing,
     /// Consumers read the log from its start.
     FinalRead,
+    /// An operator deletes the topic during a repair. Only some plans have this stage.
+    Deleting,
 }
 
 /// Ends the faults, runs the remaining stages and makes the final checks.
 pub async fn settle() {
     inject::heal();
-    settled().await;
+wait_for(World::unsettled).await;
     world(|world| {
         world.stage = Stage::Probing;
         world.busy_producers = world.plan.sizes.producers;
     });
-    settled().await;
+wait_for(World::unsettled).await;
     world(|world| {
         world.stage = Stage::FinalRead;
         world.see_readers();
@@ -52,36 +52,30 @@ pub async fn settle() {
             consumer.in_final_read = true;
         }
     });
-    settled().await;
-    log().check_replay();
-    world(World::finish);
+wait_for(World::unsettled).await;
+wait_for(World::unhealed).await;
+world(World::finish);
+if let Some(delay_us) = plan().delete_after_us {
+    world(|world| world.stage = Stage::Deleting);
+    replace_disk(0, 1);
+    host::sleep_us(delay_us).await;
+    maintenance::start(maintenance::delete_topic);
+    wait_for(World::undeleted).await;
+}
+log().check_replay();
 }
 
-/// Waits until the cluster has settled. Panics if the plan's time for that runs out.
-async fn settled() {
+/// Waits until `missing` describes nothing. Panics if the plan's time for that runs out.
+async fn wait_for(missing: fn(&World) -> String) {
     let deadline = world(|world| world.plan.heal_at_us + world.plan.settle_us);
     loop {
         host::sleep_us(CHECK_INTERVAL_US).await;
-        let missing = world(|world| world.unsettled());
+        let missing = world(|world| missing(world));
         if missing.is_empty() {
             return;
         }
         assert!(host::now_us() < deadline, "liveness: {missing}");
     }
-}
-
-/// Returns the batches in the node's file of `segment`, by their first offset.
-fn batches_on_disk(node: NodeId, segment: SegmentId) -> BTreeMap<Offset, bytes::Bytes> {
-    let file = node_dir(node.0 as u8 - 1, "segments").contents(&segd::store::file_name(segment));
-    let mut rest = bytes::Bytes::from(file.unwrap_or_default());
-    let mut batches = BTreeMap::new();
-    while let Ok((_, content, length)) = entry::decode(&rest) {
-        if let Content::Batch { base, batch, .. } = content {
-            batches.insert(base, batch);
-        }
-        rest = rest.slice(length..);
-    }
-    batches
 }
 
 impl World {
@@ -182,15 +176,14 @@ impl World {
             missing.push(format!("{id} is still on {nodes:?}"));
         }
         for node in 1..=self.plan.sizes.segds {
-            let files = node_dir(node - 1, "segments").list().unwrap_or_default();
-            let on_disk = files.iter().filter_map(|it| segd::store::segment_of(it));
+let on_disk = segments_on(node - 1).into_iter();
             let deleted = on_disk.filter(|id| meta.was_removed(*id));
             missing.extend(deleted.map(|id| format!("segd-{node} still has the deleted {id}")));
         }
     }
 
     fn finish(&mut self) {
-        self.chains().for_each(|view| self.check_copies(&view));
+        self.compare_copies();
         self.meta.assert_invariants();
         self.finish_stats();
         let (messages, ms) = (self.stats.messages, host::now_us() / 1_000);
@@ -199,30 +192,6 @@ impl World {
             messages <= MESSAGES_PER_RECORD * records + MESSAGES_PER_MS * ms,
             "traffic: {messages} messages for {records} acks and deliveries in {ms} ms"
         );
-    }
-
-    /// If the segment is sealed, asserts that its files hold identical batches and that enough
-    /// replicas hold all records (invariant R1).
-    fn check_copies(&self, view: &seam_wire::meta::SegmentView) {
-        let SegmentState::Sealed { start, end, .. } = view.state else {
-            return;
-        };
-        let (id, mut reference, mut complete) = (view.spec.id, BTreeMap::new(), 0);
-        for node in &view.spec.replicas {
-            let shadow = self.node_by_id(*node);
-            let has_all = shadow.replica(id).written.end >= end || start == end;
-            complete += usize::from(has_all || id < shadow.lost_below);
-            for (base, batch) in batches_on_disk(*node, id).range(..end) {
-                let first = reference.entry(*base).or_insert_with(|| batch.clone());
-                assert!(first == batch, "copies: {node} differs at {base} of {id}");
-            }
-        }
-        let ack_quorum = usize::from(view.spec.ack_quorum);
-        let needed = match &view.recovery {
-            Some(recovery) if recovery.loss_accepted => 1,
-            _ => view.spec.quorum().recovery().min(ack_quorum),
-        };
-        assert!(complete >= needed, "R1: only {complete} copies of {view:?}");
     }
 
     /// Fills in the counters that come from the network and from metad's final state.

@@ -2,11 +2,12 @@
 //! its core has. The oracle compares the node's claims with this record, and the record with what
 //! the node really finds on its disk after each restart.
 
-use seam_wire::{Epoch, Offset, SegmentId};
+use seam_wire::copies::CopyState;
+use seam_wire::{Epoch, Incarnation, Offset, SegmentId};
 use segd_core::io::{Durability, StreamId, Token, Write};
 use segd_core::node::Node;
 use segd_core::primary::Primary;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// A summary of a replica's writes up to some point.
 #[derive(Clone, Copy, Debug, Default)]
@@ -44,6 +45,16 @@ pub struct NodeShadow {
     pub lost_below: SegmentId,
     /// Whether a fault may have changed synced data on this disk.
     pub corrupted: bool,
+    /// The newest replica of which a corrupted journal has lost something since the last verdict.
+    pub newest_loss: Option<SegmentId>,
+    /// The closed copies that the oracle has found whole on this disk.
+    pub closed: BTreeSet<SegmentId>,
+    /// The segments whose file a fault has ever changed or deleted.
+    pub tampered: BTreeSet<SegmentId>,
+    /// Whether the node runs on a disk that is not its own. This record describes its own.
+    pub has_foreign_disk: bool,
+    /// The newest incarnation that metad has committed, and the committed end of its journal.
+    pub committed_reach: (Incarnation, u64),
     /// Whether the disk has failed and must be replaced when the faults end.
     pub disk_failed: bool,
     pub disk_is_slow: bool,
@@ -55,6 +66,12 @@ pub struct NodeShadow {
 pub struct ProcessShadow {
     /// Whether the core has had its first input.
     pub has_stepped: bool,
+    /// 0 before that input.
+    pub incarnation: Incarnation,
+    /// When the core received the verdict on its disk.
+    pub admitted_at: Option<u64>,
+    /// Whether the current input can make the node answer for more replicas.
+    pub may_vouch_anew: bool,
     /// Whether the core has received metadata.
     pub has_metadata: bool,
     /// The segment of the latest soft-mark report.
@@ -113,11 +130,19 @@ impl NodeShadow {
         }
     }
 
-    /// Adopts the state that a restarted core has read from its disk. Fails with a description if a
-    /// replica lacks synced records, its seal entry or its header, or, on a corrupted disk, a
-    /// promise.
-    pub fn restart(&mut self, node: &Node) -> Result<(), String> {
-        for (id, shadow) in &mut self.replicas {
+    /// Adopts the state that a restarted core has read from its disk. Returns the newest replica
+    /// that lacks synced records, its seal entry or its header, or, on a corrupted disk, a promise,
+    /// with a description. Panics if a closed copy is gone. Harmed files are excused.
+    pub fn restart(&mut self, node: &Node) -> Option<(SegmentId, String)> {
+        let is_closed = |id| matches!(node.copy_state(id), CopyState::Closed(_));
+        for id in self.closed.difference(&self.tampered) {
+            assert!(is_closed(*id), "H1: {} restarts without its closed {id}", node.id());
+        }
+        for (id, _) in node.copy_states().filter(|(id, _)| !is_closed(*id)) {
+            self.replicas.entry(id).or_default();
+        }
+        let mut loss = None;
+        for (id, shadow) in self.replicas.iter_mut().filter(|(id, _)| !is_closed(**id)) {
             let (replica, synced) = (node.replica(*id), shadow.synced);
             let found = replica.map_or(Extent::default(), |replica| Extent {
                 exists: true,
@@ -127,18 +152,16 @@ impl NodeShadow {
                 sealed: replica.tail().seal.is_some(),
             });
             let lost_entry = (synced.exists && !found.exists) || (synced.sealed && !found.sealed);
-            if lost_entry
-                || found.end < synced.end
-                || (self.corrupted && found.promised < synced.promised)
-            {
-                return Err(format!("{id} was synced as {synced:?} and is {found:?}"));
-            }
+let lost_promise = self.corrupted && found.promised < synced.promised;
+if (lost_entry || found.end < synced.end || lost_promise) && !self.tampered.contains(id) {
+loss = Some((*id, format!("{id} was synced as {synced:?} and is {found:?}")));
+}
             *shadow = ReplicaShadow {
                 written: found,
                 synced: found,
                 end_unknown: replica.is_some_and(|replica| !replica.tail_known()),
             };
         }
-        Ok(())
+loss
     }
 }

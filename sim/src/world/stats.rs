@@ -69,6 +69,8 @@ counters! {
     leaders_lost,
     /// Disks replaced by empty ones.
     disks_lost,
+    /// Orders to fill a copy, including repeated ones.
+    fills_ordered,
     /// Segment boundaries that consumers read across before the final read.
     boundaries_crossed,
     /// Commands that raised a log start.

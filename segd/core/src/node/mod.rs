@@ -336,6 +336,10 @@ impl Node {
         self.id
     }
 
+    pub fn incarnation(&self) -> Incarnation {
+        self.incarnation
+    }
+
     /// Returns this node's replica of `segment`, if it has one. For tests and simulators.
     pub fn replica(&self, segment: SegmentId) -> Option<&Replica> {
         Some(&self.segments.get(&segment)?.role.replica()?.state)

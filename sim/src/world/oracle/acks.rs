@@ -1,6 +1,7 @@
 //! Checks at every ack that an ack quorum of disks really holds the record (invariant R1).
 
 use crate::world::World;
+use crate::world::files::sealed_offsets;
 use seam_wire::meta::SegmentState;
 use seam_wire::topic::AckMode;
 use seam_wire::{Offset, SegmentId};
@@ -46,7 +47,10 @@ impl World {
                 Some(_) if is_sealed => quorum.min(view.spec.quorum().recovery()),
                 _ => quorum,
             };
-            if held >= needed {
+            // Once a segment has a digest, its copies may move, and other checks count them.
+            let is_closed = self.meta.digest(view.spec.id).is_some()
+                && sealed_offsets(&view).is_some_and(|offsets| offsets.contains(&offset));
+            if held >= needed || is_closed {
                 return;
             }
             best = best.max(Some(held));

@@ -3,7 +3,10 @@
 //! named by their index.
 
 mod acks;
+mod commands;
+mod copies;
 mod decided;
+mod health;
 mod log;
 mod promises;
 mod readers;
@@ -20,7 +23,15 @@ use records::Records;
 use seam_wire::msg::Decision;
 use seam_wire::{Offset, SegmentId};
 
+/// Returns the longest time that one drifting clock can show while another shows `us`, if one of the
+/// two is exact.
+fn slowest_us(us: u64) -> u64 { us * 5 / 4 + 1 }
+
 pub struct Oracle {
+    /// The closed copies that each node has had.
+    pub copies: copies::Copies,
+    /// What metad's leader says about copies.
+    pub health: health::Health,
     /// The outcome of each record that a producer sent.
     pub records: Records,
     /// What each consumer has received.
@@ -34,7 +45,7 @@ pub struct Oracle {
 impl Oracle {
     pub fn new(plan: &Plan) -> Self {
         Oracle {
-            records: Records::default(),
+copies: Default::default(), health: Default::default(), records: Records::default(),
             readers: Readers::new(plan.topic.ranges, plan.sizes.consumers),
             decided: Boundaries::default(),
             promises: Promises::default(),

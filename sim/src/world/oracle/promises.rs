@@ -28,7 +28,7 @@ impl Promises {
             "promise: segd-{} confirms {epoch:?} of {segment}; its disk says {durable:?}",
             n + 1
         );
-        let stored = self.stored.get(&(n, segment)).copied().unwrap_or_default();
+        let stored = self.acked(n, segment);
         assert!(
             end >= stored,
             "R1: segd-{} said it stored {segment} below {stored}, now it ends at {end}",
@@ -58,6 +58,11 @@ impl Promises {
         );
         let stored = self.stored.entry((n, segment)).or_default();
         *stored = (*stored).max(end);
+    }
+
+    /// Returns the offset below which node `n` has acknowledged the records of `segment`.
+    pub fn acked(&self, n: u8, segment: SegmentId) -> Offset {
+        self.stored.get(&(n, segment)).copied().unwrap_or_default()
     }
 
     fn confirmed_epoch(&self, n: u8, segment: SegmentId) -> Epoch {

@@ -16,6 +16,8 @@ pub struct Readers {
     starts: Vec<Offset>,
     /// For each range, the first offset of each accepted loss.
     losses: Vec<BTreeSet<Offset>>,
+    /// The accepted holes in sealed segments, each with its range.
+    holes: Vec<(u32, Range<Offset>)>,
 }
 
 /// The offset that a consumer must receive next.
@@ -35,7 +37,7 @@ impl Readers {
             shown: vec![SeenLog::default(); ranges as usize],
             next: vec![Expected::Any; usize::from(consumers)],
             starts: vec![Offset(0); ranges as usize],
-            losses: vec![BTreeSet::new(); ranges as usize],
+holes: Vec::new(), losses: vec![BTreeSet::new(); ranges as usize],
         }
     }
 
@@ -87,10 +89,15 @@ impl Readers {
         self.losses[range as usize].insert(end);
     }
 
+    /// Records that metad has committed a hole in a sealed segment.
+    pub fn hole_accepted(&mut self, range: u32, hole: Range<Offset>) {
+        self.holes.push((range, hole));
+    }
+
     /// Checks and records that a consumer skips the offsets `lost` as part of an accepted loss.
     pub fn lost(&mut self, consumer: u8, range: u32, lost: Range<Offset>) {
         let base = lost.start;
-        let accepted = self.losses[range as usize].contains(&base);
+        let accepted = self.losses[range as usize].contains(&base) || self.holes.contains(&(range, lost.clone()));
         assert!(
             accepted,
             "R6: consumer {consumer} skips {lost:?}, a loss that nobody accepted"

@@ -1,0 +1,91 @@
+//! Flips bits in segment files and deletes them, without telling their nodes.
+
+use super::coverage::Situation;
+use super::fault::Harm;
+use super::files::{digest_on, segments_on, sound_batches};
+use super::process::{Proc, id_of, index_of};
+use super::servers::{crash, draw, node_dir};
+use super::trace::trace;
+use super::{World, plan, world};
+use seam_journal::Disk;
+use seam_wire::SegmentId;
+use seam_wire::meta::SegmentView;
+use segd::store::file_name;
+
+/// Harms each segment file of node `n`, open or closed, with a chance of `percent`.
+pub fn harm_files(n: u8, harm: Harm, percent: u32) {
+    for segment in segments_on(n) {
+        let file = node_dir(n, "segments").contents(&file_name(segment));
+        let bytes = file.unwrap_or_default().len();
+        let (is_hit, position) = draw(Proc::Segd(n), |rng| (rng.percent(percent), rng.index(bytes)));
+        if is_hit && bytes > 0 {
+            harm_file(n, segment, harm, position);
+        }
+    }
+}
+
+/// Harms all copies of one sealed segment, and returns it. Each flipped bit hits one of the first
+/// `batches` batches, so a repair can often put a whole copy together. With `away_us`, one holder
+/// keeps its copy but is down for that time.
+pub fn harm_all_copies(harm: Harm, batches: usize, away_us: Option<u64>) -> Option<SegmentView> {
+    let view = world(World::pick_closed_segment)?;
+    let spared = away_us.map(|down_us| {
+        crash(Proc::Segd(index_of(view.holders[0])), down_us);
+        view.holders[0]
+    });
+    for n in (0..plan().sizes.segds).filter(|n| Some(id_of(*n)) != spared) {
+        let sound = sound_batches(id_of(n), view.spec.id).unwrap_or_default();
+        let hit = draw(Proc::Segd(n), |rng| rng.index(batches.min(sound.len())));
+        if let Some(batch) = sound.get(hit) {
+            harm_file(n, view.spec.id, harm, batch.position + batch.bytes.len() / 2);
+        }
+    }
+    world(|world| world.oracle.copies.ruined.insert(view.spec.id));
+    Some(view)
+}
+
+/// Deletes the file, or flips a bit of the byte at `position`.
+fn harm_file(n: u8, segment: SegmentId, harm: Harm, position: usize) {
+    let (dir, name) = (node_dir(n, "segments"), file_name(segment));
+    let situation = match harm {
+        Harm::FlipBit => {
+            dir.flip_bit(&name, position as u64 * 8 + draw(Proc::Segd(n), |rng| rng.below(8)));
+            Situation::BitFlipped
+        }
+        Harm::Delete => {
+            // A planned disk error may strike here, and then the file stays.
+            let _ = dir.remove(&name).and_then(|()| dir.sync_dir());
+            Situation::FileDeleted
+        }
+    };
+    world(|world| {
+        trace!(world, "{:?}: {harm:?} at byte {position} of {name}", Proc::Segd(n));
+        world.reached(situation, true);
+        world.node(n).tampered.insert(segment);
+        world.node(n).lost_below = world.meta.next_segment();
+    });
+}
+
+impl World {
+    /// Picks a sealed segment with records whose holders all have their copy.
+    fn pick_closed_segment(&mut self) -> Option<SegmentView> {
+        let mut views: Vec<_> = self.sealed().collect();
+        views.retain(|view| {
+            let digest = self.meta.digest(view.spec.id);
+            digest.is_some_and(|digest| digest != seam_wire::copies::Digest::EMPTY)
+                && view.holders.iter().all(|node| digest_on(*node, view) == digest)
+        });
+        let index = self.proc(Proc::Metad(0)).rng.index(views.len());
+        views.into_iter().nth(index)
+    }
+
+    /// Returns whether a holder may have a harmed file that nobody has noticed or repaired yet.
+    pub(super) fn has_harmed_file(&self) -> bool {
+        (0..self.plan.sizes.segds).map(id_of).any(|node| {
+            let tampered = self.node_by_id(node).tampered.iter();
+            tampered.filter_map(|id| self.meta.segment(*id)).any(|view| {
+                view.holders.contains(&node) && digest_on(node, &view).is_none()
+            })
+        })
+    }
+}

@@ -1,0 +1,68 @@
+//! Reads the nodes' segment files behind their backs, so that the oracle need not believe a node.
+
+use super::process::index_of;
+use super::servers::node_dir;
+use bytes::Bytes;
+use seam_journal::Disk;
+use seam_wire::batch::BatchHeader;
+use seam_wire::copies::Digest;
+use seam_wire::envelope::{self, EnvelopeKind};
+use seam_wire::meta::SegmentView;
+use seam_wire::{NodeId, Offset, SegmentId};
+use segd::store::{file_name, segment_of};
+use std::ops::Range;
+
+/// A batch whose checksum is right.
+pub struct SoundBatch {
+    pub header: BatchHeader,
+    pub bytes: Bytes,
+    /// The byte position of the batch in its file.
+    pub position: usize,
+}
+
+impl SoundBatch {
+    pub fn offsets(&self) -> Range<Offset> {
+        self.header.base_offset..self.header.next_offset()
+    }
+}
+
+/// Returns the offsets of a segment, or `None` unless it is sealed and retained.
+pub fn sealed_offsets(view: &SegmentView) -> Option<Range<Offset>> {
+    Some(view.state.retained_start()?..view.state.decision()?.end)
+}
+
+/// Returns the segments of which node `n` has a file.
+pub fn segments_on(n: u8) -> Vec<SegmentId> {
+    let names = node_dir(n, "segments").list().unwrap_or_default();
+    names.iter().filter_map(|name| segment_of(name)).collect()
+}
+
+/// Returns the sound batches in the node's file of `segment`, or `None` if it has no such file.
+pub fn sound_batches(node: NodeId, segment: SegmentId) -> Option<Vec<SoundBatch>> {
+    let file = Bytes::from(node_dir(index_of(node), "segments").contents(&file_name(segment))?);
+    let (mut batches, mut at) = (Vec::new(), 0);
+    while at < file.len() {
+        let Ok((envelope, body, length)) = envelope::decode(&file[at..]) else {
+            at += 1;
+            continue;
+        };
+        if envelope.kind == EnvelopeKind::Batch && envelope.segment == segment {
+            let (position, bytes) = (at + body.start, file.slice(at..).slice(body));
+            let header = BatchHeader::parse(&bytes).expect("copies: a stored batch has a header");
+            batches.push(SoundBatch { header, bytes, position });
+        }
+        at += length;
+    }
+    Some(batches)
+}
+
+/// Returns the digest of the node's file, or `None` unless it has all of the sealed segment.
+pub fn digest_on(node: NodeId, view: &SegmentView) -> Option<Digest> {
+    let (mut rest, mut digest) = (sealed_offsets(view)?, Digest::EMPTY);
+    for batch in sound_batches(node, view.spec.id)? {
+        if !rest.is_empty() && batch.offsets().start == rest.start {
+            (rest.start, digest) = (batch.offsets().end, digest.with(&batch.header));
+        }
+    }
+    (rest.start == rest.end).then_some(digest)
+}

@@ -1,0 +1,76 @@
+//! Judges from the disks whether the cluster has healed at the end of a run.
+
+use super::World;
+use super::coverage::Situation;
+use super::files::{digest_on, sealed_offsets, segments_on, sound_batches};
+use super::process::id_of;
+use super::servers::node_dir;
+use seam_journal::Disk;
+use seam_wire::meta::SegmentView;
+use std::collections::BTreeMap;
+
+impl World {
+    /// Describes what keeps the cluster from being healed; empty if nothing does. The leader must
+    /// say healthy, and each sealed segment must be on its holders' disks and on no others.
+    pub(super) fn unhealed(&self) -> String {
+        let health = &self.oracle.health;
+        if !self.looks_healthy(health.log_changed_at) {
+            let leaving = Vec::from_iter(self.meta.nodes().map(|it| it.id).filter(|id| self.meta.is_leaving(*id)));
+            let (said, filling) = (health.said, &health.filling_nodes);
+            return format!("{filling:?} are filling, {leaving:?} are leaving, and the leader says {said:?}");
+        }
+        let leftover = || (0..self.plan.sizes.segds).find_map(|n| self.find_leftover(n));
+        let flaw = self.sealed().find_map(|view| self.find_flaw(&view));
+        flaw.or_else(leftover).unwrap_or_default()
+    }
+
+    /// Describes what is left of a deleted topic; empty if nothing is.
+    pub(super) fn undeleted(&self) -> String {
+        let known = self.meta.segments().next().map(|view| format!("metad still has {view:?}"));
+        let leftover = || (0..self.plan.sizes.segds).find_map(|n| self.find_leftover(n));
+        known.or_else(leftover).unwrap_or_default()
+    }
+
+    fn find_flaw(&self, view: &SegmentView) -> Option<String> {
+        let (id, holders, digest) = (view.spec.id, &view.holders, self.meta.digest(view.spec.id));
+        if digest.is_none() || holders.len() != self.wanted_copies() {
+            return Some(format!("{id} has the holders {holders:?} and the digest {digest:?}"));
+        }
+        let lacking = holders.iter().find(|node| digest_on(**node, view) != digest)?;
+        Some(format!("the leader says healthy, but {lacking} has no good copy of {id}"))
+    }
+
+    /// Finds a partial copy or a spare. After an accepted loss only an operator deletes spares.
+    fn find_leftover(&self, n: u8) -> Option<String> {
+        let (node, names) = (id_of(n), node_dir(n, "segments").list().unwrap_or_default());
+        let is_needless = |id: &_| {
+            self.meta.segment(*id).is_none_or(|view| {
+                !view.holders.contains(&node) && !view.lost() && self.meta.holes(*id).is_empty()
+            })
+        };
+        let spare = segments_on(n).into_iter().find(is_needless).map(segd::store::file_name);
+        let name = spare.or(names.into_iter().find(|name| name.ends_with(".part")))?;
+        Some(format!("{node} still has the file {name}"))
+    }
+
+    /// Asserts that the holders of each sealed segment have the same bytes.
+    pub(super) fn compare_copies(&mut self) {
+        for view in Vec::from_iter(self.sealed()) {
+            let (id, mut reference) = (view.spec.id, BTreeMap::new());
+            let offsets = sealed_offsets(&view).expect("the segment is sealed");
+            for &node in &view.holders {
+                for batch in sound_batches(node, id).unwrap_or_default() {
+                    let base = batch.offsets().start;
+                    let first = reference.entry(base).or_insert_with(|| batch.bytes.clone());
+                    let agrees = *first == batch.bytes || !offsets.contains(&base);
+                    assert!(agrees, "copies: {node} differs at {base} of {id}");
+                }
+            }
+            let was_hit = |node: &_| id < self.node_by_id(*node).lost_below;
+            let outlived = view.spec.replicas.iter().all(was_hit) && !offsets.is_empty();
+            let is_ruined = self.oracle.copies.ruined.contains(&id);
+            self.reached(Situation::AllDisksOutlived, outlived && self.oracle.copies.ruined.is_empty());
+            self.reached(Situation::RuinRepaired, is_ruined && self.meta.holes(id).is_empty());
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! What the operator does about copies: wipes and removes nodes, changes the replica count, gives
+//! up unreadable records and deletes the topic.
+
+use super::coverage::Situation;
+use super::episodes::track;
+use super::files::sealed_offsets;
+use super::process::{Proc, id_of};
+use super::servers::{crash, draw, replace_disk};
+use super::{MS, TOPIC, after, plan, world};
+use crate::host;
+use seam_wire::health::{CheckAnswer, CheckFor};
+use seam_wire::loss::LossConsent;
+use seam_wire::meta::SegmentView;
+use seam_wire::topic::AlterTopic;
+use seamlog::{Client, ConsumeError, ReadFrom};
+use std::time::Duration;
+
+/// The pause before the operator repeats a request.
+const RETRY_US: u64 = 50 * MS;
+/// The number of times that the operator tries a request which metad may refuse.
+const TRIES: u32 = 20;
+/// A reader hears within this time that no node has its records (invariant H12).
+const NO_COPY_US: u64 = 10_000 * MS;
+
+/// Runs `work` in the operator's process, as a part of the current episode.
+pub fn start<F: Future<Output = ()> + 'static>(work: impl FnOnce(Client) -> F) {
+    if let Some(client) = world(|world| world.operator.clone()) {
+        host::start(Proc::Client(0), track(work(client)));
+    }
+}
+
+/// Repeats `request` until it returns `true`, and returns whether it ever did.
+async fn try_for_a_while(request: impl AsyncFn() -> bool) -> bool {
+    for _ in 0..TRIES {
+        if request().await {
+            return true;
+        }
+        host::sleep_us(RETRY_US).await;
+    }
+    false
+}
+
+pub async fn roll(client: Client) {
+    try_for_a_while(async || client.admin().roll_topic(TOPIC, None).await.is_ok()).await;
+}
+
+pub async fn set_replicas(client: Client, replicas: u8, ack_quorum: u8) {
+    let patch = AlterTopic {
+        replicas: Some(replicas),
+        ack_quorum: Some(ack_quorum),
+        ..AlterTopic::default()
+    };
+    try_for_a_while(async || client.admin().alter_topic(TOPIC, patch).await.is_ok()).await;
+}
+
+pub async fn remove(client: Client, n: u8) {
+    try_for_a_while(async || client.admin().remove_node(id_of(n).0).await.is_ok()).await;
+}
+
+/// Starts a node again that metad has just forgotten, with or without its old disk.
+pub fn rejoin(n: u8) {
+    let who = Proc::Segd(n);
+    if draw(who, |rng| rng.percent(50)) {
+        replace_disk(n, 50 * MS);
+    } else {
+        crash(who, 50 * MS);
+    }
+}
+
+/// Wipes the disk of node `n` as soon as metad has reserved the node for that.
+pub async fn wipe(client: Client, n: u8) {
+    let is_reserved = async || {
+        let check = client.admin().reserve_node(id_of(n).0, CheckFor::Wipe).await;
+        let answer = check.map_or(CheckAnswer::Unknown, |check| check.answer);
+        world(|world| world.reached(Situation::WipeRefused, answer == CheckAnswer::No));
+        answer == CheckAnswer::Yes
+    };
+    if try_for_a_while(is_reserved).await {
+        // The reservation ends if another fault restarts the node first.
+        after(0, move || {
+            if world(|world| world.check_wipe(id_of(n))) {
+                replace_disk(n, 20 * MS);
+            }
+        });
+        host::sleep_us(MS).await;
+    }
+}
+
+/// Reads a segment whose copies are all harmed, and from then on accepts each loss that metad lists
+/// in its range. Never names an absent node.
+pub async fn rescue(client: Client, view: SegmentView) {
+    let range = world(|world| world.range_index(view.spec.range));
+    // Until the other faults have ended, the reader may not reach a router.
+    let limit_us = plan().heal_at_us.saturating_sub(host::now_us()) + NO_COPY_US;
+    let reading = tokio::time::timeout(Duration::from_micros(limit_us), read(&client, range, &view));
+    assert!(reading.await.is_ok(), "H12: a reader hears nothing about {}", view.spec.id);
+    tokio::spawn(async move {
+        let admin = client.admin();
+        loop {
+            if let Ok(loss) = admin.sealed_loss(TOPIC, range).await
+                && !loss.segments.is_empty()
+            {
+                world(|world| world.reached(Situation::LastCopyAway, !loss.absent.is_empty()));
+                let consent = LossConsent { code: loss.code, also_absent: Vec::new() };
+                let _ = admin.accept_sealed_loss(TOPIC, range, consent).await;
+            }
+            host::sleep_us(2 * RETRY_US).await;
+        }
+    });
+}
+
+/// Reads up to the end of a sealed segment, or until an error says why that is impossible.
+async fn read(client: &Client, range: u32, view: &SegmentView) {
+    let offsets = sealed_offsets(view).expect("the segment was sealed");
+    let builder = || client.consumer(TOPIC).range(range).from(ReadFrom::Offset(offsets.start));
+    let mut consumer = super::clients::retry(|| builder().follow(true).build()).await;
+    loop {
+        match consumer.next().await.expect("R6: a tail has no end") {
+            Ok(record) if record.offset.plus(1) < offsets.end => {}
+            Ok(_) | Err(ConsumeError::Trimmed { .. } | ConsumeError::Lost { .. }) => return,
+            Err(ConsumeError::NoCopy { .. }) => {
+                return world(|world| world.reached(Situation::NoCopyHeard, true));
+            }
+            Err(error) => panic!("H12: a reader of {} fails with: {error}", view.spec.id),
+        }
+    }
+}
+
+pub async fn delete_topic(client: Client) {
+    while world(|world| world.meta.topic_named(TOPIC).is_some()) {
+        let _ = client.admin().delete_topic(TOPIC).await;
+        host::sleep_us(RETRY_US).await;
+    }
+}

@@ -1,0 +1,112 @@
+//! Checks the committed commands that give data up: dropped holders, forgotten nodes, retention and
+//! accepted holes.
+
+use crate::host;
+use crate::world::coverage::Situation;
+use crate::world::fault::Moment;
+use crate::world::files::sound_batches;
+use crate::world::process::index_of;
+use crate::world::{MS, TOPIC, World, after, maintenance};
+use metad_core::{Applied, Command, Departure, Meta};
+use seam_wire::meta::{MetaItem, SegmentState, SegmentView};
+use seam_wire::{NodeId, SegmentId};
+
+impl World {
+    /// Checks a command that has turned the state `before` into the present one.
+    pub(in crate::world) fn check_command(&mut self, before: &Meta, command: &Command, applied: &Applied) {
+        if applied.outcome.refusal().is_some() {
+            return;
+        }
+        for item in &applied.items {
+            if let MetaItem::Segment(new) = item
+                && let Some(old) = before.segment(new.spec.id)
+            {
+                self.check_change(before, command, &old, new);
+            }
+        }
+        match command {
+            Command::RegisterNode(new) => {
+                let reach = &mut self.node(index_of(new.id)).committed_reach;
+                *reach = (new.incarnation, 0).max(*reach);
+                self.reach_moment(new.id, Moment::Registered);
+            }
+            Command::RecordJournals { ends } => {
+                for &(node, incarnation, end) in ends {
+                    let reach = &mut self.node(index_of(node)).committed_reach;
+                    *reach = (incarnation, end).max(*reach);
+                }
+            }
+            &Command::Depart { node, departure: Departure::Forget } if before.node(node).is_some() => {
+                self.check_forgotten(node);
+                after(0, move || maintenance::rejoin(index_of(node)));
+            }
+            Command::AlterTopic { expected, config, .. } => {
+                self.reached(Situation::MoreReplicas, config.replicas > expected.replicas);
+                self.reached(Situation::FewerReplicas, config.replicas < expected.replicas);
+            }
+            _ => {}
+        }
+    }
+
+    fn check_change(&mut self, before: &Meta, command: &Command, old: &SegmentView, new: &SegmentView) {
+        let id = new.spec.id;
+        if !matches!(old.state, SegmentState::Sealed { .. }) {
+            self.oracle.health.changed_at.insert(id, host::now_us());
+            return;
+        }
+        if new.state.is_discarded() {
+            let is_filled = self.oracle.health.is_being_filled(id);
+            let is_trim = matches!(command, Command::Trim { .. });
+            self.reached(Situation::TrimDuringFill, is_filled && is_trim);
+            self.reached(Situation::DeletionDuringFill, is_filled && !is_trim);
+            return self.check_age(id);
+        }
+        assert_eq!(old.state, new.state, "H4: the sealed {id} changes");
+        if before.holes(id) != self.meta.holes(id) {
+            self.check_holes(before, old);
+        } else if old.holders.iter().any(|node| !new.holders.contains(node)) {
+            self.assert_enough_copies(new, "H3: metad drops a holder");
+            self.reached(Situation::HolderDropped, true);
+        } else if let Some(&added) = new.holders.iter().find(|node| !old.holders.contains(node)) {
+            self.reached(Situation::SpareTakenBack, self.may_count(added, id));
+        }
+    }
+
+    /// Asserts that a segment which is deleted for its age really has that age.
+    fn check_age(&self, id: SegmentId) {
+        let topic = self.meta.topic_named(TOPIC);
+        if let Some(topic) = topic.filter(|topic| topic.config.retention_bytes == 0) {
+            let age_us = host::now_us() - self.oracle.health.seal_proposed_at[&id];
+            // Ages count in whole milliseconds, on a clock that may run fast.
+            let is_due = super::slowest_us(age_us + MS) >= topic.config.retention_ms * MS;
+            assert!(is_due, "H14: retention deletes {id} at the age of {age_us} us");
+        }
+    }
+
+    /// Asserts that no holder, present or absent, can read a record that has just been given up.
+    fn check_holes(&mut self, before: &Meta, view: &SegmentView) {
+        let (id, mut holes) = (view.spec.id, self.meta.holes(view.spec.id));
+        assert!(self.oracle.copies.ruined.contains(&id), "R1: {id} has lost {holes:?}");
+        let range = self.range_index(view.spec.range);
+        for hole in &holes {
+            self.oracle.readers.hole_accepted(range, hole.clone());
+        }
+        holes.retain(|hole| !before.holes(id).contains(hole));
+        for &node in &view.holders {
+            let batches = sound_batches(node, id).unwrap_or_default();
+            for batch in batches.iter().filter(|batch| batch.header.with_records().is_ok()) {
+                let offset = batch.offsets().start;
+                let is_given_up = holes.iter().any(|hole| hole.contains(&offset));
+                assert!(!is_given_up, "H3: {offset} of {id} is given up, and {node} has it");
+            }
+        }
+        self.reached(Situation::HolesAccepted, true);
+    }
+
+    fn check_forgotten(&mut self, node: NodeId) {
+        for view in self.meta.segments().filter(|view| !view.state.is_discarded()) {
+            assert!(!view.holders.contains(&node), "H10: {} names the removed {node}", view.spec.id);
+        }
+        self.reached(Situation::NodeRemoved, true);
+    }
+}

@@ -1,0 +1,131 @@
+//! Checks what nodes say about their copies against their disks, and every deletion of a copy
+//! against the copies that remain.
+//!
+//! No leader can know of a fault at once. So it may count a copy if the node's registered
+//! incarnation has really had it, and has not deleted it.
+
+use crate::host;
+use crate::world::coverage::Situation;
+use crate::world::files::{digest_on, sealed_offsets};
+use crate::world::process::id_of;
+use crate::world::servers::DELETE_ORDER_US;
+use crate::world::{TOPIC, World};
+use seam_wire::copies::{CopyState, Digest};
+use seam_wire::meta::SegmentView;
+use seam_wire::{Incarnation, NodeId, SegmentId};
+use segd_core::node::Node;
+use std::collections::{BTreeMap, BTreeSet};
+
+#[derive(Default)]
+pub struct Copies {
+    /// The closed copies that each incarnation has had and not deleted.
+    closed: BTreeSet<(NodeId, Incarnation, SegmentId, Digest)>,
+    /// When the true leader last ordered each spare to be deleted.
+    delete_ordered_at: BTreeMap<(NodeId, SegmentId), u64>,
+    /// The segments of which a fault has harmed all copies. No other segment may get a hole.
+    pub ruined: BTreeSet<SegmentId>,
+}
+
+impl World {
+    /// Returns the topic's replica count, or 0 if there is no topic.
+    pub(in crate::world) fn wanted_copies(&self) -> usize {
+        let topic = self.meta.topic_named(TOPIC);
+        topic.map_or(0, |topic| topic.config.replicas.into())
+    }
+
+    /// Returns whether the leader may count the copy of `segment` on `node`.
+    pub(in crate::world) fn may_count(&self, node: NodeId, segment: SegmentId) -> bool {
+        self.meta.node(node).is_some_and(|view| {
+            let digest = self.meta.digest(segment);
+            let key = |any| (node, view.incarnation, segment, digest.unwrap_or(Digest(any)));
+            self.oracle.copies.closed.range(key(0)..=key(u64::MAX)).next().is_some()
+        })
+    }
+
+    /// Asserts that the leader may count as many holders as the topic asks for.
+    pub(super) fn assert_enough_copies(&self, view: &SegmentView, occasion: &str) {
+        let (id, wanted, mut good) = (view.spec.id, self.wanted_copies(), view.holders.clone());
+        good.retain(|node| self.may_count(*node, id));
+        assert!(good.len() >= wanted, "{occasion}, but {id} needs {wanted} copies and has {good:?}");
+    }
+
+    /// Checks and records what node `n` is about to list in its inventory.
+    pub(in crate::world) fn check_listed(&mut self, n: u8, segment: SegmentId, state: CopyState) {
+        let (node, incarnation) = (id_of(n), self.node(n).process.incarnation);
+        self.reached(Situation::DamageFound, state == CopyState::Damaged);
+        if let CopyState::Closed(digest) = state
+            && self.oracle.copies.closed.insert((node, incarnation, segment, digest))
+            && let Some(view) = self.sealed_view(segment)
+            && !self.node(n).tampered.contains(&segment)
+        {
+            let found = digest_on(node, &view);
+            assert_eq!(found, Some(digest), "H1: {node} lists {segment} as closed");
+            self.node(n).closed.insert(segment);
+        }
+    }
+
+    /// Checks and records the true leader's order to delete a spare.
+    pub(in crate::world) fn check_delete_order(&mut self, node: NodeId, segment: SegmentId) {
+        self.oracle.copies.delete_ordered_at.insert((node, segment), host::now_us());
+        if let Some(view) = self.sealed_view(segment).filter(|_| self.leader_is_current()) {
+            assert!(!view.holders.contains(&node), "H2: {node} holds the spare {segment}");
+            self.assert_enough_copies(&view, "H2: the leader has a spare deleted");
+        }
+    }
+
+    /// Checks and records that node `n` deletes what it has of `segment`.
+    pub(in crate::world) fn check_deletion(&mut self, n: u8, segment: SegmentId) {
+        let (node, incarnation) = (id_of(n), self.node(n).process.incarnation);
+        self.node(n).closed.remove(&segment);
+        let copies = &mut self.oracle.copies;
+        copies.closed.retain(|it| (it.0, it.1, it.2) != (node, incarnation, segment));
+        if self.meta.segment(segment).is_none_or(|view| view.state.retained_start().is_none()) {
+            return;
+        }
+        let Some(ordered_at) = copies.delete_ordered_at.get(&(node, segment)) else {
+            panic!("H6: {node} deletes {segment}, and no leader has ordered that");
+        };
+        let age_us = host::now_us() - ordered_at;
+        assert!(
+            age_us <= super::slowest_us(DELETE_ORDER_US),
+            "H2: {node} deletes {segment} on an order that is {age_us} us old"
+        );
+        self.reached(Situation::SpareDeleted, true);
+    }
+
+    /// Asserts that each replica for which node `n` would answer a recovery has all records that
+    /// the node has ever acknowledged, on any disk.
+    pub(in crate::world) fn check_vouching(&self, n: u8, node: &Node) {
+        for (id, _) in node.copy_states().filter(|(_, state)| *state == CopyState::Open) {
+            if let Some(replica) = node.replica(id).filter(|it| it.complete().is_none())
+                && let Some(view) = self.meta.segment(id).filter(|it| it.state.is_unsealed())
+                && let Some(start) = view.state.start()
+            {
+                let (has, acked) = (replica.written_end().max(start), self.oracle.promises.acked(n, id));
+                assert!(acked <= has, "H5: {} acked {id} below {acked}, and vouches for {has}", node.id());
+            }
+        }
+    }
+
+    /// Returns whether `node` is still reserved. If so, asserts that wiping it leaves no sealed
+    /// segment more than one copy short.
+    pub(in crate::world) fn check_wipe(&mut self, node: NodeId) -> bool {
+        let reserved = self.meta.reservation(node).map(|it| it.incarnation);
+        if reserved != Some(self.node_by_id(node).process.incarnation) {
+            return false;
+        }
+        for view in self.sealed().filter(|view| view.holders.contains(&node)) {
+            let is_wiped = |other: NodeId| {
+                view.spec.id < self.node_by_id(other).lost_below && digest_on(other, &view).is_none()
+            };
+            let left = view.holders.iter().filter(|other| **other != node && !is_wiped(**other));
+            let is_empty = sealed_offsets(&view).is_some_and(|offsets| offsets.is_empty());
+            assert!(
+                is_empty || is_wiped(node) || left.count() + 1 >= self.wanted_copies().min(view.holders.len()),
+                "H10: {node} may be wiped, although another copy of {} is lost", view.spec.id
+            );
+        }
+        self.reached(Situation::ReservedWiped, true);
+        true
+    }
+}
