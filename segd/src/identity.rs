@@ -20,7 +20,7 @@ const NAME: &str = "identity";
 const MAX_CLOCK_US: u64 = 1 << 62;
 
 /// The content of the file, after a checksum.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Identity {
     pub node: NodeId,
     /// A random number that the disk drew at its first start.
@@ -70,6 +70,12 @@ impl Identity {
             self.vouches_for.remove(MAX_EARLIER_INCARNATIONS / 2);
         }
         self.vouches_for.push(self.incarnation);
+    }
+
+    /// Notes that metad has committed the registration of the newest incarnation, by `point`.
+    pub fn note_admitted(&mut self, point: HistoryPoint) {
+        self.vouches_for = vec![self.incarnation];
+        self.note_seen(point);
     }
 
     /// Keeps `point` if it lies after the stored one.

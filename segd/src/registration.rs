@@ -166,8 +166,7 @@ impl MetadLink {
             return;
         }
         let stored = registration.identity.update(move |identity| {
-            identity.vouches_for = vec![identity.incarnation];
-            identity.note_seen(at);
+            identity.note_admitted(at)
         });
         match stored.await {
             Ok(()) => self.inbox.push(Input::Admitted(verdict)),

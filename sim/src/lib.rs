@@ -1,5 +1,5 @@
 //! Checks Seamlog in two ways: [`world`] simulates whole clusters with random faults, and
-//! [`model`] explores every order of the roll protocol's steps. See `docs/testing.md`.
+//! [`model`] explores every order of the steps of rolls and repairs. See `docs/testing.md`.
 
 #![cfg(feature = "simulated")]
 

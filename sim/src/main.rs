@@ -38,7 +38,7 @@ enum Command {
     },
     /// Switch on each known bug in turn. Fails if no check catches one.
     Traps(sim::traps::TrapArgs),
-    /// Check the roll protocol in every order of its steps.
+    /// Check rolls and healing in every order of their steps.
     Model(sim::model::ModelArgs),
     /// Run one seed or one saved scenario.
     Replay(ReplayArgs),

@@ -4,7 +4,7 @@
 //! checker, then an ordinary campaign. A bug that all three miss shows a hole in the checks.
 
 use crate::campaign::{Campaign, run_plan};
-use crate::model::{self, LIVE, TRAP_BOUND, TrapCase, Until};
+use crate::model::{self, HealingModel, LIVE, TRAP_BOUND, TrapCase, Until};
 use crate::scenario::{Scenario, rule_of};
 use crate::world::plan::FaultMode;
 use crate::world::trace::TraceMode;
@@ -159,6 +159,12 @@ fn try_to_catch(trap: Trap, args: &TrapArgs) -> TrapResult {
                 return result(caught(report.states), breaks, message.unwrap_or_default());
             }
         }
+    }
+    if let Some(model) = HealingModel::catching(trap).filter(|_| !args.campaign_only)
+        && let model::HealingReport { states, failure: Some(message) } = (model.check)(0)
+    {
+        let config = model.name;
+        return result(CaughtBy::Model { config, states }, rule_of(&message), message);
     }
     let mut campaign = Campaign::new(args.from..args.from + args.seeds, FaultMode::All);
     campaign.jobs = args.jobs;

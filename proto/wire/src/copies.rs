@@ -35,7 +35,7 @@ impl Digest {
 }
 
 /// What one node has of one segment.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum CopyState {
     /// The node has a usable replica, which is not closed yet and may be incomplete.
     Open,

@@ -70,10 +70,16 @@ impl Graph {
         }
     }
 
+    /// Returns for each state whether it can reach a goal without a fault.
+    pub fn live_states(&self) -> Vec<bool> {
+        let mut live = self.goals.clone();
+        self.spread(&mut live);
+        live
+    }
+
     /// Classifies every state as live, unknown or stuck.
     pub fn reach(&self) -> Reachability {
-        let mut open = self.goals.clone();
-        self.spread(&mut open);
+let mut open = self.live_states();
         let live = count(&open);
         (0..self.states())
             .filter(|state| self.first[*state] == UNEXPLORED)

@@ -78,8 +78,7 @@ impl Metad {
                 name: format!("segd-{id}"),
                 addr: format!("a:{id}"),
                 zone: format!("d-{id}"),
-                incarnation: INCARNATION,
-            });
+incarnation: INCARNATION, ..Default::default() });
             must(&mut meta, register);
         }
         let create = Command::CreateTopic {

@@ -7,12 +7,14 @@
 //! of each journal write is a step of its own.
 //!
 //! The model leaves out time, load and reads. The replicas of successors never fail.
+//! `healing` has two smaller models, of repairs and of disks.
 
 mod actions;
 mod check;
 mod config;
 mod ghost;
 mod graph;
+mod healing;
 mod layout;
 mod liveness;
 mod message;
@@ -27,6 +29,7 @@ mod trap;
 
 pub use check::{Failure, SafetyReport, Until, check};
 pub use config::{ALL, ModelConfig, named};
+pub use healing::{HEALING, HealingModel, HealingReport};
 pub use liveness::{LivenessReport, check_liveness};
 pub use properties::LIVE;
 pub use trap::{TRAP_BOUND, TrapCase};
@@ -41,7 +44,7 @@ pub struct ModelArgs {
     #[arg(long, value_name = "NAME")]
     config: Vec<String>,
     /// Explore every state instead of stopping at each configuration's bound. The safety check of a
-    /// trap keeps its bound.
+    /// trap keeps its bound. The models of healing get one more fault.
     #[arg(long, conflicts_with = "max_states")]
     all: bool,
     /// Stop each configuration after generating this number of states.
@@ -62,12 +65,15 @@ pub struct ModelArgs {
 /// Checks the selected configurations and prints the results, or only lists them with `--list`.
 /// Fails if a property is violated, even by a trap, or if a configuration never reaches a situation
 /// that it must reach.
-pub fn run(args: ModelArgs) -> anyhow::Result<()> {
+pub fn run(mut args: ModelArgs) -> anyhow::Result<()> {
     if args.list {
         list();
         return Ok(());
     }
     let trap = args.trap.as_deref().map(crate::traps::named).transpose()?;
+    if check_healing(&mut args, trap)? {
+        return Ok(());
+    }
     let case = trap.map(|trap| TrapCase::of(trap).context("the model lacks this trap: see --list"));
     let (trap, case) = (trap.unwrap_or(Trap::None), case.transpose()?);
     let find = |name: &String| named(name).context(format!("unknown {name:?}: see --list"));
@@ -111,9 +117,36 @@ pub fn run(args: ModelArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Checks the selected models of healing, and takes them out of `args`. Returns whether nothing
+/// else was selected.
+fn check_healing(args: &mut ModelArgs, trap: Option<Trap>) -> anyhow::Result<bool> {
+    if let Some(model) = trap.and_then(HealingModel::catching).filter(|_| args.config.is_empty()) {
+        args.config.push(model.name.to_owned());
+    }
+    let has_selection = !args.config.is_empty();
+    segd_core::traps::activate(trap.unwrap_or(Trap::None));
+    for model in HEALING {
+        let is_named = args.config.extract_if(.., |name| name == model.name).count() > 0;
+        if is_named || (!has_selection && trap.is_none()) {
+            let report = (model.check)(args.all.into());
+            println!("{:<20} {report}", model.name);
+            anyhow::ensure!(report.failure.is_none(), "a property does not hold");
+        }
+    }
+    Ok(has_selection && args.config.is_empty())
+}
+
 fn list() {
+    for model in HEALING {
+        println!("{:<20} {}", model.name, model.about);
+    }
     for config in ALL {
         println!("{:<20} {}", config.name, config.about);
+    }
+    for model in HEALING {
+        for (trap, rule) in model.catches {
+            println!("{:<26} breaks in {}: {rule}", trap.name(), model.name);
+        }
     }
     for trap in Trap::ALL {
         if let Some(TrapCase { config, breaks }) = TrapCase::of(*trap) {

@@ -253,6 +253,7 @@ pub fn segd_config(n: u8) -> segd::SegdConfig {
             "history_sync_ms": 1_000,
             "journal_retry_ms": 100,
             "repair_timeout_ms": 200,
+            "repair_bytes_per_s": 128 << 10,
         },
     });
 config(who, settings)

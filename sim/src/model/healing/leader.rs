@@ -1,0 +1,70 @@
+//! Asks the real planner what a leader does with a given state and given inventories.
+//!
+//! The planner is built anew for each question, with all its waits over. Its clocks and counters
+//! therefore stay out of the model's states, and so does the way in which it updates its findings.
+
+use super::metas::SEGMENT;
+use crate::world::process::id_of;
+use metad_core::{
+    Answer, Command, Departure, Effect, Heartbeat, Input, InventoryPage, Meta, Planner,
+    PlannerTiming, ReplyId, SessionId,
+};
+use seam_wire::copies::{CopyOrder, CopyState, Inventory};
+use seam_wire::health::HealthState;
+use seam_wire::{Machine, Tick};
+
+pub const NODES: usize = 3;
+
+/// What each node has listed on its session; `None` if it has no session.
+pub type Heard = [Option<CopyState>; NODES];
+
+#[derive(Default)]
+pub struct Decisions {
+    /// The answer to each node's next heartbeat.
+    pub orders: [Option<CopyOrder>; NODES],
+    /// The next change of the segment, or the removal of a node.
+    pub proposal: Option<Command>,
+    /// Whether the leader says that the segment has all its copies.
+    pub says_replicated: bool,
+}
+
+pub fn decide(meta: &Meta, heard: Heard) -> Decisions {
+    let mut timing = PlannerTiming { sweep_ms: 1, ..PlannerTiming::default() };
+    let waits = &mut timing.repair;
+    [waits.away_ms, waits.outage_ms, waits.spare_ms, waits.rebalance_ms] = [0; 4];
+    let (mut planner, mut effects) = (Planner::new(timing), Vec::new());
+    let mut give = |now, input| planner.step(now, input, meta, &mut effects);
+    give(Tick(0), Input::BecameLeader);
+    // Orders may come only with the second heartbeat, when all nodes have listed their copies.
+    for number in 0..2 {
+        for (n, copy) in (0..).zip(heard) {
+            let Some((view, copy)) = meta.node(id_of(n)).zip(copy) else { continue };
+            let (node, incarnation) = (view.id, view.incarnation);
+            let (session, reply) = (SessionId(node.0.into()), ReplyId(n.into()));
+            let beat = Heartbeat { node, incarnation, session, ..Heartbeat::default() };
+            give(Tick(0), Input::Heartbeat(beat, reply));
+            let inventory = Inventory { copies: vec![(SEGMENT, copy)], complete: true, ..Inventory::default() };
+            let page = InventoryPage { node, incarnation, session, number, inventory };
+            give(Tick(0), Input::Inventory(page, reply));
+        }
+    }
+    let later = Tick(0).after_ms(timing.sweep_ms);
+    give(later, Input::Tick);
+    let health = planner.copy_health(later, meta, None);
+    let mut decisions = Decisions {
+        says_replicated: health.state != HealthState::Unknown && health.under_replicated == 0,
+        ..Decisions::default()
+    };
+    for effect in effects {
+        match effect {
+            Effect::Reply { id, answer: Answer::Orders(mut orders) } => decisions.orders[id.0 as usize] = orders.pop(),
+            Effect::Propose { command, .. } if concerns_copies(&command) => decisions.proposal = Some(command),
+            _ => {}
+        }
+    }
+    decisions
+}
+
+fn concerns_copies(command: &Command) -> bool {
+    matches!(command, Command::ChangeCopies(_) | Command::Depart { departure: Departure::Forget, .. })
+}
