@@ -165,9 +165,9 @@ impl MetadLink {
         if registration.admitted.swap(true, Ordering::Relaxed) {
             return;
         }
-        let stored = registration.identity.update(move |identity| {
-            identity.note_admitted(at)
-        });
+        let stored = registration
+            .identity
+            .update(move |identity| identity.note_admitted(at));
         match stored.await {
             Ok(()) => self.inbox.push(Input::Admitted(verdict)),
             Err(error) => registration.journal.fail(format!("{error:#}")),

@@ -34,7 +34,15 @@ pub fn shrink(plan: Plan) -> Option<Shrunk> {
     };
     loop {
         let mut smaller = false;
-        for step in [episodes, classes, single_faults, calmer, clients, nodes, time] {
+        for step in [
+            episodes,
+            classes,
+            single_faults,
+            calmer,
+            clients,
+            nodes,
+            time,
+        ] {
             while shrunk.take_first(step, &rule) {
                 smaller = true;
             }
@@ -93,7 +101,9 @@ fn episodes(plan: &Plan) -> Vec<Plan> {
     for (episode, faults) in plan.episodes.iter().enumerate() {
         plans.push(changed(plan, |plan| drop(plan.episodes.remove(episode))));
         for index in 0..faults.len() {
-            plans.push(changed(plan, |plan| drop(plan.episodes[episode].remove(index))));
+            plans.push(changed(plan, |plan| {
+                drop(plan.episodes[episode].remove(index))
+            }));
         }
     }
     plans
@@ -122,8 +132,9 @@ fn calmer(plan: &Plan) -> Vec<Plan> {
     add(|plan| plan.net.jitter_us = 0);
     add(|plan| plan.disk.slow_ppm = 0);
     add(|plan| plan.metad.retained = 4096);
-add(|plan| plan.rebalance = false);add(|plan| plan.delete_after_us = None);
- add(|plan| plan.candidates = 4);
+    add(|plan| plan.rebalance = false);
+    add(|plan| plan.delete_after_us = None);
+    add(|plan| plan.candidates = 4);
     add(|plan| plan.load.tail_step_us = 0);
     add(|plan| plan.load.rolls_by_hand = 0);
     add(|plan| plan.load.max_records = 1);
@@ -164,7 +175,9 @@ fn nodes(plan: &Plan) -> Vec<Plan> {
                     to.retain(|who| *who != gone);
                 }
             }
-            for faults in plan.episodes.iter_mut().chain([&mut plan.faults]) { faults.retain(|(_, fault)| !fault.targets(gone)); }
+            for faults in plan.episodes.iter_mut().chain([&mut plan.faults]) {
+                faults.retain(|(_, fault)| !fault.targets(gone));
+            }
         }));
     };
     if sizes.segds > plan.topic.replicas {

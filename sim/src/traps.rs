@@ -93,7 +93,12 @@ pub fn run(args: &TrapArgs) -> Result<()> {
         return Ok(());
     }
     let selected: Result<Vec<Trap>> = match &args.only[..] {
-        [] => Ok(Trap::ALL.to_vec()),
+        // This trap lies in Raft, so only `sim/shells` can catch it.
+        [] => Ok(Trap::ALL
+            .iter()
+            .copied()
+            .filter(|trap| *trap != Trap::BlankMemberVotes)
+            .collect()),
         names => names.iter().map(|name| named(name)).collect(),
     };
     let (mut results, mut missed) = (Vec::new(), Vec::new());
@@ -161,10 +166,17 @@ fn try_to_catch(trap: Trap, args: &TrapArgs) -> TrapResult {
         }
     }
     if let Some(model) = HealingModel::catching(trap).filter(|_| !args.campaign_only)
-        && let model::HealingReport { states, failure: Some(message) } = (model.check)(0)
+        && let model::HealingReport {
+            states,
+            failure: Some(message),
+        } = (model.check)(0)
     {
         let config = model.name;
-        return result(CaughtBy::Model { config, states }, rule_of(&message), message);
+        return result(
+            CaughtBy::Model { config, states },
+            rule_of(&message),
+            message,
+        );
     }
     let mut campaign = Campaign::new(args.from..args.from + args.seeds, FaultMode::All);
     campaign.jobs = args.jobs;

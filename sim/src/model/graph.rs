@@ -79,7 +79,7 @@ impl Graph {
 
     /// Classifies every state as live, unknown or stuck.
     pub fn reach(&self) -> Reachability {
-let mut open = self.live_states();
+        let mut open = self.live_states();
         let live = count(&open);
         (0..self.states())
             .filter(|state| self.first[*state] == UNEXPLORED)

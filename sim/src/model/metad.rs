@@ -78,7 +78,9 @@ impl Metad {
                 name: format!("segd-{id}"),
                 addr: format!("a:{id}"),
                 zone: format!("d-{id}"),
-incarnation: INCARNATION, ..Default::default() });
+                incarnation: INCARNATION,
+                ..Default::default()
+            });
             must(&mut meta, register);
         }
         let create = Command::CreateTopic {

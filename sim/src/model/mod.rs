@@ -120,13 +120,20 @@ pub fn run(mut args: ModelArgs) -> anyhow::Result<()> {
 /// Checks the selected models of healing, and takes them out of `args`. Returns whether nothing
 /// else was selected.
 fn check_healing(args: &mut ModelArgs, trap: Option<Trap>) -> anyhow::Result<bool> {
-    if let Some(model) = trap.and_then(HealingModel::catching).filter(|_| args.config.is_empty()) {
+    if let Some(model) = trap
+        .and_then(HealingModel::catching)
+        .filter(|_| args.config.is_empty())
+    {
         args.config.push(model.name.to_owned());
     }
     let has_selection = !args.config.is_empty();
     segd_core::traps::activate(trap.unwrap_or(Trap::None));
     for model in HEALING {
-        let is_named = args.config.extract_if(.., |name| name == model.name).count() > 0;
+        let is_named = args
+            .config
+            .extract_if(.., |name| name == model.name)
+            .count()
+            > 0;
         if is_named || (!has_selection && trap.is_none()) {
             let report = (model.check)(args.all.into());
             println!("{:<20} {report}", model.name);

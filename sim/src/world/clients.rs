@@ -190,7 +190,8 @@ async fn consume(client: &Client, who: Proc, n: u8) {
 }
 
 impl World {
-    /// Checks what consumer `n` has received, and returns the offset after it. `None` if the consumer has not moved.
+    /// Checks what consumer `n` has received, and returns the offset after it. `None` if the
+    /// consumer has not moved.
     fn on_consumed(&mut self, n: u8, item: Result<ConsumedRecord, ConsumeError>) -> Option<Offset> {
         trace!(
             self,
@@ -216,8 +217,8 @@ impl World {
                 self.oracle.readers.lost(n, range, from..next);
                 next
             }
-Err(ConsumeError::NoCopy { .. }) => return None,
- Err(error) => panic!("R6: consumer {n} failed: {error}"),
+            Err(ConsumeError::NoCopy { .. }) => return None,
+            Err(error) => panic!("R6: consumer {n} failed: {error}"),
         };
         Some(*self.consumers[usize::from(n)].next.insert(next))
     }

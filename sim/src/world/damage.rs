@@ -17,7 +17,9 @@ pub fn harm_files(n: u8, harm: Harm, percent: u32) {
     for segment in segments_on(n) {
         let file = node_dir(n, "segments").contents(&file_name(segment));
         let bytes = file.unwrap_or_default().len();
-        let (is_hit, position) = draw(Proc::Segd(n), |rng| (rng.percent(percent), rng.index(bytes)));
+        let (is_hit, position) = draw(Proc::Segd(n), |rng| {
+            (rng.percent(percent), rng.index(bytes))
+        });
         if is_hit && bytes > 0 {
             harm_file(n, segment, harm, position);
         }
@@ -37,7 +39,12 @@ pub fn harm_all_copies(harm: Harm, batches: usize, away_us: Option<u64>) -> Opti
         let sound = sound_batches(id_of(n), view.spec.id).unwrap_or_default();
         let hit = draw(Proc::Segd(n), |rng| rng.index(batches.min(sound.len())));
         if let Some(batch) = sound.get(hit) {
-            harm_file(n, view.spec.id, harm, batch.position + batch.bytes.len() / 2);
+            harm_file(
+                n,
+                view.spec.id,
+                harm,
+                batch.position + batch.bytes.len() / 2,
+            );
         }
     }
     world(|world| world.oracle.copies.ruined.insert(view.spec.id));
@@ -49,7 +56,10 @@ fn harm_file(n: u8, segment: SegmentId, harm: Harm, position: usize) {
     let (dir, name) = (node_dir(n, "segments"), file_name(segment));
     let situation = match harm {
         Harm::FlipBit => {
-            dir.flip_bit(&name, position as u64 * 8 + draw(Proc::Segd(n), |rng| rng.below(8)));
+            dir.flip_bit(
+                &name,
+                position as u64 * 8 + draw(Proc::Segd(n), |rng| rng.below(8)),
+            );
             Situation::BitFlipped
         }
         Harm::Delete => {
@@ -59,7 +69,11 @@ fn harm_file(n: u8, segment: SegmentId, harm: Harm, position: usize) {
         }
     };
     world(|world| {
-        trace!(world, "{:?}: {harm:?} at byte {position} of {name}", Proc::Segd(n));
+        trace!(
+            world,
+            "{:?}: {harm:?} at byte {position} of {name}",
+            Proc::Segd(n)
+        );
         world.reached(situation, true);
         world.node(n).tampered.insert(segment);
         world.node(n).lost_below = world.meta.next_segment();
@@ -73,7 +87,10 @@ impl World {
         views.retain(|view| {
             let digest = self.meta.digest(view.spec.id);
             digest.is_some_and(|digest| digest != seam_wire::copies::Digest::EMPTY)
-                && view.holders.iter().all(|node| digest_on(*node, view) == digest)
+                && view
+                    .holders
+                    .iter()
+                    .all(|node| digest_on(*node, view) == digest)
         });
         let index = self.proc(Proc::Metad(0)).rng.index(views.len());
         views.into_iter().nth(index)
@@ -83,9 +100,9 @@ impl World {
     pub(super) fn has_harmed_file(&self) -> bool {
         (0..self.plan.sizes.segds).map(id_of).any(|node| {
             let tampered = self.node_by_id(node).tampered.iter();
-            tampered.filter_map(|id| self.meta.segment(*id)).any(|view| {
-                view.holders.contains(&node) && digest_on(node, &view).is_none()
-            })
+            tampered
+                .filter_map(|id| self.meta.segment(*id))
+                .any(|view| view.holders.contains(&node) && digest_on(node, &view).is_none())
         })
     }
 }

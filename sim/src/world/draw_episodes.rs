@@ -10,7 +10,8 @@ use super::rng::Rng;
 /// several repairs. Call this before any fault is drawn.
 pub fn prepare(plan: &mut Plan, rng: &mut Rng) {
     let topic = &mut plan.topic;
-    (topic.replicas, topic.ack_quorum) = rng.pick(&[(3, 2), (3, 2), (3, 2), (3, 2), (3, 2), (5, 3)]);
+    (topic.replicas, topic.ack_quorum) =
+        rng.pick(&[(3, 2), (3, 2), (3, 2), (3, 2), (3, 2), (5, 3)]);
     topic.max_age_ms *= 3;
     plan.sizes.segds = topic.replicas + rng.pick(&[0, 1, 1, 2]);
     plan.load.batches /= 2;
@@ -23,11 +24,16 @@ pub fn prepare(plan: &mut Plan, rng: &mut Rng) {
 /// Adds the episodes, in place of the faults that destroy a disk at a fixed time.
 pub fn draw(plan: &mut Plan, rng: &mut Rng) {
     let kept_percent = rng.pick(&[20, 50, 100]);
-    plan.faults.retain(|(_, fault)| fault.destroyed_disk().is_none() && rng.percent(kept_percent));
-    let (count, first) = (rng.between(1, 4) as u8, rng.below(plan.sizes.segds.into()) as u8);
+    plan.faults
+        .retain(|(_, fault)| fault.destroyed_disk().is_none() && rng.percent(kept_percent));
+    let (count, first) = (
+        rng.between(1, 4) as u8,
+        rng.below(plan.sizes.segds.into()) as u8,
+    );
     for index in 0..count {
         let node = (first + index) % plan.sizes.segds;
-        let other = (node + 1 + rng.below(u64::from(plan.sizes.segds) - 1) as u8) % plan.sizes.segds;
+        let other =
+            (node + 1 + rng.below(u64::from(plan.sizes.segds) - 1) as u8) % plan.sizes.segds;
         let mut faults = match rng.below(12) {
             0..=4 => data_loss(node, rng),
             5 | 6 => move_copies(plan, node, rng),
@@ -37,45 +43,94 @@ pub fn draw(plan: &mut Plan, rng: &mut Rng) {
                 faults.extend(delayed(data_loss(node, rng), delay_us));
                 faults
             }
-            9 => vec![(0, Fault::Wipe { node }), (rng.below(5 * MS), Fault::Wipe { node: other })],
-            10 => vec![(0, Fault::ForeignDisk { node, other_cluster: rng.percent(60), for_us: 200 * MS })],
+            9 => vec![
+                (0, Fault::Wipe { node }),
+                (rng.below(5 * MS), Fault::Wipe { node: other }),
+            ],
+            10 => vec![(
+                0,
+                Fault::ForeignDisk {
+                    node,
+                    other_cluster: rng.percent(60),
+                    for_us: 200 * MS,
+                },
+            )],
             _ => vec![(0, last_copies(rng))],
         };
         if rng.percent(50) {
             faults.push((0, during_repair(rng)));
         }
         // The first episode waits until some segments are sealed.
-        let delay_us = if index == 0 { rng.below(800 * MS) } else { rng.pick(&[0, 0, 100 * MS]) };
+        let delay_us = if index == 0 {
+            rng.below(800 * MS)
+        } else {
+            rng.pick(&[0, 0, 100 * MS])
+        };
         plan.episodes.push(delayed(faults, delay_us).collect());
     }
     // Fewer than three replicas survive no further episode.
     if rng.percent(10) {
         let replicas = rng.pick(&[1, 2]);
-        let fewer = Fault::SetReplicas { replicas, ack_quorum: replicas };
-        plan.episodes.push(vec![(0, during_repair(rng)), (0, fewer)]);
+        let fewer = Fault::SetReplicas {
+            replicas,
+            ack_quorum: replicas,
+        };
+        plan.episodes
+            .push(vec![(0, during_repair(rng)), (0, fewer)]);
     }
 }
 
 fn delayed(faults: Vec<(u64, Fault)>, by_us: u64) -> impl Iterator<Item = (u64, Fault)> {
-    faults.into_iter().map(move |(at, fault)| (at + by_us, fault))
+    faults
+        .into_iter()
+        .map(move |(at, fault)| (at + by_us, fault))
 }
 
 fn crash(node: u8, down_us: u64) -> Fault {
-    Fault::Crash { who: Proc::Segd(node), down_us, after_effects: None }
+    Fault::Crash {
+        who: Proc::Segd(node),
+        down_us,
+        after_effects: None,
+    }
 }
 
 /// Draws faults that cost one node some or all of its data.
 fn data_loss(node: u8, rng: &mut Rng) -> Vec<(u64, Fault)> {
     match rng.below(3) {
-        0 => vec![(0, Fault::LoseDisk { node, down_us: rng.pick(&[5 * MS, 100 * MS]) })],
+        0 => vec![(
+            0,
+            Fault::LoseDisk {
+                node,
+                down_us: rng.pick(&[5 * MS, 100 * MS]),
+            },
+        )],
         1 => {
             use OldDisk::*;
-            let kind = rng.pick(&[Snapshot, Snapshot, Cloned, Former, Former, Segments, Journal]);
-            vec![(0, Fault::OldDisk { node, kind, age_us: rng.between(200 * MS, 700 * MS) })]
+            let kind = rng.pick(&[
+                Snapshot, Snapshot, Cloned, Former, Former, Segments, Journal,
+            ]);
+            vec![(
+                0,
+                Fault::OldDisk {
+                    node,
+                    kind,
+                    age_us: rng.between(200 * MS, 700 * MS),
+                },
+            )]
         }
         _ => {
-            let (harm, percent) = (rng.pick(&[Harm::FlipBit, Harm::Delete]), rng.pick(&[30, 100]));
-            let mut faults = vec![(0, Fault::HarmFiles { node, harm, percent })];
+            let (harm, percent) = (
+                rng.pick(&[Harm::FlipBit, Harm::Delete]),
+                rng.pick(&[30, 100]),
+            );
+            let mut faults = vec![(
+                0,
+                Fault::HarmFiles {
+                    node,
+                    harm,
+                    percent,
+                },
+            )];
             if rng.percent(50) {
                 faults.push((rng.below(50 * MS), crash(node, 5 * MS)));
             }
@@ -88,16 +143,25 @@ fn data_loss(node: u8, rng: &mut Rng) -> Vec<(u64, Fault)> {
 
 /// Draws faults that make copies move to other nodes, and that cost no data.
 fn move_copies(plan: &Plan, node: u8, rng: &mut Rng) -> Vec<(u64, Fault)> {
-    let set = |replicas| Fault::SetReplicas { replicas, ack_quorum: 2 };
+    let set = |replicas| Fault::SetReplicas {
+        replicas,
+        ack_quorum: 2,
+    };
     let has_room = plan.sizes.segds > plan.topic.replicas;
     match rng.below(if has_room { 4 } else { 1 }) {
         0 => vec![(0, crash(node, rng.between(600 * MS, 1_300 * MS)))],
         1 => vec![(0, Fault::Remove { node })],
-        2 => vec![(0, crash(node, 700 * MS)), (rng.below(200 * MS), Fault::Remove { node })],
+        2 => vec![
+            (0, crash(node, 700 * MS)),
+            (rng.below(200 * MS), Fault::Remove { node }),
+        ],
         _ => {
             let counts = [4, 3, 4].into_iter().take(1 + rng.index(3));
             let interval_us = rng.between(100 * MS, 600 * MS);
-            (0..).zip(counts).map(|(nth, count)| (nth * interval_us, set(count))).collect()
+            (0..)
+                .zip(counts)
+                .map(|(nth, count)| (nth * interval_us, set(count)))
+                .collect()
         }
     }
 }
@@ -114,7 +178,14 @@ fn during_repair(rng: &mut Rng) -> Fault {
     use Moment::*;
     let us = rng.pick(&[5 * MS, 100 * MS, 300 * MS]);
     Fault::At {
-        moment: rng.pick(&[FillOrdered, FillOrdered, SourceNamed, DropProposed, DeleteOrdered, Registered]),
+        moment: rng.pick(&[
+            FillOrdered,
+            FillOrdered,
+            SourceNamed,
+            DropProposed,
+            DeleteOrdered,
+            Registered,
+        ]),
         after_us: rng.pick(&[0, 0, 2 * MS, 10 * MS]),
         then: rng.pick(&[
             Triggered::Crash { down_us: us },
@@ -132,7 +203,10 @@ pub fn draw_clock_jumps(plan: &mut Plan, rng: &mut Rng) {
     }
     for who in plan.sizes.servers() {
         if rng.percent(40) {
-            let jump = Fault::ClockJump { who, days: rng.pick(&[-400, -2, 30, 400]) };
+            let jump = Fault::ClockJump {
+                who,
+                days: rng.pick(&[-400, -2, 30, 400]),
+            };
             plan.faults.push((rng.below(plan.heal_at_us), jump));
         }
     }

@@ -33,7 +33,10 @@ pub async fn run() {
         host::sleep_us(end_us.unwrap_or(0) + 1).await;
         while world(|world| world.running_faults > 0) {
             let deadline = plan.heal_at_us + plan.settle_us;
-            assert!(host::now_us() < deadline, "liveness: episode {index} does not end");
+            assert!(
+                host::now_us() < deadline,
+                "liveness: episode {index} does not end"
+            );
             host::sleep_us(POLL_US).await;
         }
     }

@@ -42,7 +42,10 @@ pub enum OldDisk {
 
 /// What happens to a segment file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Harm { FlipBit, Delete }
+pub enum Harm {
+    FlipBit,
+    Delete,
+}
 
 /// A failure or an operator's action that the simulator injects.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -114,14 +117,26 @@ pub enum Fault {
     /// From now on the wall clock of the process is this number of days ahead.
     ClockJump { who: Proc, days: i16 },
     /// After `age_us` the node restarts with its disk as it is now.
-    OldDisk { node: u8, kind: OldDisk, age_us: u64 },
+    OldDisk {
+        node: u8,
+        kind: OldDisk,
+        age_us: u64,
+    },
     /// The node restarts with the disk of another node or another cluster, and later with its own.
-    ForeignDisk { node: u8, other_cluster: bool, for_us: u64 },
+    ForeignDisk {
+        node: u8,
+        other_cluster: bool,
+        for_us: u64,
+    },
     /// Each segment file of the node is harmed with a chance of `percent`.
     HarmFiles { node: u8, harm: Harm, percent: u32 },
     /// Each copy of one sealed segment is harmed in one of its first `batches`, and an operator
     /// accepts any loss. With `away_us`, one holder is down for that time instead.
-    HarmAllCopies { harm: Harm, batches: usize, away_us: Option<u64> },
+    HarmAllCopies {
+        harm: Harm,
+        batches: usize,
+        away_us: Option<u64>,
+    },
     /// An operator asks metad to reserve the node, and wipes its disk if metad agrees.
     Wipe { node: u8 },
     /// An operator removes the node. It joins again once metad has forgotten it.
@@ -157,8 +172,10 @@ impl Fault {
         match *self {
             Fault::Crash { who, .. } | Fault::Pause { who, .. } => who == process,
             Fault::OldDisk { node, .. } | Fault::ForeignDisk { node, .. } => is_it(node),
-Fault::HarmFiles { node, .. } | Fault::Wipe { node } | Fault::Remove { node } => is_it(node),
-Fault::BreakPipes { who, .. } | Fault::ClockJump { who, .. } => who == process,
+            Fault::HarmFiles { node, .. } | Fault::Wipe { node } | Fault::Remove { node } => {
+                is_it(node)
+            }
+            Fault::BreakPipes { who, .. } | Fault::ClockJump { who, .. } => who == process,
             Fault::DiskError { node, .. } | Fault::SlowDisk { node, .. } => is_it(node),
             Fault::Drain { node, .. } => is_it(node),
             Fault::BreakLink { a, b } => is_it(a) || is_it(b),

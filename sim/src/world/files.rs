@@ -49,7 +49,11 @@ pub fn sound_batches(node: NodeId, segment: SegmentId) -> Option<Vec<SoundBatch>
         if envelope.kind == EnvelopeKind::Batch && envelope.segment == segment {
             let (position, bytes) = (at + body.start, file.slice(at..).slice(body));
             let header = BatchHeader::parse(&bytes).expect("copies: a stored batch has a header");
-            batches.push(SoundBatch { header, bytes, position });
+            batches.push(SoundBatch {
+                header,
+                bytes,
+                position,
+            });
         }
         at += length;
     }

@@ -15,9 +15,16 @@ impl World {
     pub(super) fn unhealed(&self) -> String {
         let health = &self.oracle.health;
         if !self.looks_healthy(health.log_changed_at) {
-            let leaving = Vec::from_iter(self.meta.nodes().map(|it| it.id).filter(|id| self.meta.is_leaving(*id)));
+            let leaving = Vec::from_iter(
+                self.meta
+                    .nodes()
+                    .map(|it| it.id)
+                    .filter(|id| self.meta.is_leaving(*id)),
+            );
             let (said, filling) = (health.said, &health.filling_nodes);
-            return format!("{filling:?} are filling, {leaving:?} are leaving, and the leader says {said:?}");
+            return format!(
+                "{filling:?} are filling, {leaving:?} are leaving, and the leader says {said:?}"
+            );
         }
         let leftover = || (0..self.plan.sizes.segds).find_map(|n| self.find_leftover(n));
         let flaw = self.sealed().find_map(|view| self.find_flaw(&view));
@@ -26,7 +33,11 @@ impl World {
 
     /// Describes what is left of a deleted topic; empty if nothing is.
     pub(super) fn undeleted(&self) -> String {
-        let known = self.meta.segments().next().map(|view| format!("metad still has {view:?}"));
+        let known = self
+            .meta
+            .segments()
+            .next()
+            .map(|view| format!("metad still has {view:?}"));
         let leftover = || (0..self.plan.sizes.segds).find_map(|n| self.find_leftover(n));
         known.or_else(leftover).unwrap_or_default()
     }
@@ -34,10 +45,16 @@ impl World {
     fn find_flaw(&self, view: &SegmentView) -> Option<String> {
         let (id, holders, digest) = (view.spec.id, &view.holders, self.meta.digest(view.spec.id));
         if digest.is_none() || holders.len() != self.wanted_copies() {
-            return Some(format!("{id} has the holders {holders:?} and the digest {digest:?}"));
+            return Some(format!(
+                "{id} has the holders {holders:?} and the digest {digest:?}"
+            ));
         }
-        let lacking = holders.iter().find(|node| digest_on(**node, view) != digest)?;
-        Some(format!("the leader says healthy, but {lacking} has no good copy of {id}"))
+        let lacking = holders
+            .iter()
+            .find(|node| digest_on(**node, view) != digest)?;
+        Some(format!(
+            "the leader says healthy, but {lacking} has no good copy of {id}"
+        ))
     }
 
     /// Finds a partial copy or a spare. After an accepted loss only an operator deletes spares.
@@ -48,7 +65,10 @@ impl World {
                 !view.holders.contains(&node) && !view.lost() && self.meta.holes(*id).is_empty()
             })
         };
-        let spare = segments_on(n).into_iter().find(is_needless).map(segd::store::file_name);
+        let spare = segments_on(n)
+            .into_iter()
+            .find(is_needless)
+            .map(segd::store::file_name);
         let name = spare.or(names.into_iter().find(|name| name.ends_with(".part")))?;
         Some(format!("{node} still has the file {name}"))
     }
@@ -69,8 +89,14 @@ impl World {
             let was_hit = |node: &_| id < self.node_by_id(*node).lost_below;
             let outlived = view.spec.replicas.iter().all(was_hit) && !offsets.is_empty();
             let is_ruined = self.oracle.copies.ruined.contains(&id);
-            self.reached(Situation::AllDisksOutlived, outlived && self.oracle.copies.ruined.is_empty());
-            self.reached(Situation::RuinRepaired, is_ruined && self.meta.holes(id).is_empty());
+            self.reached(
+                Situation::AllDisksOutlived,
+                outlived && self.oracle.copies.ruined.is_empty(),
+            );
+            self.reached(
+                Situation::RuinRepaired,
+                is_ruined && self.meta.holes(id).is_empty(),
+            );
         }
     }
 }

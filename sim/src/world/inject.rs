@@ -1,7 +1,7 @@
 //! Injects the plan's faults, and ends them.
 
-use super::fault::{Fault, Moment, Triggered};
 use super::episodes::track;
+use super::fault::{Fault, Moment, Triggered};
 use super::process::{Proc, index_of};
 use super::servers::{self, crash, draw, node_dir, pause, replace_disk};
 use super::settle::Stage;
@@ -117,21 +117,38 @@ pub fn inject(fault: Fault) {
         Fault::BreakLink { a, b } => {
             host::break_connections(Proc::Segd(a), |peer| peer == Proc::Segd(b))
         }
-Fault::ClockJump { who, days } => {
+        Fault::ClockJump { who, days } => {
             host::set_wall_clock(who, i64::from(days) * 24 * 3_600);
             world(|world| world.see_clock_jump(who));
         }
-        Fault::OldDisk { node, kind, age_us } => host::spawn(track(swaps::bring_back(node, kind, age_us))),
-        Fault::ForeignDisk { node, other_cluster, for_us } => host::spawn(track(swaps::mount_foreign(node, other_cluster, for_us))),
-        Fault::HarmFiles { node, harm, percent } => damage::harm_files(node, harm, percent),
-        Fault::HarmAllCopies { harm, batches, away_us } => {
+        Fault::OldDisk { node, kind, age_us } => {
+            host::spawn(track(swaps::bring_back(node, kind, age_us)))
+        }
+        Fault::ForeignDisk {
+            node,
+            other_cluster,
+            for_us,
+        } => host::spawn(track(swaps::mount_foreign(node, other_cluster, for_us))),
+        Fault::HarmFiles {
+            node,
+            harm,
+            percent,
+        } => damage::harm_files(node, harm, percent),
+        Fault::HarmAllCopies {
+            harm,
+            batches,
+            away_us,
+        } => {
             if let Some(view) = damage::harm_all_copies(harm, batches, away_us) {
                 maintenance::start(|client| maintenance::rescue(client, view));
             }
         }
         Fault::Wipe { node } => maintenance::start(|client| maintenance::wipe(client, node)),
         Fault::Remove { node } => maintenance::start(|client| maintenance::remove(client, node)),
-        Fault::SetReplicas { replicas, ack_quorum } => maintenance::start(|client| maintenance::set_replicas(client, replicas, ack_quorum)),
+        Fault::SetReplicas {
+            replicas,
+            ack_quorum,
+        } => maintenance::start(|client| maintenance::set_replicas(client, replicas, ack_quorum)),
         Fault::Roll => maintenance::start(maintenance::roll),
         Fault::BreakPipes { who, percent } => {
             host::break_connections(who, |_| draw(who, |rng| rng.percent(percent)))
@@ -204,10 +221,11 @@ impl World {
             Counter::RecoveryDone => Moment::RecoveryDone,
             _ => return,
         };
-self.reach_moment(node, moment);
+        self.reach_moment(node, moment);
     }
 
-    /// Schedules the first waiting `Fault::At` whose trigger is `moment`, with `node` as its victim.
+    /// Schedules the first waiting `Fault::At` whose trigger is `moment`, with `node` as its
+    /// victim.
     pub(super) fn reach_moment(&mut self, node: NodeId, moment: Moment) {
         let who = Proc::Segd(index_of(node));
         if let Some(index) = self.armed.iter().position(|armed| armed.0 == moment) {
@@ -231,7 +249,8 @@ self.reach_moment(node, moment);
     }
 
     /// Picks an ack quorum of the head's nodes in the range with index `range`. Returns `None` if
-    /// their disks hold the last copy of a segment that may be decided: this fault costs only a head.
+    /// their disks hold the last copy of a segment that may be decided: this fault costs only a
+    /// head.
     fn ruin_victims(&mut self, range: u32) -> Option<Vec<NodeId>> {
         let range = self.meta.range(*self.ranges().get(range as usize)?)?;
         let head = self.meta.segment(range.head?)?;
@@ -242,7 +261,12 @@ self.reach_moment(node, moment);
         while victims.len() > usize::from(head.spec.ack_quorum) {
             victims.swap_remove(self.proc(Proc::Metad(0)).rng.index(victims.len()));
         }
-        let survives = |SegmentView { spec, state, holders, .. }| {
+        let survives = |SegmentView {
+                            spec,
+                            state,
+                            holders,
+                            ..
+                        }| {
             let mut others = holders.iter().filter(|node| !victims.contains(node));
             match state {
                 SegmentState::Sealed { start, end, .. } => others

@@ -70,7 +70,10 @@ pub fn rejoin(n: u8) {
 /// Wipes the disk of node `n` as soon as metad has reserved the node for that.
 pub async fn wipe(client: Client, n: u8) {
     let is_reserved = async || {
-        let check = client.admin().reserve_node(id_of(n).0, CheckFor::Wipe).await;
+        let check = client
+            .admin()
+            .reserve_node(id_of(n).0, CheckFor::Wipe)
+            .await;
         let answer = check.map_or(CheckAnswer::Unknown, |check| check.answer);
         world(|world| world.reached(Situation::WipeRefused, answer == CheckAnswer::No));
         answer == CheckAnswer::Yes
@@ -92,8 +95,13 @@ pub async fn rescue(client: Client, view: SegmentView) {
     let range = world(|world| world.range_index(view.spec.range));
     // Until the other faults have ended, the reader may not reach a router.
     let limit_us = plan().heal_at_us.saturating_sub(host::now_us()) + NO_COPY_US;
-    let reading = tokio::time::timeout(Duration::from_micros(limit_us), read(&client, range, &view));
-    assert!(reading.await.is_ok(), "H12: a reader hears nothing about {}", view.spec.id);
+    let reading =
+        tokio::time::timeout(Duration::from_micros(limit_us), read(&client, range, &view));
+    assert!(
+        reading.await.is_ok(),
+        "H12: a reader hears nothing about {}",
+        view.spec.id
+    );
     tokio::spawn(async move {
         let admin = client.admin();
         loop {
@@ -101,7 +109,10 @@ pub async fn rescue(client: Client, view: SegmentView) {
                 && !loss.segments.is_empty()
             {
                 world(|world| world.reached(Situation::LastCopyAway, !loss.absent.is_empty()));
-                let consent = LossConsent { code: loss.code, also_absent: Vec::new() };
+                let consent = LossConsent {
+                    code: loss.code,
+                    also_absent: Vec::new(),
+                };
                 let _ = admin.accept_sealed_loss(TOPIC, range, consent).await;
             }
             host::sleep_us(2 * RETRY_US).await;
@@ -112,7 +123,12 @@ pub async fn rescue(client: Client, view: SegmentView) {
 /// Reads up to the end of a sealed segment, or until an error says why that is impossible.
 async fn read(client: &Client, range: u32, view: &SegmentView) {
     let offsets = sealed_offsets(view).expect("the segment was sealed");
-    let builder = || client.consumer(TOPIC).range(range).from(ReadFrom::Offset(offsets.start));
+    let builder = || {
+        client
+            .consumer(TOPIC)
+            .range(range)
+            .from(ReadFrom::Offset(offsets.start))
+    };
     let mut consumer = super::clients::retry(|| builder().follow(true).build()).await;
     loop {
         match consumer.next().await.expect("R6: a tail has no end") {

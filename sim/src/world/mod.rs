@@ -3,7 +3,8 @@
 //!
 //! `servers` starts the services, `clients` and `operator` use them, and `inject` breaks them as
 //! the seed's `plan` says. `probe` shows every step of the cores to the `oracle`, and `settle` ends
-//! the run. `episodes` destroy data each time that the cluster has healed. A violation panics, and the campaign reports the seed.
+//! the run. `episodes` destroy data each time that the cluster has healed. A violation panics, and
+//! the campaign reports the seed.
 //!
 //! In these modules `n` is the index of a process among those of its kind, from 0. Times are
 //! microseconds since the start of the run.
@@ -14,12 +15,11 @@ mod damage;
 mod draw_episodes;
 mod draw_faults;
 mod episodes;
+pub mod fault;
 mod files;
 mod healed;
-mod maintenance;
-mod swaps;
-pub mod fault;
 mod inject;
+mod maintenance;
 mod metalog;
 mod observe;
 mod operator;
@@ -32,6 +32,7 @@ mod servers;
 mod settle;
 mod shadow;
 pub mod stats;
+mod swaps;
 pub mod trace;
 
 use crate::host;
@@ -121,7 +122,9 @@ pub async fn run(plan: Plan, mode: TraceMode) -> Outcome {
         consumers: vec![ConsumerProgress::default(); sizes.consumers.into()],
         busy_producers: sizes.producers,
         armed: Vec::new(),
-running_faults: 0, operator: None, stage: Stage::Faults,
+        running_faults: 0,
+        operator: None,
+        stage: Stage::Faults,
         oracle: Oracle::new(&plan),
         stats: Stats::default(),
         trace: Trace::new(mode),
@@ -193,12 +196,15 @@ impl World {
 
     /// Returns the view of a segment that is sealed and retained.
     fn sealed_view(&self, id: SegmentId) -> Option<SegmentView> {
-        self.meta.segment(id).filter(|view| files::sealed_offsets(view).is_some())
+        self.meta
+            .segment(id)
+            .filter(|view| files::sealed_offsets(view).is_some())
     }
 
     /// Returns the sealed segments of all ranges.
     fn sealed(&self) -> impl Iterator<Item = SegmentView> {
-        self.chains().filter(|view| files::sealed_offsets(view).is_some())
+        self.chains()
+            .filter(|view| files::sealed_offsets(view).is_some())
     }
 
     /// Returns the segments in the chains of all ranges.

@@ -127,8 +127,13 @@ impl World {
 
     /// Observes node `n` just before it crashes.
     pub(super) fn see_segd_crash(&mut self, n: u8) {
-        let names = super::servers::node_dir(n, "segments").list().unwrap_or_default();
-        self.reached(Situation::FillInterrupted, names.iter().any(|name| name.ends_with(".part")));
+        let names = super::servers::node_dir(n, "segments")
+            .list()
+            .unwrap_or_default();
+        self.reached(
+            Situation::FillInterrupted,
+            names.iter().any(|name| name.ends_with(".part")),
+        );
         for view in self.own_segments(n) {
             let Some(primary) = self.primary_of(&view) else {
                 continue;
@@ -180,7 +185,10 @@ impl World {
 
     /// Observes that the wall clock of `who` has just jumped.
     pub(super) fn see_clock_jump(&mut self, who: Proc) {
-        self.reached(Situation::LeaderClockJumps, self.leader.map(Proc::Metad) == Some(who));
+        self.reached(
+            Situation::LeaderClockJumps,
+            self.leader.map(Proc::Metad) == Some(who),
+        );
     }
 
     /// Observes whether a resumed node still writes a segment that was sealed during its pause.

@@ -4,10 +4,10 @@
 //! microseconds, and those that end in `_ppm` are chances per million.
 
 use super::MS;
-use super::{draw_episodes, draw_faults};
 use super::fault::Fault;
 use super::process::Proc;
 use super::rng::Rng;
+use super::{draw_episodes, draw_faults};
 use seam_wire::topic::{AckMode, Anticipation, Placement, TopicConfig};
 use serde::{Deserialize, Serialize};
 
@@ -234,7 +234,10 @@ impl Plan {
                 retained: rng.pick(&[4, 64, 4096]),
             },
             candidates: Rng::new(seed, 8).pick(&[1, 2, 4, 4]),
-            faults: Vec::new(), episodes: Vec::new(), rebalance: false, delete_after_us: None,
+            faults: Vec::new(),
+            episodes: Vec::new(),
+            rebalance: false,
+            delete_after_us: None,
             heal_at_us,
             settle_us: 60_000 * MS,
             operator_us: None,
@@ -245,19 +248,23 @@ impl Plan {
         let long = long_patience_us();
         plan.load.append_patience_us = Rng::new(seed, 14).pick(&[long, long, long, 300 * MS]);
         if mode == FaultMode::All {
-let has_episodes = Rng::new(seed, 16).percent(50);
-if has_episodes { draw_episodes::prepare(&mut plan, &mut Rng::new(seed, 17)); }
-draw_faults::draw(&mut plan, &mut Rng::new(seed, 2));
+            let has_episodes = Rng::new(seed, 16).percent(50);
+            if has_episodes {
+                draw_episodes::prepare(&mut plan, &mut Rng::new(seed, 17));
+            }
+            draw_faults::draw(&mut plan, &mut Rng::new(seed, 2));
             draw_faults::draw_drift(&mut plan, &mut Rng::new(seed, 6));
             draw_faults::draw_damage(&mut plan, &mut Rng::new(seed, 7));
             draw_faults::draw_moments(&mut plan, &mut Rng::new(seed, 10));
             draw_faults::draw_drains_and_cuts(&mut plan, &mut Rng::new(seed, 12));
-draw_episodes::draw_clock_jumps(&mut plan, &mut Rng::new(seed, 18));
-plan.faults.sort_by_key(|(at, _)| *at);
-if has_episodes { draw_episodes::draw(&mut plan, &mut Rng::new(seed, 19)); } else {
-            draw_faults::draw_replicated(&mut plan, &mut Rng::new(seed, 13));
-            draw_faults::draw_losses(&mut plan, &mut Rng::new(seed, 15));
-}
+            draw_episodes::draw_clock_jumps(&mut plan, &mut Rng::new(seed, 18));
+            plan.faults.sort_by_key(|(at, _)| *at);
+            if has_episodes {
+                draw_episodes::draw(&mut plan, &mut Rng::new(seed, 19));
+            } else {
+                draw_faults::draw_replicated(&mut plan, &mut Rng::new(seed, 13));
+                draw_faults::draw_losses(&mut plan, &mut Rng::new(seed, 15));
+            }
         }
         plan
     }

@@ -4,13 +4,13 @@
 use super::coverage::Situation;
 use super::metalog::LogEvent;
 use super::process::{Proc, id_of};
-use super::settle::Stage;
-use seam_wire::identity::Verdict;
 use super::servers::{crash, replace_disk};
+use super::settle::Stage;
 use super::trace::trace;
 use super::{MS, World, after};
 use crate::host::{self, Seen};
 use metad_core::Command;
+use seam_wire::identity::Verdict;
 use seam_wire::meta::MetaItem;
 use seam_wire::msg::{FromSegd, Peer};
 use seam_wire::report::Report;
@@ -43,14 +43,14 @@ impl World {
                 let node: &Node = core.downcast_ref().expect("segd has one core");
                 match seen {
                     _ if self.node(n).process.is_dying => {}
-_ if self.node(n).has_foreign_disk => self.on_foreign_disk(n, seen),
+                    _ if self.node(n).has_foreign_disk => self.on_foreign_disk(n, seen),
                     Seen::Input(input) => self.on_input(n, node, cast(input)),
                     Seen::Stepped => self.on_stepped(n, node),
                     Seen::Effect(effect) => self.on_effect(n, node, cast(effect)),
                 }
                 return !self.node(n).process.is_dying;
             }
-(Proc::Metad(n), seen) if self.leader == Some(n) => self.on_leader(n, cast(core), seen),
+            (Proc::Metad(n), seen) if self.leader == Some(n) => self.on_leader(n, cast(core), seen),
             (Proc::Router(_), Seen::Stepped) => {
                 if let Some(forwarder) = core.downcast_ref::<router_core::RangeForwarder>() {
                     forwarder.assert_invariants();
@@ -68,8 +68,10 @@ _ if self.node(n).has_foreign_disk => self.on_foreign_disk(n, seen),
                     producer.assert_invariants();
                 }
                 // Only the core knows where a consumer starts that has received nothing yet.
-                if let Some(tail) = core.downcast_ref::<client_core::tail::Tail>() {
-                    let consumer = &mut self.consumers[usize::from(n - self.plan.sizes.producers)];
+                if let Some(tail) = core.downcast_ref::<client_core::tail::Tail>()
+                    && let Some(index) = n.checked_sub(self.plan.sizes.producers)
+                {
+                    let consumer = &mut self.consumers[usize::from(index)];
                     consumer.next = consumer.next.or(tail.next_offset());
                 }
             }
@@ -81,8 +83,15 @@ _ if self.node(n).has_foreign_disk => self.on_foreign_disk(n, seen),
     /// Asserts that a node with the disk of another cluster takes no part in this one.
     fn on_foreign_disk(&self, n: u8, seen: Seen<'_>) {
         if let Seen::Input(input) = seen {
-            let joins = matches!(cast(input), Input::Admitted(_) | Input::Meta(_) | Input::Delete { .. });
-            assert!(!joins, "H7: metad serves {}, whose segments are another cluster's", id_of(n));
+            let joins = matches!(
+                cast(input),
+                Input::Admitted(_) | Input::Meta(_) | Input::Delete { .. }
+            );
+            assert!(
+                !joins,
+                "H7: metad serves {}, whose segments are another cluster's",
+                id_of(n)
+            );
         }
     }
 
@@ -101,16 +110,16 @@ _ if self.node(n).has_foreign_disk => self.on_foreign_disk(n, seen),
                 let is_slow = self.node(n).disk_is_slow;
                 self.reached(Situation::DiskSlow, is_slow);
             }
-Input::Admitted(verdict) => self.on_admitted(n, verdict),
- Input::StreamOpen { stream, segment } => {
+            Input::Admitted(verdict) => self.on_admitted(n, verdict),
+            Input::StreamOpen { stream, segment } => {
                 self.node(n).process.streams.insert(stream, segment);
             }
             Input::Peer {
                 segment, ref msg, ..
             } => self.see_peer(node, segment, msg),
             Input::Meta(ref update) => {
-self.node(n).process.may_vouch_anew = true;
- let is_later = std::mem::replace(&mut self.node(n).process.has_metadata, true);
+                self.node(n).process.may_vouch_anew = true;
+                let is_later = std::mem::replace(&mut self.node(n).process.has_metadata, true);
                 self.reached(Situation::WatchReset, update.reset && is_later);
             }
             // An operator restarts the node, and its disk works again.
@@ -135,7 +144,9 @@ self.node(n).process.may_vouch_anew = true;
         }
         let intact = shadow.replicas.range(shadow.lost_below..);
         for replica in intact.filter_map(|(id, _)| node.replica(*id)) {
-            self.oracle.promises.restored(n, replica.id(), replica.epoch());
+            self.oracle
+                .promises
+                .restored(n, replica.id(), replica.epoch());
         }
         for (segment, state) in node.copy_states() {
             self.check_listed(n, segment, state);
@@ -197,7 +208,10 @@ self.node(n).process.may_vouch_anew = true;
                 durability,
             } => self.node(n).persist(token, segment, writes, durability),
             Effect::CopyState { segment, state } => self.check_listed(n, segment, state),
-Effect::Report { report: Report::Disputed { segment }, .. } => panic!("R5: {who:?} disputes metad's view of {segment}"),
+            Effect::Report {
+                report: Report::Disputed { segment },
+                ..
+            } => panic!("R5: {who:?} disputes metad's view of {segment}"),
             Effect::Send {
                 segment, ref msg, ..
             } => self.check_promises(n, segment, msg),
@@ -221,7 +235,8 @@ Effect::Report { report: Report::Disputed { segment }, .. } => panic!("R5: {who:
             } => {
                 let held = self.node(n).replica(segment).written.end;
                 let is_closed = node.replica(segment).is_none();
-let has_all = !serves || is_closed || committed <= held.max(start.unwrap_or(committed));
+                let has_all =
+                    !serves || is_closed || committed <= held.max(start.unwrap_or(committed));
                 assert!(has_all, "R6: {who:?} has records below {held}: {effect:?}");
                 // A record that readers can see must be as safe as an acked one.
                 if serves && decision.is_none() && start.is_some_and(|start| start < committed) {
@@ -234,8 +249,8 @@ let has_all = !serves || is_closed || committed <= held.max(start.unwrap_or(comm
                 self.oracle.readers.check_log_start(index, start);
             }
             Effect::Forget { segment, log_start } => {
-self.check_deletion(n, segment);
- self.stats.trimmed_replicas += u64::from(log_start.is_some());
+                self.check_deletion(n, segment);
+                self.stats.trimmed_replicas += u64::from(log_start.is_some());
                 self.node(n).replicas.remove(&segment);
                 self.node(n).process.primaries.remove(&segment);
             }
@@ -293,12 +308,12 @@ self.check_deletion(n, segment);
 
     /// Follows metad's log: updates `meta` and `leader`, and checks each committed change.
     pub(super) fn on_log_event(&mut self, event: LogEvent<'_>) {
-self.oracle.health.log_changed_at = host::now_us();
- match event {
+        self.oracle.health.log_changed_at = host::now_us();
+        match event {
             LogEvent::Committed(command, applied, meta) => {
                 trace!(self, "metad commits {command:?}: {:?}", applied.outcome);
                 let before = std::mem::replace(&mut self.meta, meta.clone());
-self.check_command(&before, command, applied);
+                self.check_command(&before, command, applied);
                 self.note_losses(&applied.items);
                 self.oracle.decided.recorded(&applied.items);
                 self.see_commit(command, &applied.outcome, &applied.items);
@@ -319,7 +334,10 @@ self.check_command(&before, command, applied);
             LogEvent::LeaderLost => {
                 trace!(self, "metad has no leader");
                 self.leader = None;
-self.reached(Situation::LeaderLostDuringFill, self.oracle.health.has_fills());
+                self.reached(
+                    Situation::LeaderLostDuringFill,
+                    self.oracle.health.has_fills(),
+                );
                 self.stats.leaders_lost += 1;
             }
             LogEvent::LeaderCutOff => self.reached(Situation::LeaderCutOff, true),

@@ -15,10 +15,14 @@ pub enum Proc {
 }
 
 /// Returns the id of the node with index `n`.
-pub fn id_of(n: u8) -> NodeId { NodeId(u32::from(n) + 1) }
+pub fn id_of(n: u8) -> NodeId {
+    NodeId(u32::from(n) + 1)
+}
 
 /// Returns the index of a node.
-pub fn index_of(node: NodeId) -> u8 { node.0 as u8 - 1 }
+pub fn index_of(node: NodeId) -> u8 {
+    node.0 as u8 - 1
+}
 
 impl fmt::Debug for Proc {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -110,8 +110,8 @@ pub fn replace_disk(n: u8, down_us: u64) {
     crash(Proc::Segd(n), down_us);
     host::wipe_disk(Proc::Segd(n));
     world(|world| {
-world.stats.disks_lost += 1;
-world.on_disk_swapped(n, Situation::BlankDisk);
+        world.stats.disks_lost += 1;
+        world.on_disk_swapped(n, Situation::BlankDisk);
     });
 }
 
@@ -230,7 +230,11 @@ async fn run_router(who: Proc) {
 
 pub fn segd_config(n: u8) -> segd::SegdConfig {
     // Only episodes harm segment files, and other runs are faster without the search for that.
-    let scrub_ms = if plan().episodes.is_empty() { 2_000 } else { 500 };
+    let scrub_ms = if plan().episodes.is_empty() {
+        2_000
+    } else {
+        500
+    };
     let who = Proc::Segd(n);
     let settings = json!({
         "id": n + 1,
@@ -256,11 +260,11 @@ pub fn segd_config(n: u8) -> segd::SegdConfig {
             "repair_bytes_per_s": 128 << 10,
         },
     });
-config(who, settings)
+    config(who, settings)
 }
 
 async fn run_segd(n: u8) {
-let (who, config) = (Proc::Segd(n), segd_config(n));
+    let (who, config) = (Proc::Segd(n), segd_config(n));
     let is_restart = world(|world| world.stage == Stage::Faults && world.proc(who).starts > 1);
     if is_restart && draw(who, |rng| rng.percent(10)) {
         // The node crashes again while it recovers its journal.
@@ -279,7 +283,9 @@ let (who, config) = (Proc::Segd(n), segd_config(n));
         resend_us: 80 * MS,
         full_patience_us: 150 * MS,
         stall_patience_us: 300 * MS,
-catch_up_us: 200 * MS, delete_order_us: DELETE_ORDER_US, recent_bytes: 2_000,
+        catch_up_us: 200 * MS,
+        delete_order_us: DELETE_ORDER_US,
+        recent_bytes: 2_000,
         chunk_bytes: 1_000,
         ..NodeSettings::default()
     };
@@ -287,7 +293,9 @@ catch_up_us: 200 * MS, delete_order_us: DELETE_ORDER_US, recent_bytes: 2_000,
     let is_foreign = world(|world| world.node(n).has_foreign_disk);
     let mut server = match started {
         Ok(server) => server,
-        Err(_) if is_foreign => return world(|world| world.reached(Situation::OtherNodesDisk, true)),
+        Err(_) if is_foreign => {
+            return world(|world| world.reached(Situation::OtherNodesDisk, true));
+        }
         Err(error) => {
             let is_corrupted = world(|world| world.node(n).corrupted);
             assert!(is_corrupted, "R1: {who:?} refuses a good disk: {error:#}");
@@ -298,7 +306,9 @@ catch_up_us: 200 * MS, delete_order_us: DELETE_ORDER_US, recent_bytes: 2_000,
     match server.refused().await {
         segd::Exit::Restart(_) => world(|world| world.reached(Situation::RestartsItself, true)),
         // After an injected disk error, an operator restarts the node.
-        segd::Exit::Refused(why) => assert!(why.contains("cannot write"), "metad refused {who:?}: {why}"),
+        segd::Exit::Refused(why) => {
+            assert!(why.contains("cannot write"), "metad refused {who:?}: {why}")
+        }
     }
     after(0, move || crash(who, 1));
     pending().await

@@ -37,12 +37,12 @@ pub enum Stage {
 /// Ends the faults, runs the remaining stages and makes the final checks.
 pub async fn settle() {
     inject::heal();
-wait_for(World::unsettled).await;
+    wait_for(World::unsettled).await;
     world(|world| {
         world.stage = Stage::Probing;
         world.busy_producers = world.plan.sizes.producers;
     });
-wait_for(World::unsettled).await;
+    wait_for(World::unsettled).await;
     world(|world| {
         world.stage = Stage::FinalRead;
         world.see_readers();
@@ -52,17 +52,17 @@ wait_for(World::unsettled).await;
             consumer.in_final_read = true;
         }
     });
-wait_for(World::unsettled).await;
-wait_for(World::unhealed).await;
-world(World::finish);
-if let Some(delay_us) = plan().delete_after_us {
-    world(|world| world.stage = Stage::Deleting);
-    replace_disk(0, 1);
-    host::sleep_us(delay_us).await;
-    maintenance::start(maintenance::delete_topic);
-    wait_for(World::undeleted).await;
-}
-log().check_replay();
+    wait_for(World::unsettled).await;
+    wait_for(World::unhealed).await;
+    world(World::finish);
+    if let Some(delay_us) = plan().delete_after_us {
+        world(|world| world.stage = Stage::Deleting);
+        replace_disk(0, 1);
+        host::sleep_us(delay_us).await;
+        maintenance::start(maintenance::delete_topic);
+        wait_for(World::undeleted).await;
+    }
+    log().check_replay();
 }
 
 /// Waits until `missing` describes nothing. Panics if the plan's time for that runs out.
@@ -176,7 +176,7 @@ impl World {
             missing.push(format!("{id} is still on {nodes:?}"));
         }
         for node in 1..=self.plan.sizes.segds {
-let on_disk = segments_on(node - 1).into_iter();
+            let on_disk = segments_on(node - 1).into_iter();
             let deleted = on_disk.filter(|id| meta.was_removed(*id));
             missing.extend(deleted.map(|id| format!("segd-{node} still has the deleted {id}")));
         }

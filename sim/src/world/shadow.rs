@@ -136,7 +136,11 @@ impl NodeShadow {
     pub fn restart(&mut self, node: &Node) -> Option<(SegmentId, String)> {
         let is_closed = |id| matches!(node.copy_state(id), CopyState::Closed(_));
         for id in self.closed.difference(&self.tampered) {
-            assert!(is_closed(*id), "H1: {} restarts without its closed {id}", node.id());
+            assert!(
+                is_closed(*id),
+                "H1: {} restarts without its closed {id}",
+                node.id()
+            );
         }
         for (id, _) in node.copy_states().filter(|(id, _)| !is_closed(*id)) {
             self.replicas.entry(id).or_default();
@@ -152,16 +156,20 @@ impl NodeShadow {
                 sealed: replica.tail().seal.is_some(),
             });
             let lost_entry = (synced.exists && !found.exists) || (synced.sealed && !found.sealed);
-let lost_promise = self.corrupted && found.promised < synced.promised;
-if (lost_entry || found.end < synced.end || lost_promise) && !self.tampered.contains(id) {
-loss = Some((*id, format!("{id} was synced as {synced:?} and is {found:?}")));
-}
+            let lost_promise = self.corrupted && found.promised < synced.promised;
+            if (lost_entry || found.end < synced.end || lost_promise) && !self.tampered.contains(id)
+            {
+                loss = Some((
+                    *id,
+                    format!("{id} was synced as {synced:?} and is {found:?}"),
+                ));
+            }
             *shadow = ReplicaShadow {
                 written: found,
                 synced: found,
                 end_unknown: replica.is_some_and(|replica| !replica.tail_known()),
             };
         }
-loss
+        loss
     }
 }

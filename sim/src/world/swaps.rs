@@ -78,7 +78,9 @@ pub async fn mount_foreign(n: u8, other_cluster: bool, for_us: u64) {
     if other_cluster {
         (seen.cluster.0, identity.node) = (!seen.cluster.0, id_of(n));
         for folder in ["", "journal"] {
-            identity.write(&node_dir(n, folder)).expect("a new image has no fault");
+            identity
+                .write(&node_dir(n, folder))
+                .expect("a new image has no fault");
         }
     }
     // A start may finish the deletions that the disk's journal has recorded.
@@ -91,7 +93,10 @@ pub async fn mount_foreign(n: u8, other_cluster: bool, for_us: u64) {
     crash(who, SWAP_US);
     let left = segments_on(n);
     kept.retain(|id| !left.contains(id));
-    assert!(kept.is_empty(), "H6: {who:?} deleted {kept:?} from a foreign disk");
+    assert!(
+        kept.is_empty(),
+        "H6: {who:?} deleted {kept:?} from a foreign disk"
+    );
     own.restore(&path);
     world(|world| world.node(n).has_foreign_disk = false);
 }

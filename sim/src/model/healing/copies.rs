@@ -91,15 +91,24 @@ pub struct Copies {
 }
 
 fn holders(meta: &Meta) -> Vec<NodeId> {
-    meta.segment(SEGMENT).expect("nothing deletes the segment").holders
+    meta.segment(SEGMENT)
+        .expect("nothing deletes the segment")
+        .holders
 }
 
 fn wanted(meta: &Meta) -> u8 {
-    meta.topic(TOPIC).expect("nothing deletes the topic").config.replicas
+    meta.topic(TOPIC)
+        .expect("nothing deletes the topic")
+        .config
+        .replicas
 }
 
 fn death(id: NodeId, incarnation: Incarnation) -> Command {
-    Command::SetNodeState { id, incarnation, state: NodeState::Dead }
+    Command::SetNodeState {
+        id,
+        incarnation,
+        state: NodeState::Dead,
+    }
 }
 
 impl Protocol for Copies {
@@ -111,27 +120,58 @@ impl Protocol for Copies {
     fn start(&mut self) -> State {
         let (incarnation, next) = (Incarnation(1), SegmentId(2));
         let (first, further) = ([1, 2].map(NodeId), [4, 5].map(NodeId));
-        let ready = |segment, on: [NodeId; 2]| Command::MarkReady { segment, open_on: on.into(), incarnation, opening: Default::default() };
+        let ready = |segment, on: [NodeId; 2]| Command::MarkReady {
+            segment,
+            open_on: on.into(),
+            incarnation,
+            opening: Default::default(),
+        };
         let nodes = (1..=5).map(|id| Command::RegisterNode(registration(NodeId(id), incarnation)));
         let meta = self.metas.after(nodes.chain([
             create_topic(&first),
             ready(SEGMENT, first),
-            Command::Prepare { prior: SEGMENT, attempt: 0, replicas: further.into(), trace: None },
+            Command::Prepare {
+                prior: SEGMENT,
+                attempt: 0,
+                replicas: further.into(),
+                trace: None,
+            },
             ready(next, further),
             Command::CommitRoll(RollDecision::new(SEGMENT, Offset(1), next, RollBy::Planned)),
             death(further[0], incarnation),
             death(further[1], incarnation),
         ]));
-        let holder = Node { file: File::Good, may_count: true, ..Node::default() };
-        State { meta, nodes: [holder, holder, Node::default()], ..State::default() }
+        let holder = Node {
+            file: File::Good,
+            may_count: true,
+            ..Node::default()
+        };
+        State {
+            meta,
+            nodes: [holder, holder, Node::default()],
+            ..State::default()
+        }
     }
 
     fn steps() -> [Vec<Step>; 2] {
         use Step::*;
-        let each = |steps: &[fn(u8) -> Step]| Vec::from_iter(steps.iter().flat_map(|it| (0..NODES as u8).map(it)));
-        let ordinary = each(&[Register, Heartbeat, Fill, Delete, KeepSpare, Scrub, NoticeDeath]);
+        let each = |steps: &[fn(u8) -> Step]| {
+            Vec::from_iter(steps.iter().flat_map(|it| (0..NODES as u8).map(it)))
+        };
+        let ordinary = each(&[
+            Register,
+            Heartbeat,
+            Fill,
+            Delete,
+            KeepSpare,
+            Scrub,
+            NoticeDeath,
+        ]);
         let faults = each(&[Crash, Silence, LoseDisk, BringBack, FlipBit, Remove]);
-        [[ordinary, vec![Propose, Commit]].concat(), [faults, vec![ChangeReplicas, NewLeader]].concat()]
+        [
+            [ordinary, vec![Propose, Commit]].concat(),
+            [faults, vec![ChangeReplicas, NewLeader]].concat(),
+        ]
     }
 
     fn take(&mut self, state: &mut State, step: Step) -> Option<()> {
@@ -140,7 +180,9 @@ impl Protocol for Copies {
             Step::Heartbeat(n) => self.heartbeat(state, n)?,
             Step::Fill(n) => {
                 let sources = state.node(n).filling.take()?;
-                let serves = |(m, node): (u8, Node)| sources & 1 << m != 0 && node.file == File::Good && !node.is_down;
+                let serves = |(m, node): (u8, Node)| {
+                    sources & 1 << m != 0 && node.file == File::Good && !node.is_down
+                };
                 if (0..).zip(state.nodes).any(serves) {
                     (state.node(n).file, state.node(n).may_count) = (File::Good, true);
                 }
@@ -148,7 +190,10 @@ impl Protocol for Copies {
             Step::Delete(n) => {
                 only_if(state.node(n).deleting)?;
                 let restarts = state.node(n).restarts;
-*state.node(n) = Node { restarts, ..Node::default() };
+                *state.node(n) = Node {
+                    restarts,
+                    ..Node::default()
+                };
             }
             Step::KeepSpare(n) => only_if(std::mem::take(&mut state.node(n).deleting))?,
             Step::Scrub(n) => {
@@ -178,17 +223,28 @@ impl Protocol for Copies {
             Step::FlipBit(n) => self.harm(state, n, File::Rotten)?,
             Step::Remove(n) => {
                 let (node, departure) = (id_of(n), Departure::Leave);
-                self.metas.apply(&mut state.meta, Command::Depart { node, departure })?;
+                self.metas
+                    .apply(&mut state.meta, Command::Depart { node, departure })?;
             }
             Step::ChangeReplicas => {
                 let meta = self.metas.get(state.meta);
                 only_if(!meta.nodes().any(|node| meta.is_leaving(node.id)))?;
                 let [expected, config] = [wanted(&meta), 5 - wanted(&meta)].map(topic_config);
-                self.metas.apply(&mut state.meta, Command::AlterTopic { topic: TOPIC, expected, config })?;
+                self.metas.apply(
+                    &mut state.meta,
+                    Command::AlterTopic {
+                        topic: TOPIC,
+                        expected,
+                        config,
+                    },
+                )?;
             }
             Step::NewLeader => (state.heard, state.proposal) = Default::default(),
         }
-        assert!(state.nodes.iter().any(|node| node.file == File::Good), "R1: the last copy is gone");
+        assert!(
+            state.nodes.iter().any(|node| node.file == File::Good),
+            "R1: the last copy is gone"
+        );
         Some(())
     }
 
@@ -197,10 +253,14 @@ impl Protocol for Copies {
         let meta = self.metas.get(state.meta);
         let holders = holders(&meta);
         let is_settled = |(n, node): (u8, Node)| {
-            let file = if holders.contains(&id_of(n)) { File::Good } else { File::Absent };
+            let file = if holders.contains(&id_of(n)) {
+                File::Good
+            } else {
+                File::Absent
+            };
             node.file == file && !node.deleting && !meta.is_leaving(id_of(n))
         };
-        (0..).zip(state.nodes).all(is_settled) && holders.len() == wanted(&meta).into()
+        (0..).zip(state.nodes).all(is_settled) && holders.len() == usize::from(wanted(&meta))
     }
 }
 
@@ -218,12 +278,17 @@ impl State {
 impl Copies {
     fn decisions(&mut self, state: &State) -> Rc<Decisions> {
         let decide = || Rc::new(decide(&self.metas.get(state.meta), state.heard));
-        self.decisions.entry((state.meta, state.heard)).or_insert_with(decide).clone()
+        self.decisions
+            .entry((state.meta, state.heard))
+            .or_insert_with(decide)
+            .clone()
     }
 
     fn live_incarnation(&self, state: &State, n: u8) -> Option<Incarnation> {
         let meta = self.metas.get(state.meta);
-        let view = meta.node(id_of(n)).filter(|view| view.state != NodeState::Dead)?;
+        let view = meta
+            .node(id_of(n))
+            .filter(|view| view.state != NodeState::Dead)?;
         Some(view.incarnation)
     }
 
@@ -238,7 +303,8 @@ impl Copies {
         }
         let new = registration(id_of(n), Incarnation(1 + u64::from(node.restarts)));
         state.heard[usize::from(n)] = None;
-        self.metas.apply(&mut state.meta, Command::RegisterNode(new))
+        self.metas
+            .apply(&mut state.meta, Command::RegisterNode(new))
     }
 
     fn heartbeat(&mut self, state: &mut State, n: u8) -> Option<()> {
@@ -251,7 +317,8 @@ impl Copies {
         }
         match &decisions.orders[usize::from(n)] {
             Some(CopyOrder::Fill(fill)) => {
-                state.node(n).filling = Some(fill.sources.iter().map(|it| 1 << index_of(*it)).sum());
+                state.node(n).filling =
+                    Some(fill.sources.iter().map(|it| 1 << index_of(*it)).sum());
             }
             Some(CopyOrder::DeleteSpare { .. }) => {
                 self.assert_enough_copies(state, "H2: the leader has a spare deleted");
@@ -273,7 +340,10 @@ impl Copies {
             self.assert_enough_copies(state, "H3: metad drops a holder");
         }
         for n in (0..NODES as u8).filter(|n| meta.node(id_of(*n)).is_none()) {
-            assert!(!holders(&meta).contains(&id_of(n)), "H10: a removed node is a holder");
+            assert!(
+                !holders(&meta).contains(&id_of(n)),
+                "H10: a removed node is a holder"
+            );
             state.stop(n);
             state.heard[usize::from(n)] = None;
         }
@@ -285,7 +355,8 @@ impl Copies {
         only_if(state.node(n).file == File::Good)?;
         if let Some(previous) = state.harmed.replace(n).filter(|previous| *previous != n) {
             let node = *state.node(previous);
-            let is_known = node.file != File::Rotten && state.heard[usize::from(previous)] == Some(node.file.listed());
+            let is_known = node.file != File::Rotten
+                && state.heard[usize::from(previous)] == Some(node.file.listed());
             only_if(is_known && self.decisions(state).says_replicated)?;
         }
         state.node(n).file = file;
@@ -296,6 +367,9 @@ impl Copies {
         let meta = self.metas.get(state.meta);
         let mut good = holders(&meta);
         good.retain(|node| state.node(index_of(*node)).may_count);
-        assert!(good.len() >= wanted(&meta).into(), "{occasion}, but only {good:?} have one");
+        assert!(
+            good.len() >= usize::from(wanted(&meta)),
+            "{occasion}, but only {good:?} have one"
+        );
     }
 }

@@ -87,13 +87,25 @@ impl Protocol for Disks {
     type Step = Step;
 
     fn start(&mut self) -> State {
-        State { meta: self.metas.after([]), ..State::default() }
+        State {
+            meta: self.metas.after([]),
+            ..State::default()
+        }
     }
 
     fn steps() -> [Vec<Step>; 2] {
         use Step::*;
         [
-            vec![Start, Send, Commit, StoreAdmission, CreateSegment, Write, RecordJournal, UnmountForeign],
+            vec![
+                Start,
+                Send,
+                Commit,
+                StoreAdmission,
+                CreateSegment,
+                Write,
+                RecordJournal,
+                UnmountForeign,
+            ],
             vec![Crash, CopyDisk, MountBlank, MountForeign, Swap],
         ]
     }
@@ -109,16 +121,31 @@ impl Protocol for Disks {
             Step::Send => {
                 only_if(state.process == Process::Registering)?;
                 let identity = &state.disk.identity;
-                only_if(identity.seen.is_none_or(|seen| meta.check_history(&seen).is_ok()))?;
-                assert!(!state.disk.is_foreign, "H7: metad accepts the disk of another cluster");
+                only_if(
+                    identity
+                        .seen
+                        .is_none_or(|seen| meta.check_history(&seen).is_ok()),
+                )?;
+                assert!(
+                    !state.disk.is_foreign,
+                    "H7: metad accepts the disk of another cluster"
+                );
                 let mut earlier = identity.vouches_for.clone();
                 earlier.retain(|earlier| *earlier != incarnation);
-                let disk = DiskClaim { earlier, journal_end: state.disk.writes.into() };
-                state.request = Some(Rc::new(Registration { disk, ..registration(NODE, incarnation) }));
+                let disk = DiskClaim {
+                    earlier,
+                    journal_end: state.disk.writes.into(),
+                };
+                state.request = Some(Rc::new(Registration {
+                    disk,
+                    ..registration(NODE, incarnation)
+                }));
             }
             Step::Commit => self.commit(state)?,
             Step::StoreAdmission => {
-                let Process::Registered(verdict) = state.process else { return None };
+                let Process::Registered(verdict) = state.process else {
+                    return None;
+                };
                 Rc::make_mut(&mut state.disk.identity).note_admitted(meta.history_point()?);
                 state.process = Process::Admitted(verdict);
             }
@@ -127,14 +154,17 @@ impl Protocol for Disks {
                 self.metas.apply(&mut state.meta, create_topic(&[NODE]))?;
             }
             Step::Write => {
-                only_if(meta.next_segment() > SEGMENT && state.vouches() && state.acked < MAX_WRITES)?;
+                only_if(
+                    meta.next_segment() > SEGMENT && state.vouches() && state.acked < MAX_WRITES,
+                )?;
                 state.disk.writes += 1;
                 (state.acked, state.writer) = (state.disk.writes, incarnation);
             }
             Step::RecordJournal => {
                 only_if(state.vouches() && state.known < state.acked)?;
                 let ends = vec![(NODE, incarnation, state.acked.into())];
-                self.metas.apply(&mut state.meta, Command::RecordJournals { ends })?;
+                self.metas
+                    .apply(&mut state.meta, Command::RecordJournals { ends })?;
                 state.known = state.acked;
             }
             Step::Crash => state.process = Process::Down,
@@ -142,7 +172,10 @@ impl Protocol for Disks {
             Step::MountBlank => state.mount(Disk::default())?,
             Step::MountForeign => {
                 let mut disk = state.own_disk()?;
-                let seen = HistoryPoint { cluster: ClusterId(0), ..meta.history_point()? };
+                let seen = HistoryPoint {
+                    cluster: ClusterId(0),
+                    ..meta.history_point()?
+                };
                 (Rc::make_mut(&mut disk.identity).seen, disk.is_foreign) = (Some(seen), true);
                 state.mount(disk)?;
             }
@@ -159,7 +192,10 @@ impl Protocol for Disks {
             }
         }
         let (has, acked) = (state.disk.writes, state.acked);
-        assert!(!state.vouches() || has == acked, "H5: the node vouches for {has} of {acked} writes");
+        assert!(
+            !state.vouches() || has == acked,
+            "H5: the node vouches for {has} of {acked} writes"
+        );
         Some(())
     }
 
@@ -172,8 +208,10 @@ impl Protocol for Disks {
 impl Disks {
     fn commit(&mut self, state: &mut State) -> Option<()> {
         let request = Rc::unwrap_or_clone(state.request.take()?);
-        let is_awaited = state.process == Process::Registering && request.incarnation == state.disk.identity.incarnation;
-        self.metas.apply(&mut state.meta, Command::RegisterNode(request))?;
+        let is_awaited = state.process == Process::Registering
+            && request.incarnation == state.disk.identity.incarnation;
+        self.metas
+            .apply(&mut state.meta, Command::RegisterNode(request))?;
         if is_awaited {
             state.process = Process::Registered(self.metas.get(state.meta).verdict(NODE)?);
         }

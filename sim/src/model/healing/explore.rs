@@ -45,13 +45,18 @@ pub fn explore<P: Protocol>(model: P, max_faults: u8) -> HealingReport {
         latest: None,
         taken: HashSet::new(),
     };
-    let failure = crate::panics::catch(|| search.run(max_faults)).err().map(|message| {
-        let back = std::iter::successors(search.latest, |(id, _)| search.origins[*id as usize]);
-        let mut path = Vec::from_iter(back.map(|(_, step)| step));
-        path.reverse();
-        format!("{message}\nafter {path:?}")
-    });
-    HealingReport { states: search.graph.states(), failure }
+    let failure = crate::panics::catch(|| search.run(max_faults))
+        .err()
+        .map(|message| {
+            let back = std::iter::successors(search.latest, |(id, _)| search.origins[*id as usize]);
+            let mut path = Vec::from_iter(back.map(|(_, step)| step));
+            path.reverse();
+            format!("{message}\nafter {path:?}")
+        });
+    HealingReport {
+        states: search.graph.states(),
+        failure,
+    }
 }
 
 struct Search<P: Protocol> {
@@ -76,20 +81,27 @@ impl<P: Protocol> Search<P> {
         for faults_left in (0..=max_faults).rev() {
             let mut visited = Vec::new();
             while let Some((id, state)) = self.queue.pop_front() {
-                let targets = ordinary.iter().filter_map(|step| self.follow(id, &state, *step));
+                let targets = ordinary
+                    .iter()
+                    .filter_map(|step| self.follow(id, &state, *step));
                 let edges = Vec::from_iter(targets.map(|to| (to, false)));
                 self.graph.set_edges(id, &edges);
                 visited.extend((faults_left > 0).then_some((id, state)));
             }
             for (id, state) in visited {
-                faults.iter().for_each(|fault| _ = self.follow(id, &state, *fault));
+                faults
+                    .iter()
+                    .for_each(|fault| _ = self.follow(id, &state, *fault));
             }
         }
         let stuck = self.graph.live_states().iter().position(|is_live| !is_live);
         self.latest = stuck.and_then(|id| self.origins[id]);
         assert!(stuck.is_none(), "liveness: the goal is out of reach");
         for step in ordinary.iter().chain(&faults) {
-            assert!(self.taken.contains(&discriminant(step)), "{step:?} is never possible");
+            assert!(
+                self.taken.contains(&discriminant(step)),
+                "{step:?} is never possible"
+            );
         }
     }
 

@@ -29,22 +29,47 @@ pub struct Decisions {
 }
 
 pub fn decide(meta: &Meta, heard: Heard) -> Decisions {
-    let mut timing = PlannerTiming { sweep_ms: 1, ..PlannerTiming::default() };
+    let mut timing = PlannerTiming {
+        sweep_ms: 1,
+        ..PlannerTiming::default()
+    };
     let waits = &mut timing.repair;
-    [waits.away_ms, waits.outage_ms, waits.spare_ms, waits.rebalance_ms] = [0; 4];
+    [
+        waits.away_ms,
+        waits.outage_ms,
+        waits.spare_ms,
+        waits.rebalance_ms,
+    ] = [0; 4];
     let (mut planner, mut effects) = (Planner::new(timing), Vec::new());
     let mut give = |now, input| planner.step(now, input, meta, &mut effects);
     give(Tick(0), Input::BecameLeader);
     // Orders may come only with the second heartbeat, when all nodes have listed their copies.
     for number in 0..2 {
         for (n, copy) in (0..).zip(heard) {
-            let Some((view, copy)) = meta.node(id_of(n)).zip(copy) else { continue };
+            let Some((view, copy)) = meta.node(id_of(n)).zip(copy) else {
+                continue;
+            };
             let (node, incarnation) = (view.id, view.incarnation);
             let (session, reply) = (SessionId(node.0.into()), ReplyId(n.into()));
-            let beat = Heartbeat { node, incarnation, session, ..Heartbeat::default() };
+            let beat = Heartbeat {
+                node,
+                incarnation,
+                session,
+                ..Heartbeat::default()
+            };
             give(Tick(0), Input::Heartbeat(beat, reply));
-            let inventory = Inventory { copies: vec![(SEGMENT, copy)], complete: true, ..Inventory::default() };
-            let page = InventoryPage { node, incarnation, session, number, inventory };
+            let inventory = Inventory {
+                copies: vec![(SEGMENT, copy)],
+                complete: true,
+                ..Inventory::default()
+            };
+            let page = InventoryPage {
+                node,
+                incarnation,
+                session,
+                number,
+                inventory,
+            };
             give(Tick(0), Input::Inventory(page, reply));
         }
     }
@@ -57,8 +82,13 @@ pub fn decide(meta: &Meta, heard: Heard) -> Decisions {
     };
     for effect in effects {
         match effect {
-            Effect::Reply { id, answer: Answer::Orders(mut orders) } => decisions.orders[id.0 as usize] = orders.pop(),
-            Effect::Propose { command, .. } if concerns_copies(&command) => decisions.proposal = Some(command),
+            Effect::Reply {
+                id,
+                answer: Answer::Orders(mut orders),
+            } => decisions.orders[id.0 as usize] = orders.pop(),
+            Effect::Propose { command, .. } if concerns_copies(&command) => {
+                decisions.proposal = Some(command)
+            }
             _ => {}
         }
     }
@@ -66,5 +96,12 @@ pub fn decide(meta: &Meta, heard: Heard) -> Decisions {
 }
 
 fn concerns_copies(command: &Command) -> bool {
-    matches!(command, Command::ChangeCopies(_) | Command::Depart { departure: Departure::Forget, .. })
+    matches!(
+        command,
+        Command::ChangeCopies(_)
+            | Command::Depart {
+                departure: Departure::Forget,
+                ..
+            }
+    )
 }

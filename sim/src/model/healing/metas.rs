@@ -60,14 +60,31 @@ impl Metas {
 /// Returns the registration of a node from a blank disk.
 pub fn registration(id: NodeId, incarnation: Incarnation) -> Registration {
     let name = format!("segd-{}", id.0);
-    Registration { id, addr: format!("{name}:1"), zone: name.clone(), name, incarnation, ..Registration::default() }
+    Registration {
+        id,
+        addr: format!("{name}:1"),
+        zone: name.clone(),
+        name,
+        incarnation,
+        ..Registration::default()
+    }
 }
 
 pub fn topic_config(replicas: u8) -> TopicConfig {
-    TopicConfig { replicas, ack_quorum: replicas.min(2), ranges: 1, ..TopicConfig::default() }
+    TopicConfig {
+        replicas,
+        ack_quorum: replicas.min(2),
+        ranges: 1,
+        ..TopicConfig::default()
+    }
 }
 
 /// Returns the command that creates the topic, with [`SEGMENT`] on `nodes`.
 pub fn create_topic(nodes: &[NodeId]) -> Command {
-    Command::CreateTopic { id: TOPIC, name: "t".into(), config: topic_config(nodes.len() as u8), placements: vec![nodes.to_vec()] }
+    Command::CreateTopic {
+        id: TOPIC,
+        name: "t".into(),
+        config: topic_config(nodes.len() as u8),
+        placements: vec![nodes.to_vec()],
+    }
 }

@@ -21,7 +21,8 @@ pub struct HealingModel {
     pub about: &'static str,
     /// The traps that the model catches, each with the rule that fails.
     pub catches: &'static [(Trap, &'static str)],
-    /// Explores all states, with the trap that is active. The argument adds to the number of faults.
+    /// Explores all states, with the trap that is active. The argument adds to the number of
+    /// faults.
     pub check: fn(u8) -> HealingReport,
 }
 
@@ -29,7 +30,10 @@ pub const HEALING: &[HealingModel] = &[
     HealingModel {
         name: "copies",
         about: "a sealed segment on three nodes is repaired and moved, under any three faults",
-        catches: &[(Trap::WitnessesNotRechecked, "H3"), (Trap::SpareDeletedBlindly, "H2")],
+        catches: &[
+            (Trap::WitnessesNotRechecked, "H3"),
+            (Trap::SpareDeletedBlindly, "H2"),
+        ],
         check: |more| explore::explore(copies::Copies::default(), 3 + more),
     },
     HealingModel {
@@ -48,6 +52,8 @@ pub const HEALING: &[HealingModel] = &[
 impl HealingModel {
     /// Returns the model that catches `trap`, if one does.
     pub fn catching(trap: Trap) -> Option<&'static HealingModel> {
-        HEALING.iter().find(|model| model.catches.iter().any(|(it, _)| *it == trap))
+        HEALING
+            .iter()
+            .find(|model| model.catches.iter().any(|(it, _)| *it == trap))
     }
 }

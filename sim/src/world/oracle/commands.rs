@@ -13,7 +13,12 @@ use seam_wire::{NodeId, SegmentId};
 
 impl World {
     /// Checks a command that has turned the state `before` into the present one.
-    pub(in crate::world) fn check_command(&mut self, before: &Meta, command: &Command, applied: &Applied) {
+    pub(in crate::world) fn check_command(
+        &mut self,
+        before: &Meta,
+        command: &Command,
+        applied: &Applied,
+    ) {
         if applied.outcome.refusal().is_some() {
             return;
         }
@@ -36,19 +41,33 @@ impl World {
                     *reach = (incarnation, end).max(*reach);
                 }
             }
-            &Command::Depart { node, departure: Departure::Forget } if before.node(node).is_some() => {
+            &Command::Depart {
+                node,
+                departure: Departure::Forget,
+            } if before.node(node).is_some() => {
                 self.check_forgotten(node);
                 after(0, move || maintenance::rejoin(index_of(node)));
             }
-            Command::AlterTopic { expected, config, .. } => {
+            Command::AlterTopic {
+                expected, config, ..
+            } => {
                 self.reached(Situation::MoreReplicas, config.replicas > expected.replicas);
-                self.reached(Situation::FewerReplicas, config.replicas < expected.replicas);
+                self.reached(
+                    Situation::FewerReplicas,
+                    config.replicas < expected.replicas,
+                );
             }
             _ => {}
         }
     }
 
-    fn check_change(&mut self, before: &Meta, command: &Command, old: &SegmentView, new: &SegmentView) {
+    fn check_change(
+        &mut self,
+        before: &Meta,
+        command: &Command,
+        old: &SegmentView,
+        new: &SegmentView,
+    ) {
         let id = new.spec.id;
         if !matches!(old.state, SegmentState::Sealed { .. }) {
             self.oracle.health.changed_at.insert(id, host::now_us());
@@ -79,14 +98,20 @@ impl World {
             let age_us = host::now_us() - self.oracle.health.seal_proposed_at[&id];
             // Ages count in whole milliseconds, on a clock that may run fast.
             let is_due = super::slowest_us(age_us + MS) >= topic.config.retention_ms * MS;
-            assert!(is_due, "H14: retention deletes {id} at the age of {age_us} us");
+            assert!(
+                is_due,
+                "H14: retention deletes {id} at the age of {age_us} us"
+            );
         }
     }
 
     /// Asserts that no holder, present or absent, can read a record that has just been given up.
     fn check_holes(&mut self, before: &Meta, view: &SegmentView) {
         let (id, mut holes) = (view.spec.id, self.meta.holes(view.spec.id));
-        assert!(self.oracle.copies.ruined.contains(&id), "R1: {id} has lost {holes:?}");
+        assert!(
+            self.oracle.copies.ruined.contains(&id),
+            "R1: {id} has lost {holes:?}"
+        );
         let range = self.range_index(view.spec.range);
         for hole in &holes {
             self.oracle.readers.hole_accepted(range, hole.clone());
@@ -94,18 +119,32 @@ impl World {
         holes.retain(|hole| !before.holes(id).contains(hole));
         for &node in &view.holders {
             let batches = sound_batches(node, id).unwrap_or_default();
-            for batch in batches.iter().filter(|batch| batch.header.with_records().is_ok()) {
+            for batch in batches
+                .iter()
+                .filter(|batch| batch.header.with_records().is_ok())
+            {
                 let offset = batch.offsets().start;
                 let is_given_up = holes.iter().any(|hole| hole.contains(&offset));
-                assert!(!is_given_up, "H3: {offset} of {id} is given up, and {node} has it");
+                assert!(
+                    !is_given_up,
+                    "H3: {offset} of {id} is given up, and {node} has it"
+                );
             }
         }
         self.reached(Situation::HolesAccepted, true);
     }
 
     fn check_forgotten(&mut self, node: NodeId) {
-        for view in self.meta.segments().filter(|view| !view.state.is_discarded()) {
-            assert!(!view.holders.contains(&node), "H10: {} names the removed {node}", view.spec.id);
+        for view in self
+            .meta
+            .segments()
+            .filter(|view| !view.state.is_discarded())
+        {
+            assert!(
+                !view.holders.contains(&node),
+                "H10: {} names the removed {node}",
+                view.spec.id
+            );
         }
         self.reached(Situation::NodeRemoved, true);
     }

@@ -37,8 +37,20 @@ impl World {
     pub(in crate::world) fn may_count(&self, node: NodeId, segment: SegmentId) -> bool {
         self.meta.node(node).is_some_and(|view| {
             let digest = self.meta.digest(segment);
-            let key = |any| (node, view.incarnation, segment, digest.unwrap_or(Digest(any)));
-            self.oracle.copies.closed.range(key(0)..=key(u64::MAX)).next().is_some()
+            let key = |any| {
+                (
+                    node,
+                    view.incarnation,
+                    segment,
+                    digest.unwrap_or(Digest(any)),
+                )
+            };
+            self.oracle
+                .copies
+                .closed
+                .range(key(0)..=key(u64::MAX))
+                .next()
+                .is_some()
         })
     }
 
@@ -46,7 +58,10 @@ impl World {
     pub(super) fn assert_enough_copies(&self, view: &SegmentView, occasion: &str) {
         let (id, wanted, mut good) = (view.spec.id, self.wanted_copies(), view.holders.clone());
         good.retain(|node| self.may_count(*node, id));
-        assert!(good.len() >= wanted, "{occasion}, but {id} needs {wanted} copies and has {good:?}");
+        assert!(
+            good.len() >= wanted,
+            "{occasion}, but {id} needs {wanted} copies and has {good:?}"
+        );
     }
 
     /// Checks and records what node `n` is about to list in its inventory.
@@ -54,7 +69,11 @@ impl World {
         let (node, incarnation) = (id_of(n), self.node(n).process.incarnation);
         self.reached(Situation::DamageFound, state == CopyState::Damaged);
         if let CopyState::Closed(digest) = state
-            && self.oracle.copies.closed.insert((node, incarnation, segment, digest))
+            && self
+                .oracle
+                .copies
+                .closed
+                .insert((node, incarnation, segment, digest))
             && let Some(view) = self.sealed_view(segment)
             && !self.node(n).tampered.contains(&segment)
         {
@@ -66,9 +85,18 @@ impl World {
 
     /// Checks and records the true leader's order to delete a spare.
     pub(in crate::world) fn check_delete_order(&mut self, node: NodeId, segment: SegmentId) {
-        self.oracle.copies.delete_ordered_at.insert((node, segment), host::now_us());
-        if let Some(view) = self.sealed_view(segment).filter(|_| self.leader_is_current()) {
-            assert!(!view.holders.contains(&node), "H2: {node} holds the spare {segment}");
+        self.oracle
+            .copies
+            .delete_ordered_at
+            .insert((node, segment), host::now_us());
+        if let Some(view) = self
+            .sealed_view(segment)
+            .filter(|_| self.leader_is_current())
+        {
+            assert!(
+                !view.holders.contains(&node),
+                "H2: {node} holds the spare {segment}"
+            );
             self.assert_enough_copies(&view, "H2: the leader has a spare deleted");
         }
     }
@@ -78,8 +106,14 @@ impl World {
         let (node, incarnation) = (id_of(n), self.node(n).process.incarnation);
         self.node(n).closed.remove(&segment);
         let copies = &mut self.oracle.copies;
-        copies.closed.retain(|it| (it.0, it.1, it.2) != (node, incarnation, segment));
-        if self.meta.segment(segment).is_none_or(|view| view.state.retained_start().is_none()) {
+        copies
+            .closed
+            .retain(|it| (it.0, it.1, it.2) != (node, incarnation, segment));
+        if self
+            .meta
+            .segment(segment)
+            .is_none_or(|view| view.state.retained_start().is_none())
+        {
             return;
         }
         let Some(ordered_at) = copies.delete_ordered_at.get(&(node, segment)) else {
@@ -96,13 +130,23 @@ impl World {
     /// Asserts that each replica for which node `n` would answer a recovery has all records that
     /// the node has ever acknowledged, on any disk.
     pub(in crate::world) fn check_vouching(&self, n: u8, node: &Node) {
-        for (id, _) in node.copy_states().filter(|(_, state)| *state == CopyState::Open) {
+        for (id, _) in node
+            .copy_states()
+            .filter(|(_, state)| *state == CopyState::Open)
+        {
             if let Some(replica) = node.replica(id).filter(|it| it.complete().is_none())
                 && let Some(view) = self.meta.segment(id).filter(|it| it.state.is_unsealed())
                 && let Some(start) = view.state.start()
             {
-                let (has, acked) = (replica.written_end().max(start), self.oracle.promises.acked(n, id));
-                assert!(acked <= has, "H5: {} acked {id} below {acked}, and vouches for {has}", node.id());
+                let (has, acked) = (
+                    replica.written_end().max(start),
+                    self.oracle.promises.acked(n, id),
+                );
+                assert!(
+                    acked <= has,
+                    "H5: {} acked {id} below {acked}, and vouches for {has}",
+                    node.id()
+                );
             }
         }
     }
@@ -116,13 +160,20 @@ impl World {
         }
         for view in self.sealed().filter(|view| view.holders.contains(&node)) {
             let is_wiped = |other: NodeId| {
-                view.spec.id < self.node_by_id(other).lost_below && digest_on(other, &view).is_none()
+                view.spec.id < self.node_by_id(other).lost_below
+                    && digest_on(other, &view).is_none()
             };
-            let left = view.holders.iter().filter(|other| **other != node && !is_wiped(**other));
+            let left = view
+                .holders
+                .iter()
+                .filter(|other| **other != node && !is_wiped(**other));
             let is_empty = sealed_offsets(&view).is_some_and(|offsets| offsets.is_empty());
             assert!(
-                is_empty || is_wiped(node) || left.count() + 1 >= self.wanted_copies().min(view.holders.len()),
-                "H10: {node} may be wiped, although another copy of {} is lost", view.spec.id
+                is_empty
+                    || is_wiped(node)
+                    || left.count() + 1 >= self.wanted_copies().min(view.holders.len()),
+                "H10: {node} may be wiped, although another copy of {} is lost",
+                view.spec.id
             );
         }
         self.reached(Situation::ReservedWiped, true);

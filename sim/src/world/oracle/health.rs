@@ -70,13 +70,17 @@ impl World {
             Seen::Stepped => {
                 self.backlog = planner.backlog();
                 let is_due = host::now_us() >= self.oracle.health.asked_at + ASK_INTERVAL_US;
-                if is_due && planner.leads() && self.leader_is_current() && self.wanted_copies() > 0 {
+                if is_due && planner.leads() && self.leader_is_current() && self.wanted_copies() > 0
+                {
                     self.ask(planner, self.oracle.health.clocks[&n].now());
                 }
             }
             Seen::Effect(effect) => match cast(effect) {
                 Effect::Propose { command, .. } => self.on_proposal(command),
-                Effect::Reply { answer: Answer::Orders(orders), .. } => {
+                Effect::Reply {
+                    answer: Answer::Orders(orders),
+                    ..
+                } => {
                     orders.iter().for_each(|order| self.on_order(order));
                 }
                 _ => {}
@@ -85,17 +89,23 @@ impl World {
     }
 
     fn on_page(&mut self, page: &InventoryPage) {
-        let InventoryPage { node, inventory, .. } = page;
+        let InventoryPage {
+            node, inventory, ..
+        } = page;
         if !inventory.copies.is_empty() || !inventory.failed.is_empty() || page.number == 0 {
             trace!(self, "the leader hears {page:?}");
         }
         // Fills of an earlier session may still be running.
-        let is_bounded = inventory.copies.len() <= INVENTORY_COPIES && inventory.filling.len() <= 2 * QUEUED_FILLS;
+        let is_bounded = inventory.copies.len() <= INVENTORY_COPIES
+            && inventory.filling.len() <= 2 * QUEUED_FILLS;
         assert!(is_bounded, "H13: {node} sends {inventory:?}");
         self.reached(Situation::InventoryPaged, !inventory.complete);
         self.reached(Situation::FillFailed, !inventory.failed.is_empty());
         self.oracle.health.answering = *node;
-        self.oracle.health.fills.insert(*node, inventory.filling.clone());
+        self.oracle
+            .health
+            .fills
+            .insert(*node, inventory.filling.clone());
     }
 
     fn on_order(&mut self, order: &CopyOrder) {
@@ -104,7 +114,12 @@ impl World {
         match *order {
             CopyOrder::Fill(ref fill) => {
                 self.stats.fills_ordered += 1;
-                self.oracle.health.fills.entry(node).or_default().push(fill.segment);
+                self.oracle
+                    .health
+                    .fills
+                    .entry(node)
+                    .or_default()
+                    .push(fill.segment);
                 self.reach_moment(node, Moment::FillOrdered);
                 if let Some(source) = fill.sources.first() {
                     self.reach_moment(*source, Moment::SourceNamed);
@@ -115,7 +130,8 @@ impl World {
                 self.reach_moment(node, Moment::DeleteOrdered);
             }
             CopyOrder::DeleteDiscarded { segment } => {
-                let is_gone = segment < self.meta.next_segment() && self.meta.segment(segment).is_none();
+                let is_gone =
+                    segment < self.meta.next_segment() && self.meta.segment(segment).is_none();
                 assert!(is_gone, "H6: the leader calls {segment} discarded");
             }
         }
@@ -143,7 +159,10 @@ impl World {
         }
         let (health, is_healthy) = (&mut self.oracle.health, said.state == HealthState::Healthy);
         let nodes = is_healthy.then(|| planner.node_copies(now, &self.meta));
-        let filling = nodes.into_iter().flatten().filter(|(id, it)| planner.is_filling(&self.meta, *id, it));
+        let filling = nodes
+            .into_iter()
+            .flatten()
+            .filter(|(id, it)| planner.is_filling(&self.meta, *id, it));
         health.filling_nodes = filling.map(|(id, _)| id).collect();
         health.healthy_at = (is_healthy && health.filling_nodes.is_empty()).then_some(now_us);
         (health.said, health.asked_at) = (said, now_us);
@@ -159,9 +178,16 @@ impl World {
         for view in self.sealed() {
             let id = view.spec.id;
             let copies = planner.segment_copies(now, &self.meta, id);
-            for holder in copies.holders.iter().filter(|it| it.condition == CopyCondition::Confirmed) {
+            for holder in copies
+                .holders
+                .iter()
+                .filter(|it| it.condition == CopyCondition::Confirmed)
+            {
                 let node = NodeId(holder.node);
-                assert!(self.may_count(node, id), "H1: the leader counts {id} on {node}");
+                assert!(
+                    self.may_count(node, id),
+                    "H1: the leader counts {id} on {node}"
+                );
             }
             let age_us = host::now_us() - self.oracle.health.changed_at[&id];
             if said.state == HealthState::Healthy && age_us > super::slowest_us(CATCH_UP_MS * MS) {
@@ -171,7 +197,8 @@ impl World {
             under_replicated += u64::from(copies.under_replicated);
         }
         assert!(
-            said.state == HealthState::Unknown || (said.sealed, said.under_replicated) == (sealed, under_replicated),
+            said.state == HealthState::Unknown
+                || (said.sealed, said.under_replicated) == (sealed, under_replicated),
             "H9: {under_replicated} of {sealed} segments lack copies, and the leader says {said:?}"
         );
     }

@@ -23,9 +23,11 @@ use records::Records;
 use seam_wire::msg::Decision;
 use seam_wire::{Offset, SegmentId};
 
-/// Returns the longest time that one drifting clock can show while another shows `us`, if one of the
-/// two is exact.
-fn slowest_us(us: u64) -> u64 { us * 5 / 4 + 1 }
+/// Returns the longest time that one drifting clock can show while another shows `us`, if one of
+/// the two is exact.
+fn slowest_us(us: u64) -> u64 {
+    us * 5 / 4 + 1
+}
 
 pub struct Oracle {
     /// The closed copies that each node has had.
@@ -45,7 +47,9 @@ pub struct Oracle {
 impl Oracle {
     pub fn new(plan: &Plan) -> Self {
         Oracle {
-copies: Default::default(), health: Default::default(), records: Records::default(),
+            copies: Default::default(),
+            health: Default::default(),
+            records: Records::default(),
             readers: Readers::new(plan.topic.ranges, plan.sizes.consumers),
             decided: Boundaries::default(),
             promises: Promises::default(),

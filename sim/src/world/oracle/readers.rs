@@ -37,7 +37,8 @@ impl Readers {
             shown: vec![SeenLog::default(); ranges as usize],
             next: vec![Expected::Any; usize::from(consumers)],
             starts: vec![Offset(0); ranges as usize],
-holes: Vec::new(), losses: vec![BTreeSet::new(); ranges as usize],
+            holes: Vec::new(),
+            losses: vec![BTreeSet::new(); ranges as usize],
         }
     }
 
@@ -97,7 +98,8 @@ holes: Vec::new(), losses: vec![BTreeSet::new(); ranges as usize],
     /// Checks and records that a consumer skips the offsets `lost` as part of an accepted loss.
     pub fn lost(&mut self, consumer: u8, range: u32, lost: Range<Offset>) {
         let base = lost.start;
-        let accepted = self.losses[range as usize].contains(&base) || self.holes.contains(&(range, lost.clone()));
+        let accepted = self.losses[range as usize].contains(&base)
+            || self.holes.contains(&(range, lost.clone()));
         assert!(
             accepted,
             "R6: consumer {consumer} skips {lost:?}, a loss that nobody accepted"
