@@ -190,7 +190,7 @@ impl RunningFill<'_> {
         let written = blocking(move || {
             ensure!(
                 disk.free_bytes()?.saturating_sub(bytes) >= reserve.min(disk.total_bytes()? / 10),
-                "the disk is nearly full; free space, add a node or lower limits.repair_reserve_bytes"
+                "the disk is nearly full; free space, or lower limits.repair_reserve_bytes"
             );
             part.append(batches)?;
             Ok(part)

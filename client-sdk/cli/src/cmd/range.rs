@@ -129,7 +129,7 @@ async fn warn(
         lines.push(format!("{confirm} {code}"));
         if !absent.is_empty() {
             lines.push(format!(
-                "Absent nodes may still have them. Start these nodes, or add: --also-absent {absent}"
+                "Absent nodes may still have them. Start the nodes, or add --also-absent {absent}"
             ));
         }
     }

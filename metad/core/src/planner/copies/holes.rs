@@ -48,7 +48,7 @@ impl Planner {
             .retain(|name| !consent.also_absent.contains(name));
         let why = if seam_wire::topic::is_internal(topic) {
             // Members that have read the lost entries would disagree with those that skip them.
-            "a group's log cannot have holes; use `seam group delete --force`, then `seam group reset`".to_owned()
+            "a group's log cannot have holes; use `seam group delete --force`".to_owned()
         } else if segments.is_empty() || loss.code != consent.code {
             "the unreadable records are not those of this confirmation; list them again".to_owned()
         } else if !loss.absent.is_empty() && !traps::active(Trap::AbsentGivenUp) {
