@@ -51,4 +51,11 @@ mod tests {
         assert!(LogEntry::decode(&[]).is_err());
         assert!(LogEntry::decode(&[codec::STORAGE_VERSION + 1, 0, 0]).is_err());
     }
+
+    #[test]
+    fn golden_entries() {
+        seam_golden::Golden::new("entries")
+            .stored::<LogEntry>("LogEntry")
+            .check();
+    }
 }

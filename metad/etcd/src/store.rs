@@ -361,3 +361,15 @@ fn after(prefix: &str) -> Vec<u8> {
     *end.last_mut().expect("a prefix is not empty") += 1;
     end
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn golden_values() {
+        seam_golden::Golden::new("values")
+            .stored::<SnapshotKey>("SnapshotKey")
+            .check();
+    }
+}

@@ -20,6 +20,11 @@ const BYTES_PER_LINE: usize = 48;
 type Entry = (String, Vec<u8>);
 type Loader = fn(&[u8]) -> Result<(), CodecError>;
 
+/// Makes up one value of `T`, the same in every run.
+pub fn sample<T: DeserializeOwned>() -> T {
+    sample::all(None).swap_remove(0).1
+}
+
 /// Collects the bytes for one golden file.
 #[must_use = "call `check`"]
 pub struct Golden {

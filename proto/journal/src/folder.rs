@@ -5,7 +5,7 @@
 
 use std::io;
 
-use seam_wire::codec::{RELEASE, STORAGE_VERSION};
+use seam_wire::codec::{OLDEST_STORAGE_VERSION, RELEASE, STORAGE_VERSION};
 
 use crate::{Disk, whole};
 
@@ -25,7 +25,8 @@ pub enum FolderError {
     OtherFormat { format: u32, release: String },
     #[error(
         "the folder has no file `format`, so a development build from before seamlog 0.1.0 wrote \
-         it: start that build, or use an empty folder; nothing was changed"
+         it: start that build, or use an empty folder (if the file was only deleted, copy it from \
+         another data folder); nothing was changed"
     )]
     Unversioned,
     #[error(
@@ -37,23 +38,27 @@ pub enum FolderError {
     Io(io::Error),
 }
 
-/// Checks that this release can read the data folder `home`, and durably marks a new folder. Call
+/// Checks that this release can read the data folder `home`, and durably marks it with this
+/// storage version. Call
 /// it before anything else touches the folder. Blocks on the disk.
 pub fn claim(home: &dyn Disk) -> Result<(), FolderError> {
     if let Some(text) = whole::read(home, NAME).map_err(FolderError::Io)? {
         let (format, release) = parse(&text).ok_or(FolderError::Damaged)?;
-        if format != u32::from(STORAGE_VERSION) {
+        if format == u32::from(STORAGE_VERSION) {
+            // An earlier start may have died between the rename and its sync.
+            return home.sync_dir().map_err(FolderError::Io);
+        }
+        if format > STORAGE_VERSION.into() || format < OLDEST_STORAGE_VERSION.into() {
             return Err(FolderError::OtherFormat { format, release });
         }
-        // An earlier start may have died between the rename and its sync.
-        return home.sync_dir().map_err(FolderError::Io);
-    }
-    let names = home.list().map_err(FolderError::Io)?;
-    if names
-        .iter()
-        .any(|name| UNVERSIONED_FILES.contains(&&**name))
-    {
-        return Err(FolderError::Unversioned);
+    } else {
+        let names = home.list().map_err(FolderError::Io)?;
+        if names
+            .iter()
+            .any(|name| UNVERSIONED_FILES.contains(&&**name))
+        {
+            return Err(FolderError::Unversioned);
+        }
     }
     let line = format!("format {STORAGE_VERSION} seamlog {RELEASE}\n");
     whole::replace(home, NAME, &[line.as_bytes()]).map_err(FolderError::Io)

@@ -9,7 +9,6 @@
 //! that has a default. Messages live only for a moment, so they are compact and go by position.
 //! `docs/formats.md` says which change needs a new version.
 
-use std::cmp::Ordering;
 use std::fmt::Display;
 
 use serde::Serialize;
@@ -17,6 +16,9 @@ use serde::de::DeserializeOwned;
 
 /// The version of stored values and of the folders that hold them.
 pub const STORAGE_VERSION: u8 = 2;
+
+/// The oldest storage version that this release reads.
+pub const OLDEST_STORAGE_VERSION: u8 = 2;
 
 /// The version of the messages in frames and inside gRPC.
 pub const MESSAGE_VERSION: u8 = 2;
@@ -55,7 +57,8 @@ pub fn store<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
 
 /// Decodes what [`store`] wrote. Skips fields that `T` does not have.
 pub fn load<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
-    let mut decoder = rmp_serde::Deserializer::new(body(bytes, STORAGE_VERSION)?);
+    let mut decoder =
+        rmp_serde::Deserializer::new(body(bytes, OLDEST_STORAGE_VERSION, STORAGE_VERSION)?);
     decoder.set_max_depth(DEPTH_MAX);
     let value = T::deserialize(&mut decoder).map_err(malformed)?;
     nothing_left(decoder.get_ref())?;
@@ -85,8 +88,8 @@ pub fn encode<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
 
 /// Decodes what [`encode`] wrote.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
-    let (value, rest) =
-        postcard::take_from_bytes(body(bytes, MESSAGE_VERSION)?).map_err(malformed)?;
+    let (value, rest) = postcard::take_from_bytes(body(bytes, MESSAGE_VERSION, MESSAGE_VERSION)?)
+        .map_err(malformed)?;
     nothing_left(rest)?;
     Ok(value)
 }
@@ -111,15 +114,17 @@ macro_rules! stored_as_row {
     };
 }
 
-/// Returns the bytes after the version, which must be `known`.
-fn body(bytes: &[u8], known: u8) -> Result<&[u8], CodecError> {
+/// Returns the bytes after the version, which must be from `oldest` to `known`.
+fn body(bytes: &[u8], oldest: u8, known: u8) -> Result<&[u8], CodecError> {
     let Some((&found, body)) = bytes.split_first() else {
         return Err(malformed("there are none"));
     };
-    match found.cmp(&known) {
-        Ordering::Equal => Ok(body),
-        Ordering::Greater => Err(CodecError::Newer { found, known }),
-        Ordering::Less => Err(CodecError::Older { found, known }),
+    if found > known {
+        Err(CodecError::Newer { found, known })
+    } else if found < oldest {
+        Err(CodecError::Older { found, known })
+    } else {
+        Ok(body)
     }
 }
 

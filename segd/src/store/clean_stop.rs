@@ -6,7 +6,7 @@
 
 use anyhow::Context;
 use seam_journal::{Disk, whole};
-use seam_wire::SegmentId;
+use seam_wire::{SegmentId, codec};
 use std::collections::BTreeSet;
 use std::io;
 
@@ -32,12 +32,13 @@ impl LastStop {
 
 /// Reads the marker and leaves it in place, so that a failed start does not count as a crash.
 pub fn read(home: &dyn Disk) -> anyhow::Result<LastStop> {
-    let Some(text) = whole::read(home, NAME).with_context(|| format!("cannot read {NAME}"))? else {
+    let Some(bytes) = whole::read(home, NAME).with_context(|| format!("cannot read {NAME}"))?
+    else {
         return Ok(LastStop::Unclean);
     };
-    let text = String::from_utf8_lossy(&text);
-    let ids = text.lines().map(|line| line.parse().map(SegmentId));
-    let unknown = Result::from_iter(ids).with_context(|| format!("{NAME} is damaged"))?;
+    let unknown = codec::load(&bytes).with_context(|| {
+        format!("cannot read {NAME}; without this file the last stop counts as a crash")
+    })?;
     Ok(LastStop::Clean { unknown })
 }
 
@@ -51,8 +52,7 @@ pub fn clear(home: &dyn Disk) -> io::Result<()> {
 
 /// Durably writes the marker with the replicas in doubt. Call this after all data is synced.
 pub fn write(home: &dyn Disk, unknown: &BTreeSet<SegmentId>) -> io::Result<()> {
-    let text: String = unknown.iter().map(|id| format!("{}\n", id.0)).collect();
-    whole::replace(home, NAME, &[text.as_bytes()])
+    whole::replace(home, NAME, &[&codec::store(unknown)])
 }
 
 #[cfg(test)]

@@ -18,6 +18,8 @@ mod file_reader;
 mod file_writer;
 mod folder;
 mod footer;
+#[cfg(test)]
+mod golden;
 mod log;
 mod part;
 mod parts;

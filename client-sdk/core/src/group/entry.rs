@@ -168,4 +168,11 @@ mod tests {
         assert_eq!(GroupEntry::decode(&[2, 200]), Err(GroupEntryError::Foreign));
         assert_eq!(GroupEntry::decode(&[9, 0]), Err(GroupEntryError::Newer(9)));
     }
+
+    #[test]
+    fn golden_groups() {
+        seam_golden::Golden::new("groups")
+            .stored::<GroupEntry>("GroupEntry")
+            .check();
+    }
 }

@@ -174,3 +174,47 @@ impl<'de> Deserialize<'de> for SegmentTable {
         Ok(table)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    use seam_golden::{Golden, sample};
+
+    fn table_of(ids: &[u64]) -> SegmentTable {
+        let mut table = SegmentTable::default();
+        ids.iter()
+            .for_each(|id| table.insert(SegmentId(*id), sample()));
+        table
+    }
+
+    #[test]
+    fn ranges_cross_pages_and_keep_their_bounds() {
+        let table = table_of(&[200, 1, 63, 62, 64, 201]);
+        let found = table.range(SegmentId(63)..SegmentId(201)).rev();
+        assert_eq!(Vec::from_iter(found.map(|(id, _)| id.0)), [200, 64, 63]);
+    }
+
+    #[test]
+    fn a_change_reaches_the_next_snapshot_but_no_earlier_clone() {
+        let ids = [1, 2, 64, 128, 192];
+        let mut table = table_of(&ids);
+        let (stored, clone) = (codec::store(&table), table.clone());
+        table.remove(&SegmentId(1));
+        table.insert(SegmentId(65), sample());
+        table.get_mut(&SegmentId(128)).expect("inserted").bytes += 1;
+        table.remove(&SegmentId(192));
+        assert_eq!(codec::load(&codec::store(&table)), Ok(table));
+        assert_eq!((codec::store(&clone), clone), (stored, table_of(&ids)));
+    }
+
+    #[test]
+    fn golden_snapshot() {
+        Golden::new("snapshot")
+            .with_empty("segments")
+            .stored::<crate::Meta>("Meta")
+            .stored::<SegmentRecord>("SegmentRecord")
+            .stored_value("SegmentTable", "", &table_of(&[1, 63]))
+            .check();
+    }
+}

@@ -15,6 +15,8 @@
 
 mod bootstrap;
 mod found_again;
+#[cfg(test)]
+mod golden;
 mod greeter;
 mod greeting;
 mod image;

@@ -219,3 +219,29 @@ fn a_file_whose_filling_failed_to_sync_is_not_trusted_by_the_next_open() {
         );
     }
 }
+
+#[test]
+fn a_file_of_a_later_version_is_newer_and_not_corrupt() {
+    let disk = SimDisk::new(1);
+    two_files(&disk);
+    let mut bytes = disk.contents(&file_name(2)).unwrap();
+    bytes[12] = 9;
+    let checksum = crc32c::crc32c(&bytes[8..HEADER_BYTES]);
+    bytes[4..8].copy_from_slice(&checksum.to_le_bytes());
+    crate::whole::replace(&disk, &file_name(2), &[&bytes]).unwrap();
+    let before = disk.operations();
+    let error = open(&disk, &small_config()).err();
+    assert!(matches!(error, Some(OpenError::Newer { version: 9, .. })));
+    assert_eq!(disk.operations(), before, "a failed open changes nothing");
+}
+
+#[test]
+fn golden_journal() {
+    let disk = SimDisk::new(1);
+    two_files(&disk);
+    let file = disk.contents(&file_name(2)).unwrap();
+    seam_golden::Golden::new("journal")
+        .bytes("file header", &file[..HEADER_BYTES])
+        .bytes("group", &file[BLOCK_BYTES as usize..][..HEADER_BYTES + 104])
+        .check();
+}

@@ -1,0 +1,44 @@
+//! The golden bytes of a member's files, and of the messages between members.
+
+use super::greeting::Greeting;
+use super::member_file::MemberFile;
+use super::network::SnapshotHead;
+use super::record::LogRecord;
+use super::snapshot::SnapshotFile;
+use super::stored::{EntryTwin, SnapshotMetaTwin};
+use super::types::*;
+use openraft::raft::{SnapshotResponse, TransferLeaderRequest};
+use seam_golden::{Golden, sample};
+use seam_journal::sim::SimDisk;
+use std::sync::Arc;
+
+#[test]
+fn golden_files() {
+    let home = Arc::new(SimDisk::new(1));
+    SnapshotFile::new(home.clone())
+        .write(&sample(), b"state")
+        .expect("the disk works");
+    Golden::new("files")
+        .bytes("snapshot", &home.contents("snapshot").expect("written"))
+        .stored::<MemberFile>("MemberFile")
+        .stored::<SnapshotMetaTwin>("SnapshotMetaTwin")
+        .stored::<EntryTwin>("EntryTwin")
+        .with_empty("voters")
+        .stored::<LogRecord>("LogRecord")
+        .check();
+}
+
+/// Most of these types are openraft's, so this test fails if an update changes their layout.
+#[test]
+fn golden_messages() {
+    Golden::new("messages")
+        .message::<Greeting>("Greeting")
+        .message::<VoteRequest>("VoteRequest")
+        .message::<VoteResponse>("VoteResponse")
+        .message::<AppendRequest>("AppendRequest")
+        .message::<AppendResult>("AppendResult")
+        .message::<SnapshotHead>("SnapshotHead")
+        .message::<SnapshotResponse<Types>>("SnapshotResponse")
+        .message::<TransferLeaderRequest<Types>>("TransferLeaderRequest")
+        .check();
+}

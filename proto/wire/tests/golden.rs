@@ -1,0 +1,62 @@
+//! The golden bytes of all messages.
+
+use seam_golden::{Golden, sample};
+use seam_wire::frame::{Frame, Message};
+use seam_wire::*;
+
+/// Adds all messages of a family, and one whole frame.
+fn family<M: Message>(golden: Golden, name: &str) -> Golden {
+    let frame = Frame::new(sample::<M>())
+        .range(RangeId(1))
+        .segment(SegmentId(2))
+        .epoch(Epoch(3))
+        .trace(sample::<TraceContext>())
+        .payload("payload".into());
+    let bytes = frame.encode().expect("the frame is small").to_bytes();
+    golden
+        .bytes(&format!("{name} frame"), &bytes)
+        .message::<M>(name)
+}
+
+#[test]
+fn golden_frames() {
+    let mut golden = Golden::new("frames");
+    golden = family::<msg::ToRouter>(golden, "ToRouter");
+    golden = family::<msg::FromRouter>(golden, "FromRouter");
+    golden = family::<msg::ToSegd>(golden, "ToSegd");
+    golden = family::<msg::FromSegd>(golden, "FromSegd");
+    golden = family::<msg::Peer>(golden, "Peer");
+    golden = family::<fetch::Fetch>(golden, "Fetch");
+    golden = family::<fetch::Fetched>(golden, "Fetched");
+    golden = family::<backup::BackupMessage>(golden, "BackupMessage");
+    golden.check();
+}
+
+#[test]
+fn golden_messages_between_metad_and_the_services() {
+    Golden::new("metadata")
+        .message::<report::Report>("Report")
+        .message::<meta::MetaUpdate>("MetaUpdate")
+        .message::<copies::Inventory>("Inventory")
+        .message::<copies::CopyOrder>("CopyOrder")
+        .message::<identity::Admission>("Admission")
+        .message::<identity::HistoryPoint>("HistoryPoint")
+        .bytes("backup", &backup::encode(7, b"state"))
+        .check();
+}
+
+#[test]
+fn golden_admin_messages() {
+    Golden::new("admin")
+        .message::<admin::AdminRequest>("AdminRequest")
+        .message::<admin::TopicInfo>("TopicInfo")
+        .message::<admin::NodeInfo>("NodeInfo")
+        .message::<admin::TracedRoll>("TracedRoll")
+        .message::<admin::AcceptedLoss>("AcceptedLoss")
+        .message::<admin::NodeOrphans>("NodeOrphans")
+        .message::<health::ClusterHealth>("ClusterHealth")
+        .message::<health::NodeCheck>("NodeCheck")
+        .message::<loss::SealedLoss>("SealedLoss")
+        .message::<members::MemberInfo>("MemberInfo")
+        .check();
+}
