@@ -21,6 +21,8 @@ pub struct AdminService {
     pub engine: Arc<Engine>,
     /// The name of this member.
     pub name: String,
+    /// An answer about topics lists about this many segments at most.
+    pub listed_segments: usize,
     pub log: Log,
     /// The names of the members in the settings, including this one.
     pub members: Vec<String>,
@@ -48,7 +50,7 @@ impl AdminService {
                 let guard = self.engine.lock();
                 let missing = || Status::internal(format!("{id} is missing: this is a bug"));
                 let topic = guard.meta().topic(id).ok_or_else(missing)?;
-                AdminMessage::pack(&topic_info(&guard, topic))
+                AdminMessage::pack(&topic_info(&guard, topic, self.listed_segments))
             }
             Answer::Deleted | Answer::Drained => AdminMessage::pack(&()),
             Answer::Checked(check) => AdminMessage::pack(&check),
@@ -83,11 +85,15 @@ impl Admin for AdminService {
             AdminRequest::Members(request) => self.serve_members(request).await?,
             AdminRequest::ListTopics => {
                 let guard = self.lock_current().await?;
-                AdminMessage::pack(&topic_infos(&guard))
+                AdminMessage::pack(&topic_infos(&guard, self.listed_segments))
             }
             AdminRequest::DescribeTopic(name) => {
                 let guard = self.lock_current().await?;
-                AdminMessage::pack(&topic_info(&guard, find_topic(&guard, &name)?))
+                AdminMessage::pack(&topic_info(
+                    &guard,
+                    find_topic(&guard, &name)?,
+                    self.listed_segments,
+                ))
             }
             AdminRequest::ListNodes => AdminMessage::pack(&node_infos(&self.lock_current().await?)),
             AdminRequest::Health => {

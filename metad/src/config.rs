@@ -163,6 +163,9 @@ pub struct LimitsConfig {
     /// Maximum number of watch streams that are open on this member at the same time. Further ones
     /// are refused.
     pub watchers: usize,
+    /// An answer about topics lists about this many segments at most: the newest of each range.
+    /// Above 100,000, the answer may not fit into a message.
+    pub listed_segments: usize,
     /// Milliseconds without an update after which a watcher gets a keep-alive message. Keep it
     /// well below the 700 ms after which a watcher leaves a silent member.
     pub watch_idle_ms: u64,
@@ -182,6 +185,7 @@ impl Default for LimitsConfig {
             watch_updates: 16_384,
             watch_bytes: 32 << 20,
             watchers: 4096,
+            listed_segments: 50_000,
             watch_idle_ms: 200,
             backup_bytes_per_s: 64 << 10,
         }

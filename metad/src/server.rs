@@ -250,6 +250,7 @@ fn routes(config: &MetadConfig, engine: &Arc<Engine>, log: &Log) -> Routes {
         watch_idle: Duration::from_millis(config.limits.watch_idle_ms),
     };
     let admin = AdminService {
+        listed_segments: config.limits.listed_segments,
         engine: engine.clone(),
         name: config.name.clone(),
         members,

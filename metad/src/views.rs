@@ -7,32 +7,30 @@ use seam_wire::admin::{NodeInfo, RangeInfo, RecoveryInfo, SegmentInfo, TopicInfo
 use seam_wire::health::{ClusterHealth, NodeCopies};
 use seam_wire::meta::{NodeState, TopicView};
 
-/// An answer lists about this many segments at most. That keeps it below gRPC's message limit, and
-/// bounds the time under the engine's lock.
-const MAX_LISTED_SEGMENTS: usize = 50_000;
-
-/// Describes all topics, in name order.
-pub fn topic_infos(view: &EngineGuard<'_>) -> Vec<TopicInfo> {
+/// Describes all topics, in name order, with about `listed` segments at most.
+pub fn topic_infos(view: &EngineGuard<'_>, listed: usize) -> Vec<TopicInfo> {
     let topics = Vec::from_iter(view.meta().topics());
-    let limit = chain_limit(view, &topics);
+    let limit = chain_limit(view, &topics, listed);
     Vec::from_iter(topics.into_iter().map(|topic| describe(view, topic, limit)))
 }
 
 /// Describes a topic with the chain and the candidates of each range.
-pub fn topic_info(view: &EngineGuard<'_>, topic: TopicView) -> TopicInfo {
-    let limit = chain_limit(view, std::slice::from_ref(&topic));
+pub fn topic_info(view: &EngineGuard<'_>, topic: TopicView, listed: usize) -> TopicInfo {
+    let limit = chain_limit(view, std::slice::from_ref(&topic), listed);
     describe(view, topic, limit)
 }
 
 /// Returns how many segments of each chain an answer about `topics` may list.
-fn chain_limit(view: &EngineGuard<'_>, topics: &[TopicView]) -> usize {
+fn chain_limit(view: &EngineGuard<'_>, topics: &[TopicView], listed: usize) -> usize {
     let sealed = topics
         .iter()
         .map(|topic| view.meta().sealed_count(topic.id));
-    if sealed.sum::<u64>() <= MAX_LISTED_SEGMENTS as u64 {
+    if sealed.sum::<u64>() <= listed as u64 {
         return usize::MAX;
     }
-    MAX_LISTED_SEGMENTS.div_ceil(topics.iter().map(|topic| topic.ranges.len()).sum())
+    listed
+        .max(1)
+        .div_ceil(topics.iter().map(|topic| topic.ranges.len()).sum())
 }
 
 fn describe(view: &EngineGuard<'_>, topic: TopicView, chain_limit: usize) -> TopicInfo {

@@ -164,7 +164,7 @@ async fn timed<T>(what: &str, work: impl Future<Output = T>) -> T {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_leader_finds_the_one_missing_copy_among_many_segments() {
-    let sealed = std::env::var_os("SEAM_FULL").map_or(52_000, |_| 1_000_000);
+    let sealed = std::env::var_os("SEAM_FULL").map_or(3_000, |_| 1_000_000);
     // This state stays alive, so that the member cannot reuse its memory.
     let mut meta = state(sealed - 2000);
     let _first = timed("a snapshot after all segments changed", async {
@@ -179,7 +179,8 @@ async fn a_new_leader_finds_the_one_missing_copy_among_many_segments() {
     let bytes_each = snapshot.len() as u64 / sealed;
     println!("{sealed} sealed segments, {bytes_each} snapshot bytes for each");
 
-    let (cluster, before_mib) = (Cluster::new(), resident_mib());
+    let (mut cluster, before_mib) = (Cluster::new(), resident_mib());
+    cluster.limits.listed_segments = sealed as usize / 20;
     let log = MemoryCluster::new(vec!["metad-1".into()], u64::MAX / 2);
     let start = Metad::start_on(cluster.settings(0), |mut state| {
         state.restore(0, &snapshot).unwrap();

@@ -6,6 +6,7 @@
 
 mod sample;
 
+use sample::Names;
 use seam_wire::codec::{self, CodecError};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -22,7 +23,7 @@ type Loader = fn(&[u8]) -> Result<(), CodecError>;
 
 /// Makes up one value of `T`, the same in every run.
 pub fn sample<T: DeserializeOwned>() -> T {
-    sample::all(None).swap_remove(0).1
+    sample::all(&[]).swap_remove(0).1
 }
 
 /// Collects the bytes for one golden file.
@@ -32,7 +33,7 @@ pub struct Golden {
     entries: Vec<Entry>,
     /// Reads each stored format, by its name.
     loaders: BTreeMap<&'static str, Loader>,
-    empty_field: Option<&'static str>,
+    empty_fields: Names,
 }
 
 impl Golden {
@@ -42,19 +43,19 @@ impl Golden {
             path: format!("tests/golden/{name}.hex").into(),
             entries: Vec::new(),
             loaders: BTreeMap::new(),
-            empty_field: None,
+            empty_fields: &[],
         }
     }
 
-    /// Leaves lists in fields of this name empty, because made-up elements would be invalid.
-    pub fn with_empty(mut self, field: &'static str) -> Self {
-        self.empty_field = Some(field);
+    /// Leaves lists in fields of these names empty, because made-up elements would be invalid.
+    pub fn with_empty(mut self, fields: Names) -> Self {
+        self.empty_fields = fields;
         self
     }
 
     /// Adds all variants of a stored type. `name` is one word.
     pub fn stored<T: Serialize + DeserializeOwned>(mut self, name: &'static str) -> Self {
-        for (variants, value) in sample::all::<T>(self.empty_field) {
+        for (variants, value) in sample::all::<T>(self.empty_fields) {
             self = self.stored_value(name, &variants, &value);
         }
         self
@@ -81,7 +82,7 @@ impl Golden {
 
     /// Adds all variants of a message type. `name` is one word.
     pub fn message<T: Serialize + DeserializeOwned>(mut self, name: &str) -> Self {
-        for (variants, value) in sample::all::<T>(self.empty_field) {
+        for (variants, value) in sample::all::<T>(self.empty_fields) {
             self = self.bytes(&format!("{name} {variants}"), &codec::encode(&value));
         }
         self

@@ -8,13 +8,13 @@ use serde::de::value::{Error, StrDeserializer};
 use serde::de::{self, DeserializeOwned, DeserializeSeed, Deserializer, Visitor};
 use std::collections::{BTreeMap, BTreeSet};
 
-type Names = &'static [&'static str];
+pub type Names = &'static [&'static str];
 
 /// Returns values of `T` in which each variant of each enum occurs. Each value comes with the name
-/// of the first variant that no earlier value had. Lists in `empty_field` stay empty.
-pub fn all<T: DeserializeOwned>(empty_field: Option<&'static str>) -> Vec<(String, T)> {
+/// of the first variant that no earlier value had. Lists in `empty_fields` stay empty.
+pub fn all<T: DeserializeOwned>(empty_fields: Names) -> Vec<(String, T)> {
     let mut maker = Maker {
-        empty_field,
+        empty_fields,
         ..Maker::default()
     };
     let mut values = Vec::new();
@@ -30,7 +30,7 @@ pub fn all<T: DeserializeOwned>(empty_field: Option<&'static str>) -> Vec<(Strin
 
 #[derive(Default)]
 struct Maker {
-    empty_field: Option<&'static str>,
+    empty_fields: Names,
     /// The fields and variants that lead to the part being made.
     path: Vec<String>,
     /// For each path that leads to an enum: how often it was made, and its number of variants.
@@ -92,7 +92,7 @@ impl<'de> Deserializer<'de> for &mut Maker {
         deserialize_struct(_: &str, fields: Names) => to.visit_seq(self.parts(fields));
         deserialize_map() => to.visit_map(self.parts(["key"]));
         deserialize_seq() => {
-            let len = usize::from(self.empty_field != Some(self.name()));
+            let len = usize::from(!self.empty_fields.contains(&self.name()));
             to.visit_seq(self.parts(0..len))
         };
         deserialize_enum(name: &str, variants: Names) => {
@@ -182,7 +182,7 @@ mod tests {
     #[test]
     fn nested_variants_are_covered() {
         use std::ops::Bound;
-        let values = super::all::<Result<u8, Vec<Bound<u64>>>>(None);
+        let values = super::all::<Result<u8, Vec<Bound<u64>>>>(&[]);
         let labels = Vec::from_iter(values.into_iter().map(|(label, _)| label));
         assert_eq!(
             labels,

@@ -132,7 +132,7 @@ pub struct RangeInfo {
     pub unserved: Option<String>,
     /// The chain in offset order, followed by the candidates.
     pub segments: Vec<SegmentInfo>,
-    /// `segments` lacks the oldest of the chain, because an answer lists only about 50,000.
+    /// `segments` lacks the oldest of the chain, because of metad's `limits.listed_segments`.
     pub truncated: bool,
 }
 

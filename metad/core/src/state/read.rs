@@ -228,7 +228,7 @@ impl Meta {
     pub fn history(&self, range: RangeId, last: usize) -> impl Iterator<Item = &RollRecord> {
         self.ranges.get(&range).into_iter().flat_map(move |range| {
             let older = range.history.len().saturating_sub(last);
-            range.history.range(if last == 0 { 0 } else { older }..)
+            range.history.iter().skip(if last == 0 { 0 } else { older })
         })
     }
 

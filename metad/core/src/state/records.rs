@@ -2,16 +2,16 @@
 //! snapshot format.
 
 use super::disks::DiskRecord;
+use super::recent_rolls::RecentRolls;
 use seam_wire::copies::Digest;
 use seam_wire::meta::{BeginRight, NodeState, NodeView, Recovery, RollReason, SegmentState};
 use seam_wire::report::GateStats;
-use seam_wire::roll::{OpeningStats, RollRecord};
+use seam_wire::roll::OpeningStats;
 use seam_wire::topic::TopicConfig;
 use seam_wire::{
     Epoch, Incarnation, NodeId, Offset, Quorum, RangeId, SegmentId, TopicId, TraceContext,
 };
 use serde::{Deserialize, Serialize};
-use std::collections::VecDeque;
 use std::ops::Range;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -81,7 +81,7 @@ pub(crate) struct RangeRecord {
     /// first.
     pub roots: Vec<SegmentId>,
     /// The most recent rolls, oldest first.
-    pub history: VecDeque<RollRecord>,
+    pub history: RecentRolls,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -65,9 +65,7 @@ impl Meta {
         self.seal(roll);
         self.make_head(next, end);
         let limit = self.limits.history as usize;
-        let history = &mut self.range_mut(record.range).history;
-        history.push_back(record);
-        history.drain(..history.len().saturating_sub(limit));
+        self.range_mut(record.range).history.push(record, limit);
         Ok(Outcome::Done)
     }
 
@@ -119,7 +117,7 @@ impl Meta {
 
     fn roll_into(&mut self, next: SegmentId) -> Result<Option<&mut RollRecord>, Refusal> {
         let history = &mut self.range_mut(self.try_record(next)?.range).history;
-        Ok(history.iter_mut().rfind(|roll| roll.next == next))
+        Ok(history.get_mut(next))
     }
 }
 

@@ -1,18 +1,12 @@
-//! The map of all segments, built to hold millions.
-//!
-//! Records lie in pages of neighboring ids. A clone shares the pages until one side changes them,
-//! so the shell can copy the state cheaply and read the copy without a lock. Each page keeps its
-//! stored form until it changes, so a snapshot encodes only what changed since the last one.
+//! The map of all segments, built to hold millions. Records with neighboring ids share a [`Page`].
 
+use super::page::Page;
 use super::records::SegmentRecord;
-use bytes::Bytes;
-use seam_wire::{SegmentId, codec};
+use seam_wire::SegmentId;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::BTreeMap;
-use std::hash::{Hash, Hasher};
 use std::ops::{Bound, Index, RangeBounds};
-use std::sync::{Arc, OnceLock};
 
 /// The number of ids that share a page. It is part of the snapshot format.
 const PAGE_IDS: u64 = 64;
@@ -21,47 +15,16 @@ const PAGE_IDS: u64 = 64;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct SegmentTable {
     /// No page is empty.
-    pages: BTreeMap<u64, Arc<Page>>,
+    pages: BTreeMap<u64, SegmentPage>,
     len: usize,
 }
 
-#[derive(Clone, Debug, Default)]
-struct Page {
-    /// In id order, without spare capacity.
-    rows: Vec<(SegmentId, SegmentRecord)>,
-    /// `rows` as a snapshot holds them. Compression removes the repeated field names.
-    stored: OnceLock<Bytes>,
-}
+/// In id order, without spare capacity.
+type SegmentPage = Page<(SegmentId, SegmentRecord)>;
 
-impl PartialEq for Page {
-    fn eq(&self, other: &Page) -> bool {
-        self.rows == other.rows
-    }
-}
-
-impl Eq for Page {}
-
-impl Hash for Page {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.rows.hash(state);
-    }
-}
-
-impl Page {
+impl SegmentPage {
     fn position(&self, id: &SegmentId) -> Result<usize, usize> {
-        self.rows.binary_search_by_key(id, |(id, _)| *id)
-    }
-
-    /// Copies the page if it is shared, and forgets its stored form.
-    fn rows_mut(self: &mut Arc<Page>) -> &mut Vec<(SegmentId, SegmentRecord)> {
-        let page = Arc::make_mut(self);
-        page.stored.take();
-        &mut page.rows
-    }
-
-    fn stored(&self) -> &Bytes {
-        self.stored
-            .get_or_init(|| codec::store_compressed(&self.rows).into())
+        self.rows().binary_search_by_key(id, |(id, _)| *id)
     }
 }
 
@@ -76,7 +39,7 @@ impl SegmentTable {
 
     pub fn get(&self, id: &SegmentId) -> Option<&SegmentRecord> {
         let page = self.pages.get(&page_of(id))?;
-        Some(&page.rows[page.position(id).ok()?].1)
+        Some(&page.rows()[page.position(id).ok()?].1)
     }
 
     pub fn contains_key(&self, id: &SegmentId) -> bool {
@@ -130,12 +93,14 @@ impl SegmentTable {
         pages.flat_map(move |(_, page)| {
             let (start, end) = (ids.start_bound(), ids.end_bound());
             let from = page
-                .rows
+                .rows()
                 .partition_point(|(id, _)| !(start, Bound::Unbounded).contains(id));
             let to = page
-                .rows
+                .rows()
                 .partition_point(|(id, _)| (Bound::Unbounded, end).contains(id));
-            page.rows[from..to].iter().map(|(id, record)| (id, record))
+            page.rows()[from..to]
+                .iter()
+                .map(|(id, record)| (id, record))
         })
     }
 }
@@ -150,26 +115,22 @@ impl Index<&SegmentId> for SegmentTable {
 
 impl Serialize for SegmentTable {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        to.collect_seq(self.pages.values().map(|page| page.stored()))
+        to.collect_seq(self.pages.values())
     }
 }
 
 impl<'de> Deserialize<'de> for SegmentTable {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         let mut table = SegmentTable::default();
-        for stored in Vec::<Bytes>::deserialize(from)? {
-            let page = Page {
-                rows: codec::load_compressed(&stored).map_err(D::Error::custom)?,
-                stored: stored.into(),
-            };
+        for page in Vec::<SegmentPage>::deserialize(from)? {
             let ordered = page
-                .rows
+                .rows()
                 .is_sorted_by(|(a, _), (b, _)| a < b && page_of(a) == page_of(b));
-            let number = page.rows.first().map(|(id, _)| page_of(id));
+            let number = page.rows().first().map(|(id, _)| page_of(id));
             let number = number.filter(|number| ordered && !table.pages.contains_key(number));
             let number = number.ok_or_else(|| D::Error::custom("a page has the wrong segments"))?;
-            table.len += page.rows.len();
-            table.pages.insert(number, Arc::new(page));
+            table.len += page.rows().len();
+            table.pages.insert(number, page);
         }
         Ok(table)
     }
@@ -180,6 +141,7 @@ mod tests {
     use super::*;
 
     use seam_golden::{Golden, sample};
+    use seam_wire::codec;
 
     fn table_of(ids: &[u64]) -> SegmentTable {
         let mut table = SegmentTable::default();
@@ -211,7 +173,8 @@ mod tests {
     #[test]
     fn golden_snapshot() {
         Golden::new("snapshot")
-            .with_empty("segments")
+            .with_empty(&["segments", "history"])
+            .stored::<crate::RollRecord>("RollRecord")
             .stored::<crate::Meta>("Meta")
             .stored::<SegmentRecord>("SegmentRecord")
             .stored_value("SegmentTable", "", &table_of(&[1, 63]))

@@ -23,7 +23,7 @@ fn golden_files() {
         .stored::<MemberFile>("MemberFile")
         .stored::<SnapshotMetaTwin>("SnapshotMetaTwin")
         .stored::<EntryTwin>("EntryTwin")
-        .with_empty("voters")
+        .with_empty(&["voters"])
         .stored::<LogRecord>("LogRecord")
         .check();
 }
