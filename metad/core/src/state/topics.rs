@@ -121,7 +121,7 @@ impl Meta {
             range.head = None;
             range.sealed_bytes = 0;
             range.last_filled = None;
-            range.history.clear();
+            range.history = Default::default();
             let oldest = range.first.iter().chain(&range.roots).copied().collect();
             self.reclaim_trees(oldest);
         }
