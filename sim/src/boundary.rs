@@ -16,7 +16,7 @@ pub const SYNC_US: u64 = 100;
 
 /// Returns the highest latency among (completion time, latency) pairs. Records sent before the
 /// first completion do not count, because they waited for streams to open.
-fn worst(latencies: &[(u64, u64)]) -> Option<u64> {
+pub fn worst(latencies: &[(u64, u64)]) -> Option<u64> {
     let warm = latencies.iter().map(|(at, _)| *at).min()?;
     latencies
         .iter()
@@ -54,7 +54,8 @@ pub fn measure(seed: u64, setting: RunSetup) -> Result<WorstLatencies, Violation
     })
 }
 
-fn plan(seed: u64, setting: RunSetup) -> Plan {
+/// Returns the plan that [`measure`] runs.
+pub fn plan(seed: u64, setting: RunSetup) -> Plan {
     let hop_us = setting.hop_us;
     let mut plan = Plan::draw(seed, FaultMode::None);
     plan.sizes.routers = 1;

@@ -185,6 +185,9 @@ pub struct Plan {
     /// Whether metad moves copies to even out the disks.
     #[serde(default)]
     pub rebalance: bool,
+    /// Whether the services detect failures with their default timeouts, not with shortened ones.
+    #[serde(default)]
+    pub default_timeouts: bool,
     /// If set, a node loses its disk after the final checks, and an operator deletes the topic this
     /// much later.
     #[serde(default)]
@@ -241,6 +244,7 @@ impl Plan {
             heal_at_us,
             settle_us: 60_000 * MS,
             operator_us: None,
+            default_timeouts: false,
             drift: Vec::new(),
         };
         draw_retention(&mut plan.topic, &mut Rng::new(seed, 3));

@@ -21,6 +21,16 @@ pub const DELETE_ORDER_US: u64 = 150 * MS;
 pub const INVENTORY_COPIES: usize = 8;
 pub const QUEUED_FILLS: usize = 6;
 
+/// The keys under `[limits]` that decide how soon a service gets past a failure.
+const FAILURE_TIMEOUTS: [&str; 6] = [
+    "heartbeat_ms",
+    "ping_ms",
+    "query_ms",
+    "tail_silence_ms",
+    "tail_stall_ms",
+    "watch_idle_ms",
+];
+
 pub struct ProcState {
     /// Whether the process has started and not crashed. A paused process is up.
     pub up: bool,
@@ -168,6 +178,11 @@ fn config<T: serde::de::DeserializeOwned>(who: Proc, mut settings: Value) -> T {
     settings["listen"] = json!(host::addr(who));
     settings["metrics_listen"] = json!(host::addr(who));
     settings["tls"] = json!(host::tls(who));
+    if plan().default_timeouts {
+        settings.as_object_mut().expect("a table").remove("timing");
+        let limits = settings["limits"].as_object_mut().expect("a table");
+        limits.retain(|name, _| !FAILURE_TIMEOUTS.contains(&name.as_str()));
+    }
     serde_json::from_value(settings).expect("the settings are valid")
 }
 
@@ -288,6 +303,11 @@ async fn run_segd(n: u8) {
         recent_bytes: 2_000,
         chunk_bytes: 1_000,
         ..NodeSettings::default()
+    };
+    let core = if plan().default_timeouts {
+        NodeSettings::default()
+    } else {
+        core
     };
     let started = segd::Server::start_with(config, core).await;
     let is_foreign = world(|world| world.node(n).has_foreign_disk);
