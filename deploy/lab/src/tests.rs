@@ -90,14 +90,14 @@ fn invalid_counts_are_refused_with_a_remedy() -> Result<()> {
     assert_eq!(target("segd=7")?, ScaleTarget::Segd(7));
     assert_eq!(target("router=3")?, ScaleTarget::Router(3));
     assert_eq!(target("metad=5")?, ScaleTarget::Metad(5));
-    assert_fails(target("relay=2"), "scale segd or router");
+    assert_fails(target("relay=2"), "scale metad, segd or router");
     assert_fails(target("segd=0"), "1 to 64");
     assert_fails(target("segd"), "ROLE=COUNT");
     Ok(())
 }
 
 #[test]
-fn everybody_dials_metad_through_the_relay_and_a_member_dials_itself_directly() -> Result<()> {
+fn everybody_dials_metad_through_the_relay() -> Result<()> {
     let (_dir, lab, topology) = written("")?;
     let relay: RelayConfig = read_toml(&lab.config_file("relay"))?;
     for (index, member) in topology.of(LabRole::Metad).enumerate() {
@@ -110,8 +110,7 @@ fn everybody_dials_metad_through_the_relay_and_a_member_dials_itself_directly() 
         for path in files.chain([lab.client_file()]) {
             let file: Table = read_toml(&path)?;
             let members = file.get("members").unwrap_or_else(|| &file["metad"]);
-            let is_own = path == lab.config_file(&member.name());
-            let addr = if is_own { link.target } else { link.listen };
+            let addr = link.listen;
             assert_eq!(members[index]["addr"], addr.to_string().into(), "{path:?}");
         }
     }
