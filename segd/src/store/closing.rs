@@ -95,8 +95,14 @@ impl Closing {
         let tag = footer::read_tag(&*by_name).map_err(ReadError::io(log.id))?;
         let state = log.state.lock();
         let (file, end) = (state.file.clone().unwrap_or(by_name), state.contents.end);
-        let reader = FileReader::new(log.id, Arc::clone(&file), 0, state.file_bytes);
+        let written = state.file_bytes;
         drop(state);
+        // The file may be cut short. And appending to an unreadable block would fail the whole
+        // node, again after each start.
+        file.bytes()
+            .and_then(|len| file.read_exact_at(&mut [0], len.max(written).saturating_sub(1)))
+            .map_err(ReadError::io(log.id))?;
+        let reader = FileReader::new(log.id, Arc::clone(&file), 0, written);
         let is_ready = end.unwrap_or(offsets.start) == offsets.end
             || self
                 .scan
@@ -134,6 +140,7 @@ impl SegmentLog {
         let _renaming = self.renaming.lock();
         let (disk, name) = (&self.folder.disk, file_name(self.id));
         let old = self.copy().and_then(|copy| copy.closed);
+        let mut aside = None;
         if old.map_or(keep_old, |old| old.digest != summary.digest) {
             // An earlier kept file may be the only one with the lost records.
             let (kept, mut suffix) = (FileKind::Kept.name(self.id), String::new());
@@ -145,14 +152,19 @@ impl SegmentLog {
             }
             match disk.rename(&name, &format!("{kept}{suffix}")) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                renamed => {
-                    renamed.and_then(|()| disk.sync_dir())?;
-                    let file = self.folder.path(FileKind::Kept, self.id) + &suffix;
-                    tracing::warn!(%file, "kept a copy with other records; delete it by hand");
-                }
+                renamed => aside = Some(renamed.map(|()| kept + &suffix)?),
             }
         }
-        disk.rename(&FileKind::Part.name(self.id), &name)?;
+        let rename_part = || disk.rename(&FileKind::Part.name(self.id), &name);
+        if let Some(kept) = aside {
+            if let Err(error) = disk.sync_dir().and_then(|()| rename_part()) {
+                // The old file may be the only source of the next fill.
+                return disk.rename(&kept, &name).and(Err(error));
+            }
+            tracing::warn!("segments/{kept} is a copy with other records; delete it by hand");
+        } else {
+            rename_part()?;
+        }
         {
             let mut state = self.state.lock();
             state.generation += 1;

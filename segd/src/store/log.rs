@@ -175,7 +175,16 @@ impl SegmentLog {
             // The file may come back without these envelopes. No restart may trust it then.
             return self.folder.write_marker(self.id);
         };
-        write_envelopes(&*file, envelopes, position)?;
+        if let Err(error) = write_envelopes(&*file, envelopes, position) {
+            // A write fails if it shares a block with a bad sector, and would after each start.
+            // A repair takes only batches from a damaged file, so it misses nothing else.
+            let has_batches = envelopes.iter().any(|it| it.records.is_some());
+            if has_batches || !self.state.lock().damaged {
+                return Err(error);
+            }
+            tracing::warn!(%error, segment = %self.id, "cannot write to a damaged file");
+            return self.folder.write_marker(self.id);
+        }
         let mut state = self.state.lock();
         if state.damaged
             && let Some((base, _)) = envelopes.iter().find_map(|it| it.records)
@@ -305,7 +314,29 @@ impl LogState {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seam_journal::sim::SimDisk;
+    use seam_journal::sim::{Fault, SimDisk};
+
+    #[test]
+    fn a_failed_write_spares_the_node_only_if_the_file_is_damaged_and_no_batch_is_lost() {
+        let batch = Some((Offset(0), Offset(1)));
+        for (damaged, records, spared) in [
+            (true, None, true),
+            (true, batch, false),
+            (false, None, false),
+        ] {
+            let disk = SimDisk::new(1);
+            let dir = Folder::new(Arc::new(disk.clone()), "segments".into());
+            let log = SegmentLog::new(SegmentId(3), &dir);
+            log.file().expect("created");
+            log.state.lock().damaged = damaged;
+            let mut envelope = crate::entry::footer(log.id, Vec::new());
+            envelope.records = records;
+            disk.fault_after(0, Fault::Eio);
+            assert_eq!(log.write_behind(&[envelope], 0, 0).is_ok(), spared);
+            disk.power_cut();
+            assert_eq!(disk.contents("3.damaged").is_some(), spared);
+        }
+    }
 
     /// Regression: the journal released entries whose segment file could still lose its name.
     #[test]

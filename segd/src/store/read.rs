@@ -161,10 +161,11 @@ impl SegmentLog {
         let file = file.map_or_else(|| self.folder.disk.open(&file_name(self.id)), Ok);
         drop(renaming);
         let open = file.and_then(|file| {
-            let data_end = if damaged && closed.is_none() {
-                file.bytes()?
-            } else {
-                file_bytes
+            let data_end = match (damaged, closed) {
+                (false, _) => file_bytes,
+                (true, None) => file.bytes()?,
+                // Or each read would try every sector that a truncated file has lost.
+                (true, Some(_)) => file.bytes()?.min(file_bytes),
             };
             Ok(OpenFile {
                 file,

@@ -46,8 +46,8 @@ pub struct Restore {
     pub parts: Parts,
 }
 
-/// Starts a restore by reading the files in `folder`. Changes none of them. A damaged file does not
-/// fail the call, but one of a later release does.
+/// Starts a restore by reading the files in `folder`. Changes none of their bytes. A damaged file
+/// does not fail the call, but one of a later release does.
 pub fn read_files(folder: &Arc<Folder>) -> anyhow::Result<Restore> {
     let mut restored = Restore {
         folder: Arc::clone(folder),
@@ -68,6 +68,10 @@ pub fn read_files(folder: &Arc<Folder>) -> anyhow::Result<Restore> {
             Err(error) if error.is_damage() => restored.set_damaged(segment, &error),
             other => other.with_context(|| folder.path(FileKind::Log, segment))?,
         }
+    }
+    for segment in names.iter().filter_map(|name| FileKind::Kept.parse(name)) {
+        let finished = restored.finish_install(segment);
+        finished.with_context(|| folder.path(FileKind::Part, segment))?;
     }
     for segment in names
         .iter()
@@ -110,6 +114,25 @@ impl Restore {
                 }
                 self.segments.insert(segment, found);
             }
+        }
+        Ok(())
+    }
+
+    /// Installs a closed part if a crash came just after the old file was set aside. The two may
+    /// have the only records that are left, and a fill reads neither.
+    fn finish_install(&mut self, segment: SegmentId) -> anyhow::Result<()> {
+        if self.logs.contains_key(&segment) || self.segments.contains_key(&segment) {
+            return Ok(());
+        }
+        let (disk, part) = (&self.folder.disk, FileKind::Part.name(segment));
+        let file = disk.open(&part).map_err(ReadError::io(segment));
+        match file.and_then(|file| footer::read_summary(segment, &file)) {
+            Ok(Some(summary)) => {
+                disk.rename(&part, &file_name(segment))?;
+                self.log(segment).set_closed(&summary);
+            }
+            Err(error) if !error.is_damage() => return Err(error.into()),
+            Ok(None) | Err(_) => {}
         }
         Ok(())
     }

@@ -324,3 +324,57 @@ fn a_part_never_destroys_other_records_and_yields_to_a_deletion() {
     rig.stop();
     assert!(!exists("7.part") && !exists("7.log"));
 }
+
+#[test]
+fn a_replica_whose_last_byte_is_unreadable_is_not_closed() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut rig, _) = open(dir.path());
+    rig.replicate(110, Epoch(0));
+    change(&dir.path().join("segments/7.log"), |bytes| {
+        bytes.truncate(50_000)
+    });
+    rig.store.close(spec(), START, DECISION, None);
+    wait_until(|| rig.copy().damaged || rig.copy().closed.is_some());
+    assert!(rig.copy().closed.is_none());
+    rig.stop();
+}
+
+#[test]
+fn a_truncated_copy_serves_the_batches_before_the_cut() {
+    let dir = tempfile::tempdir().unwrap();
+    let (rig, _) = open(dir.path());
+    rig.refill();
+    let data_end = rig.store.summary(SEGMENT).unwrap().layout.data_end as usize;
+    change(&dir.path().join("segments/7.log"), |bytes| {
+        bytes.truncate(data_end - 1500)
+    });
+    assert!(rig.sound_records() == 98 && rig.copy().damaged);
+    rig.stop();
+}
+
+#[test]
+fn an_install_that_stops_between_its_two_renames_loses_no_records() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = |name: &str| dir.path().join("segments").join(name);
+    let (rig, _) = open(dir.path());
+    rig.refill();
+    let with_gap = || {
+        let mut part = rig.part();
+        part.append(batches(10..109)).unwrap();
+        part.append(batch::gap(Offset(109), 1).unwrap()).unwrap();
+        part
+    };
+    let part = with_gap();
+    fs::remove_file(path("7.part")).unwrap(); // The second rename fails.
+    assert!(install(part, None).is_err());
+    assert_eq!(rig.sound_records(), 100);
+
+    let part = with_gap();
+    let patched = part.digest();
+    drop(part.close(None, None).unwrap());
+    fs::rename(path("7.log"), path("7.kept")).unwrap(); // The power fails here.
+    let (rig, stored) = rig.restart(dir.path());
+    assert_eq!(stored.copies[&SEGMENT].closed.unwrap().digest, patched);
+    assert!(!rig.scrub().damaged && path("7.kept").exists());
+    rig.stop();
+}
