@@ -295,6 +295,7 @@ pub struct TopicView {
 
 /// One upsert of the watch stream.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[expect(clippy::large_enum_variant, reason = "most items are segments")]
 pub enum MetaItem {
     Topic(TopicView),
     Segment(SegmentView),
