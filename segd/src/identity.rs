@@ -37,11 +37,18 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// Reads the file in `dir`. `None` if it is missing or damaged.
+    /// Reads the file in `dir`. `None` if it is missing, unreadable or damaged.
     pub fn read(dir: &dyn Disk) -> anyhow::Result<Option<Identity>> {
-        let remedy = "cannot read the file `identity`; if the error stays, remove this one file";
-        let Some(bytes) = whole::read(dir, NAME).context(remedy)? else {
-            return Ok(None);
+        let bytes = match whole::read(dir, NAME) {
+            Ok(Some(bytes)) => bytes,
+            Ok(None) => return Ok(None),
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+                return Err(error).context("cannot read the file `identity`: check its owner");
+            }
+            Err(error) => {
+                tracing::error!(%error, "cannot read one of the two files named `identity`");
+                return Ok(None);
+            }
         };
         let parts = bytes.split_first_chunk();
         let Some((_, body)) = parts.filter(|(stored, body)| **stored == checksum(body)) else {

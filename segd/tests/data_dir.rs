@@ -122,3 +122,14 @@ fn incarnations_rise_whatever_the_clock_says_and_the_registered_one_is_kept() {
     assert_eq!(identity.vouches_for.len(), MAX_EARLIER_INCARNATIONS);
     assert_eq!(identity.vouches_for[0].0, 1000);
 }
+
+#[test]
+fn an_unreadable_marker_or_identity_keeps_no_node_down() {
+    let folder = Folder::used();
+    for (name, has_all_writes) in [("stopped-clean", true), ("identity", false)] {
+        fs::remove_file(folder.path(name)).unwrap();
+        // A link to itself fails every read.
+        std::os::unix::fs::symlink(name, folder.path(name)).unwrap();
+        assert_eq!(folder.start(1, false).unwrap(), has_all_writes, "{name}");
+    }
+}

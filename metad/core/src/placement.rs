@@ -124,8 +124,15 @@ pub fn place(
             // The nodes after the old primary come first.
             chosen.sort_by_key(|node| (Some(node.id) <= old_primary, node.id));
             chosen.rotate_left(request.rotation % usable.len());
-            chosen.sort_by_key(|node| (is_suspect(node), is_avoided(node)));
-            chosen.truncate(needed);
+            let in_turn = std::mem::take(&mut chosen);
+            while chosen.len() < needed.min(in_turn.len()) {
+                let unchosen = in_turn
+                    .iter()
+                    .filter(|n| chosen.iter().all(|c| c.id != n.id));
+                let next =
+                    unchosen.min_by_key(|n| (is_suspect(n), is_avoided(n), in_zone_of(n, &chosen)));
+                chosen.extend(next);
+            }
         }
     }
     for pool in [usable, spare] {
@@ -136,6 +143,11 @@ pub fn place(
         }
     }
     Ok(chosen.into_iter().map(|node| node.id).collect())
+}
+
+/// Counts the `chosen` nodes that share a zone with `node`.
+fn in_zone_of(node: &NodeLoad, chosen: &[&NodeLoad]) -> usize {
+    chosen.iter().filter(|c| c.zone == node.zone).count()
 }
 
 /// Returns the best node of `pool` that is not `chosen` yet. Nodes without room for two segments
@@ -159,7 +171,7 @@ fn best_node<'a>(
             request.avoid.contains(&node.id),
             node.fitness,
         );
-        let same_zone = chosen.iter().filter(|c| c.zone == node.zone).count();
+        let same_zone = in_zone_of(node, chosen);
         let segments = match chosen {
             [] => (node.primaries, node.replicas),
             _ => (node.replicas, node.primaries),
@@ -230,6 +242,11 @@ mod tests {
         let nodes = nodes_in("aaaaa");
         assert_eq!(placed(&nodes, RoundRobin, &[1, 2, 3]), [2, 3, 4]);
         assert_eq!(placed(&nodes, RoundRobin, &[5, 1, 2]), [1, 2, 3]);
+    }
+
+    #[test]
+    fn round_robin_skips_nodes_to_use_every_zone() {
+        assert_eq!(placed(&nodes_in("aabbc"), RoundRobin, &[5]), [1, 3, 5]);
     }
 
     #[test]

@@ -79,7 +79,7 @@ choice! {
     Placement, "placement" {
         /// Spread over failure domains first, then choose by load and free space.
         Balanced = "balanced",
-        /// Take the next nodes in order.
+        /// Take the next nodes in order, but spread over failure domains.
         RoundRobin = "round-robin",
         /// Keep the primary on its node, and choose the followers as in balanced.
         Sticky = "sticky",

@@ -4,7 +4,6 @@
 //! lack acknowledged records and must not take part in recoveries. A clean stop syncs everything
 //! and then writes this file. The file lists the replicas that were already in doubt.
 
-use anyhow::Context;
 use seam_journal::{Disk, whole};
 use seam_wire::{SegmentId, codec};
 use std::collections::BTreeSet;
@@ -31,14 +30,19 @@ impl LastStop {
 }
 
 /// Reads the marker and leaves it in place, so that a failed start does not count as a crash.
-pub fn read(home: &dyn Disk) -> anyhow::Result<LastStop> {
-    let Some(bytes) = whole::read(home, NAME).with_context(|| format!("cannot read {NAME}"))?
-    else {
+/// An unreadable marker counts as a crash, which is always safe.
+pub fn read(home: &dyn Disk) -> LastStop {
+    try_read(home).unwrap_or_else(|error| {
+        tracing::error!(%error, "cannot read the file `{NAME}`; the last stop counts as a crash");
+        LastStop::Unclean
+    })
+}
+
+fn try_read(home: &dyn Disk) -> anyhow::Result<LastStop> {
+    let Some(bytes) = whole::read(home, NAME)? else {
         return Ok(LastStop::Unclean);
     };
-    let unknown = codec::load(&bytes).with_context(|| {
-        format!("cannot read {NAME}; without this file the last stop counts as a crash")
-    })?;
+    let unknown = codec::load(&bytes)?;
     Ok(LastStop::Clean { unknown })
 }
 
@@ -63,17 +67,17 @@ mod tests {
     #[test]
     fn the_marker_lists_the_replicas_in_doubt_until_it_is_cleared() {
         let home = SimDisk::new(1);
-        assert_eq!(read(&home).expect("readable"), LastStop::Unclean);
+        assert_eq!(read(&home), LastStop::Unclean);
         let unknown = BTreeSet::from([SegmentId(3), SegmentId(70)]);
         write(&home, &unknown).expect("left");
         for _ in 0..2 {
-            let stop = read(&home).expect("readable");
+            let stop = read(&home);
             let unknown = unknown.clone();
             assert_eq!(stop, LastStop::Clean { unknown });
             assert!(stop.knows_tail(SegmentId(4)) && !stop.knows_tail(SegmentId(70)));
         }
         clear(&home).expect("cleared");
         clear(&home).expect("nothing to clear");
-        assert!(!read(&home).expect("readable").knows_tail(SegmentId(4)));
+        assert!(!read(&home).knows_tail(SegmentId(4)));
     }
 }

@@ -102,7 +102,7 @@ impl Store {
         let path = data_dir.join("segments");
         let folder = Folder::new(open_shared_dir(&path)?, path);
         let found = Checkpoint::read(&*folder.disk)?;
-        let last_stop = clean_stop::read(&*home)?;
+        let last_stop = clean_stop::read(&*home);
         let mut restored = restore::read_files(&folder)?;
         config.file_bytes = limits.journal_file_bytes;
         // The core cannot take a write back, so the node loop applies the backpressure

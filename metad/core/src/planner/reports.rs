@@ -69,6 +69,9 @@ impl Planner {
             None if cx.meta.was_removed(id) && matches!(report, Report::Disputed { .. }) => {
                 return ReportAction::Propose(Command::KeepOrphan { segment: id, node });
             }
+            None if cx.meta.is_gone(id) && matches!(report, Report::Reclaimed { .. }) => {
+                return ReportAction::Done;
+            }
             None if cx.meta.is_gone(id) => {
                 return ReportAction::Ignore(format!("{id} was deleted"));
             }
