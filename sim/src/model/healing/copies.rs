@@ -132,7 +132,7 @@ impl Protocol for Copies {
             ready(SEGMENT, first),
             Command::Prepare {
                 prior: SEGMENT,
-                attempt: 0,
+                attempt: 1,
                 replicas: further.into(),
                 trace: None,
             },
