@@ -1,7 +1,9 @@
 //! Plans saved as files in `sim/bugbase`. A seed changes its meaning when the simulator learns to
 //! draw new faults; a saved plan does not.
 
+use crate::campaign::{Violation, run_plan};
 use crate::world::plan::Plan;
+use crate::world::trace::TraceMode;
 use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::path::Path;
@@ -10,6 +12,9 @@ use std::path::Path;
 const NAMED_RULES: &[&str] = &[
     "liveness", "promise", "order", "outcome", "copies", "traffic",
 ];
+
+/// The number of seeds with which a scenario runs.
+const SEEDS: usize = 5;
 
 /// A plan that once violated a rule.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -26,6 +31,21 @@ pub struct Scenario {
 impl Scenario {
     pub fn read(file: &Path) -> Result<Scenario> {
         read_json(file)
+    }
+
+    /// Runs the plan with its seed and a few later ones, up to the first violation. Small changes
+    /// to the services shift all delays, so one seed may stop reaching the situation.
+    pub fn find_violation(&self) -> Option<Violation> {
+        (self.plan.seed..).take(SEEDS).find_map(|seed| {
+            run_plan(
+                Plan {
+                    seed,
+                    ..self.plan.clone()
+                },
+                TraceMode::Off,
+            )
+            .err()
+        })
     }
 
     pub fn write(&self, file: &Path) -> Result<()> {
@@ -59,7 +79,7 @@ pub fn rule_of(what: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{campaign, world::plan::FaultMode, world::trace::TraceMode};
+    use crate::{campaign, world::plan::FaultMode};
 
     #[test]
     fn the_rule_is_extracted_from_a_panic_message() {

@@ -3,11 +3,10 @@
 //! The cheapest check goes first: a scenario saved for the trap in `sim/bugbase`, then the model
 //! checker, then an ordinary campaign. A bug that all three miss shows a hole in the checks.
 
-use crate::campaign::{Campaign, run_plan};
+use crate::campaign::Campaign;
 use crate::model::{self, HealingModel, LIVE, TRAP_BOUND, TrapCase, Until};
 use crate::scenario::{Scenario, rule_of};
 use crate::world::plan::FaultMode;
-use crate::world::trace::TraceMode;
 use anyhow::{Context, Result, ensure};
 use seam_wire::traps::{self, Trap};
 use serde::Serialize;
@@ -144,7 +143,7 @@ fn try_to_catch(trap: Trap, args: &TrapArgs) -> TrapResult {
     let bugbase = Path::new(env!("CARGO_MANIFEST_DIR")).join("bugbase");
     if !args.campaign_only
         && let Ok(saved) = Scenario::read(&bugbase.join(format!("trap-{}.json", trap.name())))
-        && let Err(violation) = run_plan(saved.plan, TraceMode::Off)
+        && let Some(violation) = saved.find_violation()
     {
         return result(CaughtBy::Scenario, rule_of(&violation.what), violation.what);
     }

@@ -16,6 +16,7 @@ fn compare(anticipation: Anticipation, hops_us: &[u64], sizes: &[u64]) -> u64 {
             Placement::Sticky,
         ][seed as usize % 3];
         let hop_us = hops_us[seed as usize / 3 % hops_us.len()];
+        let mut control = None;
         for &records in sizes {
             let setting = RunSetup {
                 records,
@@ -24,7 +25,7 @@ fn compare(anticipation: Anticipation, hops_us: &[u64], sizes: &[u64]) -> u64 {
                 anticipation,
             };
             let run = |records| measure(seed, RunSetup { records, ..setting }).expect("it passes");
-            let (with, without) = (run(records), run(0));
+            let (with, without) = (run(records), *control.get_or_insert_with(|| run(0)));
             assert_eq!(without.stats.rolls, 0, "the control run rolled");
             assert_eq!(
                 with.stats.switches_not_ready, 0,

@@ -2,32 +2,32 @@
 
 #![cfg(feature = "simulated")]
 
-use sim::campaign::{self, Campaign};
+use sim::campaign::{self, Campaign, Summary};
 use sim::world::plan::{FaultMode, Plan};
 use sim::world::trace::TraceMode;
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-fn check(seeds: std::ops::Range<u64>, mode: FaultMode) {
-    let summary = Campaign::new(seeds, mode).run(|_, _| ());
-    assert!(summary.violations.is_empty(), "{:#?}", summary.violations);
-    let missing = summary.missing_coverage(mode);
-    assert!(
-        missing.is_empty(),
-        "the campaign never saw: {missing:?} in {:#?}",
-        summary.stats
-    );
+/// Runs `seeds`, and then further ones until every required situation has occurred.
+fn check(mut seeds: std::ops::Range<u64>, mode: FaultMode) {
+    let mut summary = Summary::default();
+    while let missing @ [_, ..] = &summary.missing_coverage(mode)[..] {
+        assert!(summary.seeds < 2_000, "the campaign never saw: {missing:?}");
+        summary.add(Campaign::new(seeds.clone(), mode).run(|_, _| ()));
+        assert!(summary.violations.is_empty(), "{:#?}", summary.violations);
+        seeds = seeds.end..seeds.end + 50;
+    }
 }
 
 #[test]
 fn without_faults_nothing_breaks() {
-    check(1_000_000..1_000_200, FaultMode::None);
+    check(1_000_000..1_000_100, FaultMode::None);
 }
 
 #[test]
 fn with_all_faults_nothing_breaks() {
-    check(2_000_000..2_001_000, FaultMode::All);
+    check(2_000_000..2_000_500, FaultMode::All);
 }
 
 /// Each line of the file has a fault mode, a seed and a description of the bug.

@@ -4,7 +4,6 @@
 
 use sim::scenario::Scenario;
 use sim::world::plan::{FaultMode, Plan};
-use sim::world::trace::TraceMode;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
@@ -32,8 +31,8 @@ fn kept() -> Vec<PathBuf> {
 fn kept_scenarios_break_no_rule() {
     for file in kept() {
         let scenario = Scenario::read(&file).expect("a scenario");
-        let outcome = sim::campaign::run_plan(scenario.plan, TraceMode::Off);
-        outcome.unwrap_or_else(|violation| panic!("{}: {}", file.display(), violation.what));
+        let violation = scenario.find_violation();
+        assert!(violation.is_none(), "{}: {violation:?}", file.display());
     }
 }
 
@@ -44,16 +43,13 @@ fn kept_scenarios_fail_with_their_trap() {
     for file in kept() {
         let scenario = Scenario::read(&file).expect("a scenario");
         let Some(trap) = scenario.trap else { continue };
-        let name = file.to_str().expect("a plain name");
-        let output = sim(&["replay", name, "--trap", &trap]);
+        let output = sim(&["traps", "--only", &trap, "--seeds", "0"]);
         let printed = String::from_utf8_lossy(&output.stderr);
-        assert!(
-            !output.status.success() && printed.contains(&scenario.breaks),
-            "{name} with {trap}: {printed}"
-        );
+        let expected = format!("| saved scenario | {} |", scenario.breaks);
+        assert!(printed.contains(&expected), "{}: {printed}", file.display());
         ran += 1;
     }
-    assert!(ran >= 4);
+    assert!(ran >= 19);
 }
 
 #[test]

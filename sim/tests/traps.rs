@@ -14,7 +14,7 @@ fn sim(command_line: &str) -> Output {
 
 #[test]
 fn the_campaign_catches_a_sample_of_the_traps() {
-    let sample = "early-duplicate,inclusive-end,begin-sent-once,ack-before-sync,\
+    let sample = "old-inventory-counts,inclusive-end,begin-sent-once,ack-before-sync,\
                   early-reclaim,id-reused,table-dropped,off-by-one-start,retried-as-new,\
                   placement-in-apply,trim-before-start,short-quorum";
     let output = sim(&format!(
@@ -34,8 +34,8 @@ fn the_campaign_catches_a_sample_of_the_traps() {
 
 #[test]
 fn a_trap_that_is_not_caught_fails_the_command() {
-    // Seed 0 releases no candidate, so this trap has no effect there.
-    let output = sim("traps --only released-is-chosen --seeds 1 --campaign-only");
+    // This trap lies in Raft, which the simulator replaces.
+    let output = sim("traps --only blank-member-votes --seeds 1 --campaign-only");
     assert!(!output.status.success());
     assert!(
         String::from_utf8_lossy(&output.stderr).contains("not caught"),
@@ -50,5 +50,5 @@ fn every_name_selects_its_own_trap() {
             assert_eq!(sim::traps::named(name).ok(), Some(*trap));
         }
     }
-    assert!(Trap::ALL.len() >= 37);
+    assert!(Trap::ALL.len() >= 51);
 }

@@ -115,6 +115,8 @@ impl Cluster {
         } else if rng.chance(plan.loss_ppm) {
             self.net.counters.lost += 1;
         } else {
+            // Writes may overtake each other, but the end of their stream overtakes none.
+            packet.keep_order(at_us);
             if rng.chance(plan.dup_ppm) {
                 let again_us = at_us + rng.between(0, 50_000);
                 self.net.counters.duplicated += 1;

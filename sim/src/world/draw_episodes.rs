@@ -96,15 +96,23 @@ fn crash(node: u8, down_us: u64) -> Fault {
 
 /// Draws faults that cost one node some or all of its data.
 fn data_loss(node: u8, rng: &mut Rng) -> Vec<(u64, Fault)> {
-    match rng.below(3) {
+    match rng.below(10) {
         0 => vec![(
+            0,
+            Fault::Rot {
+                node,
+                bits: 20,
+                down_us: 5 * MS,
+            },
+        )],
+        1..=3 => vec![(
             0,
             Fault::LoseDisk {
                 node,
                 down_us: rng.pick(&[5 * MS, 100 * MS]),
             },
         )],
-        1 => {
+        4..=6 => {
             use OldDisk::*;
             let kind = rng.pick(&[
                 Snapshot, Snapshot, Cloned, Former, Former, Segments, Journal,

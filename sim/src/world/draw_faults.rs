@@ -155,7 +155,7 @@ pub fn draw_drains_and_cuts(plan: &mut Plan, rng: &mut Rng) {
 /// this also removes the faults that would stop more nodes than the quorum tolerates.
 pub fn draw_replicated(plan: &mut Plan, rng: &mut Rng) {
     let (replicas, ack_quorum) = (plan.topic.replicas, plan.topic.ack_quorum);
-    if ack_quorum < 2 || replicas - ack_quorum + 1 < ack_quorum || !rng.percent(15) {
+    if ack_quorum < 2 || replicas - ack_quorum + 1 < ack_quorum || !rng.percent(25) {
         return;
     }
     plan.topic.ack = AckMode::Replicated;
@@ -299,7 +299,7 @@ fn cut(rng: &mut Rng, plan: &Plan) -> Fault {
 /// May add an operator to the plan, usually with a `Fault::Ruin`. Removes all other disk losses
 /// then, because together they could destroy a sealed segment.
 pub fn draw_losses(plan: &mut Plan, rng: &mut Rng) {
-    if plan.topic.ack != AckMode::Durable || !rng.percent(8) {
+    if plan.topic.ack != AckMode::Durable || !rng.percent(16) {
         return;
     }
     plan.operator_us = Some(rng.pick(&[50 * MS, 300 * MS, 1_500 * MS]));

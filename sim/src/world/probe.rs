@@ -241,6 +241,8 @@ impl World {
                 // A record that readers can see must be as safe as an acked one.
                 if serves && decision.is_none() && start.is_some_and(|start| start < committed) {
                     self.check_ack(n, segment, Offset(committed.0 - 1));
+                    let own = self.ackable(id_of(n), segment).end;
+                    self.oracle.promises.counted(n, segment, committed.min(own));
                 }
                 self.oracle.published(segment, start, decision);
             }

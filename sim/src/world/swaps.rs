@@ -3,7 +3,7 @@
 use super::coverage::Situation;
 use super::fault::OldDisk;
 use super::files::segments_on;
-use super::process::{Proc, id_of};
+use super::process::{Proc, id_of, index_of};
 use super::servers::{crash, node_dir, replace_disk};
 use super::shadow::NodeShadow;
 use super::trace::trace;
@@ -102,6 +102,20 @@ pub async fn mount_foreign(n: u8, other_cluster: bool, for_us: u64) {
 }
 
 impl World {
+    /// Asserts that a committed registration does not come from a foreign disk.
+    pub(super) fn check_not_foreign(&self, new: &metad_core::Registration) {
+        let shadow = self.node_by_id(new.id);
+        if shadow.has_foreign_disk
+            && new.incarnation > shadow.committed_reach.0
+            && let Ok(Some(disk)) = Identity::read(&node_dir(index_of(new.id), ""))
+        {
+            assert_ne!(
+                disk.incarnation, new.incarnation,
+                "H7: metad admits a foreign disk"
+            );
+        }
+    }
+
     /// Forgets what the disk of node `n` held, because another disk has taken its place.
     pub(super) fn on_disk_swapped(&mut self, n: u8, situation: Situation) {
         trace!(self, "{:?}: {}", Proc::Segd(n), situation.description());

@@ -2,22 +2,28 @@
 
 use crate::world::World;
 use crate::world::files::sealed_offsets;
+use crate::world::shadow::Extent;
 use seam_wire::meta::SegmentState;
 use seam_wire::topic::AckMode;
-use seam_wire::{Offset, SegmentId};
+use seam_wire::{NodeId, Offset, SegmentId};
 
 impl World {
+    /// Returns the part of its replica that `node` may acknowledge.
+    pub(in crate::world) fn ackable(&self, node: NodeId, segment: SegmentId) -> Extent {
+        match self.plan.topic.ack {
+            AckMode::Durable => self.node_by_id(node).synced(segment),
+            AckMode::Replicated => self.node_by_id(node).replica(segment).written,
+        }
+    }
+
     /// Panics if node `n` acks or publishes `offset` while too few disks hold it. Searches
     /// `segment` and the segments before it, because the ack of a retry can name an earlier offset.
     pub(in crate::world) fn check_ack(&self, n: u8, segment: SegmentId, offset: Offset) {
-        let holders = |id: SegmentId, replicas: &[seam_wire::NodeId]| {
+        let holders = |id: SegmentId, replicas: &[NodeId]| {
             let mut held = 0;
             for node in replicas {
                 let segd = self.node_by_id(*node);
-                let extent = match self.plan.topic.ack {
-                    AckMode::Durable => segd.synced(id),
-                    AckMode::Replicated => segd.replica(id).written,
-                };
+                let extent = self.ackable(*node, id);
                 // A disk that was lost since counts as having held the record.
                 held += usize::from(
                     (extent.start..extent.end).contains(&offset) || id < segd.lost_below,

@@ -31,6 +31,7 @@ impl World {
         }
         match command {
             Command::RegisterNode(new) => {
+                self.check_not_foreign(new);
                 let reach = &mut self.node(index_of(new.id)).committed_reach;
                 *reach = (new.incarnation, 0).max(*reach);
                 self.reach_moment(new.id, Moment::Registered);

@@ -56,6 +56,11 @@ impl Promises {
             "R8: segd-{} promised {confirmed:?} of {segment}, and acks to {epoch:?}",
             n + 1
         );
+        self.counted(n, segment, end);
+    }
+
+    /// Records that the copy of node `n` has counted for the records below `end`.
+    pub fn counted(&mut self, n: u8, segment: SegmentId, end: Offset) {
         let stored = self.stored.entry((n, segment)).or_default();
         *stored = (*stored).max(end);
     }
