@@ -53,7 +53,7 @@ fn each_kind_of_damage_has_its_error() {
         reserved,
     };
     assert_eq!(damage(4, &[2]), unknown(2, 1, 0));
-    for kind in [0, 7, 9, 10] {
+    for kind in [0, 7, 9, 11] {
         assert_eq!(damage(5, &[kind]), unknown(1, kind, 0));
     }
     assert_eq!(damage(6, &[1, 0]), unknown(1, 1, 1));
@@ -69,7 +69,9 @@ fn each_kind_of_damage_has_its_error() {
 
 fn any_kind() -> impl Strategy<Value = EnvelopeKind> {
     use EnvelopeKind::*;
-    prop::sample::select(vec![Batch, Seal, Header, Fence, Decided, Begun, Reclaimed])
+    prop::sample::select(vec![
+        Batch, Seal, Header, Fence, Decided, Begun, Reclaimed, Footer,
+    ])
 }
 
 proptest! {
