@@ -35,7 +35,8 @@ impl MetadataCache {
         let changes = self.chains.write().apply(update);
         if changes.stale {
             metrics.stale_updates.inc();
-            if is_snapshot {
+            // An equal version is normal: a new cluster's first snapshot has version 0.
+            if is_snapshot && version < self.chains.read().version() {
                 tracing::warn!(version, "ignored an outdated metadata snapshot");
             }
         } else {

@@ -53,6 +53,7 @@ pub async fn relay(
         aborts: BTreeMap::new(),
         queries: JoinSet::new(),
         roll_trace: None,
+        partial_frame: None,
     };
     relay.run().await
 }
@@ -72,6 +73,8 @@ struct RelayLoop<'a> {
     queries: JoinSet<Input>,
     /// The trace of a roll, if the last frame held the first records of its new segment.
     roll_trace: Option<TraceContext>,
+    /// The stream and the received bytes of the frame that was still arriving at the last alarm.
+    partial_frame: Option<(TailStream, usize)>,
 }
 
 impl RelayLoop<'_> {
@@ -98,7 +101,7 @@ impl RelayLoop<'_> {
                 },
                 Some(Ok(answer)) = self.queries.join_next() => self.step(answer),
                 _ = metadata.changed() => self.step(Input::ChainChanged),
-                () = self.runner.alarm.rings() => self.step(Input::Tick),
+                () = self.runner.alarm.rings() => self.on_alarm(),
                 _ = self.client.stopped() => return Ok(None),
                 () = self.router.stop.cancelled() => {
                     return Err(unavailable("this router is stopping; use another one"));
@@ -119,12 +122,26 @@ impl RelayLoop<'_> {
         }
     }
 
+    /// Gives the core a tick. A part of a frame ends a silence too: otherwise a frame that needs
+    /// longer than `tail_stall_ms` on a slow link would never arrive, from any replica.
+    fn on_alarm(&mut self) {
+        let core = &self.runner.machine;
+        let current = self.readers.iter().find(|(id, _)| core.reads(**id));
+        let partial = current.map(|(stream, reader)| (*stream, reader.buffered_bytes()));
+        let earlier = std::mem::replace(&mut self.partial_frame, partial);
+        if partial != earlier && partial.is_some_and(|(_, bytes)| bytes > 0) {
+            self.step(Input::Resumed);
+        }
+        self.step(Input::Tick);
+    }
+
     /// Gives the core a frame of `stream`, or reports the stream as broken with `None`.
     fn on_frame(&mut self, stream: TailStream, frame: Option<Frame<FromSegd>>) {
         let Some(frame) = frame else {
             return self.step(Input::Broken { stream });
         };
         self.roll_trace = frame.trace;
+        self.partial_frame.take_if(|(of, _)| *of == stream);
         self.step(Input::FromSegd {
             stream,
             msg: frame.msg,

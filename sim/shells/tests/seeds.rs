@@ -49,12 +49,13 @@ fn a_seed_is_one_run_to_the_microsecond() {
 }
 
 /// With the bug "acknowledge before the sync" switched on, the seeds that normally pass must fail.
+/// About one seed in twenty does, and the campaign stops at the first.
 #[test]
 fn an_ack_before_the_sync_is_found_by_the_shipped_programs_too() {
     let output = sim_shells(&[
         "run",
         "--seeds",
-        "100",
+        "200",
         "--stop",
         "--trap",
         "ack-before-sync",

@@ -58,6 +58,11 @@ impl FrameReader {
         result
     }
 
+    /// Returns how many received bytes wait in the buffer. It grows while a large frame arrives.
+    pub fn buffered_bytes(&self) -> usize {
+        self.buffer.len()
+    }
+
     async fn read_frame<M: Message>(&mut self) -> Result<Option<Frame<M>>, StreamError> {
         let (header, header_bytes) = match self.header {
             Some(header) => header,

@@ -71,8 +71,8 @@ pub enum Input {
         /// The committed end, and the segment's final end if decided. `None` if the query failed.
         bounds: Option<(Offset, Option<Offset>)>,
     },
-    /// A slow client has taken the last delivery. The relay restarts its silence timers, because
-    /// the replica did not cause the pause.
+    /// A slow client has taken the last delivery, or more of a large frame has arrived. The relay
+    /// restarts its silence timers, because the replica has not stalled.
     Resumed,
 }
 
