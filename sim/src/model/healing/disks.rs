@@ -223,7 +223,11 @@ impl State {
     /// Returns whether the node would answer a recovery, with its replica or with an empty new one.
     fn vouches(&self) -> bool {
         matches!(self.process, Process::Admitted(verdict)
-            if SEGMENT >= if self.disk.writes == 0 { verdict.create_from } else { verdict.lost_below })
+        if SEGMENT >= if self.disk.writes == 0 {
+            verdict.create_from
+        } else {
+            verdict.lost_below
+        })
     }
 
     fn own_disk(&self) -> Option<Disk> {
