@@ -87,8 +87,8 @@ impl TailBounds {
     }
 }
 
-/// Replaces the `error` of a query for the committed end with `NoCopy`, if the reader wants records
-/// of a head that has lost its nodes.
+/// Replaces a retryable `error` of a query for the committed end with `NoCopy`, if `from` lies in a
+/// head that is under recovery or has only dead nodes. Never does so for `Latest`.
 pub fn explain(router: &Router, range: RangeId, from: TailFrom, error: WireError) -> WireError {
     let chains = router.metadata.read();
     let wanted = match from {

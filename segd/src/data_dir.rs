@@ -1,8 +1,9 @@
 //! Opens the data directory at a start: checks that it and its journal belong to this node and to
 //! each other, and stores the new incarnation.
 //!
-//! A journal that is missing may only be unmounted, and one that cannot be read may recover. The
-//! node therefore gives it up only if an operator or, for a damaged one, metad's leader allows it.
+//! A missing journal may be intact on a disk that is not mounted, and a read error may pass. The
+//! node therefore replaces the journal with an empty one ("gives it up") only if an operator or,
+//! for a damaged one, metad's leader allows it.
 
 use crate::config::SegdConfig;
 use crate::identity::{Identity, IdentityFile};
@@ -21,20 +22,25 @@ const WAY_OUT: &str = "start segd once with --without-journal, which gives up th
 /// An open data directory.
 pub struct DataDir {
     pub store: Arc<Store>,
+    /// The replicas and copies that the start found on the disk.
     pub stored: StoredReplicas,
     pub identity: Arc<IdentityFile>,
 }
 
-/// The journal is there, but a part of it cannot be read.
+/// The journal is there, but a part of it or its file `identity` is unreadable.
 #[derive(Debug, thiserror::Error)]
 #[error("the journal is damaged: {why}")]
 pub struct DamagedJournal {
     why: String,
+    /// The newest point of metad's history in the file `identity`; `None` if the disk has joined no
+    /// cluster. Only a leader whose history contains it may let the node give up the journal.
     seen: Option<HistoryPoint>,
 }
 
-/// Opens the data directory. While the journal is damaged, waits until it can be read again or the
-/// other nodes can do without it. metad takes the node for dead meanwhile, and moves its ranges.
+/// Opens the data directory. While the journal is damaged, waits until it can be read again, or
+/// gives it up once the leader says that the other nodes can do without it. metad takes the node
+/// for dead meanwhile, and moves its ranges. A missing journal fails the call. With
+/// `without_journal`, gives up either kind at once.
 pub async fn open(config: &SegdConfig, metad: &MetaClient) -> anyhow::Result<DataDir> {
     let (mut may_give_up, mut logged) = (config.without_journal, None);
     loop {
@@ -66,8 +72,9 @@ pub async fn open(config: &SegdConfig, metad: &MetaClient) -> anyhow::Result<Dat
     }
 }
 
-/// Tries once to open the data directory. With `may_give_up`, it replaces a missing or damaged
-/// journal with an empty one; without, a damaged one fails with [`DamagedJournal`]. Blocks.
+/// Tries once to open the data directory. Replaces a missing or damaged journal with an empty one
+/// if `may_give_up`, or if an earlier start began to. Otherwise a damaged one fails with
+/// [`DamagedJournal`], and a missing one with another error. Blocks.
 pub fn try_open(config: &SegdConfig, may_give_up: bool) -> anyhow::Result<DataDir> {
     let home = open_shared_dir(&config.data_dir)?;
     folder::claim(&*home)?;

@@ -156,8 +156,8 @@ pub fn footer(segment: SegmentId, body: Vec<u8>) -> RawEnvelope {
     )
 }
 
-/// Puts a number that no client knows into the unused offset field of a file's first envelope. The
-/// file's footer will repeat it.
+/// Puts the time in nanoseconds, which no client knows, into the unused offset field of a file's
+/// first envelope. The file's footer will repeat it.
 pub fn with_tag(first: RawEnvelope) -> RawEnvelope {
     let bytes = [&first.header[..], &first.body].concat();
     let (envelope, ..) = seam_wire::envelope::decode(&bytes).expect("`wrap` has made it");

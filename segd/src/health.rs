@@ -50,7 +50,8 @@ impl NodeHealth {
         since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
-    /// Returns whether the disk works, and both it and metad have answered within `patience`.
+    /// Returns whether the disk has neither failed nor hung for `patience`, and metad has accepted
+    /// a heartbeat within that time.
     pub fn keeps_up(&self, patience: Duration) -> bool {
         !self.disk_failed.load(Ordering::Relaxed)
             && self.disk_wait() < patience

@@ -30,14 +30,16 @@ pub struct Identity {
     /// The highest incarnation that the disk knows of.
     pub incarnation: Incarnation,
     /// The incarnations whose writes the disk claims to have, oldest first: the last one that is
-    /// known to have registered, and those that started since.
+    /// known to have registered, and those that started since, up to `MAX_EARLIER_INCARNATIONS`.
+    /// The node empties it when it finds that the disk has lost writes.
     pub vouches_for: Vec<Incarnation>,
     /// The node has given up its journal and has not begun the new one yet.
     pub journal_given_up: bool,
 }
 
 impl Identity {
-    /// Reads the file in `dir`. `None` if it is missing, unreadable or damaged.
+    /// Reads the file in `dir`. `None` if it is missing, unreadable or damaged. Fails if permission
+    /// is denied, or if the file is intact but does not decode.
     pub fn read(dir: &dyn Disk) -> anyhow::Result<Option<Identity>> {
         let bytes = match whole::read(dir, NAME) {
             Ok(Some(bytes)) => bytes,
@@ -66,8 +68,9 @@ impl Identity {
         whole::replace(dir, NAME, &[&checksum(&body), &body])
     }
 
-    /// Chooses the next incarnation. It follows the clock only so that a new disk usually needs no
-    /// second try. If the clock is behind, `random` keeps two images of one disk apart.
+    /// Chooses a higher incarnation and adds it to `vouches_for`. It follows the clock only so that
+    /// a new disk usually needs no second try. If the clock is behind, `random` keeps two images of
+    /// one disk apart.
     pub fn begin_incarnation(&mut self, unix_us: u64, random: u32) {
         let (last, clock) = (self.incarnation.0, unix_us.min(MAX_CLOCK_US));
         let jumped = last.saturating_add(1 + u64::from(random));
@@ -79,13 +82,14 @@ impl Identity {
         self.vouches_for.push(self.incarnation);
     }
 
-    /// Notes that metad has committed the registration of the newest incarnation, by `point`.
+    /// Notes that metad has committed the registration of the newest incarnation, by `point`. Drops
+    /// all others from `vouches_for`.
     pub fn note_admitted(&mut self, point: HistoryPoint) {
         self.vouches_for = vec![self.incarnation];
         self.note_seen(point);
     }
 
-    /// Keeps `point` if it lies after the stored one.
+    /// Keeps `point` if it is the first, or lies after the stored one in the same cluster.
     pub fn note_seen(&mut self, point: HistoryPoint) {
         let old = self.seen.get_or_insert(point);
         if point.succeeds(old) || (point.same_lineage(old) && point.version > old.version) {
@@ -104,7 +108,9 @@ pub struct IdentityFile {
     pub at_start: Identity,
     /// What the file holds now. The lock is held while the file is replaced.
     stored: Mutex<Identity>,
+    /// The data directory.
     home: Arc<dyn Disk>,
+    /// The journal's directory, which has the copy.
     journal: Arc<dyn Disk>,
 }
 
@@ -126,7 +132,8 @@ impl IdentityFile {
         }))
     }
 
-    /// Changes the identity durably. Writes nothing if `change` changes nothing.
+    /// Changes the identity durably. Writes nothing if `change` changes nothing, and the journal's
+    /// copy only if the incarnation or the lineage changes.
     pub async fn update(
         self: &Arc<Self>,
         change: impl FnOnce(&mut Identity) + Send + 'static,

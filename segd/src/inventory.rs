@@ -34,7 +34,8 @@ impl MetadLink {
             .clamp(1, MAX_INVENTORY_COPIES)
     }
 
-    /// Returns the inventory for the next heartbeat. If that is not sent, the session must end.
+    /// Returns the inventory for the next heartbeat, and counts its content as told. If the
+    /// heartbeat is not sent, the session must therefore end.
     pub(crate) fn inventory(&self) -> Inventory {
         let mut inventory = Inventory {
             disk_bytes: self.home.total_bytes().unwrap_or(0),
@@ -47,14 +48,15 @@ impl MetadLink {
         inventory
     }
 
-    /// Returns whether so many copies wait to be listed that the next heartbeat should not wait.
+    /// Returns whether the next heartbeat should follow at once: the session has not listed all
+    /// copies yet, or a full page of changes waits.
     pub(crate) fn has_backlog(&self) -> bool {
         self.health.copies.lock().has_backlog(self.page_copies())
     }
 
-    /// Passes on the orders in the answer to the heartbeat of `sent`. Waits until the core has
-    /// judged each deletion, so that no later heartbeat or session lists a copy that is about to
-    /// go (invariant H1).
+    /// Passes on `orders`, the encoded `Vec<CopyOrder>` in the answer to the heartbeat of `sent`.
+    /// Fails only if they do not decode. Waits until the core has judged each deletion, so that no
+    /// later heartbeat or session lists a copy that is about to go (invariant H1).
     pub(crate) async fn obey(&self, orders: &[u8], sent: SentAt) -> Result<(), MetaError> {
         if orders.is_empty() {
             return Ok(());

@@ -30,6 +30,7 @@ pub struct MetaBackup {
     client: MetaClient,
     /// The data folder.
     home: Arc<dyn Disk>,
+    /// Counts the failed attempts to fetch or store a backup.
     failures: Counter,
 }
 
@@ -44,7 +45,8 @@ impl MetaBackup {
         })
     }
 
-    /// Asks the leader for a newer backup every `interval_ms`. Never returns.
+    /// Asks the leader for a newer backup after every `interval_ms` (at least 10), once the node
+    /// knows its cluster. After a failure the old backup stays. Never returns.
     pub async fn keep_fresh(self: Arc<Self>, interval_ms: u64) {
         let mut was_failing = false;
         loop {
@@ -64,7 +66,7 @@ impl MetaBackup {
         if self.client.seen().is_none() {
             return Ok(());
         }
-        // A backup that is missing or unreadable is simply replaced.
+        // A backup that is missing or has a damaged head is simply replaced.
         let stored = self.open().await.map_or(0, |(version, ..)| version);
         let outcome = self.store(self.client.backup(stored).await?).await;
         if outcome.is_err() {
@@ -119,7 +121,8 @@ impl MetaBackup {
         .await
     }
 
-    /// Answers one stream of a metad. A failure is only logged.
+    /// Answers one stream of a metad: says what the node has seen and whether a leader answers it,
+    /// and then sends the backup if it is newer than metad asks. A failure is only logged.
     pub async fn serve(&self, send: SendStream, receive: RecvStream) {
         let mut writer = FrameWriter::new(send);
         let outcome = self.answer(&mut writer, FrameReader::new(receive)).await;

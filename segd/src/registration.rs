@@ -50,8 +50,9 @@ impl Registration {
         }
     }
 
-    /// Returns the journal's end for a heartbeat. The next registration repeats that number, so
-    /// that newer writes cannot hide a rollback which the heartbeat has shown.
+    /// Returns the number of the journal's last synced entry, for a heartbeat. The next
+    /// registration repeats that number, so that newer writes cannot hide a rollback which the
+    /// heartbeat has shown.
     pub fn journal_end(&self) -> u64 {
         let end = self.journal.synced_through().0;
         self.told_end.store(end, Ordering::Relaxed);
@@ -60,7 +61,10 @@ impl Registration {
 }
 
 impl MetadLink {
-    /// Keeps this process registered for as long as that is possible.
+    /// Registers this process and sends its heartbeats, and retries after failures. Returns
+    /// `Restart`, after updating the file `identity`, if the cluster was founded again, the journal
+    /// was rolled back or the incarnation was too low from the start. Returns `Refused` if metad
+    /// refuses for good, a newer process has replaced this one, or that update fails.
     pub async fn stay_registered(self: Arc<Self>) -> Exit {
         tokio::select! {
             biased;
@@ -197,7 +201,8 @@ impl MetadLink {
         identity.update(move |stored| stored.note_seen(seen)).await
     }
 
-    /// Calls [`Self::store_history`] once in `history_sync_ms`. Never returns.
+    /// Calls [`Self::store_history`] every `history_sync_ms` (at least 10). Only logs failures, and
+    /// never returns.
     pub async fn keep_history_stored(self: Arc<Self>) {
         let mut failing = false;
         loop {

@@ -33,6 +33,7 @@ pub struct Golden {
     entries: Vec<Entry>,
     /// Reads each stored format, by its name.
     loaders: BTreeMap<&'static str, Loader>,
+    /// The names from [`Golden::with_empty`].
     empty_fields: Names,
 }
 
@@ -48,6 +49,7 @@ impl Golden {
     }
 
     /// Leaves lists in fields of these names empty, because made-up elements would be invalid.
+    /// Applies to the types that are added afterwards, and replaces earlier names.
     pub fn with_empty(mut self, fields: Names) -> Self {
         self.empty_fields = fields;
         self
@@ -61,7 +63,8 @@ impl Golden {
         self
     }
 
-    /// Adds one value of a stored type.
+    /// Adds one value of the stored type `name`. `label` tells it from other values of that type.
+    /// Panics if the value does not survive a round trip.
     pub fn stored_value<T: Serialize + DeserializeOwned>(
         mut self,
         name: &'static str,
@@ -96,7 +99,8 @@ impl Golden {
     }
 
     /// Panics if this build cannot read some recorded stored bytes, or writes other bytes than the
-    /// recorded ones. With `SEAM_RECORD` set, it rewrites the file in the second case.
+    /// recorded ones. With `SEAM_RECORD` set, it rewrites the file in the second case, and keeps
+    /// the old bytes of stored types for later builds to read.
     pub fn check(mut self) {
         let text = std::fs::read_to_string(&self.path).unwrap_or_default();
         let (recorded, path) = (parse(&text), self.path.display());

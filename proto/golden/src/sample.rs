@@ -8,6 +8,7 @@ use serde::de::value::{Error, StrDeserializer};
 use serde::de::{self, DeserializeOwned, DeserializeSeed, Deserializer, Visitor};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// Names of fields or variants.
 pub type Names = &'static [&'static str];
 
 /// Returns values of `T` in which each variant of each enum occurs. Each value comes with the name
@@ -30,6 +31,7 @@ pub fn all<T: DeserializeOwned>(empty_fields: Names) -> Vec<(String, T)> {
 
 #[derive(Default)]
 struct Maker {
+    /// The fields whose lists stay empty.
     empty_fields: Names,
     /// The fields and variants that lead to the part being made.
     path: Vec<String>,
@@ -37,6 +39,7 @@ struct Maker {
     turns: BTreeMap<Vec<String>, (usize, usize)>,
     /// The variants made so far, as `Enum::Variant`.
     seen: BTreeSet<String>,
+    /// The first variant in the current value that no earlier value had.
     new_variant: Option<String>,
 }
 

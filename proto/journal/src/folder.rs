@@ -14,9 +14,10 @@ const NAME: &str = "format";
 /// Each build from before the file `format` left one of these files in its data folder.
 const UNVERSIONED_FILES: [&str; 3] = ["incarnation", "member", "on-etcd"];
 
-/// Why this release must not use a data folder. Nothing in the folder was changed.
+/// Why this release must not use a data folder. Only after `Io` may the folder have changed.
 #[derive(Debug, thiserror::Error)]
 pub enum FolderError {
+    /// The folder's storage version is too new or too old. `release` first wrote it here.
     #[error(
         "the folder was written by seamlog {release} (format {format}), and this is seamlog \
          {RELEASE} (format {STORAGE_VERSION}): start seamlog {release}{}; nothing was changed",
@@ -38,9 +39,9 @@ pub enum FolderError {
     Io(io::Error),
 }
 
-/// Checks that this release can read the data folder `home`, and durably marks it with this
-/// storage version. Call
-/// it before anything else touches the folder. Blocks on the disk.
+/// Checks that this release can read the data folder `home`, and durably marks it with this storage
+/// version, so that releases with an older one refuse it. Call it before anything else touches the
+/// folder. Blocks on the disk.
 pub fn claim(home: &dyn Disk) -> Result<(), FolderError> {
     if let Some(text) = whole::read(home, NAME).map_err(FolderError::Io)? {
         let (format, release) = parse(&text).ok_or(FolderError::Damaged)?;

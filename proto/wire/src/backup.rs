@@ -28,7 +28,7 @@ pub fn version_of(backup: &[u8]) -> Option<u64> {
     Some(u64::from_le_bytes(version.try_into().ok()?))
 }
 
-/// Returns the state's snapshot, or `None` if the backup is damaged.
+/// Returns the state's snapshot, or `None` if the backup is damaged or the snapshot is empty.
 pub fn snapshot_of(backup: &[u8]) -> Option<&[u8]> {
     version_of(backup)?;
     verified(&backup[HEAD_BYTES..]).filter(|snapshot| !snapshot.is_empty())
@@ -55,7 +55,8 @@ pub enum BackupMessage {
         /// A leader of the node's cluster has just answered the node.
         has_leader: bool,
     },
-    /// Payload: the next bytes of the backup.
+    /// Payload: the next bytes of the backup, which ends with the stream. The node sends no part if
+    /// it has no newer backup.
     Part,
 }
 

@@ -29,7 +29,8 @@ pub const RELEASE: &str = env!("CARGO_PKG_VERSION");
 /// The deepest nesting that [`load`] accepts, so that bad bytes cannot overflow the stack.
 const DEPTH_MAX: usize = 32;
 
-/// Why bytes did not decode.
+/// Why bytes did not decode. `found` is their version, and `known` the one that this release
+/// writes.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CodecError {
     /// A later release wrote the bytes. They are not damaged: never repair or delete them.
@@ -55,7 +56,7 @@ pub fn store<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
     bytes
 }
 
-/// Decodes what [`store`] wrote. Skips fields that `T` does not have.
+/// Decodes what [`store`] wrote. Skips fields that `T` does not have. Refuses trailing bytes.
 pub fn load<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
     let mut decoder =
         rmp_serde::Deserializer::new(body(bytes, OLDEST_STORAGE_VERSION, STORAGE_VERSION)?);
@@ -86,7 +87,7 @@ pub fn encode<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
     postcard::to_extend(value, vec![MESSAGE_VERSION]).expect("plain data always encodes")
 }
 
-/// Decodes what [`encode`] wrote.
+/// Decodes what [`encode`] wrote. Refuses trailing bytes and any other message version.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
     let (value, rest) = postcard::take_from_bytes(body(bytes, MESSAGE_VERSION, MESSAGE_VERSION)?)
         .map_err(malformed)?;

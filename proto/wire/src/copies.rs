@@ -2,6 +2,10 @@
 //!
 //! Each heartbeat carries an [`Inventory`], and its answer carries [`CopyOrder`]s. A node says only
 //! what it has. The leader knows what the node should have, and closes the difference.
+//!
+//! A closed copy is the complete, synced file of a sealed segment, with a footer. A batch is sound
+//! if its checksum is right. A hole is a range of offsets that no node can read, and a gap entry is
+//! a batch without records that stands for one.
 
 use crate::batch::BatchHeader;
 use crate::mix::SplitMix64;
@@ -53,16 +57,18 @@ pub enum CopyState {
 /// Later ones list only changes. The leader discards what an earlier session told it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Inventory {
+    /// The copies that changed, and then the next page, if any is left.
     pub copies: Vec<(SegmentId, CopyState)>,
     /// The session has now listed every copy of the node at least once.
     pub complete: bool,
-    /// All segments whose [`Fill`] the node has queued or is carrying out.
+    /// All segments whose [`Fill`] is queued or running, or has a failure that did not fit into
+    /// `failed`.
     pub filling: Vec<SegmentId>,
-    /// The fills that failed since the last heartbeat.
+    /// Fills that this session ordered and that failed. The node lists each failure once.
     pub failed: Vec<FailedFill>,
     /// The fastest rate at which the node fills copies.
     pub repair_bytes_per_s: u64,
-    /// The size of the node's data disk.
+    /// The size of the node's data disk; 0 if unknown.
     pub disk_bytes: u64,
 }
 
@@ -77,17 +83,19 @@ pub struct FailedFill {
     pub patched: Option<Digest>,
 }
 
-/// What the leader asks a node to do with one copy.
+/// What the leader asks a node to do with one copy. A node refuses to delete a segment whose view
+/// it has reported as disputed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CopyOrder {
     Fill(Fill),
-    /// Delete a copy that enough other nodes hold. The node obeys only if the order is fresh and
-    /// its view of the segment has the same `holders_version`.
+    /// Delete a copy that enough other nodes hold. The node obeys only if the order is fresh, and
+    /// its view of the segment has the same `holders_version` and does not name it as a holder.
     DeleteSpare {
         segment: SegmentId,
         holders_version: u32,
     },
-    /// Delete a segment that this cluster created and has since trimmed or reclaimed.
+    /// Delete a segment that this cluster created and has since trimmed or reclaimed. The node
+    /// refuses while its view still retains the segment.
     DeleteDiscarded {
         segment: SegmentId,
     },

@@ -2,6 +2,8 @@
 //!
 //! Each request and its answer take one bidirectional stream, so the source keeps no state. The
 //! request's frame names the range and the segment.
+//!
+//! A fill builds a node's copy of a sealed segment from the nodes that have its data, the sources.
 
 use crate::frame::{Family, Message};
 use crate::table::TableSnapshot;
@@ -21,7 +23,8 @@ pub struct Fetch {
 /// What a [`Fetch`] asks for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Wanted {
-    /// The first run of sound batches within `offsets`. One batch may exceed `max_bytes`.
+    /// The first run of intact batches that end within `offsets`, of at most `max_bytes` unless it
+    /// is a single batch. The source may lower `max_bytes`.
     Batches {
         offsets: Range<Offset>,
         max_bytes: u32,
@@ -36,7 +39,7 @@ pub enum Fetched {
     /// Payload: consecutive batches. The source cannot read the wanted offsets before them, or any
     /// of them if the payload is empty.
     Batches,
-    /// The producer table and the offset at which it holds; `None` if the source has none.
+    /// The producer table and the offset at which it holds; `None` if the source can read none.
     Table(Option<(Offset, TableSnapshot)>),
     /// The source cannot answer now. It may still have the data.
     Error(WireError),

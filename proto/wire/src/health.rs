@@ -1,4 +1,8 @@
 //! What metad's leader tells operators about copies: which are lacking, why, and for how long.
+//!
+//! A holder is a node that should have a copy. It fills a lacking copy by reading from other nodes.
+//! A copy is closed once it is complete and synced, and its digest is a hash of its batches. A
+//! range is stuck if its newest segment, the head, cannot be recovered.
 
 use crate::admin::NodeInfo;
 use serde::{Deserialize, Serialize};
@@ -171,6 +175,7 @@ pub struct NodeCheck {
     pub reasons: Vec<String>,
     /// The topics that ask for a single copy and have data on the node.
     pub unprotected: Vec<String>,
-    /// The longest time for which the reservation lasts. `None` if this check made none.
+    /// The longest time for which later checks count the node as absent. `None` if this check made
+    /// no such reservation.
     pub reserved_ms: Option<u64>,
 }

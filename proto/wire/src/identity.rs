@@ -1,4 +1,7 @@
 //! Tells clusters, their histories and the disks of a node apart (ADR 24).
+//!
+//! An operator founds a cluster again, from a backup, when metad has lost its state. An incarnation
+//! is one run of a node's process.
 
 use crate::{Epoch, Incarnation, Offset, SegmentId};
 use serde::{Deserialize, Serialize};
@@ -64,6 +67,7 @@ pub struct HistoryPoint {
     /// The random number of the leader's term in which the state reached `version`. A state that
     /// was restored from a backup reaches the same version under another tag.
     pub term_tag: u64,
+    /// The version of metad's state.
     pub version: u64,
 }
 
@@ -85,7 +89,8 @@ pub struct DiskClaim {
     /// The last incarnation that is known to have registered from this disk, and those that
     /// started on it since. Empty for a new disk, and for one that knows that it lost writes.
     pub earlier: Vec<Incarnation>,
-    /// The number of the journal's last synced entry; 0 if there is none.
+    /// The number of the journal's last synced entry, as the start found it or the latest heartbeat
+    /// told it; 0 if there is none.
     pub journal_end: u64,
 }
 
@@ -105,10 +110,10 @@ pub struct Verdict {
 pub enum Admission {
     /// The registration is committed, at or before `at`.
     Admitted { verdict: Verdict, at: HistoryPoint },
-    /// The higher incarnation `current` has registered.
+    /// Refused, because the higher incarnation `current` of this node has registered.
     Outdated { current: Incarnation },
-    /// This incarnation has reported a longer journal before, up to entry `synced`. Its machine
-    /// was resumed from a snapshot.
+    /// Refused, because this incarnation has reported a longer journal before, up to entry
+    /// `synced`. Its machine was resumed from a snapshot.
     RolledBack { synced: u64 },
     /// The cluster has a newer lineage than the node knows. Nothing was registered.
     FoundedAgain { at: HistoryPoint },

@@ -72,7 +72,7 @@ pub enum MemberState {
 }
 
 impl MemberState {
-    /// Returns true if the member counts toward a majority right now.
+    /// Returns true for the leader and for a voter that has every committed command.
     pub fn is_healthy(self) -> bool {
         matches!(self, MemberState::Leader | MemberState::Follower)
     }

@@ -10,6 +10,7 @@ const SILENT_ROUNDS: u32 = 4;
 
 #[derive(Debug, Default)]
 struct Pings {
+    /// A ping has begun and has neither been answered nor failed.
     in_flight: bool,
     /// The rounds since the oldest unanswered ping was sent. `None` if the last was answered.
     waited: Option<u32>,
@@ -30,7 +31,8 @@ impl Pings {
 pub struct Reach(BTreeMap<NodeId, Pings>);
 
 impl Reach {
-    /// Starts a round among `nodes` and forgets all others. Returns the nodes to ping now.
+    /// Starts a round among `nodes` and forgets all others. Returns those without a ping in flight.
+    /// The caller must ping each of them and then call [`Self::end_ping`].
     pub fn begin_round(&mut self, nodes: &BTreeSet<NodeId>) -> Vec<NodeId> {
         self.0.retain(|id, _| nodes.contains(id));
         let mut due = Vec::new();
@@ -44,7 +46,8 @@ impl Reach {
         due
     }
 
-    /// Ends the ping of `node`. `keeps_up` is its answer, or `None` if the ping failed.
+    /// Ends the ping of `node`. `keeps_up` is its answer, or `None` if the ping failed, in which
+    /// case the node's wait goes on.
     pub fn end_ping(&mut self, node: NodeId, keeps_up: Option<bool>) {
         let Some(pings) = self.0.get_mut(&node) else {
             return;

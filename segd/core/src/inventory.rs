@@ -10,8 +10,11 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The number of the node's copies in each state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CopyCounts {
+    /// Usable replicas whose file has no footer yet, even if metad has sealed their segment.
     pub open: i64,
+    /// Complete copies of sealed segments, with a footer and without known damage.
     pub closed: i64,
+    /// Copies, with or without a footer, that the node cannot fully read or cannot trust.
     pub damaged: i64,
 }
 
@@ -30,7 +33,8 @@ pub struct CopyList {
 }
 
 impl CopyList {
-    /// Records the state of a copy, and lists it again even if the state is the same.
+    /// Records the state of a copy, and lists it again even if the state is the same. `Absent`
+    /// removes the copy.
     pub fn set(&mut self, segment: SegmentId, state: CopyState) {
         let before = if state == CopyState::Absent {
             self.states.remove(&segment)
@@ -59,7 +63,8 @@ impl CopyList {
         self.changed.clear();
     }
 
-    /// Returns at most `limit` copies for the next heartbeat: the changes first, then a page.
+    /// Returns at most `limit` copies for the next heartbeat, the changes first and then a page,
+    /// and counts them as listed. Sets only `copies` and `complete`.
     pub fn next_inventory(&mut self, limit: usize) -> Inventory {
         let state = |id| self.states.get(&id).copied().unwrap_or(CopyState::Absent);
         let changed = std::iter::from_fn(|| self.changed.pop_first()).take(limit);

@@ -131,8 +131,9 @@ impl Agent {
         self.choose_end()
     }
 
-    /// Returns whether the agent must wait for `node` while that lives. A new lineage ends heads
-    /// without asking an operator, so a slow replica must not cost acknowledged records.
+    /// Returns whether the agent must wait for the silent `node` while that lives: no quorum has
+    /// answered, and the segment is from before the cluster was founded again. metad ends such
+    /// heads without asking an operator, so a slow replica must not cost acknowledged records.
     pub fn depends_on(&self, node: NodeId) -> bool {
         let is_silent = !self.has_answered(node) && !self.unable.contains(&node);
         is_silent

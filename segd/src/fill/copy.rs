@@ -1,4 +1,6 @@
 //! Carries out one fill: runs an [`Assembly`] into a partial copy, closes it and installs it.
+//!
+//! A fill builds a node's copy of a sealed segment from the nodes that have its data, the sources.
 
 use super::Fills;
 use crate::node_loop::NodeEvent;
@@ -23,10 +25,11 @@ const VIEW_POLL: Duration = Duration::from_millis(50);
 
 /// What the node loop knows about a fill at one moment.
 pub struct FillFacts {
+    /// metad's latest view of the segment; `None` if the watch has shown none.
     pub view: Option<SegmentView>,
     /// What this node has of the segment.
     pub copy: CopyState,
-    /// The order's sources, as far as metad has published them.
+    /// Those of the order's sources that this node has dialed as peers.
     pub sources: Vec<NodeView>,
 }
 
@@ -35,13 +38,19 @@ struct RunningFill<'a> {
     fills: &'a Fills,
     order: &'a Fill,
     spec: SegmentSpec,
+    /// The segment's first offset.
     start: Offset,
+    /// The segment's end and successor.
     decision: Decision,
+    /// The other nodes among the order's sources whose addresses were known when the fill began.
     sources: Vec<NodeView>,
 }
 
 impl Fills {
-    /// Carries out an order that arrived at `since`. Returns its failure, if it failed.
+    /// Carries out an order that arrived at `since`, and returns its failure. Returns `None` on
+    /// success, and also if the node has the copy already or the segment is being deleted. Fails
+    /// unless a view shows the segment as sealed and held here by `repair_timeout_ms` after
+    /// `since`.
     pub(super) async fn fill(&self, order: &Fill, since: Tick) -> Option<FailedFill> {
         let segment = order.segment;
         let outcome = match self.look_up(order, since).await.transpose()? {

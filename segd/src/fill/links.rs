@@ -1,5 +1,7 @@
 //! The connections to the sources of fills. They share no flow control and no congestion window
 //! with replication, and are dialed on first use.
+//!
+//! A fill builds a node's copy of a sealed segment from the nodes that have its data, the sources.
 
 use anyhow::Context;
 use parking_lot::Mutex;
@@ -13,10 +15,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// A source that failed counts as silent for this many timeouts, unless it answers again.
+/// A source that failed counts as silent for this many timeouts, unless a new dial succeeds.
 const SILENT_TIMEOUTS: u32 = 10;
 
 enum SourceLink {
+    /// A connection to this run of the source's process. It may have closed since.
     Connected(Incarnation, Connection),
     /// The last request failed at this time.
     Failed(Instant),
@@ -38,13 +41,15 @@ impl SourceLinks {
         }
     }
 
-    /// Returns whether `node` has recently failed to answer.
+    /// Returns whether a request to `node` failed within the last `SILENT_TIMEOUTS` timeouts, and
+    /// no dial has succeeded since.
     pub fn is_silent(&self, node: NodeId) -> bool {
         let limit = self.timeout.saturating_mul(SILENT_TIMEOUTS);
         matches!(self.links.lock().get(&node), Some(SourceLink::Failed(at)) if at.elapsed() < limit)
     }
 
-    /// Sends one request and waits for its answer. After a failure the next request dials again.
+    /// Sends one request, even to a silent node, and waits for its answer. After a failure the node
+    /// counts as silent, and the next request dials again. [`Fetched::Error`] is no failure.
     pub async fn ask(
         &self,
         node: &NodeView,

@@ -2,6 +2,8 @@
 //! the shell around [`segd_core::fill`].
 //!
 //! The bytes bypass the node loop and the journal, and travel on connections of their own.
+//!
+//! A fill builds a node's copy of a sealed segment from the nodes that have its data, the sources.
 
 mod copy;
 mod links;
@@ -46,7 +48,7 @@ pub struct Fills {
     filling: Pacer,
     /// Paces what the node reads for others, however many they are.
     serving: Pacer,
-    /// Limits the warnings about failed fills and sources.
+    /// When the last warning about a failed fill or source was logged.
     last_warning: Mutex<Option<seam_wire::Tick>>,
 }
 
@@ -80,26 +82,30 @@ impl Fills {
         })
     }
 
-    /// Queues an order of the leader.
+    /// Queues an order of the leader, in the place of a waiting one for the same segment. Drops it
+    /// if that segment is being filled or the queue is full.
     pub fn order(&self, fill: Fill) {
         self.queue.lock().push(self.clock.now(), fill);
         self.ordered.notify_one();
     }
 
-    /// Adds the fills to a heartbeat's inventory. Call this before listing the copies, so that a
-    /// fill that ends meanwhile appears in at least one of the two lists.
+    /// Adds the fills and the repair rate to a heartbeat's inventory; each failure appears only
+    /// once. Call this before listing the copies, so that a fill that ends meanwhile appears in at
+    /// least one of the two lists.
     pub fn report(&self, inventory: &mut Inventory) {
         inventory.repair_bytes_per_s = self.limits.repair_bytes_per_s;
         self.queue.lock().report(inventory);
     }
 
-    /// Drops the orders that have not begun. Call this before each attempt to open a session.
+    /// Drops the waiting orders, and the failures of all earlier orders. Call this before each
+    /// attempt to open a session, and only after metad has admitted the node: from the first call
+    /// on, fills may read its data.
     pub fn on_new_session(&self) {
         self.is_admitted.store(true, Ordering::Relaxed);
         self.queue.lock().on_session_ended();
     }
 
-    /// Carries out orders until the future is dropped.
+    /// Carries out orders, at most `repair_parallel` at once. Dropping the future aborts them.
     pub async fn run(self: Arc<Self>) {
         let mut running = JoinSet::new();
         loop {

@@ -6,6 +6,7 @@ use seam_transport::clock::Clock;
 use seam_wire::Tick;
 use segd_core::fill::Throttle;
 
+/// Limits the tasks that share it to `repair_bytes_per_s`. A step is one read of batches.
 pub struct Pacer {
     throttle: parking_lot::Mutex<Throttle>,
     /// Held by the task whose step comes next.
@@ -31,7 +32,7 @@ impl Pacer {
         self.throttle.lock().step_bytes()
     }
 
-    /// Waits until a step may begin. Cancel safe.
+    /// Waits until a step may begin, and charges its minimum cost. Steps may overlap. Cancel safe.
     pub async fn begin_step(&self) {
         let _turn = self.turn.lock().await;
         while let Err(at) = self.try_begin_step() {
@@ -39,7 +40,7 @@ impl Pacer {
         }
     }
 
-    /// Notes how many bytes a step has moved.
+    /// Delays later steps for the `bytes` that a step has moved beyond its minimum cost.
     pub fn end_step(&self, bytes: usize) {
         self.throttle.lock().end_step(bytes as u64);
     }

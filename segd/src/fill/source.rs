@@ -1,5 +1,7 @@
 //! Reads this node's data of a sealed segment for a fill, its own or another node's. Any data will
 //! do, even a damaged copy or a lost replica: the receiver proves what it takes.
+//!
+//! A fill builds a node's copy of a sealed segment from the nodes that have its data, the sources.
 
 use super::Fills;
 use crate::listen::StreamContext;
@@ -13,7 +15,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 impl Fills {
-    /// Answers the one request on a stream that the node `from` opened.
+    /// Answers the one request on a stream that the node `from` opened. A request for batches waits
+    /// for the rate limit, and gets one step's worth at most, or a single batch. A failed read
+    /// becomes a retryable [`Fetched::Error`].
     pub async fn serve(from: NodeId, send: SendStream, recv: RecvStream, shared: StreamContext) {
         let (mut reader, mut writer) = (FrameReader::new(recv), FrameWriter::new(send));
         let mut request = match reader.read::<Fetch>().await {
@@ -48,7 +52,8 @@ impl Fills {
         }
     }
 
-    /// Answers a request from this node's disk.
+    /// Answers a request from this node's disk, without a rate limit. Data with another range or
+    /// start counts as none. Fails until metad has admitted the node, but not for damage.
     pub(super) async fn read_local(&self, request: Frame<Fetch>) -> anyhow::Result<Frame<Fetched>> {
         anyhow::ensure!(
             self.is_admitted.load(Ordering::Relaxed),

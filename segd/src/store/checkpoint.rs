@@ -35,6 +35,7 @@ impl Checkpoint {
     };
 
     /// Reads the checkpoint. A missing or damaged one claims nothing, like that of an empty folder.
+    /// Fails if the process lacks memory or file descriptors, or a later release wrote the file.
     pub fn read(dir: &dyn Disk) -> anyhow::Result<Checkpoint> {
         let file = match dir.open(NAME) {
             Ok(file) => file,

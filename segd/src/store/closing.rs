@@ -1,5 +1,8 @@
 //! The two ways to a closed copy: a footer for a complete replica, or a filled file in its place.
 //! Only the file writer takes them, so no write runs at the same time.
+//!
+//! A closed copy is the complete, synced file of a sealed segment, with a footer. A part is the
+//! file `ID.part`, in which a repair (a fill) builds a copy.
 
 use super::contents::Contents;
 use super::file_reader::{FileReader, ReadError};
@@ -21,7 +24,8 @@ type TaggedFile = (Arc<dyn DiskFile>, Tag);
 /// A replica that waits to be closed.
 pub struct Closing {
     pub log: Arc<SegmentLog>,
-    /// When the core asked for it.
+    /// When the wait of `close_delay_ms` begins: at the core's request, or `RETRY_AFTER` after a
+    /// read that must be retried.
     pub since: Instant,
     sealed: SealedSegment,
     /// The producer table at the segment's end, if the core had it.
@@ -41,8 +45,9 @@ impl Closing {
         }
     }
 
-    /// Does a small part of the work, and returns whether none is left. A damaged replica stays
-    /// open. Fails if a write or sync fails.
+    /// Does a small part of the work, and returns whether none is left. The last step writes the
+    /// footer, syncs and tells the core. Returns true without closing if the replica is damaged,
+    /// deleted or closed already. Fails if a write or sync fails.
     pub fn step(&mut self) -> io::Result<bool> {
         let log = Arc::clone(&self.log);
         if log.is_deleted() || log.copy().is_some() {
@@ -134,8 +139,9 @@ impl SegmentLog {
         drop(state);
     }
 
-    /// Renames the segment's closed part over its file. Sets the old file aside if `keep_old`, or
-    /// if it is a closed copy with other records. Call [`Self::confirm_install`] next.
+    /// Renames the segment's closed part over its file. Sets the old file aside as `ID.kept` if it
+    /// is closed with another digest, or not closed and `keep_old`. The copy counts as damaged
+    /// until [`Self::confirm_install`].
     pub(super) fn install(&self, summary: &Summary, keep_old: bool) -> io::Result<()> {
         let _renaming = self.renaming.lock();
         let (disk, name) = (&self.folder.disk, file_name(self.id));

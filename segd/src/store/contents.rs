@@ -28,7 +28,8 @@ pub struct Contents {
 }
 
 impl Contents {
-    /// Adds the batch whose envelope starts at the byte `position`.
+    /// Adds the batch whose envelope starts at the byte `position`, and returns its header. Panics
+    /// if that does not parse.
     pub fn add(&mut self, batch: &[u8], position: u64) -> BatchHeader {
         let header = BatchHeader::parse(batch).expect("the batch was parsed for its envelope");
         if self
@@ -56,6 +57,7 @@ impl Contents {
         position
     }
 
+    /// Sets the index entry for the batch at `base`, however near its neighbors are.
     pub fn add_to_index(&mut self, base: Offset, position: u64) {
         match self.index.binary_search_by_key(&base, |(base, _)| *base) {
             Ok(at) => self.index[at].1 = position,
@@ -63,7 +65,8 @@ impl Contents {
         }
     }
 
-    /// Returns the byte position from which to search for the batch that contains `offset`.
+    /// Returns the byte position from which to search for the batch that contains `offset`; 0 if
+    /// the index has no entry at or before it.
     pub fn position_before(&self, offset: Offset) -> u64 {
         let after = self.index.partition_point(|(base, _)| *base <= offset);
         self.index[..after]

@@ -1,4 +1,7 @@
 //! What the core and repairs ask the store about the copies of sealed segments.
+//!
+//! A closed copy is the complete, synced file of a sealed segment, with a footer. Each read marks
+//! the copy as damaged if it meets damage.
 
 use super::closing::Closing;
 use super::file_writer::FileTask;
@@ -17,8 +20,9 @@ impl Store {
         let _ = self.folder.listener.set(Box::new(listener));
     }
 
-    /// Closes a replica that has all records up to `decision.end`, in the background. `table` is
-    /// the producer table there; the store computes it if the replica goes on beyond that end.
+    /// Closes a replica that has all records up to `decision.end`, in the background and after
+    /// `close_delay_ms`. Does nothing if it is missing or damaged. `table` is the producer table at
+    /// that end; the store computes it if the replica goes on beyond it.
     pub fn close(
         &self,
         spec: SegmentSpec,
@@ -40,11 +44,11 @@ impl Store {
         }
     }
 
-    /// Returns the first run of sound batches that end after `from` and at or below `until`, from
+    /// Returns the first run of intact batches that end after `from` and at or below `until`, from
     /// whatever this node has of the segment. It has one batch, or at most `max_bytes`. If it
     /// starts after `from`, the offsets in between are unreadable here. Blocks.
     ///
-    /// Fails only if a later call may succeed, as when the process is out of file descriptors.
+    /// Fails only if the file may be intact, as when the process is out of file descriptors.
     pub fn read_sound(
         &self,
         segment: SegmentId,
@@ -72,7 +76,8 @@ impl Store {
         self.log(segment)?.origin()
     }
 
-    /// Returns the answer to `Effect::ReadFooter`. Blocks.
+    /// Returns the answer to `Effect::ReadFooter`. It has no table, or 0 bytes, if that piece of
+    /// the footer is unreadable. Blocks.
     pub fn read_footer(&self, segment: SegmentId) -> Input {
         let closed = self.log(segment).and_then(|log| log.copy()?.closed);
         let end = closed.map(|closed| closed.decision.end);

@@ -3,6 +3,9 @@
 //! An entry goes into a file only once it is durable in the journal, so a restart can tell damage
 //! from a torn write (`restore`). To keep the journal's latency steady, the loop writes in small
 //! steps, and syncs and closes files one at a time, with pauses.
+//!
+//! To close a replica is to append the footer to its complete file. To release entries is to let
+//! the journal drop them.
 
 use super::checkpoint::Checkpoint;
 use super::closing::Closing;
@@ -50,7 +53,7 @@ pub struct FileLoop {
     dirty: BTreeMap<SegmentId, UnsyncedWrites>,
     /// The logs whose files this thread keeps open.
     logs: BTreeMap<SegmentId, Arc<SegmentLog>>,
-    /// The replicas to close, oldest first.
+    /// The replicas to close. One that needs another step goes to the back.
     closings: VecDeque<Box<Closing>>,
     /// The segments whose file could not be deleted. The loop keeps trying.
     undeleted: Vec<SegmentId>,
@@ -62,9 +65,11 @@ pub struct FileLoop {
     checkpoint: Checkpoint,
     /// The loop has had [`FileTask::Begin`].
     may_release: bool,
-    /// The earliest times for the next sync or release, step of a closing, and freeing of caches.
+    /// The earliest time for the next sync of a file or release of journal entries.
     sync_at: Instant,
+    /// The earliest time for the next step of a closing.
     close_at: Instant,
+    /// When the loop next frees the caches of decided segments and retries failed deletions.
     free_at: Instant,
     /// The journal or a segment file has failed. The loop discards all tasks and releases nothing.
     failed: bool,

@@ -28,6 +28,8 @@ pub enum ReadError {
         position: u64,
         why: EntryError,
     },
+    /// The footer, or a piece of it, is missing or misplaced, or has another digest than the
+    /// batches.
     #[error("the file of {0} does not match its footer")]
     Mismatch(SegmentId),
     #[error("reading {segment}: {source}")]
@@ -42,8 +44,8 @@ impl ReadError {
         move |source| ReadError::Io { segment, source }
     }
 
-    /// Returns false if the file may be sound: the process lacks resources, or a later release
-    /// wrote the file.
+    /// Returns false if the file may be sound: the process lacks resources, a later release wrote
+    /// the file, or the segment is unknown.
     pub(super) fn is_damage(&self) -> bool {
         match self {
             ReadError::Missing { .. } | ReadError::Mismatch(_) => true,

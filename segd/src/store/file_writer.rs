@@ -39,6 +39,8 @@ pub enum FileTask {
     Install {
         log: Arc<SegmentLog>,
         summary: Box<Summary>,
+        /// Set the old file aside if it is not closed. A closed one is set aside if its digest
+        /// differs.
         keep_old: bool,
         done: oneshot::Sender<std::io::Result<()>>,
     },

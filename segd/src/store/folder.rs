@@ -1,4 +1,7 @@
 //! The folder `segments`, and the names of a segment's files in it.
+//!
+//! A closed copy is the complete, synced file of a sealed segment, with a footer. A repair fills a
+//! copy by reading from other nodes.
 
 use seam_journal::{Disk, DiskFile, whole};
 use seam_wire::SegmentId;
@@ -29,6 +32,7 @@ impl FileKind {
         }
     }
 
+    /// Returns the segment's id with this kind's suffix, such as `7.log` or `7.part`.
     pub fn name(self, segment: SegmentId) -> String {
         format!("{}{}", segment.0, self.suffix())
     }
@@ -118,11 +122,13 @@ impl Folder {
         self.disk.sync_dir()
     }
 
+    /// Logs an error. Neither marks the file nor calls the listener.
     pub fn log_damage(&self, segment: SegmentId, why: &dyn std::fmt::Display) {
         let file = self.path(FileKind::Log, segment);
         tracing::error!(%file, %why, "a segment file is damaged; metad will have it repaired");
     }
 
+    /// Calls the listener on this thread, if one is set.
     pub fn notify(&self, segment: SegmentId) {
         if let Some(listener) = self.listener.get() {
             listener(segment);

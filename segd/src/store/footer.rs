@@ -42,7 +42,9 @@ pub type Tag = [u8; 8];
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Summary {
     pub spec: SegmentSpec,
+    /// The segment's first offset.
     pub start: Offset,
+    /// The segment's end and successor.
     pub decision: Decision,
     pub digest: Digest,
     /// The total size of the batches.
@@ -64,7 +66,9 @@ pub struct Layout {
 #[derive(Clone, Debug)]
 pub struct SealedSegment {
     pub spec: SegmentSpec,
+    /// The segment's first offset.
     pub start: Offset,
+    /// The segment's end and successor.
     pub decision: Decision,
 }
 
@@ -118,13 +122,15 @@ pub fn write(
     Ok(summary)
 }
 
+/// Reads the tag from the file's first envelope, without verifying that envelope.
 pub fn read_tag(file: &dyn DiskFile) -> io::Result<Tag> {
     let mut tag = [0; 8];
     file.read_exact_at(&mut tag, TAG_AT)?;
     Ok(tag)
 }
 
-/// Returns the summary of a closed file, or `None` if the file does not end in a trailer.
+/// Returns the summary of a closed file, or `None` if the file does not end in a trailer with its
+/// tag. Fails on a read error or a damaged summary.
 pub fn read_summary(
     segment: SegmentId,
     file: &Arc<dyn DiskFile>,
@@ -149,7 +155,7 @@ pub fn read_summary(
     read_piece(segment, file, summary_at).map(Some)
 }
 
-/// Fails unless the index and the table are readable.
+/// Fails unless the envelopes of the index and the table are intact. Does not decode them.
 pub fn check_pieces(
     segment: SegmentId,
     file: &Arc<dyn DiskFile>,

@@ -79,7 +79,7 @@ pub(super) struct LogState {
     pub start: Option<Offset>,
     /// What the footer says, if the file has one.
     pub closed: Option<(ClosedCopy, Layout)>,
-    /// A part of the file, or all of it, is unreadable.
+    /// A part of the file, or all of it, is unreadable. Also set while a filled copy is installed.
     pub damaged: bool,
     /// Counts the filled copies that have replaced the file.
     pub generation: u32,
@@ -158,13 +158,15 @@ impl SegmentLog {
         self.published.borrow().deleted.is_some()
     }
 
+    /// Returns the segment's range and first offset, if both are known.
     pub(super) fn origin(&self) -> Option<(RangeId, Offset)> {
         let state = self.state.lock();
         state.range.zip(state.start)
     }
 
     /// Writes neighboring envelopes to their reserved position, without a sync, and shrinks the
-    /// cache towards `cache_bytes`. Only the file writer calls this, in order.
+    /// cache towards `cache_bytes`. Only the file writer calls this, in order. Only writes the
+    /// damage marker if the file is lost, or if a write without batches fails in a damaged file.
     pub(super) fn write_behind(
         &self,
         envelopes: &[RawEnvelope],

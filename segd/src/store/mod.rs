@@ -82,6 +82,7 @@ pub struct Store {
     /// The data directory itself, which holds the small marker files.
     home: Arc<dyn Disk>,
     folder: Arc<Folder>,
+    /// The files `ID.part`, and whether a repair uses each.
     parts: Mutex<parts::Parts>,
     /// The size limit of each segment's cache.
     cache_bytes: usize,

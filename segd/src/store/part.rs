@@ -3,6 +3,9 @@
 //! A part starts with a `Footer` envelope that names the segment's range and offsets, where a
 //! replica has its header. The batches and the footer follow. Nothing reads a part before it is
 //! renamed to `ID.log`.
+//!
+//! A fill builds a node's copy of a sealed segment from the nodes that have its data, the sources.
+//! A copy is closed once it is complete, synced and has a footer.
 
 use super::contents::{Contents, write_envelopes};
 use super::file_reader::FileReader;
@@ -44,11 +47,14 @@ pub enum PartError {
     Io { file: String, source: io::Error },
 }
 
-/// A copy that is being filled. Dropping it keeps the file, so that a later fill can resume.
+/// A copy that is being filled. Dropping it keeps the file for `part_keep_ms`, so that a later fill
+/// can resume.
 pub struct Part {
+    /// Keeps other fills away from the file.
     claim: PartClaim,
     sealed: SealedSegment,
     file: Arc<dyn DiskFile>,
+    /// The index, size and digest of the batches so far.
     contents: Contents,
     /// The byte position for the next batch.
     position: u64,
@@ -61,7 +67,9 @@ pub struct ClosedPart {
 }
 
 impl Store {
-    /// Creates the part of a sealed segment, or resumes it behind its last sound batch. Blocks.
+    /// Creates the part of a sealed segment, or resumes it behind its last intact batch. Starts
+    /// afresh if the old part has a footer, a gap entry or other bounds. Fails with `Busy` while
+    /// another fill has it. Blocks.
     pub fn open_part(
         self: &Arc<Self>,
         spec: SegmentSpec,
@@ -124,8 +132,9 @@ impl Part {
         self.contents.digest
     }
 
-    /// Appends batches that start at [`Self::end`]. Writes none of them if one has a wrong checksum
-    /// or offset. A disk error discards the part. Blocks.
+    /// Appends batches that start at [`Self::end`], without a sync. Writes none of them if one is
+    /// too large or has a wrong checksum or offset, or if the segment was deleted. A disk error
+    /// discards the part. Blocks.
     pub fn append(&mut self, batches: Bytes) -> Result<(), PartError> {
         self.claim.check()?;
         let (base, mut next) = (self.end(), self.end());
@@ -162,8 +171,9 @@ impl Part {
         self.claim.discard();
     }
 
-    /// Syncs the complete part and gives it its footer. Discards it if it does not have `digest`.
-    /// `table` is a source's producer table at the segment's end or start. Blocks.
+    /// Syncs the part and gives it its footer. Refuses an incomplete part, and keeps its file.
+    /// Discards it after a disk error, or if `digest` is given and differs. `table` is a source's
+    /// producer table at the segment's end or start. Blocks.
     pub fn close(
         self,
         digest: Option<Digest>,
@@ -214,6 +224,7 @@ impl Part {
 impl ClosedPart {
     /// Atomically and durably makes the part the node's copy, and tells the core. The file that it
     /// replaces becomes `ID.kept` if it is closed with another digest, or open and `keep_old`.
+    /// Fails if the segment was deleted. Once begun, it goes on even if the caller stops waiting.
     pub async fn install(self, keep_old: bool) -> Result<(), PartError> {
         let ClosedPart { claim, summary } = self;
         let (done, outcome) = oneshot::channel();

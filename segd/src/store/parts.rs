@@ -1,5 +1,7 @@
 //! Tracks the parts in the folder: gives each to one fill at a time, and removes those that nobody
 //! needs any more.
+//!
+//! A part is the file `ID.part`, in which a repair (a fill) builds a copy.
 
 use super::folder::FileKind;
 use super::{PartError, Store};
@@ -14,7 +16,7 @@ pub type Parts = BTreeMap<SegmentId, PartUse>;
 
 #[derive(Clone, Copy, Debug)]
 pub struct PartUse {
-    /// Since when no fill has had the part; `None` while one has it.
+    /// Since when nobody has had the part; `None` while a fill has it or its file is being removed.
     pub idle_since: Option<Instant>,
     /// The part must not be installed, and its file is to be removed.
     pub deleted: bool,
@@ -27,6 +29,8 @@ pub struct PartClaim {
 }
 
 impl PartClaim {
+    /// Claims the part and clears its `deleted` flag. Fails with `Busy` if it is claimed already.
+    /// Touches no file.
     pub fn new(store: &Arc<Store>, segment: SegmentId) -> Result<PartClaim, PartError> {
         let mut parts = store.parts.lock();
         if parts
@@ -46,7 +50,8 @@ impl PartClaim {
         Ok(PartClaim { store, segment })
     }
 
-    /// Calls `action` unless the segment was deleted. No deletion begins during the call.
+    /// Calls `action`, or fails with `Deleted` if the part was cancelled or discarded. No deletion
+    /// begins during the call.
     pub fn unless_deleted(&self, action: impl FnOnce(&Store)) -> Result<(), PartError> {
         let parts = self.store.parts.lock();
         if parts.get(&self.segment).is_none_or(|part| part.deleted) {
@@ -56,17 +61,19 @@ impl PartClaim {
         Ok(())
     }
 
-    /// Fails if the segment was deleted.
+    /// Fails with `Deleted` if the part was cancelled or discarded.
     pub fn check(&self) -> Result<(), PartError> {
         self.unless_deleted(|_| ())
     }
 
-    /// Removes the file. If that fails, [`Store::remove_unused_parts`] tries again.
+    /// Cancels the part and removes its file. If that fails, [`Store::remove_unused_parts`] tries
+    /// again.
     pub fn discard(&self) {
         self.store.cancel_part(self.segment);
         let _ = self.store.folder.remove(FileKind::Part, self.segment);
     }
 
+    /// Adds the part's path to a disk error. Keeps the file.
     pub fn error(&self, source: io::Error) -> PartError {
         let file = self.store.folder.path(FileKind::Part, self.segment);
         PartError::Io { file, source }
@@ -88,15 +95,15 @@ impl Drop for PartClaim {
 }
 
 impl Store {
-    /// Fails a running fill of `segment`. The next check of the folder removes its part. Does not
-    /// block.
+    /// Marks the part of `segment` as deleted, so that a running fill fails at its next write. A
+    /// check of the folder removes the file once no fill has it. Does not block.
     pub fn cancel_part(&self, segment: SegmentId) {
         if let Some(part) = self.parts.lock().get_mut(&segment) {
             part.deleted = true;
         }
     }
 
-    /// Removes the parts that were cancelled or have been idle for `keep`. Blocks.
+    /// Removes the unclaimed parts that were cancelled or have been idle for `keep`. Blocks.
     pub(super) fn remove_unused_parts(&self, keep: Duration) {
         let mut unused = Vec::new();
         for (segment, part) in self.parts.lock().iter_mut() {

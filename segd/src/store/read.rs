@@ -1,4 +1,6 @@
 //! Reads batches from a segment's file, going on behind damage, and records the damage.
+//!
+//! A closed copy is the complete, synced file of a sealed segment, with a footer.
 
 use super::file_reader::{FileReader, ReadError};
 use super::folder::file_name;
@@ -21,10 +23,11 @@ pub(super) struct OpenFile {
     pub file: Arc<dyn DiskFile>,
     /// Tells this file from those that replace it.
     pub generation: u32,
+    /// What the footer says; `None` if the file has none.
     pub closed: Option<(ClosedCopy, Layout)>,
-    /// The byte position up to which the file has batches.
+    /// The byte position at which readers stop. For a damaged file without a footer, its length.
     pub data_end: u64,
-    /// The offset after the last record that the file should have.
+    /// The offset after the last record that the file should have; `None` if none is known.
     end: Option<Offset>,
 }
 
@@ -148,7 +151,8 @@ impl SegmentLog {
         })
     }
 
-    /// Opens the file for reading. Returns `None` if nothing was written to it or it is lost.
+    /// Opens the file for reading. Returns `None` if nothing was written to it, or if it is lost,
+    /// which it records as damage.
     pub(super) fn open(&self) -> Result<Option<OpenFile>, ReadError> {
         let renaming = self.renaming.lock();
         let state = self.state.lock();
@@ -178,7 +182,8 @@ impl SegmentLog {
         self.unless_damaged(generation, open.map_err(ReadError::io(self.id)))
     }
 
-    /// Returns the producer table at the end of a closed copy, or else at the replica's start.
+    /// Returns the producer table at the end of a closed copy, or else at the replica's start;
+    /// `None` if neither is readable.
     pub(super) fn table(&self) -> Result<Option<TableAt>, ReadError> {
         let Some(open) = self.open()? else {
             return Ok(None);
@@ -202,7 +207,8 @@ impl SegmentLog {
         }
     }
 
-    /// Reads the summary of a closed copy.
+    /// Reads the summary of a closed copy. Returns `None` if the copy is not closed, or if the
+    /// summary is unreadable or has changed, which it records as damage.
     pub(super) fn summary(&self) -> Result<Option<Summary>, ReadError> {
         let Some(open) = self.open()?.filter(|open| open.closed.is_some()) else {
             return Ok(None);

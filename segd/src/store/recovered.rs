@@ -60,7 +60,8 @@ pub struct RecoveredSegment {
     bytes: u64,
     /// The journal's envelopes that the file lacks.
     pub missing: Vec<FileWrite>,
-    /// The file began as a part. The journal's entries are those of a replica that it replaced.
+    /// The file began as a repair's `ID.part`. The journal's entries are those of a replica that it
+    /// replaced.
     pub was_filled: bool,
     /// Why the file's valid prefix ends before the file does.
     pub error: Option<ReadError>,
@@ -69,7 +70,9 @@ pub struct RecoveredSegment {
 }
 
 impl RecoveredSegment {
-    /// Reads the file up to its first invalid envelope or unreadable sector.
+    /// Reads the file up to its first invalid envelope, unreadable sector, gap in the offsets or
+    /// footer, and keeps that reason in `error`. Fails if the file's length is unreadable, or for
+    /// an error that is not damage.
     pub fn read(segment: SegmentId, file: Arc<dyn DiskFile>) -> Result<Self, ReadError> {
         let reserved_end = file.bytes().map_err(ReadError::io(segment))?;
         let mut items = FileReader::new(segment, Arc::clone(&file), 0, reserved_end);
@@ -127,7 +130,8 @@ impl RecoveredSegment {
         }
     }
 
-    /// Applies an envelope from the journal, unless the file has it or a gap precedes it.
+    /// Takes an envelope from the journal. Unless the file has it, adds it to `missing`, and also
+    /// applies it if no gap precedes it.
     pub fn replay(&mut self, item: Content, write: FileWrite) {
         let position = write.position;
         let end = position + write.envelope.size() as u64;
@@ -148,7 +152,8 @@ impl RecoveredSegment {
         self.gapless_end < self.reserved_end || self.is_marked || self.spec.is_none()
     }
 
-    /// Gives `log` the state of the file, and caches the batches that only the journal has.
+    /// Gives `log` the state of the file, and caches the batches that only the journal has. If
+    /// durable data is unreadable, it flags and logs the damage and caches nothing.
     pub fn restore_log(&mut self, log: &SegmentLog) {
         // What follows a decision and all its records is a torn footer, or matters as little.
         let is_complete =
@@ -196,7 +201,8 @@ impl RecoveredSegment {
         file.sync_data()
     }
 
-    /// Returns the replica for the core, unless its header is lost.
+    /// Returns the replica for the core, unless its header is lost. Its `tail_known` is false if it
+    /// is damaged, or if a crash may have lost records that it acknowledged before their sync.
     pub fn replica(self, segment: SegmentId, last_stop: &LastStop) -> Option<RestoredReplica> {
         let spec = self.spec.clone()?;
         // If acknowledgements did not wait for the sync, a crash may have lost acknowledged

@@ -43,11 +43,13 @@ pub struct Restore {
     unreadable: Option<(Lsn, String)>,
     /// The journal has written only to segments with lower ids.
     pub opened_below: SegmentId,
+    /// The files `ID.part` that earlier repairs left.
     pub parts: Parts,
 }
 
-/// Starts a restore by reading the files in `folder`. Changes none of their bytes. A damaged file
-/// does not fail the call, but one of a later release does.
+/// Starts a restore by reading the files in `folder`. Changes none of their bytes, but finishes the
+/// renames of an interrupted installation. A damaged file does not fail the call, but one of a
+/// later release does.
 pub fn read_files(folder: &Arc<Folder>) -> anyhow::Result<Restore> {
     let mut restored = Restore {
         folder: Arc::clone(folder),

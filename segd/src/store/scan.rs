@@ -12,12 +12,13 @@ pub struct Scan {
     reader: FileReader,
     /// The offsets that are still to be read.
     offsets: Range<Offset>,
+    /// The index, size and digest of the batches so far.
     pub contents: Contents,
     /// The producer table after the batches so far; `None` if that at the start is unknown.
     pub table: Option<ProducerTable>,
     /// The byte position after the last envelope that was read and accepted.
     pub position: u64,
-    /// One of the batches is a gap entry.
+    /// One of the batches so far is a gap entry, which stands for records that were given up.
     pub has_gap: bool,
 }
 

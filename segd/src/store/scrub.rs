@@ -1,5 +1,8 @@
 //! Looks for damage that no reader has met: it compares the folder with the copies that should be
 //! there, and slowly reads all closed copies.
+//!
+//! A closed copy is the complete, synced file of a sealed segment, with a footer. A part is the
+//! file `ID.part`, in which a repair (a fill) builds a copy.
 
 use super::contents::STEP_BYTES;
 use super::file_reader::{FileReader, ReadError};
@@ -19,7 +22,7 @@ use tokio::time::sleep;
 /// A step counts as at least this much, because small files cost seeks.
 const MIN_STEP_BYTES: u64 = STEP_BYTES / 16;
 
-/// Runs both checks for ever.
+/// Runs both checks for ever. Reads no copies if `scrub_bytes_per_s` is 0.
 pub async fn scrub(store: Arc<Store>, limits: SegdLimits) {
     tokio::join!(watch_folder(&store, &limits), read_copies(&store, &limits));
 }
@@ -85,6 +88,7 @@ pub struct CopyCheck {
     log: Arc<SegmentLog>,
     /// The running scan, with the generation and the digest of its file.
     scan: Option<(Scan, u32, Digest)>,
+    /// The scan has reached the end, met damage, or failed.
     finished: bool,
 }
 
@@ -97,12 +101,13 @@ impl CopyCheck {
         }
     }
 
-    /// Also returns true if the copy is open, deleted or known to be damaged.
+    /// Returns whether the check has ended, or the copy is open, deleted or known to be damaged.
     pub fn is_finished(&self) -> bool {
         self.finished || self.log.is_deleted() || self.log.copy().is_none_or(|copy| copy.damaged)
     }
 
-    /// Reads the next part of the copy, and returns its size. Blocks.
+    /// Reads the next piece of the copy, and returns its size. An error that is not damage is
+    /// logged and ends the check. Blocks.
     pub fn step(&mut self) -> u64 {
         self.try_step().unwrap_or_else(|error| {
             tracing::warn!(%error, "cannot check a copy; the next pass tries again");

@@ -130,7 +130,8 @@ impl Members {
         }
     }
 
-    /// Takes over metad's `list` of its members. Ignores a list that is empty or malformed.
+    /// Replaces the learned members with metad's `list`; those in the settings stay. Ignores a list
+    /// that is empty or malformed.
     pub fn learn(&self, list: &str) {
         let Some(listed) = MemberAddr::parse_list(list) else {
             return;

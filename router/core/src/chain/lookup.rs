@@ -196,7 +196,7 @@ impl Chains {
     }
 
     /// Returns the segment of `offset` if missing copies would explain why nobody serves it: it is
-    /// sealed, or under recovery, or all its nodes are dead.
+    /// sealed and ends after `offset`, or it is unsealed and under recovery or on dead nodes only.
     pub fn may_lack_copies(&self, range: RangeId, offset: Offset) -> Option<&SegmentView> {
         let view = self.segment(self.locate(range, offset)?)?;
         let is_orphaned =

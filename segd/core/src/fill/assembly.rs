@@ -3,6 +3,10 @@
 //! Offsets are a hole only if every source has answered that it cannot read them. After the first
 //! hole the assembly writes nothing more. It reads on, to find all holes and the digest that the
 //! copy would have with a gap entry for each.
+//!
+//! A gap entry is a batch without records that stands for a hole. The order lists the accepted
+//! holes, which an operator has given up; the assembly writes their gap entries and goes on. A
+//! digest is a hash of all batches, and a batch is sound if its checksum is right.
 
 use crate::traps::{self, Trap};
 use bytes::Bytes;
@@ -22,7 +26,7 @@ pub enum FillStep {
     },
     /// Append these batches to the partial copy.
     Write(Bytes),
-    /// The copy is complete, and has the ordered digest.
+    /// The copy is complete, and has the order's digest if the order names one.
     Close,
     /// The batches so far do not fit the digest, the accepted holes or a source. Discard them.
     Mismatch,
@@ -68,8 +72,9 @@ pub struct Assembly {
     unwritten: Option<Bytes>,
 }
 
-/// Returns the order of preference among the sources, for the first attempt and for the one after
-/// each [`FillStep::Mismatch`]. Each source comes first in some attempt.
+/// Returns the order of preference among the sources and `me`, for the first attempt and for the
+/// one after each [`FillStep::Mismatch`]. Each node comes first once, and then the first ranking is
+/// repeated.
 ///
 /// The node `me` prefers its own bytes only if a committed digest will prove them: a replica from a
 /// restored disk can have sound batches that are not the decided ones. `is_silent` tells which
@@ -95,7 +100,7 @@ pub fn source_rankings(
 
 impl Assembly {
     /// Continues a partial copy that lacks the offsets `missing`, has `digest` so far, and has no
-    /// gap entry for any of the order's holes yet.
+    /// gap entry for any of the order's holes yet. Asks only the nodes in `ranking`, in that order.
     pub fn new(order: &Fill, ranking: &[NodeId], missing: Range<Offset>, digest: Digest) -> Self {
         let untried = SourceState::UsefulFrom(missing.start);
         Assembly {
@@ -142,7 +147,8 @@ impl Assembly {
         }
     }
 
-    /// Takes the answer to `Read`. Fails, and asks `node` no more, if the batches are malformed.
+    /// Takes the answer to `Read`. Batches that start later than asked, or none, only show which
+    /// offsets `node` lacks. Fails, and asks `node` no more, if the batches are malformed.
     pub fn on_batches(&mut self, node: NodeId, batches: Bytes) -> Result<(), String> {
         let wanted = self.wanted();
         let headers = verify(&batches, wanted.end);

@@ -1,4 +1,6 @@
 //! The fills that a node has been ordered to do, from the order to the report (invariant H13).
+//!
+//! A fill builds a node's copy of a sealed segment from the nodes that have its data, the sources.
 
 use seam_wire::copies::{FailedFill, Fill, Inventory, MAX_HOLES};
 use seam_wire::{SegmentId, Tick};
@@ -16,12 +18,13 @@ pub struct FillQueue {
     /// The running fills whose order is no longer the leader's latest. Their failures go
     /// unreported, because the leader would take them for the result of another order.
     outdated: BTreeSet<SegmentId>,
+    /// The failures that no inventory has listed yet, oldest first.
     failed: VecDeque<FailedFill>,
 }
 
 impl FillQueue {
-    /// Queues an order, in the place of a waiting one for the same segment. Ignores it if that
-    /// segment is being filled or the queue is full.
+    /// Queues an order, in the place of a waiting one for the same segment. Drops it if the queue
+    /// is full, or if that segment is being filled; the running fill then becomes outdated.
     pub fn push(&mut self, now: Tick, fill: Fill) {
         let has_room = self.waiting.len() + self.failed.len() < MAX_FILLS;
         if let Some(old) = self
@@ -37,7 +40,8 @@ impl FillQueue {
         }
     }
 
-    /// Returns the oldest order with the time of its arrival, unless `parallel` fills are running.
+    /// Marks the oldest order as running, and returns it with the time of its arrival. Returns
+    /// `None` if none waits or `parallel` fills are running.
     pub fn begin(&mut self, parallel: usize) -> Option<(Fill, Tick)> {
         if self.running.len() >= parallel {
             return None;
@@ -47,7 +51,7 @@ impl FillQueue {
         Some((fill, since))
     }
 
-    /// Ends a running fill, and keeps its failure for the next report.
+    /// Ends a running fill. Keeps its failure for the next report, unless the fill is outdated.
     pub fn end(&mut self, segment: SegmentId, failure: Option<FailedFill>) {
         self.running.remove(&segment);
         if !self.outdated.remove(&segment) {
@@ -55,14 +59,16 @@ impl FillQueue {
         }
     }
 
-    /// Forgets the orders that have not begun. The next leader plans for itself.
+    /// Forgets the waiting orders and unreported failures, and marks the running fills as outdated.
+    /// The next leader plans for itself.
     pub fn on_session_ended(&mut self) {
         self.waiting.clear();
         self.failed.clear();
         self.outdated.clone_from(&self.running);
     }
 
-    /// Moves the failures to `inventory`, as far as their holes fit, and lists all other fills.
+    /// Moves failures to `inventory` until their holes number [`MAX_HOLES`] or more. Lists the
+    /// other failures, and the waiting and running fills, as `filling`.
     pub fn report(&mut self, inventory: &mut Inventory) {
         let mut holes = 0;
         while holes < MAX_HOLES

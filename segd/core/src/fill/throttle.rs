@@ -1,4 +1,6 @@
 //! Spreads the copying of a node over small, even steps, so that appends rarely meet one.
+//!
+//! A fill builds a node's copy of a sealed segment from the nodes that have its data, the sources.
 
 use seam_wire::Tick;
 
@@ -21,6 +23,7 @@ pub struct Throttle {
     bytes_per_s: u64,
     /// The journal is slow while its syncs take longer than this on average.
     slow_sync_us: u64,
+    /// The journal was slow in the last finished window.
     is_slow: bool,
     /// The start of the current window, and the journal's sync count and sync time then.
     window: (Tick, u64, u64),
@@ -37,12 +40,12 @@ impl Throttle {
         }
     }
 
-    /// Returns how many bytes one step should move.
+    /// Returns how many bytes one step should move. A slow journal does not change that.
     pub fn step_bytes(&self) -> u32 {
         (self.bytes_per_s / STEPS_PER_S).clamp(MIN_STEP_BYTES, MAX_STEP_BYTES) as u32
     }
 
-    /// Begins a step, or returns the time at which to try again.
+    /// Begins a step and charges its minimum cost, or returns the time at which to try again.
     pub fn begin_step(&mut self, now: Tick) -> Result<(), Tick> {
         if now < self.ready_at {
             return Err(self.ready_at);
@@ -52,12 +55,13 @@ impl Throttle {
         Ok(())
     }
 
-    /// Notes how many bytes a step has moved.
+    /// Delays later steps for the `bytes` that a step has moved beyond its minimum cost.
     pub fn end_step(&mut self, bytes: u64) {
         self.charge(bytes.saturating_sub(self.fee_bytes()));
     }
 
-    /// Takes the number of the journal's syncs since its start, and their total duration.
+    /// Takes the number of the journal's syncs since its start, and their total duration. At the
+    /// end of each window, lowers or restores the rate by that window's average.
     pub fn observe_syncs(&mut self, now: Tick, syncs: u64, total_us: u64) {
         let (since, old_syncs, old_total_us) = self.window;
         if now.since(since) >= SYNC_WINDOW_US {

@@ -1,6 +1,8 @@
 //! The node's closed and damaged copies, and the orders of metad's leader to delete a copy.
 //!
 //! A closed copy needs no replica in memory, so the node keeps only a few numbers for it.
+//!
+//! A copy is closed once its segment is sealed and its file is complete, synced and has a footer.
 
 use super::{Node, Outbox};
 use crate::io::{ClosedCopy, Effect, StoredCopy};
@@ -25,6 +27,7 @@ pub(crate) struct Copies {
 }
 
 impl Copies {
+    /// Returns what the copy's footer says, even if the copy is damaged.
     pub fn closed(&self, segment: SegmentId) -> Option<ClosedCopy> {
         self.stored.get(&segment)?.closed
     }
@@ -46,7 +49,8 @@ impl Copies {
         }
     }
 
-    /// Forgets `segment`, and returns whether it had a closed or damaged copy.
+    /// Forgets `segment`, except that it is disputed. Returns whether it had a closed or damaged
+    /// copy.
     pub fn remove(&mut self, segment: SegmentId) -> bool {
         self.closing.remove(&segment);
         self.waiting.remove(&segment);
@@ -80,8 +84,9 @@ impl Node {
             .map(|id| (*id, self.copy_state(*id)))
     }
 
-    /// Deletes a copy if the order agrees with the node's view. Lists the copy again in any case,
-    /// because the leader counts it as gone until it hears otherwise.
+    /// Deletes a copy if the order agrees with the node's view and the segment is not disputed. For
+    /// a spare, `age_us` must also be below `delete_order_us`. Lists the copy again even if it
+    /// stays, because the leader counts it as gone until it hears otherwise. Ignores a `Fill`.
     pub(super) fn on_delete_order(&mut self, order: &CopyOrder, age_us: u64, out: &mut Outbox) {
         let view = |segment| self.metadata.views.get(&segment);
         let (segment, obey) = match *order {

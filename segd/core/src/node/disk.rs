@@ -69,6 +69,7 @@ impl DiskQueue {
 impl Context<'_> {
     /// Returns whether no other disk of this node can have had a replica of this segment. Otherwise
     /// a new replica would tell a recovery "empty", and acknowledged records could be cut off.
+    /// False before metad's verdict, and once a later process of this node has registered.
     pub fn no_other_disk_had_it(&self) -> bool {
         let replaced = self.metadata.incarnations.get(&self.me) > Some(&self.incarnation);
         self.verdict

@@ -2,6 +2,9 @@
 //!
 //! Only metad's view closes a replica, because an accepted loss can still overrule the primary's
 //! decision. The replica works as before until the shell has closed its file, and is dropped then.
+//!
+//! A closed copy is the complete, synced file of a sealed segment, with a footer. A result of
+//! `Option<()>` only allows early returns, unless its comment says more.
 
 use super::{PeerFrame, ReplicaRole, RestoredReplica, Segment};
 use crate::io::{ClosedCopy, Effect, StoredCopy};
@@ -18,7 +21,8 @@ use seam_wire::table::TableSnapshot;
 const MAX_WAITING: usize = 16;
 
 impl Segment {
-    /// Returns the state of the replica in memory. It is never `Closed`.
+    /// Returns the state of the replica in memory: `Damaged` if it may have lost records that it
+    /// confirmed, `Absent` if there is none, and otherwise `Open`.
     pub fn replica_state(&self) -> CopyState {
         match self.role.replica() {
             Some(replica) if replica.state.tail_known() => CopyState::Open,
@@ -54,7 +58,9 @@ impl Segment {
         Some(())
     }
 
-    /// Takes note that the shell has closed or filled the copy, or found damage in it.
+    /// Records that the shell has closed or filled the copy, or found damage in it, and lists the
+    /// copy again. A closed copy goes on serving tails despite damage. A damaged follower goes out
+    /// of service.
     pub fn on_copy_changed(&mut self, copy: StoredCopy, cx: &mut Context<'_>) {
         cx.copies.closing.remove(&cx.segment);
         cx.copies.stored.insert(cx.segment, copy);
@@ -104,7 +110,9 @@ impl Segment {
     }
 
     /// Answers the requests that waited for the footer of the closed copy. `table` is the producer
-    /// table at its end, if that is readable, and `bytes` the size of its batches.
+    /// table at its end; without it, table requests get no answer. `bytes` is the size of its
+    /// batches. A waiting `Fence` makes a replica of the copy, if metad still shows the segment as
+    /// unsealed.
     pub fn on_footer(
         &mut self,
         table: Option<TableSnapshot>,
@@ -162,7 +170,10 @@ impl Segment {
     }
 }
 
-/// Handles a `TableRequest` or a `Fence` for a closed copy without a replica in memory.
+/// Handles a `TableRequest` or a `Fence` for a closed copy without a replica in memory. A table
+/// request waits for the footer, and so does the fence of an accepted loss while the segment is
+/// unsealed. Any other fence gets metad's decision, or no answer if there is none or a loss was
+/// accepted.
 pub(super) fn on_request(frame: PeerFrame, cx: &mut Context<'_>) -> Option<()> {
     if let Peer::Fence { loss_accepted, .. } = frame.msg {
         let view = cx.view()?;

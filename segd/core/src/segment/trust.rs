@@ -40,7 +40,10 @@ impl Segment {
         }
     }
 
-    /// Returns true if the node must not follow `view`. Logs and reports that once.
+    /// Returns true if the node must not follow `view`: it has another range, start or end than the
+    /// replica, which then goes out of service, or it reclaims a segment that the node knows to be
+    /// in the chain. Logs and reports that once. A view that fits ends the dispute, unless it is
+    /// `Reclaimed`.
     pub(super) fn disputes(&mut self, view: &SegmentView, cx: &mut Context<'_>) -> bool {
         let segment = cx.segment;
         let why = if view.state == SegmentState::Reclaimed && cx.copies.disputed.contains(&segment)

@@ -39,6 +39,7 @@ fn digest(batches: &[Bytes]) -> Digest {
 /// A fill on node 0 of a segment whose true content is `abcd`.
 struct Filling {
     order: Fill,
+    /// The batches of the partial copy so far.
     part: Vec<Bytes>,
     /// The number of batches that came from other nodes.
     pulled: usize,
