@@ -131,7 +131,8 @@ pub enum ConsumeError {
     },
     /// No live node can serve the next record. `error` has the code [`ErrorCode::NoCopy`] with the
     /// offsets, and names the nodes that had them. The consumer reports this once, skips nothing
-    /// and keeps trying. Its other ranges continue.
+    /// and keeps trying. Its other ranges continue. If the record is in a consumer group's own log,
+    /// `range` is 0 and `error` says so.
     #[error("range {range}: {}", describe(.error))]
     NoCopy { range: u32, error: WireError },
     #[error("topic {topic:?}: {detail}")]

@@ -16,6 +16,7 @@ const WINDOW: usize = 1024;
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 pub struct Archive<T> {
+    /// The cluster that has the topic.
     target: T,
     pub topic: String,
     maker: RecordMaker,
@@ -35,7 +36,8 @@ impl<T: Target> Archive<T> {
         })
     }
 
-    /// Appends at least `bytes`, and waits for all acks.
+    /// Appends at least `bytes`, and waits for all acks. Fails if a record gets another offset than
+    /// the next, so nobody else may write to the topic.
     pub async fn grow(&mut self, bytes: u64) -> Result<()> {
         let producer = self.target.producer(&self.topic, Some(TIMEOUT)).await?;
         let offsets = stream::iter(self.records..self.records + bytes.div_ceil(RECORD_BYTES));
@@ -53,6 +55,7 @@ impl<T: Target> Archive<T> {
     }
 
     /// Reads the topic, and claims that every acked record is there, unchanged and in its place.
+    /// The claim also fails if reading does, or if no record was acked.
     pub async fn verify(&self) -> JudgedClaim {
         let (mut read, acked) = (0, self.records);
         let compared = async {

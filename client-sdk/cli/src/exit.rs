@@ -13,11 +13,12 @@ pub enum CheckFailed {
     Healing = 10,
     /// The answer is no, or the cluster needs an operator.
     No = 11,
+    /// metad does not answer, or its leader cannot tell yet.
     Unknown = 12,
 }
 
-/// Ends a command that has `printed` its answer. A reader that closes the pipe early must not turn
-/// a `failure` into success.
+/// Flushes `out`, and returns `failure` as the error, if there is one. An error in `printed` or
+/// from the flush comes first, except that a closed standard output is ignored.
 pub fn finish(printed: Result<()>, failure: Option<CheckFailed>, out: &mut Out) -> Result<()> {
     match printed.and_then(|()| out.flush()) {
         Err(error) if !is_closed_stdout(&error) => Err(error),

@@ -7,14 +7,15 @@ use seam_wire::admin::{AdminChange, AdminRequest};
 use seam_wire::health::{CheckFor, ClusterHealth, NodeCheck};
 
 impl Admin {
-    /// Returns which segments lack copies, why, and how much is left to copy. The size of the
-    /// answer does not depend on the number of segments.
+    /// Returns how many segments lack copies and why, the affected ranges, all nodes, and how much
+    /// is left to copy. It lists no single segments.
     pub async fn health(&self) -> Result<ClusterHealth, Error> {
         self.read("cluster health", AdminRequest::Health).await
     }
 
-    /// Asks whether the node with this id may be stopped or wiped now. Two callers can each get a
-    /// yes for nodes that must not go together; [`Self::reserve_node`] prevents that.
+    /// Asks whether the node with this id may be stopped or wiped now. Topics with a single copy on
+    /// the node prevent a wipe, but not a stop. Two callers can each get a yes for nodes that must
+    /// not go together; [`Self::reserve_node`] prevents that.
     pub async fn check_node(&self, node: u32, purpose: CheckFor) -> Result<NodeCheck, Error> {
         let check = AdminChange::CheckNode {
             node: NodeId(node),

@@ -129,8 +129,9 @@ impl Admin {
         self.read("list nodes", AdminRequest::ListNodes).await
     }
 
-    /// Returns, for each node, the segments that it keeps although no topic has them. They remain
-    /// after the cluster was founded again from an older state.
+    /// Returns, for each node, the number of segments that it keeps although no topic has them, and
+    /// up to 10,000 of their ids. They remain after the cluster was founded again from an older
+    /// state.
     pub async fn list_orphans(&self) -> Result<Vec<NodeOrphans>, Error> {
         self.read("list orphans", AdminRequest::ListOrphans).await
     }
@@ -166,7 +167,8 @@ impl Admin {
         self.change(&what, change).await
     }
 
-    /// Lists the sealed records of the range with index `range` that no live node can read.
+    /// Lists the sealed records of the range with index `range` that no live node can read. The
+    /// answer only counts the segments that nodes are still searching, or that do not fit into it.
     pub async fn sealed_loss(&self, name: &str, range: u32) -> Result<SealedLoss, Error> {
         let query = AdminRequest::SealedLoss {
             name: name.into(),
@@ -193,8 +195,9 @@ impl Admin {
             .await
     }
 
-    /// Starts draining the node with this id, or stops if `drain` is `false`. A draining node gets
-    /// no new segments, and its open segments roll away. Does not wait for these rolls.
+    /// Starts draining the node with this id. A draining node gets no new segments, and its open
+    /// segments roll away. Does not wait for these rolls. If `drain` is `false`, stops the draining
+    /// and cancels a removal of the node.
     pub async fn drain_node(&self, node: u32, drain: bool) -> Result<(), Error> {
         let (what, node) = (format!("drain node {node}"), NodeId(node));
         self.change(&what, AdminChange::DrainNode { node, drain })

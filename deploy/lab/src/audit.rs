@@ -26,9 +26,10 @@ pub struct CopyAudit {
 }
 
 impl Lab {
-    /// Waits until metad calls the cluster healthy, each sealed segment has as many complete and
-    /// equal files as its topic asks for, and no node has a file that should be gone. After
-    /// `timeout`, fails with one thing that is wrong. The cluster should not be under load.
+    /// Waits until metad calls the cluster healthy and moves no copies, each sealed segment has as
+    /// many complete and equal files as its topic asks for, and no node has a stray file other than
+    /// a spare. After `timeout`, fails with one thing that is wrong. Never passes if a topic has
+    /// more segments than metad lists. The cluster should not be under load.
     pub async fn audit(&self, admin: &Admin, timeout: Duration) -> Result<CopyAudit> {
         let began = Instant::now();
         let attempt = async || {

@@ -12,14 +12,15 @@ impl Lab {
         self.add_member_locked(progress).await
     }
 
-    /// Removes the member `name`, stops it and deletes its data. Fails if metad refuses.
+    /// Removes the member `name`, stops it, and deletes its data and certificate. Fails if it is
+    /// unknown or the only one, or if metad refuses.
     pub async fn remove_member(&self, name: &str, progress: &Progress) -> Result<()> {
         let _lock = self.lock()?;
         self.remove_member_locked(name, progress).await
     }
 
-    /// Adds members, or removes the newest ones, until there are `count`. The caller holds the
-    /// lock.
+    /// Adds members, or removes the newest ones, until there are `count`, and notes their names in
+    /// `report`. A failure undoes nothing. The caller holds the lab's lock.
     pub(crate) async fn scale_members(
         &self,
         count: u32,

@@ -16,6 +16,7 @@ pub struct SettingOverride {
     role: LabRole,
     /// The names of the tables and of the key, joined by dots.
     key: String,
+    /// A size or a time that was given with a unit is stored as bytes or milliseconds.
     value: Value,
 }
 

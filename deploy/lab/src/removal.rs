@@ -12,8 +12,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// needs an operator.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Orders the removal of the nodes, except for those that are leaving or gone already. If metad
-/// refuses one, cancels the orders that this call has given.
+/// Orders the removal of the nodes, except for those that are leaving or gone already. If one order
+/// fails, puts the nodes of this call's earlier orders back into use, even drained ones.
 pub async fn order(admin: &Admin, node_ids: &[u32]) -> Result<()> {
     let mut nodes = admin.list_nodes().await?;
     nodes.retain(|node| node_ids.contains(&node.id) && !node.leaving);
@@ -30,7 +30,8 @@ pub async fn order(admin: &Admin, node_ids: &[u32]) -> Result<()> {
 }
 
 /// Waits until metad has forgotten the nodes, however long the copying takes. Fails if somebody
-/// cancels the removal, or if it has stopped and needs an operator.
+/// cancels the removal. Also fails, and leaves the order in place, if for `PATIENCE` metad is
+/// silent or nothing moves in a cluster that needs an operator.
 pub async fn wait(admin: &Admin, node_ids: &[u32], progress: &Progress) -> Result<()> {
     let (mut shown, mut give_up) = (String::new(), Instant::now() + PATIENCE);
     loop {

@@ -1,5 +1,5 @@
-//! Adds and removes segd nodes and routers under load. New services are ready before `client.toml`
-//! names them. A node stops only after metad has moved all its copies to other nodes.
+//! Adds and removes metad members, segd nodes and routers under load. New services are ready before
+//! `client.toml` names them. A node stops only after metad has moved all its copies to other nodes.
 
 use crate::{Lab, LabRole, Progress, Service, Topology, drain, files, ready, removal};
 use crate::{files::write_toml, lifecycle::stop_all, topology::COUNT_MAX};
@@ -43,8 +43,8 @@ pub struct ScaleReport {
 
 impl Lab {
     /// Applies `targets` in order to the running cluster. Shrinking removes the newest services,
-    /// and fails if a topic would have fewer nodes than replicas. A failed growth is undone, but
-    /// earlier targets stay applied.
+    /// and fails if a topic would have fewer nodes than replicas. A failed growth is undone, except
+    /// one of metad. Earlier targets stay applied.
     pub async fn scale(&self, targets: &[ScaleTarget], progress: &Progress) -> Result<ScaleReport> {
         let _lock = self.lock()?;
         let mut report = ScaleReport::default();
@@ -95,7 +95,8 @@ impl Lab {
         self.write_client_file()
     }
 
-    /// Removes the segd node `name`, running or not, as [`Lab::scale`] removes the newest ones.
+    /// Waits until metad has moved all copies off the segd node `name`, running or not. Then stops
+    /// it, and deletes its data and certificate. Fails if a topic would have too few nodes.
     pub async fn remove_node(&self, name: &str, progress: &Progress) -> Result<()> {
         let _lock = self.lock()?;
         let topology = self.topology()?;

@@ -5,7 +5,7 @@ use crate::{Lab, LabRole, ProcessEvent, Signal};
 use anyhow::{Context, Result, bail, ensure};
 use std::{fs, path::PathBuf};
 
-/// A file in which a node stores one segment.
+/// A file in a node's folder `segments` that is named after a segment, with any extension.
 #[derive(Clone, Debug)]
 pub struct SegmentFile {
     /// The id of the segment.
@@ -14,7 +14,8 @@ pub struct SegmentFile {
 }
 
 impl SegmentFile {
-    /// Returns whether the file is a replica or copy, and not an unfinished fill or a marker.
+    /// Returns whether the name ends in `.log`, as that of a replica or copy does. A copy that the
+    /// node is still fetching, or has set aside, has another extension.
     pub fn is_log(&self) -> bool {
         self.path.extension().is_some_and(|ending| ending == "log")
     }
@@ -46,7 +47,7 @@ impl Lab {
         disk.iter().try_for_each(|disk| disk.start())
     }
 
-    /// Lists the segment files of the node `name`, by segment id.
+    /// Lists the segment files of the node `name`, whatever their extension, sorted by segment id.
     pub fn segment_files(&self, name: &str) -> Result<Vec<SegmentFile>> {
         let (dir, mut files) = (self.stored_dir(name)?.join("segments"), Vec::new());
         for entry in fs::read_dir(&dir).context(cannot("list", &dir))? {

@@ -1,5 +1,6 @@
 //! `loadgen repair`: measures how long a local cluster needs to refill a lost disk, and how much
-//! that slows its writers down.
+//! that slows its writers down. A block is a period of load at a fixed rate. A pair is one block
+//! without a repair and one during a repair.
 
 use super::{micros, topic_prefix};
 use crate::cli::{ClusterArgs, LoadArgs, TopicArgs};
@@ -60,7 +61,9 @@ pub struct RepairArgs {
     topic: TopicArgs,
 }
 
-/// Runs the measurement on the cluster of `lab`. `machine` becomes the report's environment.
+/// Runs the measurement on the cluster of `lab`. Creates two topics, and destroys the disk of the
+/// fullest node once, and again for each pair. Fails if metad forbids that. `machine` becomes the
+/// report's environment.
 pub async fn run(
     target: &ClusterTarget,
     args: &RepairArgs,
@@ -197,7 +200,7 @@ impl Victim {
         })
     }
 
-    /// Replaces the disk, unless that would lose records. Returns when the empty node was started.
+    /// Replaces the disk, or fails if metad forbids that. Returns the time of the node's start.
     async fn replace_disk(&self) -> Result<Instant> {
         let NodeInfo { id, name, .. } = self.info().await?;
         let asked = Instant::now();

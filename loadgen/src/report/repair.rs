@@ -1,4 +1,5 @@
-//! The part of the report that `loadgen repair` adds, with its claims. Field names are JSON keys.
+//! The part of the report that `loadgen repair` adds, with its claims. Field names are JSON keys. A
+//! block is a period of load at a fixed rate. A node fills its empty disk from other nodes.
 
 use crate::measure::latency::Summary;
 use crate::report::claim::{self, JudgedClaim};
@@ -16,12 +17,13 @@ pub struct RepairFigures {
     pub node: String,
     /// The size of the sealed segments on that disk.
     pub lost_bytes: u64,
-    /// The node's repair pace.
+    /// The node's configured limit for repairs, not a measured rate.
     pub repair_bytes_per_s: u64,
     /// From the node's start on an empty disk until the cluster was healthy, without load.
     pub repair_us: u64,
     /// The time to read, write and sync the node's segment files on the same file system.
     pub plain_copy_us: u64,
+    /// One for each further loss of the disk, with load. Empty with `--pairs 0`.
     pub pairs: Vec<RepairPair>,
 }
 
@@ -30,14 +32,16 @@ pub struct RepairFigures {
 pub struct RepairPair {
     pub without_repair: Summary,
     pub with_repair: Summary,
-    /// How much the node filled during the block with a repair.
+    /// How much the node had filled when the block with a repair ended.
     pub filled_bytes: u64,
     /// Whether the node was still filling when that block ended.
     pub repair_lasted: bool,
 }
 
 impl RepairFigures {
-    /// Judges the writers' median and p99. Returns no claims if there are no pairs.
+    /// Claims that a repair raises the writers' p50 and p99 by at most the allowed factors, in the
+    /// median pair. A claim that would hold is inconclusive if a repair ended before its block or
+    /// filled nothing. Returns no claims if there are no pairs.
     pub fn claims(&self) -> Vec<JudgedClaim> {
         let p50 = self.claim("repair_spares_p50", P50_RATIO_MAX, |of| of.p50_us);
         let p99 = self.claim("repair_spares_p99", P99_RATIO_MAX, |of| of.p99_us);

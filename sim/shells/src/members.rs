@@ -1,5 +1,5 @@
 //! An operator who wipes, adds and removes metad's members during the load and the other faults.
-//! The operator waits for `seam metad list` to show all members as well before each change.
+//! Before each change, the operator waits until all members vote and are up to date.
 
 use crate::plan::MemberChange;
 use crate::process::{ADDED, Process};
@@ -45,7 +45,8 @@ async fn order(member: u8, order: HostOrder) {
     sleep(PAUSE).await;
 }
 
-/// Carries out `changes`. Fails if one of them does not end with all members voting.
+/// Carries out `changes` in order. Fails if one of them does not end with all members voting, if a
+/// step outlasts `PATIENCE`, or if a committed topic is gone.
 pub async fn operate(config: ClientConfig, changes: Vec<MemberChange>) -> Result<()> {
     let admin = Client::connect(config)?.admin();
     let all_vote = async || {

@@ -78,6 +78,7 @@ impl Process {
         Path::new("/simulated").join(self.to_string())
     }
 
+    /// Returns the name and the address under which others dial this process.
     pub fn peer(self) -> Peer {
         Peer {
             name: self.to_string(),

@@ -1,4 +1,5 @@
-//! Flips bits in segment files and deletes them, without telling their nodes.
+//! Flips bits in segment files and deletes them, without telling their nodes. A holder is a node
+//! that should have a copy of a sealed segment.
 
 use super::coverage::Situation;
 use super::fault::Harm;
@@ -12,7 +13,8 @@ use seam_wire::SegmentId;
 use seam_wire::meta::SegmentView;
 use segd::store::file_name;
 
-/// Harms each segment file of node `n`, open or closed, with a chance of `percent`.
+/// Harms each segment file of the node with index `n` with a chance of `percent`, whether its
+/// segment is open or sealed. Skips empty files.
 pub fn harm_files(n: u8, harm: Harm, percent: u32) {
     for segment in segments_on(n) {
         let file = node_dir(n, "segments").contents(&file_name(segment));
@@ -26,9 +28,11 @@ pub fn harm_files(n: u8, harm: Harm, percent: u32) {
     }
 }
 
-/// Harms all copies of one sealed segment, and returns it. Each flipped bit hits one of the first
-/// `batches` batches, so a repair can often put a whole copy together. With `away_us`, one holder
-/// keeps its copy but is down for that time.
+/// Harms all copies of a random sealed segment, lets the oracle accept losses in it, and returns
+/// it. Does nothing and returns `None` unless some segment with records has all its copies.
+///
+/// Each flipped bit hits one of the first `batches` batches, so a repair can often put a whole copy
+/// together. With `away_us`, one holder keeps its copy but is down for that time.
 pub fn harm_all_copies(harm: Harm, batches: usize, away_us: Option<u64>) -> Option<SegmentView> {
     let view = world(World::pick_closed_segment)?;
     let spared = away_us.map(|down_us| {

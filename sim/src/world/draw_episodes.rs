@@ -1,4 +1,5 @@
-//! Draws the faults from which a cluster has to heal: the plan's episodes, and wrong clocks.
+//! Draws the faults from which a cluster has to heal: the plan's episodes, and wrong clocks. An
+//! episode is a group of faults that begins only when the cluster is healthy.
 
 use super::MS;
 use super::fault::{Fault, Harm, Moment, OldDisk, Triggered};
@@ -6,8 +7,9 @@ use super::plan::Plan;
 use super::process::Proc;
 use super::rng::Rng;
 
-/// Makes the plan fit for episodes. The topic must survive a lost disk, and the load must last for
-/// several repairs. Call this before any fault is drawn.
+/// Makes the plan fit for episodes: draws a replica count and a number of nodes that survive a lost
+/// disk, and spreads half the load over the time of several repairs. May also turn on rebalancing
+/// and the final deletion of the topic. Call this before any fault is drawn.
 pub fn prepare(plan: &mut Plan, rng: &mut Rng) {
     let topic = &mut plan.topic;
     (topic.replicas, topic.ack_quorum) =
@@ -21,7 +23,9 @@ pub fn prepare(plan: &mut Plan, rng: &mut Rng) {
     plan.delete_after_us = rng.percent(15).then(|| rng.below(60 * MS));
 }
 
-/// Adds the episodes, in place of the faults that destroy a disk at a fixed time.
+/// Adds a few episodes, and sometimes a last one that lowers the replica count to 1 or 2. Also
+/// thins out `plan.faults`: removes all that may destroy a named node's disk, and keeps about 20,
+/// 50 or 100 % of the others. Call [`prepare`] first.
 pub fn draw(plan: &mut Plan, rng: &mut Rng) {
     let kept_percent = rng.pick(&[20, 50, 100]);
     plan.faults
@@ -204,7 +208,8 @@ fn during_repair(rng: &mut Rng) -> Fault {
     }
 }
 
-/// May set some wall clocks days ahead or back. A topic without retention then keeps a week.
+/// In a fifth of the plans, adds faults that set random servers' wall clocks days ahead or back. In
+/// these plans, a topic without retention by age gets one of a week.
 pub fn draw_clock_jumps(plan: &mut Plan, rng: &mut Rng) {
     if !rng.percent(20) {
         return;

@@ -1,7 +1,9 @@
-//! Runs the plan's episodes one after another, as an operator would who trusts `seam status`.
+//! Runs the plan's episodes one after another, as an operator would who trusts `seam status`. An
+//! episode is a group of faults that begins only when the cluster is healthy.
 //!
-//! An episode costs no more data than the topic tolerates, but all episodes together may destroy
-//! every disk. Records therefore survive only if repairs work and the leader tells the truth.
+//! Unless it harms all copies of a segment on purpose, an episode costs no more data than the topic
+//! tolerates. But all episodes together may destroy every disk. Records therefore survive only if
+//! repairs work and the leader tells the truth.
 
 use super::coverage::Situation;
 use super::process::id_of;
@@ -14,7 +16,8 @@ use crate::host;
 const PATIENCE_US: u64 = 3_000 * MS;
 const POLL_US: u64 = 10 * MS;
 
-/// Returns when the faults of the last episode have happened.
+/// Injects the episodes, and returns when the faults of the last one have ended. Skips the rest if
+/// the cluster stays unhealthy for `PATIENCE_US`. Panics if an episode outlasts the run's deadline.
 pub async fn run() {
     let plan = plan();
     for (index, faults) in plan.episodes.iter().enumerate() {
@@ -42,7 +45,7 @@ pub async fn run() {
     }
 }
 
-/// Counts `fault` as a part of the current episode until it returns.
+/// Keeps the current episode from ending, from this call until the returned future has completed.
 pub fn track(fault: impl Future<Output = ()>) -> impl Future<Output = ()> {
     world(|world| world.running_faults += 1);
     async {
@@ -52,9 +55,9 @@ pub fn track(fault: impl Future<Output = ()>) -> impl Future<Output = ()> {
 }
 
 impl World {
-    /// Returns whether the leader has said after `since` that the cluster is healthy and that all
-    /// nodes are live. No leader can know of a process before it registers, or of a flipped bit
-    /// before somebody reads it, so this also waits for those.
+    /// Returns whether the leader's latest answer came after the time `since` (in microseconds) and
+    /// was "healthy", all nodes were admitted before it, and none is leaving. Until the faults end,
+    /// no node may have a harmed copy either, because the leader may not know of that yet.
     pub(super) fn looks_healthy(&self, since: u64) -> bool {
         let Some(said_at) = self.oracle.health.healthy_at.filter(|at| since < *at) else {
             return false;

@@ -114,15 +114,18 @@ pub enum Fault {
     BreakLink { a: u8, b: u8 },
     /// Each connection of the process breaks with a chance of `percent`.
     BreakPipes { who: Proc, percent: u32 },
-    /// From now on the wall clock of the process is this number of days ahead.
+    /// From now on the wall clock of the process is this number of days ahead, or behind if
+    /// negative. Its timers do not notice.
     ClockJump { who: Proc, days: i16 },
-    /// After `age_us` the node restarts with its disk as it is now.
+    /// After `age_us` the node restarts with its disk as it is now, unless the disk is blank or
+    /// nobody could notice the loss.
     OldDisk {
         node: u8,
         kind: OldDisk,
         age_us: u64,
     },
-    /// The node restarts with the disk of another node or another cluster, and later with its own.
+    /// The node restarts with a copy of another node's disk, and after `for_us` with its own. With
+    /// `other_cluster`, the copy says that it is this node's in another cluster.
     ForeignDisk {
         node: u8,
         other_cluster: bool,
@@ -130,8 +133,9 @@ pub enum Fault {
     },
     /// Each segment file of the node is harmed with a chance of `percent`.
     HarmFiles { node: u8, harm: Harm, percent: u32 },
-    /// Each copy of one sealed segment is harmed in one of its first `batches`, and an operator
-    /// accepts any loss. With `away_us`, one holder is down for that time instead.
+    /// Each copy of one sealed segment is deleted, or damaged in one of its first `batches`, and an
+    /// operator accepts any loss. With `away_us`, one node keeps its copy but is down for that
+    /// time.
     HarmAllCopies {
         harm: Harm,
         batches: usize,

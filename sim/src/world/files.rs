@@ -15,6 +15,7 @@ use std::ops::Range;
 /// A batch whose checksum is right.
 pub struct SoundBatch {
     pub header: BatchHeader,
+    /// The whole batch with its header, without the file's envelope around it.
     pub bytes: Bytes,
     /// The byte position of the batch in its file.
     pub position: usize,
@@ -31,13 +32,14 @@ pub fn sealed_offsets(view: &SegmentView) -> Option<Range<Offset>> {
     Some(view.state.retained_start()?..view.state.decision()?.end)
 }
 
-/// Returns the segments of which node `n` has a file.
+/// Returns the segments of which the node with index `n` has a file; none if listing fails.
 pub fn segments_on(n: u8) -> Vec<SegmentId> {
     let names = node_dir(n, "segments").list().unwrap_or_default();
     names.iter().filter_map(|name| segment_of(name)).collect()
 }
 
-/// Returns the sound batches in the node's file of `segment`, or `None` if it has no such file.
+/// Returns the batches with a right checksum in the node's file of `segment`, also those behind
+/// damage. `None` if it has no such file.
 pub fn sound_batches(node: NodeId, segment: SegmentId) -> Option<Vec<SoundBatch>> {
     let file = Bytes::from(node_dir(index_of(node), "segments").contents(&file_name(segment))?);
     let (mut batches, mut at) = (Vec::new(), 0);
@@ -60,7 +62,8 @@ pub fn sound_batches(node: NodeId, segment: SegmentId) -> Option<Vec<SoundBatch>
     Some(batches)
 }
 
-/// Returns the digest of the node's file, or `None` unless it has all of the sealed segment.
+/// Returns the hash of the segment's batches in the node's file. `None` unless the segment is
+/// sealed and retained, and the file has all its batches undamaged.
 pub fn digest_on(node: NodeId, view: &SegmentView) -> Option<Digest> {
     let (mut rest, mut digest) = (sealed_offsets(view)?, Digest::EMPTY);
     for batch in sound_batches(node, view.spec.id)? {

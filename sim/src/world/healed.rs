@@ -1,4 +1,5 @@
-//! Judges from the disks whether the cluster has healed at the end of a run.
+//! Judges from the disks whether the cluster has healed at the end of a run. A holder is a node
+//! that should have a copy of a sealed segment, and a spare is a copy on another node.
 
 use super::World;
 use super::coverage::Situation;
@@ -10,8 +11,9 @@ use seam_wire::meta::SegmentView;
 use std::collections::BTreeMap;
 
 impl World {
-    /// Describes what keeps the cluster from being healed; empty if nothing does. The leader must
-    /// say healthy, and each sealed segment must be on its holders' disks and on no others.
+    /// Describes the first thing that keeps the cluster from being healed; empty if nothing does.
+    /// The leader must say healthy, and each sealed segment must be whole on as many holders as the
+    /// topic asks for. No partial copy may be left, and a spare only after an accepted loss.
     pub(super) fn unhealed(&self) -> String {
         let health = &self.oracle.health;
         if !self.looks_healthy(health.log_changed_at) {
@@ -31,7 +33,8 @@ impl World {
         flaw.or_else(leftover).unwrap_or_default()
     }
 
-    /// Describes what is left of a deleted topic; empty if nothing is.
+    /// Describes one segment in metad or one file that is left of the deleted topic; empty if none
+    /// is.
     pub(super) fn undeleted(&self) -> String {
         let known = self
             .meta
@@ -73,7 +76,8 @@ impl World {
         Some(format!("{node} still has the file {name}"))
     }
 
-    /// Asserts that the holders of each sealed segment have the same bytes.
+    /// Asserts that the holders of each sealed segment have the same bytes, but skips missing and
+    /// damaged batches. Also counts the segments that survived harm, for the coverage report.
     pub(super) fn compare_copies(&mut self) {
         for view in Vec::from_iter(self.sealed()) {
             let (id, mut reference) = (view.spec.id, BTreeMap::new());

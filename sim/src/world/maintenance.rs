@@ -1,5 +1,5 @@
 //! What the operator does about copies: wipes and removes nodes, changes the replica count, gives
-//! up unreadable records and deletes the topic.
+//! up unreadable records and deletes the topic. `n` is the index of a node.
 
 use super::coverage::Situation;
 use super::episodes::track;
@@ -22,7 +22,8 @@ const TRIES: u32 = 20;
 /// A reader hears within this time that no node has its records (invariant H12).
 const NO_COPY_US: u64 = 10_000 * MS;
 
-/// Runs `work` in the operator's process, as a part of the current episode.
+/// Starts `work` in the operator's process. The current episode (group of faults) lasts until it
+/// returns. Does nothing if the operator has not created the topic yet.
 pub fn start<F: Future<Output = ()> + 'static>(work: impl FnOnce(Client) -> F) {
     if let Some(client) = world(|world| world.operator.clone()) {
         host::start(Proc::Client(0), track(work(client)));
@@ -40,10 +41,12 @@ async fn try_for_a_while(request: impl AsyncFn() -> bool) -> bool {
     false
 }
 
+/// Asks all ranges to roll. Gives up silently after `TRIES` failures.
 pub async fn roll(client: Client) {
     try_for_a_while(async || client.admin().roll_topic(TOPIC, None).await.is_ok()).await;
 }
 
+/// Alters the topic, and does not wait for the copies. Gives up silently after `TRIES` failures.
 pub async fn set_replicas(client: Client, replicas: u8, ack_quorum: u8) {
     let patch = AlterTopic {
         replicas: Some(replicas),
@@ -53,11 +56,12 @@ pub async fn set_replicas(client: Client, replicas: u8, ack_quorum: u8) {
     try_for_a_while(async || client.admin().alter_topic(TOPIC, patch).await.is_ok()).await;
 }
 
+/// Orders the node's removal, and does not wait for it. Gives up silently after `TRIES` failures.
 pub async fn remove(client: Client, n: u8) {
     try_for_a_while(async || client.admin().remove_node(id_of(n).0).await.is_ok()).await;
 }
 
-/// Starts a node again that metad has just forgotten, with or without its old disk.
+/// Restarts a node that metad has just forgotten, in half of the cases with a blank disk.
 pub fn rejoin(n: u8) {
     let who = Proc::Segd(n);
     if draw(who, |rng| rng.percent(50)) {
@@ -67,7 +71,8 @@ pub fn rejoin(n: u8) {
     }
 }
 
-/// Wipes the disk of node `n` as soon as metad has reserved the node for that.
+/// Asks metad up to `TRIES` times to reserve node `n` for a wipe, and then restarts the node with a
+/// blank disk. Wipes nothing without a yes, or if the reservation has already ended.
 pub async fn wipe(client: Client, n: u8) {
     let is_reserved = async || {
         let check = client
@@ -89,8 +94,9 @@ pub async fn wipe(client: Client, n: u8) {
     }
 }
 
-/// Reads a segment whose copies are all harmed, and from then on accepts each loss that metad lists
-/// in its range. Never names an absent node.
+/// Reads a segment whose copies are all harmed, and panics if the reader gets neither the records
+/// nor a reason in time. Then starts a task that accepts each loss that metad lists in the range,
+/// for the rest of the run. It never gives up records that an absent node may have.
 pub async fn rescue(client: Client, view: SegmentView) {
     let range = world(|world| world.range_index(view.spec.range));
     // Until the other faults have ended, the reader may not reach a router.
@@ -142,6 +148,7 @@ async fn read(client: &Client, range: u32, view: &SegmentView) {
     }
 }
 
+/// Repeats the request until metad no longer has the topic. Does not wait for the nodes' files.
 pub async fn delete_topic(client: Client) {
     while world(|world| world.meta.topic_named(TOPIC).is_some()) {
         let _ = client.admin().delete_topic(TOPIC).await;

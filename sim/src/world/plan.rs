@@ -178,8 +178,8 @@ pub struct Plan {
     pub candidates: u32,
     /// Each fault with its start time in microseconds, sorted by time.
     pub faults: Vec<(u64, Fault)>,
-    /// Groups of faults. Each begins when the cluster is healthy after the one before, and its
-    /// times count from there.
+    /// Groups of faults, each fault with its delay in microseconds. A group begins when the cluster
+    /// is healthy after the one before. If that takes too long, the remaining groups are skipped.
     #[serde(default)]
     pub episodes: Vec<Vec<(u64, Fault)>>,
     /// Whether metad moves copies to even out the disks.

@@ -362,6 +362,7 @@ impl World {
     }
 }
 
+/// Downcasts a core, an input or an effect. Panics if it is no `T`.
 pub(super) fn cast<T: Any>(value: &dyn Any) -> &T {
     value.downcast_ref().expect("the process has one core")
 }

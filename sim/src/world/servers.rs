@@ -16,9 +16,13 @@ use serde_json::{Value, json};
 use std::future::pending;
 
 const HEARTBEAT_MS: u64 = 100;
+/// The time that metad gives a node to report a new replica, or its complete copy after a seal.
 pub const CATCH_UP_MS: u64 = 400;
+/// A node refuses to delete a surplus copy if the order answers a heartbeat of this age.
 pub const DELETE_ORDER_US: u64 = 150 * MS;
+/// The most copies that one heartbeat lists.
 pub const INVENTORY_COPIES: usize = 8;
+/// The most orders to fetch a copy that metad lets wait on one node.
 pub const QUEUED_FILLS: usize = 6;
 
 /// The keys under `[limits]` that decide how soon a service gets past a failure.
@@ -243,6 +247,7 @@ async fn run_router(who: Proc) {
     pending().await
 }
 
+/// Returns the settings of the node with index `n` under the current plan.
 pub fn segd_config(n: u8) -> segd::SegdConfig {
     // Only episodes harm segment files, and other runs are faster without the search for that.
     let scrub_ms = if plan().episodes.is_empty() {

@@ -45,7 +45,8 @@ pub struct NodeShadow {
     pub lost_below: SegmentId,
     /// Whether a fault may have changed synced data on this disk.
     pub corrupted: bool,
-    /// The newest replica of which a corrupted journal has lost something since the last verdict.
+    /// The newest replica of which a corrupted journal has lost something since metad last admitted
+    /// the node.
     pub newest_loss: Option<SegmentId>,
     /// The closed copies that the oracle has found whole on this disk.
     pub closed: BTreeSet<SegmentId>,
@@ -66,9 +67,9 @@ pub struct NodeShadow {
 pub struct ProcessShadow {
     /// Whether the core has had its first input.
     pub has_stepped: bool,
-    /// 0 before that input.
+    /// The core's incarnation; 0 before its first input.
     pub incarnation: Incarnation,
-    /// When the core received the verdict on its disk.
+    /// When the core heard that metad has admitted the node, in simulated microseconds.
     pub admitted_at: Option<u64>,
     /// Whether the current input can make the node answer for more replicas.
     pub may_vouch_anew: bool,

@@ -17,10 +17,11 @@ use std::path::Path;
 /// How long a node is down while its disk is changed.
 const SWAP_US: u64 = 5 * MS;
 
-/// Copies the disk of node `n` now, and puts the copy in its place `age_us` later.
+/// Copies the disk of node `n` now, or the folder that `kind` names, and restarts the node on that
+/// copy `age_us` later. `Cloned` and `Former` also restart it now, `Former` on a blank disk.
 ///
-/// Nobody can notice the loss of writes that metad has not heard of (ADR 24). In that case the node
-/// keeps its disk.
+/// Nothing comes back if the disk is blank or unreadable now, or if that would lose only writes
+/// that metad has not heard of, because nobody could notice it (ADR 24).
 pub async fn bring_back(n: u8, kind: OldDisk, age_us: u64) {
     let who = Proc::Segd(n);
     if matches!(kind, OldDisk::Cloned | OldDisk::Former) {
@@ -60,8 +61,9 @@ fn journal_reach(n: u8) -> Option<(Incarnation, u64)> {
     Some((identity.incarnation, store.journal().synced_through().0))
 }
 
-/// Runs node `n` for `for_us` on a copy of its neighbor's disk. With `other_cluster`, the disk says
-/// that it is this node's in another cluster. Asserts that no segment is deleted from it.
+/// Restarts node `n` on a copy of the next node's disk, and after `for_us` on its own. With
+/// `other_cluster`, the copy says that it is this node's in another cluster. Asserts that no
+/// segment is deleted from it. Does nothing unless metad has admitted the next node's disk.
 pub async fn mount_foreign(n: u8, other_cluster: bool, for_us: u64) {
     let (who, donor) = (Proc::Segd(n), (n + 1) % plan().sizes.segds);
     let Ok(Some(mut identity)) = Identity::read(&node_dir(donor, "")) else {
@@ -116,7 +118,8 @@ impl World {
         }
     }
 
-    /// Forgets what the disk of node `n` held, because another disk has taken its place.
+    /// Forgets what the disk of node `n` held, because another disk has taken its place. The oracle
+    /// then excuses the node's losses in all existing segments. Counts `situation` as reached.
     pub(super) fn on_disk_swapped(&mut self, n: u8, situation: Situation) {
         trace!(self, "{:?}: {}", Proc::Segd(n), situation.description());
         self.reached(situation, true);

@@ -1,11 +1,12 @@
-//! Puts the state of copies into words, for `seam status`, `seam nodes` and `seam topic`.
+//! Puts the state of copies into words, for `seam status`, `seam nodes` and `seam topic`. A holder
+//! is a node that should have a copy of a segment. It fills a lacking copy from other nodes.
 
 use crate::units::{bytes_rough, count, span};
 use seam_wire::NodeId;
 use seamlog::{CopyCondition, CopyHealth, HealthState, HolderInfo, NodeInfo};
 use std::time::Duration;
 
-/// Returns the counts in one line, such as `9 sealed segments: 2 under-replicated (2 away); …`.
+/// Returns the counts in one line, such as `9 sealed segments, 2 under-replicated (2 away); …`.
 pub fn summary(copies: &CopyHealth) -> String {
     let causes = counted(&[
         (copies.missing, "missing"),
@@ -52,7 +53,8 @@ fn work_left(bytes: u64, seconds: Option<u64>) -> String {
     format!("{} to copy{}", bytes_rough(bytes), time.unwrap_or_default())
 }
 
-/// Returns one line with the remedy for each problem that the cluster cannot solve by itself.
+/// Returns one line with a remedy for each of these kinds of segments that exists: unreadable, with
+/// differing copies, or without a node for another copy.
 pub fn remedies(copies: &CopyHealth) -> impl Iterator<Item = String> {
     let all = [
         (
@@ -74,7 +76,8 @@ pub fn remedies(copies: &CopyHealth) -> impl Iterator<Item = String> {
     present.map(|(segments, text)| format!("{} {text}", count(segments, "segment")))
 }
 
-/// Says what happens to a node's copies, or what the node needs. `None` if there is nothing to say.
+/// Describes the first that applies: the node is leaving, is dead, has a failed disk, is filling,
+/// or lacks open segments. `None` if nothing does.
 pub fn node_activity(node: &NodeInfo) -> Option<String> {
     let (name, copies) = (&node.name, &node.copies);
     let held = count(copies.held, "sealed segment");

@@ -45,6 +45,8 @@ Examples:
 }
 
 impl MetadCommand {
+    /// Runs the command. `Add` does not wait for the member, and `Remove` fails for an unknown
+    /// name. Both fail if metad keeps its log in etcd.
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
         let admin = session::open(global)?.admin();
         match self {

@@ -7,7 +7,8 @@ use seamlog::{ConsumeError, ConsumedRecord};
 use serde::Serialize;
 
 /// Prints one item of a consumer's stream and returns the number of records printed, 1 or 0. An
-/// error after which the stream continues becomes a warning; any other error is returned.
+/// error after which the stream continues becomes a warning, but `NoCopy` only with `follow`. Any
+/// other error is returned.
 pub fn print(
     item: Result<ConsumedRecord, ConsumeError>,
     follow: bool,

@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 const SEARCH_WAIT: Duration = Duration::from_secs(10);
 const SEARCH_POLL: Duration = Duration::from_millis(250);
 
-/// Lists the unreadable records of a range.
+/// Returns the unreadable records of a range. Asks again for up to `SEARCH_WAIT` while nodes are
+/// still searching or an error is retryable. After that the list may be incomplete.
 pub async fn list(admin: &Admin, topic: &str, range: u32) -> Result<SealedLoss> {
     let since = Instant::now();
     loop {
@@ -24,7 +25,8 @@ pub async fn list(admin: &Admin, topic: &str, range: u32) -> Result<SealedLoss> 
     }
 }
 
-/// Gives up the records that the user has confirmed, and prints them.
+/// Gives up the records that the user has confirmed, for good, and prints them. Fails if their list
+/// has changed, or has an absent node that `consent` does not name.
 pub async fn accept(
     admin: &Admin,
     topic: &str,

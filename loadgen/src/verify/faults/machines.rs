@@ -1,5 +1,6 @@
-//! Faults that take a disk or a machine away for good. Each leaves the cluster with as many nodes
-//! and members as before.
+//! Faults that take a disk or a machine away for good. Each ends by waiting for a new ack, and if
+//! it succeeds, leaves the cluster with as many nodes and members as before. The head is the open
+//! segment of the loaded topic, and `choice` is any random number.
 
 use super::Attempt;
 use anyhow::{Context, Result};
@@ -17,7 +18,8 @@ impl Attempt<'_> {
         self.survive().await
     }
 
-    /// Adds a node and removes the head's primary. If `is_dead`, first destroys the primary's disk.
+    /// Adds a node and removes the head's primary. If `is_dead`, kills the primary and destroys its
+    /// disk before the removal. Fails if the removal outlasts the injector's timeout.
     pub(super) async fn replace_node(&mut self, is_dead: bool) -> Result<()> {
         let (silent, limit) = (Progress::silent(), self.injector.timeout);
         let nodes = self.lab.topology()?.of(LabRole::Segd).count() as u32;
@@ -44,7 +46,7 @@ impl Attempt<'_> {
         self.survive().await
     }
 
-    /// Adds a metad member, and removes the old one that `choice` picks.
+    /// Adds a metad member, removes the old one that `choice` picks, and waits for a roll.
     pub(super) async fn replace_member(&mut self, choice: usize) -> Result<()> {
         let victim = &self.pick_member(choice).await?;
         self.record_hit(victim, self.now_us());

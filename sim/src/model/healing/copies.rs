@@ -3,6 +3,9 @@
 //! Faults harm the copy of one node, and that of another only after the leader has said that the
 //! segment is replicated again. A good copy must then always be left. The nodes are more careless
 //! than real ones: they may obey any order to delete, however late.
+//!
+//! A holder is a node that should have a copy, and a spare is a copy on another node. A closed copy
+//! is complete and synced. A fill fetches a copy from other nodes, its sources.
 
 use super::explore::{Protocol, only_if};
 use super::leader::{Decisions, Heard, NODES, decide};
@@ -22,6 +25,7 @@ enum File {
     Good,
     /// The file is damaged, and the node does not know yet.
     Rotten,
+    /// The file is damaged, and the node knows it.
     Damaged,
 }
 
@@ -40,7 +44,8 @@ struct Node {
     file: File,
     is_down: bool,
     restarts: u8,
-    /// The registered incarnation has had a closed copy and has not deleted it.
+    /// Whether the leader may count this copy: the registered incarnation has had a closed copy and
+    /// has not deleted it. A fault may have harmed it since.
     may_count: bool,
     /// The sources of the running fill, one bit for each node.
     filling: Option<u8>,
@@ -50,8 +55,10 @@ struct Node {
 
 #[derive(Clone, Default, Hash)]
 pub struct State {
+    /// metad's committed state.
     meta: MetaId,
     nodes: [Node; NODES],
+    /// What each node has told the leader about its copy; `None` if it has no session.
     heard: Heard,
     /// The command that the leader has proposed and the log has not committed.
     proposal: Option<Rc<Command>>,
@@ -59,34 +66,49 @@ pub struct State {
     harmed: Option<u8>,
 }
 
-/// The number is the index of a node.
+/// The number is the index of a node. `Crash` and all later steps are faults.
 #[derive(Clone, Copy, Debug)]
 pub enum Step {
+    /// A node that is down starts and registers, or a running one that metad takes for dead does.
     Register(u8),
+    /// The node reports its copy, and receives the leader's order to fill or delete, if any.
     Heartbeat(u8),
+    /// The running fill ends. It yields a copy only if a running source has a good one.
     Fill(u8),
+    /// The node obeys its order to delete.
     Delete(u8),
+    /// The node drops its order to delete, and keeps the file.
     KeepSpare(u8),
+    /// The running node finds out that its file is damaged.
     Scrub(u8),
+    /// The leader declares a node dead that is down.
     NoticeDeath(u8),
+    /// The leader proposes its next command, unless one is pending.
     Propose,
+    /// metad applies the pending command, or refuses it.
     Commit,
     Crash(u8),
     /// The leader declares a running node dead.
     Silence(u8),
+    /// A node with a good copy loses it and goes down.
     LoseDisk(u8),
-    /// The node gets an old disk or a clone, which has the copy.
+    /// The node goes down and gets an old disk or a clone, which has a good copy.
     BringBack(u8),
+    /// A good file becomes `Rotten`.
     FlipBit(u8),
+    /// An operator orders the removal of the node.
     Remove(u8),
-    /// The replica count changes between 2 and 3.
+    /// The replica count changes between 2 and 3. Impossible while a node is leaving.
     ChangeReplicas,
+    /// The leader forgets all that it has heard, and its pending command is lost.
     NewLeader,
 }
 
+/// The model. It has only caches, which all states share.
 #[derive(Default)]
 pub struct Copies {
     metas: Metas,
+    /// What the leader decides for each state of metad and each set of reports.
     decisions: HashMap<(MetaId, Heard), Rc<Decisions>>,
 }
 

@@ -18,9 +18,11 @@ const MAX_WRITES: u8 = 2;
 
 #[derive(Clone, Default, Hash)]
 struct Disk {
+    /// The content of the node's identity file.
     identity: Rc<Identity>,
     /// The number of journal entries.
     writes: u8,
+    /// Whether the disk belongs to another cluster.
     is_foreign: bool,
 }
 
@@ -28,14 +30,17 @@ struct Disk {
 enum Process {
     #[default]
     Down,
+    /// The node has started, and waits for metad's verdict on its disk.
     Registering,
     /// metad has answered, and the disk does not know yet.
     Registered(Verdict),
+    /// The disk has stored the admission. The verdict says which replicas the node may answer for.
     Admitted(Verdict),
 }
 
 #[derive(Clone, Default, Hash)]
 pub struct State {
+    /// metad's committed state.
     meta: MetaId,
     process: Process,
     disk: Disk,
@@ -51,32 +56,41 @@ pub struct State {
     writer: Incarnation,
     /// The number of writes that metad has heard of.
     known: u8,
-    /// Whether a fault has replaced the disk.
+    /// Whether a fault has ever replaced the disk. A foreign disk does not count.
     swapped: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
 pub enum Step {
+    /// The stopped node starts, and its disk stores a new incarnation.
     Start,
+    /// The node sends its registration. Impossible if metad rejects the history on its disk.
     Send,
+    /// metad commits the registration, and answers if its sender still waits.
     Commit,
+    /// The disk stores that metad has admitted the node.
     StoreAdmission,
+    /// metad creates the topic, with its segment on the node.
     CreateSegment,
+    /// The node stores and acknowledges one write, up to `MAX_WRITES`.
     Write,
+    /// metad commits the number of writes that the node has acknowledged.
     RecordJournal,
     Crash,
     /// A copy of the disk goes on the shelf: a snapshot if the node runs, and else a clone.
     CopyDisk,
-    /// The disk goes on the shelf, and a blank one takes its place.
+    /// The node stops, its disk goes on the shelf, and a blank one takes its place.
     MountBlank,
-    /// The same with a disk of another cluster.
+    /// Like `MountBlank`, with a disk of another cluster.
     MountForeign,
-    /// An operator undoes that.
+    /// An operator stops the node, and replaces the foreign disk with the one on the shelf.
     UnmountForeign,
-    /// The disk changes places with the one on the shelf.
+    /// The node stops, and its disk changes places with the one on the shelf. Impossible if nobody
+    /// could notice the loss, because metad has not heard of the lost writes.
     Swap,
 }
 
+/// The model. It has only a cache of metad's states.
 #[derive(Default)]
 pub struct Disks {
     metas: Metas,

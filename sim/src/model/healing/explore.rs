@@ -8,9 +8,10 @@ use std::fmt;
 use std::hash::Hash;
 use std::mem::{Discriminant, discriminant};
 
+/// A model that [`explore`] can check.
 pub trait Protocol {
     type State: Clone + Hash;
-    /// An enum.
+    /// An enum. Each listed variant must be possible in some state.
     type Step: Copy + fmt::Debug;
 
     fn start(&mut self) -> Self::State;
@@ -18,6 +19,7 @@ pub trait Protocol {
     fn steps() -> [Vec<Self::Step>; 2];
     /// Changes `state`, or returns `None` if the step is impossible there. Panics at a violation.
     fn take(&mut self, state: &mut Self::State, step: Self::Step) -> Option<()>;
+    /// Returns whether `state` is a goal. Ordinary steps must lead from every state to some goal.
     fn is_goal(&self, state: &Self::State) -> bool;
 }
 
@@ -34,7 +36,8 @@ pub struct HealingReport {
     pub failure: Option<String>,
 }
 
-/// Explores all runs with at most `max_faults` faults.
+/// Explores all runs with at most `max_faults` faults. Stops at the first panic, and reports it as
+/// the failure.
 pub fn explore<P: Protocol>(model: P, max_faults: u8) -> HealingReport {
     let mut search = Search {
         model,
@@ -65,11 +68,14 @@ struct Search<P: Protocol> {
     graph: Graph,
     /// The number of each state, by its hash.
     ids: HashMap<u64, u32>,
-    /// The state and the step from which each state was first reached.
+    /// By state number, the state and the step from which it was first reached. `None` for the
+    /// start.
     origins: Vec<Option<(u32, P::Step)>>,
+    /// The states whose ordinary steps are still to be taken, with their numbers.
     queue: VecDeque<(u32, P::State)>,
-    /// The step that is being taken, with its state.
+    /// The step that is being taken, with the number of its state. A failure's path ends with it.
     latest: Option<(u32, P::Step)>,
+    /// The kinds of steps that were possible at least once.
     taken: HashSet<Discriminant<P::Step>>,
 }
 

@@ -15,12 +15,13 @@ use seam_wire::{Machine, Tick};
 
 pub const NODES: usize = 3;
 
-/// What each node has listed on its session; `None` if it has no session.
+/// By node index, what the node has told the leader about its copy of the model's one segment;
+/// `None` if it has no session.
 pub type Heard = [Option<CopyState>; NODES];
 
 #[derive(Default)]
 pub struct Decisions {
-    /// The answer to each node's next heartbeat.
+    /// By node index, the order that answers the node's next heartbeat, if any.
     pub orders: [Option<CopyOrder>; NODES],
     /// The next change of the segment, or the removal of a node.
     pub proposal: Option<Command>,
@@ -28,6 +29,8 @@ pub struct Decisions {
     pub says_replicated: bool,
 }
 
+/// Returns what a new leader with the state `meta` orders, proposes and says after the reports in
+/// `heard`. It does not rebalance.
 pub fn decide(meta: &Meta, heard: Heard) -> Decisions {
     let mut timing = PlannerTiming {
         sweep_ms: 1,

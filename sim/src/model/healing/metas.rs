@@ -10,11 +10,13 @@ use std::rc::Rc;
 pub const SEGMENT: SegmentId = SegmentId(1);
 pub const TOPIC: TopicId = TopicId(1);
 
+/// The number of a state in [`Metas`]. States that differ only in their version share one.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub struct MetaId(u32);
 
 #[derive(Default)]
 pub struct Metas {
+    /// Indexed by [`MetaId`].
     states: Vec<Rc<Meta>>,
     ids: HashMap<Rc<Meta>, MetaId>,
     /// The result of each command that was applied to a state; `None` if it was refused.
@@ -36,7 +38,8 @@ impl Metas {
         self.states[id.0 as usize].clone()
     }
 
-    /// Applies `command` to the state `id`. Returns `None` if metad refuses it.
+    /// Applies `command` to the state `id`, and sets `id` to the result. If metad refuses the
+    /// command, returns `None` and leaves `id` as it is.
     pub fn apply(&mut self, id: &mut MetaId, command: Command) -> Option<()> {
         let key = (*id, command);
         let result = self.results.get(&key).copied().unwrap_or_else(|| {
@@ -57,7 +60,7 @@ impl Metas {
     }
 }
 
-/// Returns the registration of a node from a blank disk.
+/// Returns the registration of a node from a blank disk, in a zone of its own.
 pub fn registration(id: NodeId, incarnation: Incarnation) -> Registration {
     let name = format!("segd-{}", id.0);
     Registration {
@@ -70,6 +73,7 @@ pub fn registration(id: NodeId, incarnation: Incarnation) -> Registration {
     }
 }
 
+/// Returns the settings for one range with an ack quorum of 2, or of 1 for a single replica.
 pub fn topic_config(replicas: u8) -> TopicConfig {
     TopicConfig {
         replicas,

@@ -17,12 +17,15 @@ use seam_wire::traps::Trap;
 /// A model with its bounds.
 #[derive(Clone, Copy)]
 pub struct HealingModel {
+    /// Selects the model on the command line of `sim model`.
     pub name: &'static str,
+    /// One line for `sim model --list`.
     pub about: &'static str,
-    /// The traps that the model catches, each with the rule that fails.
+    /// The traps (bugs that a test can switch on) that the model catches, each with the invariant
+    /// of ARCHITECTURE.md that then fails, such as `H3`.
     pub catches: &'static [(Trap, &'static str)],
-    /// Explores all states, with the trap that is active. The argument adds to the number of
-    /// faults.
+    /// Explores all states, with the trap that is active. The argument is the number of faults to
+    /// allow beyond those that `about` names.
     pub check: fn(u8) -> HealingReport,
 }
 

@@ -1,5 +1,6 @@
 //! Checks the committed commands that give data up: dropped holders, forgotten nodes, retention and
-//! accepted holes.
+//! accepted holes. A holder is a node that should have a copy of a sealed segment. A hole is a run
+//! of its offsets that no live node can read.
 
 use crate::host;
 use crate::world::coverage::Situation;
@@ -12,7 +13,9 @@ use seam_wire::meta::{MetaItem, SegmentState, SegmentView};
 use seam_wire::{NodeId, SegmentId};
 
 impl World {
-    /// Checks a command that has turned the state `before` into the present one.
+    /// Checks a command that has turned the state `before` into the present one, and panics at a
+    /// violation. Ignores a refused command. Also records incarnations and journal ends, triggers a
+    /// fault that waits for a registration, and restarts a node that metad has forgotten.
     pub(in crate::world) fn check_command(
         &mut self,
         before: &Meta,

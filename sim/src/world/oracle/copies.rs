@@ -1,8 +1,12 @@
 //! Checks what nodes say about their copies against their disks, and every deletion of a copy
-//! against the copies that remain.
+//! against the copies that remain. A failed check panics.
 //!
 //! No leader can know of a fault at once. So it may count a copy if the node's registered
 //! incarnation has really had it, and has not deleted it.
+//!
+//! A closed copy is a complete and synced file of a sealed segment. A holder is a node that should
+//! have one, and a spare is a copy on another node. The true leader is the member that leads
+//! metad's log now, whatever others believe.
 
 use crate::host;
 use crate::world::coverage::Situation;
@@ -20,9 +24,10 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct Copies {
     /// The closed copies that each incarnation has had and not deleted.
     closed: BTreeSet<(NodeId, Incarnation, SegmentId, Digest)>,
-    /// When the true leader last ordered each spare to be deleted.
+    /// When the true leader last ordered each spare to be deleted, in simulated microseconds.
     delete_ordered_at: BTreeMap<(NodeId, SegmentId), u64>,
-    /// The segments of which a fault has harmed all copies. No other segment may get a hole.
+    /// The segments of which a fault has harmed all copies, or all but one on a node that it took
+    /// down. An operator may give up sealed records only in these.
     pub ruined: BTreeSet<SegmentId>,
 }
 
@@ -33,7 +38,8 @@ impl World {
         topic.map_or(0, |topic| topic.config.replicas.into())
     }
 
-    /// Returns whether the leader may count the copy of `segment` on `node`.
+    /// Returns whether the registered incarnation of `node` has listed a closed copy of `segment`
+    /// and not deleted it. If metad knows the segment's digest, the copy's must match.
     pub(in crate::world) fn may_count(&self, node: NodeId, segment: SegmentId) -> bool {
         self.meta.node(node).is_some_and(|view| {
             let digest = self.meta.digest(segment);
@@ -54,7 +60,8 @@ impl World {
         })
     }
 
-    /// Asserts that the leader may count as many holders as the topic asks for.
+    /// Asserts that the leader may count at least as many holders as the topic asks for. The
+    /// panic's message begins with `occasion`.
     pub(super) fn assert_enough_copies(&self, view: &SegmentView, occasion: &str) {
         let (id, wanted, mut good) = (view.spec.id, self.wanted_copies(), view.holders.clone());
         good.retain(|node| self.may_count(*node, id));
@@ -64,7 +71,8 @@ impl World {
         );
     }
 
-    /// Checks and records what node `n` is about to list in its inventory.
+    /// Records a closed copy that node `n` is about to report. The first time, asserts that the
+    /// file has the reported digest, if the segment is sealed and no fault has harmed the file.
     pub(in crate::world) fn check_listed(&mut self, n: u8, segment: SegmentId, state: CopyState) {
         let (node, incarnation) = (id_of(n), self.node(n).process.incarnation);
         self.reached(Situation::DamageFound, state == CopyState::Damaged);
@@ -83,7 +91,8 @@ impl World {
         }
     }
 
-    /// Checks and records the true leader's order to delete a spare.
+    /// Records the true leader's order to delete a spare. Asserts that `node` is no holder and that
+    /// enough copies remain, if the segment is sealed and the leader has applied all commands.
     pub(in crate::world) fn check_delete_order(&mut self, node: NodeId, segment: SegmentId) {
         self.oracle
             .copies
@@ -101,7 +110,8 @@ impl World {
         }
     }
 
-    /// Checks and records that node `n` deletes what it has of `segment`.
+    /// Records that node `n` deletes what it has of `segment`. If metad retains the segment,
+    /// asserts that a leader has ordered this within `DELETE_ORDER_US`, allowing for clock drift.
     pub(in crate::world) fn check_deletion(&mut self, n: u8, segment: SegmentId) {
         let (node, incarnation) = (id_of(n), self.node(n).process.incarnation);
         self.node(n).closed.remove(&segment);
@@ -151,8 +161,9 @@ impl World {
         }
     }
 
-    /// Returns whether `node` is still reserved. If so, asserts that wiping it leaves no sealed
-    /// segment more than one copy short.
+    /// Returns whether the running incarnation of `node` is still reserved. If so, asserts that
+    /// wiping it leaves no sealed segment more than one copy short. Excepts empty segments, and
+    /// those whose copy the node has already lost.
     pub(in crate::world) fn check_wipe(&mut self, node: NodeId) -> bool {
         let reserved = self.meta.reservation(node).map(|it| it.incarnation);
         if reserved != Some(self.node_by_id(node).process.incarnation) {

@@ -1,4 +1,8 @@
 //! Follows the planner of metad's true leader, and checks what it would tell an operator.
+//!
+//! The true leader is the member that leads the log now, whatever others believe. A node's
+//! inventory is its report of its copies. In a fill, a node fetches a copy that it lacks. Times are
+//! simulated microseconds.
 
 use crate::host::{self, Seen};
 use crate::world::coverage::Situation;
@@ -21,9 +25,9 @@ const AUDIT_INTERVAL_US: u64 = 400 * MS;
 
 #[derive(Default)]
 pub struct Health {
-    /// The clock of each member's planner.
+    /// The clock of each member's planner, by the member's index.
     pub clocks: BTreeMap<u8, Clock>,
-    /// The leader's latest answer.
+    /// The leader's latest answer to the oracle's question about the health of all copies.
     pub said: CopyHealth,
     /// The nodes that were filling according to that answer. Empty unless it was `Healthy`.
     pub filling_nodes: Vec<NodeId>,
@@ -39,11 +43,14 @@ pub struct Health {
     fills: BTreeMap<NodeId, Vec<SegmentId>>,
     /// The node whose inventory the leader is answering.
     answering: NodeId,
+    /// When the oracle last asked the leader for `said`.
     asked_at: u64,
+    /// When the oracle last checked that answer against each sealed segment.
     audited_at: u64,
 }
 
 impl Health {
+    /// Returns whether `fills` has the segment for any node, even one that has crashed since.
     pub fn is_being_filled(&self, segment: SegmentId) -> bool {
         self.fills.values().any(|fills| fills.contains(&segment))
     }
@@ -54,12 +61,15 @@ impl Health {
 }
 
 impl World {
-    /// Returns whether the leader has applied all commands, which it does in no time.
+    /// Returns whether the leader has surely applied all commands. It does so in no simulated time,
+    /// so this is false only in the microsecond in which the log has changed.
     pub(super) fn leader_is_current(&self) -> bool {
         self.oracle.health.log_changed_at < host::now_us()
     }
 
-    /// Observes one moment of the planner of member `n`, the true leader.
+    /// Observes an input, a step or an effect of the planner of member `n`, the true leader. Checks
+    /// inventories, orders and, at intervals, the reported health, and panics at a violation.
+    /// Triggers the faults that wait for an order or a proposal.
     pub(in crate::world) fn on_leader(&mut self, n: u8, planner: &Planner, seen: Seen<'_>) {
         match seen {
             Seen::Input(input) => {

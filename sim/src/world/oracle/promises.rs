@@ -59,13 +59,15 @@ impl Promises {
         self.counted(n, segment, end);
     }
 
-    /// Records that the copy of node `n` has counted for the records below `end`.
+    /// Records that node `n` has acknowledged the records below `end`, as a follower or as the
+    /// primary.
     pub fn counted(&mut self, n: u8, segment: SegmentId, end: Offset) {
         let stored = self.stored.entry((n, segment)).or_default();
         *stored = (*stored).max(end);
     }
 
-    /// Returns the offset below which node `n` has acknowledged the records of `segment`.
+    /// Returns the offset below which node `n` has acknowledged the records of `segment`; 0 if
+    /// none.
     pub fn acked(&self, n: u8, segment: SegmentId) -> Offset {
         self.stored.get(&(n, segment)).copied().unwrap_or_default()
     }

@@ -30,7 +30,8 @@ pub struct CheckArgs {
     /// What you want to do to the node.
     #[arg(long = "for", value_name = "ACTION")]
     action: NodeAction,
-    /// Let metad record a yes, so that nobody gets one for a node that must not go with this one.
+    /// Let metad record a yes, so that later checks count this node as absent. That ends when the
+    /// node has restarted, is released, or after repair.reservation_ms (30 minutes by default).
     #[arg(long)]
     reserve: bool,
     /// Ask again until the answer is yes, for up to this time, such as 10m.
@@ -40,14 +41,16 @@ pub struct CheckArgs {
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum NodeAction {
-    /// Stop it, and start it again with its data. Yes if writes and reads go on without it.
+    /// Stop it, and start it again with its data. Yes if writes and reads go on without it. Topics
+    /// with a single copy become unavailable: the answer lists them, but can still be yes.
     Stop,
     /// Destroy its data. Yes if no segment would then lack more than this one copy, or have none.
     Wipe,
 }
 
 impl CheckArgs {
-    /// Prints the answer with its reasons, and fails unless it is yes.
+    /// Prints the answer with its reasons, and fails with [`CheckFailed`] unless it is yes. If
+    /// metad does not answer in time, the answer is "unknown".
     pub async fn run(&self, global: &Global, out: &mut Out) -> Result<()> {
         let admin = session::open(global)?.admin();
         let (began, progress) = (Instant::now(), Progress::on_stderr());
@@ -122,7 +125,7 @@ fn unknown(error: anyhow::Error) -> Result<NodeCheck> {
     }
 }
 
-/// Ends the reservation of the node `name`.
+/// Ends the reservation of the node `name`, whoever made it. Succeeds if the node has none.
 pub async fn release(name: &str, global: &Global, out: &mut Out) -> Result<()> {
     let admin = session::open(global)?.admin();
     let node = session::with_hint(global, find(&admin, name)).await?;

@@ -9,6 +9,7 @@ use seamlog::NodeOrphans;
 /// The most ids in one row of the table.
 const SHOWN: usize = 10;
 
+/// Prints the number of such segments on each node, and their lowest ids. Deletes nothing.
 pub async fn list(global: &Global, out: &mut Out) -> Result<()> {
     let nodes = session::open(global)?.admin().list_orphans().await?;
     if out.is_json() {

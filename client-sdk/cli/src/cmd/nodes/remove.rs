@@ -27,7 +27,8 @@ pub struct RemoveArgs {
 }
 
 impl RemoveArgs {
-    /// Orders the removal, and shows its progress until metad has forgotten the node.
+    /// Orders the removal. Unless `no_wait` is set, shows its progress until metad has forgotten
+    /// the node. A signal or a stalled removal fails the command, but the order stays.
     pub async fn run(&self, global: &Global, out: &mut Out) -> Result<()> {
         let (admin, name) = (session::open(global)?.admin(), &self.node);
         let ids = [session::with_hint(global, find(&admin, name)).await?.id];

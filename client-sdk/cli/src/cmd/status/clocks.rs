@@ -18,7 +18,8 @@ pub struct WrongClock {
     pub ahead_ms: i64,
 }
 
-/// Compares the clocks in the members' `answers`.
+/// Returns the clocks that are more than `TOLERANCE_MS` from the median, sorted by name. Each of
+/// the `answers` has a member's own clock, and those of the nodes that report to it.
 pub fn wrong_clocks<'a>(answers: impl IntoIterator<Item = &'a Status>) -> Vec<WrongClock> {
     let mut clocks = BTreeMap::new();
     for member in answers {

@@ -16,8 +16,9 @@ const TIMEOUT_MS: u64 = 3_000;
 pub struct Survey {
     /// True if `state` is healthy.
     pub healthy: bool,
-    /// The worst of the state of the copies and of [`Survey::troubles`]. A wrong clock, an
-    /// unprotected topic and a dead node that holds nothing do not count.
+    /// The worst of the state of the copies and of [`Survey::troubles`], but always `Unknown` if
+    /// `unknown` is set. A wrong clock, an unprotected topic and a dead node that holds nothing do
+    /// not count.
     pub state: HealthState,
     /// `None` if `unknown` is set.
     pub copies: Option<CopyHealth>,
@@ -34,6 +35,7 @@ pub struct Survey {
     pub unprotected: Vec<String>,
     /// The nodes that are not dead and have not listed their copies to the leader.
     pub unknown_nodes: Vec<String>,
+    /// The members and nodes whose wall clocks are more than a minute from the median.
     pub wrong_clocks: Vec<WrongClock>,
     /// The error, if metad's leader did not answer.
     pub unknown: Option<String>,

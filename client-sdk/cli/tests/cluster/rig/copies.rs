@@ -1,4 +1,5 @@
-//! Helpers for tests of repairs: a topic with sealed segments, and questions about its copies.
+//! Helpers for tests of repairs: a topic with sealed segments, and questions about its copies. Each
+//! wait panics when its time runs out.
 
 use super::{Cluster, TIMEOUT, TOPIC, Topic, assert_contains, find};
 use lab::CopyAudit;
@@ -27,6 +28,7 @@ impl Cluster {
     }
 
     /// Polls metad until `condition` holds, and returns that answer. Tolerates errors from metad.
+    /// `what` names the condition in the panic.
     pub async fn await_health(
         &self,
         what: &str,
@@ -36,8 +38,9 @@ impl Cluster {
         find(what, async || admin.health().await.ok().filter(&condition)).await
     }
 
-    /// Asserts that `seam` exits with `code` and prints all `expected` texts. Asks again while the
-    /// answer is "unknown", as it is whenever a heartbeat is late.
+    /// Asserts that `seam` with the arguments in `line` exits with `code` and prints all `expected`
+    /// texts. Unless `code` is 12, asks again while the answer is 12 ("unknown"), as it is whenever
+    /// a heartbeat is late.
     pub async fn answers(&self, line: &str, code: i32, expected: &[&str]) {
         let known = async || {
             let output = self.run(line, "");
