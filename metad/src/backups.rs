@@ -24,7 +24,8 @@ const LONGEST_REUSE: Duration = Duration::from_secs(30 * 60);
 #[derive(Clone)]
 pub struct BackupsService {
     engine: Arc<Engine>,
-    /// A backup is reused for as long as it would take to send at this rate.
+    /// A backup is reused for as long as it would take to send at this rate, up to
+    /// [`LONGEST_REUSE`].
     bytes_per_s: u64,
     /// The last backup, with the time until which it is reused.
     last: Arc<Mutex<Option<(Bytes, Instant)>>>,

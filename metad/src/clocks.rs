@@ -34,7 +34,8 @@ impl NodeClocks {
 }
 
 impl SessionClock<'_> {
-    /// Notes that the clock of node `name` reads `node_unix_ms` now. Ignores 0.
+    /// Notes how far `node_unix_ms`, the clock of node `name`, is ahead of this member's now.
+    /// Ignores a reading of 0.
     pub fn note(&self, name: &str, node_unix_ms: u64) {
         if node_unix_ms > 0 {
             let clock = NodeClock {

@@ -1,4 +1,6 @@
 //! Carries the inventories of one session to the planner, and the planner's orders back.
+//!
+//! An inventory lists a node's copies of segments, and an order tells it to fetch or delete one.
 
 use crate::engine::Engine;
 use crate::status::{bad_request, read_failed, rejection};
@@ -11,8 +13,11 @@ use std::sync::Arc;
 use tonic::Status;
 
 /// Gives the planner the inventory of the session's heartbeat `number`, counted from 0, and returns
-/// the encoded orders. After an error the session must end, so that the node lists all copies
-/// again.
+/// the encoded `Vec<CopyOrder>`. Before it returns a `DeleteSpare`, it waits for proof that this
+/// member still leads.
+///
+/// Fails without that proof, or if the inventory does not parse or the planner refuses it. The
+/// session must then end, so that the node lists all copies again.
 pub async fn exchange(
     engine: &Arc<Engine>,
     session: SessionId,

@@ -29,6 +29,7 @@ pub struct Engine {
     /// Recent updates for watchers.
     pub hub: Hub,
     pub metrics: MetadMetrics,
+    /// How far the nodes' wall clocks are from this member's.
     pub node_clocks: NodeClocks,
     /// Publishes whether the planner leads.
     pub leads: watch::Sender<bool>,

@@ -2,6 +2,8 @@
 //!
 //! The command takes the newest state that this member's folder or any reachable node has, and
 //! writes it as the start of a new log. It then exits, so that no restart can repeat it.
+//!
+//! A lineage is the cluster's history from one founding on.
 
 mod nodes;
 
@@ -15,7 +17,11 @@ use seam_transport::TlsMaterial;
 use seam_wire::identity::Lineage;
 
 /// Founds the cluster again and prints what it did. `from_node` is the address of any node, which
-/// is needed if the member has no log. Fails without a change while the old cluster shows life.
+/// is needed if the member has no log or uses etcd.
+///
+/// Fails and leaves the log as it is if a member still runs with a log, a node has a leader, or
+/// etcd has a log. So it does if `from_node` does not answer, no state is found, or the nodes know
+/// another history than this member.
 pub async fn run(config: &MetadConfig, from_node: Option<String>) -> Result<()> {
     let tls = TlsMaterial::load(&config.tls)?;
     crate::server::check_names(config, &tls)?;

@@ -1,5 +1,8 @@
 //! Keeps a member from serving callers that know another cluster or another history, so that they
 //! never act on its views or orders (invariant H6).
+//!
+//! A point names one version of a cluster's metadata. A state contains the points that it has
+//! passed through. A lineage is the history from one founding of the cluster on.
 
 use crate::engine::Engine;
 use crate::status::{bad_request, not_leader, read_failed};
@@ -14,7 +17,8 @@ use tonic::metadata::MetadataMap;
 /// How long a member that lags has to catch up with a new watcher.
 const LAG_WAIT: Duration = Duration::from_millis(250);
 
-/// Returns the newest point that the caller has seen; `None` if it has seen none.
+/// Returns the newest point that the caller has seen, from the call's headers; `None` if it sent
+/// none. Fails as a bad request if the header does not parse.
 pub fn seen_by(engine: &Engine, call: &MetadataMap) -> Result<Option<HistoryPoint>, Status> {
     let Some(value) = call.get_bin(SEEN_KEY) else {
         return Ok(None);
@@ -27,8 +31,9 @@ fn mismatch(engine: &Engine, seen: Option<HistoryPoint>) -> Option<HistoryMismat
     engine.lock().meta().check_history(&seen?).err()
 }
 
-/// Returns why the cluster's newest state does not contain `seen`, if so. Only the leader can
-/// know that; another member fails with a redirection.
+/// Returns why the cluster's newest state does not contain `seen`, if so. Any member returns `None`
+/// at once if `seen` is `None` or its own state contains it. Otherwise the leader first waits for
+/// proof that it still leads, and another member fails with a redirection.
 pub async fn leaders_mismatch(
     engine: &Engine,
     seen: Option<HistoryPoint>,
@@ -44,19 +49,22 @@ pub async fn leaders_mismatch(
     Ok(mismatch(engine, seen))
 }
 
-/// Counts a bad request and returns the refusal. It is not final: the right state may return.
+/// Counts a bad request and returns `FailedPrecondition`. The refusal is not final: the right state
+/// may return.
 pub fn refuse(engine: &Engine, why: &HistoryMismatch) -> Status {
     engine.metrics.bad_requests.inc();
     Status::failed_precondition(why.to_string())
 }
 
-/// Refuses a call to the leader unless the state contains what the caller has seen.
+/// Refuses a call unless the state contains what the caller has seen, if it has seen anything. A
+/// member that does not lead redirects the caller instead of refusing.
 pub async fn check_caller(engine: &Engine, call: &MetadataMap) -> Result<(), Status> {
     let mismatch = leaders_mismatch(engine, seen_by(engine, call)?).await?;
     mismatch.map_or(Ok(()), |why| Err(refuse(engine, &why)))
 }
 
-/// Refuses a watch unless this member's state contains `seen`, or belongs to a later lineage.
+/// Refuses a watch unless `seen` is `None`, or this member's state contains it or belongs to a
+/// later lineage. A member that is behind waits up to [`LAG_WAIT`], then fails with `Unavailable`.
 pub async fn check_watcher(engine: &Engine, seen: Option<HistoryPoint>) -> Result<(), Status> {
     if let Some(HistoryMismatch::Behind { theirs, .. }) = mismatch(engine, seen) {
         let mut versions = engine.hub.changes();

@@ -1,4 +1,7 @@
 //! Serves `seam metad`, and tells nodes, routers and clients of members that their settings lack.
+//!
+//! A member is one metad process. The embedded Raft log keeps a list of them; a log in etcd does
+//! not.
 
 use crate::admin::AdminService;
 use crate::engine::Engine;
@@ -20,7 +23,10 @@ const ON_ETCD: &str = "the log is in etcd, where every metad that runs with the 
     settings is a member: start or stop it, and change [[metad]] in the settings of the others";
 
 impl AdminService {
-    /// Carries out an operator's request. With the embedded log, only the leader can.
+    /// Lists, adds or removes members. The answer holds a `Vec<MemberInfo>` for a list, else `()`.
+    /// Fails unless this member leads. Refuses an invalid or conflicting new member, and a removal
+    /// that would leave no working majority. With etcd, the list is empty and all changes are
+    /// refused.
     pub async fn serve_members(&self, request: MembersRequest) -> Result<AdminMessage, Status> {
         let Log::Raft(log) = &self.log else {
             if request != MembersRequest::List {
@@ -47,7 +53,8 @@ impl AdminService {
         })
     }
 
-    /// Returns the names in the log, or those in the settings if the log has none.
+    /// Returns the names of all members in this member's log, including those without a vote yet,
+    /// or those in the settings if the log has none.
     pub fn member_names(&self) -> Vec<String> {
         match self.engine.log().members() {
             logged if logged.is_empty() => self.members.clone(),
@@ -56,15 +63,18 @@ impl AdminService {
     }
 }
 
-/// Formats the members for clients. Returns `None` if the log keeps no list, or if this member
-/// knows no leader, because its list may then be outdated.
+/// Formats the members as `name=host:port,name=host:port`. Returns `None` if the log keeps no list,
+/// or if this member knows no leader, because its list may then be outdated.
 pub fn list_for_clients(engine: &Engine) -> Option<String> {
     engine.log().leadership().borrow().leader.as_ref()?;
     Some(MemberAddr::format_list(&engine.log().members())).filter(|list| !list.is_empty())
 }
 
-/// Adds the members to an update or keep-alive after each change. A router makes no call but its
-/// watch, and must know the new members before the last old one is removed.
+/// Puts [`list_for_clients`] into a passing update or keep-alive, at first and whenever it differs
+/// from the list sent last. Looks at most once in [`CHECK_INTERVAL`], and adds no message itself.
+///
+/// A router may make no call but its watch, and must know the new members before the last old one
+/// is removed.
 pub fn announce_changes(
     engine: Arc<Engine>,
     updates: impl Stream<Item = Result<WatchUpdate, Status>>,

@@ -7,14 +7,16 @@ use seam_wire::admin::{NodeInfo, RangeInfo, RecoveryInfo, SegmentInfo, TopicInfo
 use seam_wire::health::{ClusterHealth, NodeCopies};
 use seam_wire::meta::{NodeState, TopicView};
 
-/// Describes all topics, in name order, with about `listed` segments at most.
+/// Describes all topics, in name order. If they have more than `listed` sealed segments, each range
+/// shows only its newest ones, an equal share of `listed`.
 pub fn topic_infos(view: &EngineGuard<'_>, listed: usize) -> Vec<TopicInfo> {
     let topics = Vec::from_iter(view.meta().topics());
     let limit = chain_limit(view, &topics, listed);
     Vec::from_iter(topics.into_iter().map(|topic| describe(view, topic, limit)))
 }
 
-/// Describes a topic with the chain and the candidates of each range.
+/// Describes a topic with the chain and the candidates of each range. `listed` limits the chains as
+/// in [`topic_infos`].
 pub fn topic_info(view: &EngineGuard<'_>, topic: TopicView, listed: usize) -> TopicInfo {
     let limit = chain_limit(view, std::slice::from_ref(&topic), listed);
     describe(view, topic, limit)

@@ -37,6 +37,8 @@ pub struct Registration {
     pub zone: String,
     /// The number of this run of the node's process. Each start raises it.
     pub incarnation: Incarnation,
+    /// The earlier incarnations and the journal end on the node's disk, by which metad recognizes
+    /// it.
     pub disk: DiskClaim,
 }
 
@@ -119,7 +121,8 @@ pub enum Command {
     RecordJournals {
         ends: Vec<(NodeId, Incarnation, u64)>,
     },
-    /// Records that `node` keeps a discarded segment, which it knows as a part of a chain.
+    /// Records that `node` keeps a discarded segment, which it knows as a part of a chain. The
+    /// segment becomes an orphan, which nodes must keep. Refused for a segment that is in use.
     KeepOrphan { segment: SegmentId, node: NodeId },
     /// Adds a node, or brings it back after a restart or after it was marked dead. Refused for an
     /// outdated incarnation.
@@ -140,9 +143,9 @@ pub enum Command {
         config: TopicConfig,
         placements: Vec<Vec<NodeId>>,
     },
-    /// Replaces the settings `expected` with `config`. Retention and the number of copies
-    /// change immediately; all else
-    /// applies to segments prepared later. The number of ranges cannot change.
+    /// Replaces the settings `expected` with `config`. Retention and the number of copies change
+    /// immediately; all else applies to segments prepared later. The number of ranges cannot
+    /// change.
     AlterTopic {
         topic: TopicId,
         expected: TopicConfig,

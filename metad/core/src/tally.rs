@@ -39,7 +39,7 @@ impl<K: Ord + Copy> Tally<K> {
         amount.bytes = amount.bytes.wrapping_add(bytes);
     }
 
-    /// Undoes an earlier [`Tally::add`].
+    /// Undoes an earlier [`Tally::add`]. Panics if the key's count is 0.
     pub fn remove(&mut self, key: K, bytes: u64) {
         let amount = self.0.get_mut(&key).expect("the segment was added");
         amount.count -= 1;
@@ -49,6 +49,7 @@ impl<K: Ord + Copy> Tally<K> {
         }
     }
 
+    /// Returns zeros for an unknown key.
     pub fn get(&self, key: K) -> Amount {
         self.0.get(&key).copied().unwrap_or_default()
     }

@@ -7,10 +7,11 @@ use std::time::Duration;
 /// The state must be written within this time. Meanwhile no member can lead.
 const LEASE: Duration = Duration::from_secs(120);
 
-/// Stores `state` as the log's first snapshot, through the first endpoint that works.
+/// Stores `state` as the log's first snapshot, through the first endpoint that works. Holds the
+/// leadership meanwhile.
 ///
 /// # Errors
-/// The prefix has a log or a leader already, or no endpoint works.
+/// The settings are invalid, the prefix has a log or a leader already, or no endpoint works.
 pub async fn fill_empty_log(settings: &EtcdSettings, state: &[u8]) -> Result<(), StartError> {
     settings.validate()?;
     let mut failures = Vec::new();

@@ -19,16 +19,19 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const PARALLEL: usize = 8;
 
 struct NodeAnswer {
+    /// The newest version of the metadata that the node has seen, which may be beyond its backup.
     seen: HistoryPoint,
+    /// The node is in touch with a leader of metad.
     has_leader: bool,
-    /// Not verified yet. Empty if the node has no backup that is newer than asked.
+    /// Not verified yet. Empty if the node has a leader, or no backup that is newer than asked.
     backup: Vec<u8>,
 }
 
 /// Asks the node at `first`, and all nodes that the newest state so far names. Returns the newest
 /// of `meta` and their backups, and what each node has seen. Prints a line for each node.
 ///
-/// Fails if a node has a leader, or if `first` does not answer or belongs to another cluster.
+/// Fails if a node has a leader, if this release cannot read an intact backup, or if `first` does
+/// not answer or belongs to another cluster. Skips other such nodes, and damaged backups.
 pub async fn newest_state(
     mut meta: Meta,
     first: Option<String>,
@@ -67,8 +70,8 @@ pub async fn newest_state(
     }
 }
 
-/// Replaces `meta` if `bytes` is a sound and newer backup, and says what it found. Fails if this
-/// release cannot read a sound backup.
+/// Replaces `meta` if `bytes` is an intact and newer backup, and says what it found. Fails if this
+/// release cannot read such a backup.
 fn take_if_newer(meta: &mut Meta, bytes: &[u8]) -> Result<String> {
     if backup::version_of(bytes) <= Some(meta.version()) {
         return Ok("no newer backup".to_owned());

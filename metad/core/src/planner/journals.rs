@@ -10,13 +10,15 @@ use std::collections::BTreeMap;
 /// The journal ends that heartbeats have reported and that the log has not committed yet.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Journals {
+    /// The number of the last journal entry that each incarnation has synced.
     ends: BTreeMap<(NodeId, Incarnation), u64>,
     /// When the leader next commits them, unless a node falls silent first.
     next_commit: Tick,
 }
 
 impl Journals {
-    /// Returns the highest entry that this incarnation is known to have synced; 0 if none.
+    /// Returns the highest entry that this incarnation is known to have synced, committed or not. 0
+    /// if none, or if it is not the last incarnation of a disk that the state remembers.
     pub fn end(&self, meta: &Meta, node: NodeId, incarnation: Incarnation) -> u64 {
         let disk = meta.disk(node, incarnation);
         let disk = disk.filter(|_| !traps::active(Trap::ShortJournalTrusted));

@@ -49,8 +49,8 @@ impl Planner {
         })
     }
 
-    /// Returns whether enough replicas are back to end a head of an earlier lineage: all of them,
-    /// or a recovery quorum once the others have had `found_again_wait_ms`.
+    /// Returns whether enough replicas are back to end a head from before the cluster was founded
+    /// again: all of them, or a recovery quorum once this leader has waited `found_again_wait_ms`.
     pub(super) fn may_end_inherited(&self, cx: Context<'_>, id: SegmentId) -> bool {
         let head = cx.meta.record(id);
         let back = head

@@ -73,8 +73,10 @@ pub struct Planner {
     /// When this member became the leader, and the committed uptime in milliseconds at that time.
     uptime_at_election: (Tick, u64),
     liveness: Liveness,
+    /// How far the nodes' journals reach, where the log has not committed that yet.
     journals: journals::Journals,
     proposals: Proposals,
+    /// Which copies the nodes have, and which need a repair or a move.
     copies: Copies,
     /// Unanswered `RollTopic` requests.
     roll_calls: BTreeMap<ReplyId, RollCall>,

@@ -45,8 +45,9 @@ pub(super) struct AgentTimes {
 }
 
 impl Planner {
-    /// Returns whether head `id` is under recovery, has a failed or suspect primary, or was
-    /// recently reported stalled.
+    /// Returns whether head `id` is under recovery, has a failed primary or a suspect one that the
+    /// other replicas can do without, was recently reported stalled, or dates from before the
+    /// cluster was founded again.
     pub(super) fn needs_recovery(&self, cx: Context<'_>, id: SegmentId) -> bool {
         let segment = cx.meta.record(id);
         let expiry_ms = self.timing.recovery_patience_ms * STALL_EXPIRY_FACTOR;

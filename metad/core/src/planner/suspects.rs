@@ -16,9 +16,12 @@ use seam_wire::{NodeId, SegmentId};
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Condition {
     Well,
-    /// Past half of a limit. Nodes that stall together cross the limit one after another, and this
-    /// margin keeps the first of them from becoming suspect.
+    /// The node has sent no heartbeat yet, or is past half of a limit. Nodes that stall together
+    /// cross the limit one after another, and this margin keeps the first of them from becoming
+    /// suspect.
     Doubtful,
+    /// The node is past the limit of missed heartbeats or of disk wait, or a router cannot reach
+    /// it.
     Bad,
 }
 
@@ -41,7 +44,8 @@ impl Planner {
         &self.liveness.suspects
     }
 
-    /// Notes that a router cannot reach `nodes`. That counts for `node_suspect_ms`.
+    /// Notes that a router cannot reach `nodes`, which counts for `node_suspect_ms`, and updates
+    /// the suspects at once. Ignores unknown nodes.
     pub(super) fn on_unreachable(&mut self, cx: Context<'_>, nodes: &[NodeId]) {
         for id in nodes {
             if let Some(health) = self.liveness.nodes.get_mut(id) {

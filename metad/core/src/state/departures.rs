@@ -13,7 +13,8 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Reservation {
     pub purpose: CheckFor,
-    /// The reservation ends when a later incarnation has listed its copies.
+    /// The node's incarnation when it was reserved. The reservation ends when a later one has
+    /// listed its copies.
     pub incarnation: Incarnation,
     /// The cluster's uptime at which the reservation ends at the latest.
     pub until_uptime_ms: u64,
@@ -25,8 +26,9 @@ pub enum Departure {
     /// The node's copies have been out of reach since this uptime of the cluster, in milliseconds.
     /// `None` records that they are back.
     AbsentSince(Option<u64>),
-    /// Reserves the node. `counted` are the reserved nodes that the leader's check counted as
-    /// absent. Refused if any other node is reserved.
+    /// Reserves the node, replacing any earlier reservation. `counted` are the reserved nodes that
+    /// the leader's check counted as absent. Refused if another node outside `counted` is reserved,
+    /// or if the node has restarted.
     Reserve {
         reservation: Reservation,
         counted: Vec<NodeId>,
@@ -45,6 +47,7 @@ pub(crate) struct Departures {
     /// The cluster's uptime at which each absence began. A new leader continues the wait from it.
     pub absent_since_ms: BTreeMap<NodeId, u64>,
     pub reservations: BTreeMap<NodeId, Reservation>,
+    /// The nodes whose removal an operator has ordered, until they are forgotten or it is canceled.
     pub leaving: BTreeSet<NodeId>,
     /// The last incarnation of each forgotten node. That process may not register again.
     pub removed: BTreeMap<NodeId, Incarnation>,
@@ -56,7 +59,7 @@ impl Meta {
         self.departures.leaving.contains(&node)
     }
 
-    /// Returns the node's reservation, if it has one.
+    /// Returns the node's reservation. An expired one stays until the leader commits its end.
     pub fn reservation(&self, node: NodeId) -> Option<Reservation> {
         self.departures.reservations.get(&node).copied()
     }
@@ -79,6 +82,7 @@ impl Meta {
             && self.nodes[&node].replicas == 0
     }
 
+    /// Applies `departure`. Refuses an unknown node, except that `Forget` then succeeds.
     pub(super) fn depart(&mut self, node: NodeId, departure: &Departure) -> CommandResult {
         let Some(incarnation) = self.incarnation(node) else {
             let repeated = *departure == Departure::Forget;

@@ -20,6 +20,8 @@ pub(crate) struct DiskRecord {
     pub incarnation: Incarnation,
     /// The journal has synced at least the entries up to this number.
     pub journal_end: u64,
+    /// From which segment id on the node may create replicas on this disk, and trust unfinished
+    /// ones.
     pub verdict: Verdict,
 }
 
@@ -35,7 +37,12 @@ impl Meta {
         disks.find(|disk| disk.incarnation == incarnation)
     }
 
-    /// Returns the node's disks after the registration. A repetition changes nothing.
+    /// Returns the node's disks after the registration, at most [`MAX_DISKS`], with the registering
+    /// one last. A repetition changes nothing.
+    ///
+    /// The node's latest disk keeps its verdict. An earlier disk may create replicas only of future
+    /// segments. So may an unknown disk or one whose journal has shrunk, and its unfinished
+    /// replicas count as lost.
     pub(super) fn disks_after(&self, new: &Registration) -> Vec<DiskRecord> {
         let node = self.nodes.get(&new.id);
         let mut disks = node.map_or(Vec::new(), |node| node.disks.clone());

@@ -2,6 +2,8 @@
 //!
 //! A state that was restored from a backup goes on to reuse versions and ids. Each leader therefore
 //! commits a random tag first, and a version counts only together with its tag (invariant H6).
+//!
+//! A lineage is the history from one founding on. `metad --found-again` starts the next one.
 
 use super::{CommandResult, Meta};
 use crate::Outcome;
@@ -45,7 +47,8 @@ pub enum HistoryMismatch {
     /// The state belongs to a later lineage, which the caller must adopt.
     #[error("the cluster was founded again, as {}: register again", .0.lineage)]
     FoundedAgain(HistoryPoint),
-    /// On a member that lags, this passes.
+    /// The state has not reached the caller's version, or has had no term yet. On a member that
+    /// only lags, the mismatch ends by itself.
     #[error(
         "the caller has seen version {theirs} of the metadata, and this metad has only {ours}: \
          if it was restored from a backup, bring back the newer data or use `metad --found-again`"
@@ -69,8 +72,8 @@ impl Meta {
         })
     }
 
-    /// Checks that this state has passed through `seen`. A point from before all remembered terms
-    /// passes.
+    /// Checks that this state has passed through `seen`. Accepts any point of this lineage from
+    /// before all remembered terms.
     pub fn check_history(&self, seen: &HistoryPoint) -> Result<(), HistoryMismatch> {
         if traps::active(Trap::AnyHistoryAccepted) {
             return Ok(());
@@ -103,7 +106,8 @@ impl Meta {
         Ok(())
     }
 
-    /// Records the tag of a new term. The very first tag becomes the cluster's id.
+    /// Records the tag of a new term, unless it is the latest already, and forgets the terms beyond
+    /// [`MAX_TERMS`]. The very first tag becomes the cluster's id.
     pub(super) fn begin_term(&mut self, tag: u64) -> CommandResult {
         let History { cluster, terms, .. } = &mut self.history;
         if terms.back().is_none_or(|(_, last)| *last != tag) {

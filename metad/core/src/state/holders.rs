@@ -1,4 +1,5 @@
-//! Applies the changes to the digests and holders of sealed segments.
+//! Applies the changes to the digests and holders of sealed segments. A holder is a node that
+//! should have a copy, and a digest is the checksum of a whole copy.
 //!
 //! A holder is dropped only if as many other holders as the topic asks for vouch for their copies
 //! (invariant H3). The leader knows who has a copy. The state checks that nothing has been
@@ -29,10 +30,13 @@ pub struct CopyChange {
 pub enum CopyStep {
     /// Fixes the digest that every copy must have, unless one is fixed already.
     SetDigest(Digest),
-    /// Makes the node a holder, unless it is dead or leaving.
+    /// Makes the node a holder, unless it is dead or leaving, or the segment is at its limit of
+    /// holders.
     AddHolder(NodeId),
-    /// Turns the copy on `node` into a spare. Each witness is another holder, with the incarnation
-    /// that reported its copy.
+    /// Removes `node` from the holders; its copy stays until the leader orders the deletion. Each
+    /// witness is another holder, with the incarnation that reported its copy. Skipped unless the
+    /// digest is fixed, and enough witnesses still run as that incarnation and are neither leaving
+    /// nor reserved.
     DropHolder {
         node: NodeId,
         witnesses: Vec<(NodeId, Incarnation)>,

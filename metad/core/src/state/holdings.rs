@@ -1,4 +1,5 @@
-//! Totals of the sealed segments, by topic and by holder.
+//! The numbers and sizes of the sealed segments, by topic and by holder. A holder is a node that
+//! should have a copy, whether or not it has one.
 
 use super::records::SegmentRecord;
 use crate::tally::Tally;
@@ -8,6 +9,7 @@ use serde::{Deserialize, Serialize};
 /// Counts the segments that are sealed and not trimmed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct Holdings {
+    /// Counts each segment once, however many copies it has.
     pub by_topic: Tally<TopicId>,
     pub by_node: Tally<NodeId>,
     pub by_node_and_topic: Tally<(NodeId, TopicId)>,

@@ -28,6 +28,7 @@ pub struct SegmentHoles {
     pub holders_version: u32,
     /// All holes in order, those accepted earlier included.
     pub holes: Vec<Range<Offset>>,
+    /// The digest of a copy that has a gap entry for each hole.
     pub digest: Digest,
     /// The nodes that build the new copies. Absent holders are left out (invariant H3).
     pub holders: Vec<NodeId>,
@@ -45,7 +46,9 @@ impl Meta {
         self.incarnation(node).filter(|_| self.is_alive(node))
     }
 
-    /// Changes all segments or none.
+    /// Sets the holes, digest and holders of all segments, or of none. A repetition succeeds.
+    /// Refuses if one of `accepted.nodes` has returned or restarted, if a segment is gone or its
+    /// holders have changed, or if an entry is malformed.
     pub(super) fn accept_holes(&mut self, accepted: &AcceptedHoles) -> CommandResult {
         let is_done = |new: &SegmentHoles| {
             self.digest(new.segment) == Some(new.digest) && self.holes(new.segment) == new.holes

@@ -1,5 +1,7 @@
 //! Founds the cluster again from a state that may be older than what the nodes hold, and keeps
 //! track of the orphans: segments that are in no chain, and that nobody may delete.
+//!
+//! A lineage is the cluster's history from one founding on.
 
 use super::{CommandResult, Meta};
 use crate::{Outcome, Refusal};
@@ -74,7 +76,8 @@ impl Meta {
         skipped || self.history.orphans.contains(&id)
     }
 
-    /// Makes an orphan of a discarded segment that `node` refuses to delete.
+    /// Makes an orphan of a discarded or removed segment that `node` refuses to delete, and stops
+    /// waiting for that deletion. Refuses a segment that is in use or was never created.
     pub(super) fn keep_orphan(&mut self, id: SegmentId, node: NodeId) -> CommandResult {
         self.confirm_reclaimed(id, node)?;
         self.history.orphans.insert(id);

@@ -88,7 +88,9 @@ pub struct Meta {
     /// them.
     discarded: BTreeSet<SegmentId>,
     counters: CandidateCounts,
+    /// The numbers and sizes of the sealed segments, by topic and by node.
     pub(crate) holdings: Holdings,
+    /// The nodes that are absent, reserved for maintenance, leaving or removed.
     pub(crate) departures: Departures,
     /// Number of segments removed from `segments` that had been in a chain.
     removed_chosen: u64,

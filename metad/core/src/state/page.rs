@@ -19,7 +19,8 @@ pub(crate) struct Page<T>(Arc<Shared<T>>);
 #[derive(Clone)]
 struct Shared<T> {
     rows: Vec<T>,
-    /// `rows` as a snapshot holds them. Compression removes the repeated field names.
+    /// `rows` as a snapshot holds them; unset from a change until the next snapshot. Compression
+    /// removes the repeated field names.
     stored: OnceLock<Bytes>,
 }
 

@@ -115,7 +115,7 @@ impl Meta {
     }
 
     /// Returns whether the segment once existed and was removed after all live replicas had deleted
-    /// it. Only then may a node delete what it still has of it (invariant H6).
+    /// it. Only then may a node delete what it still has of it (invariant H6). False for an orphan.
     pub fn was_removed(&self, id: SegmentId) -> bool {
         self.is_gone(id) && !self.is_orphan(id)
     }

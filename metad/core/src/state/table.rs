@@ -14,8 +14,9 @@ const PAGE_IDS: u64 = 64;
 /// An ordered map. Its methods mean what those of `BTreeMap` mean.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct SegmentTable {
-    /// No page is empty.
+    /// The key is a segment id divided by [`PAGE_IDS`]. No page is empty.
     pages: BTreeMap<u64, SegmentPage>,
+    /// The number of segments in all pages.
     len: usize,
 }
 

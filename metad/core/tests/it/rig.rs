@@ -162,6 +162,7 @@ impl Rig {
         self.done(reply)
     }
 
+    /// Returns an unused id for a request.
     pub fn reply(&mut self) -> ReplyId {
         self.last_reply += 1;
         ReplyId(self.last_reply)
@@ -284,6 +285,7 @@ impl Rig {
         }
     }
 
+    /// Steps the planner, keeps its answers, and queues its proposals without committing them.
     pub fn input(&mut self, input: Input) {
         let mut out = Vec::new();
         self.planner.step(self.now, input, &self.meta, &mut out);
@@ -299,6 +301,8 @@ impl Rig {
         }
     }
 
+    /// Applies `command` ahead of all queued proposals, and tells the planner. `token` is `None`
+    /// for a command that this planner did not propose.
     pub fn commit(&mut self, token: Option<ProposalId>, command: Command) {
         let applied = self.meta.apply(&command);
         self.log.push(command.clone());

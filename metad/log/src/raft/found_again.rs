@@ -27,7 +27,9 @@ pub struct StoppedMember {
     /// All commands after the snapshot, since the lost members may have committed any of them.
     pub commands: Vec<Bytes>,
     settings: RaftSettings,
+    /// The data folder.
     home: Arc<dyn Disk>,
+    /// The old log's journal.
     store: LogStore,
     /// The last entry in the snapshot or the journal.
     last: Option<LogId>,
@@ -36,7 +38,8 @@ pub struct StoppedMember {
 }
 
 impl StoppedMember {
-    /// Reads the folder, which may be empty. Fails if it is in use, damaged, or another member's.
+    /// Locks and reads the folder, and writes a new identity into an empty one. Fails if the
+    /// settings are invalid, or if the folder is in use, damaged, or another member's.
     pub async fn open(settings: RaftSettings) -> Result<StoppedMember, StartError> {
         settings.validate()?;
         let home = seam_journal::open_shared_dir(&settings.data_dir).map_err(io::Error::other)?;
@@ -79,7 +82,8 @@ impl StoppedMember {
         })
     }
 
-    /// Returns the name of a member, from the settings or the old log, that runs and is not blank.
+    /// Greets the members in the settings and in the old log, and returns the name of one that
+    /// answers and belongs to any log. A member that does not answer in time counts as stopped.
     pub async fn running_member(&self, dial: &Dialer) -> Option<String> {
         let own = Greeting {
             member: self.settings.own(),
@@ -102,8 +106,11 @@ impl StoppedMember {
     }
 
     /// Replaces the folder's log with one that starts from `state`. This member is its only voter,
-    /// and the others in the settings may join. After a crash the folder has the old or the new
-    /// state, and no member starts on it until this call is repeated.
+    /// and the others in the settings may join. `lineage` numbers this founding; the caller must
+    /// choose it above the old log's, so that old members stop.
+    ///
+    /// After a crash the folder has the old or the new state, and no member starts on it until this
+    /// call is repeated.
     pub async fn found_again(self, lineage: u64, state: &[u8]) -> Result<(), StartError> {
         let (own, id) = (self.settings.own(), rand::random());
         let log = Some(LogName {

@@ -40,7 +40,8 @@ pub fn own_greeting(raft: &Raft, peers: &Peers) -> Greeting {
     }
 }
 
-/// Sends `own` to the member `name`, and returns its answer.
+/// Sends `own` to the member `name`, and returns its answer. Fails after [`TIMEOUT`], or if a
+/// member with another name answers.
 pub async fn greet(
     mut client: RaftClient<Channel>,
     name: &str,
@@ -55,7 +56,8 @@ pub async fn greet(
     }
 }
 
-/// Keeps the contacts up to date, and greets each of them. Never returns.
+/// Keeps the contacts up to date, greets each of them, and stores its answer and round trip. Sets
+/// `peers.reason_to_stop` if an answer shows that this member must stop. Never returns.
 pub async fn greet_all(raft: Raft, peers: Arc<Peers>) {
     let mut tasks = JoinSet::new();
     loop {

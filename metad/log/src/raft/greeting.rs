@@ -12,8 +12,9 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct Greeting {
     /// The member's name, with the address in its own settings.
     pub member: MemberAddr,
+    /// The random id of the member's data folder.
     pub id: RaftId,
-    /// `None` for a blank folder.
+    /// The log to which the folder belongs. `None` if it is blank: it has joined none yet.
     pub log: Option<LogName>,
     /// The latest term that the member knows.
     pub term: u64,
@@ -22,8 +23,9 @@ pub struct Greeting {
 }
 
 impl Greeting {
-    /// Returns why this member must stop, if `answer` shows that. The member must have made this
-    /// greeting before the other one made its answer.
+    /// Returns why this member must stop, if `answer` is from a leader and shows that the cluster
+    /// was founded again or has removed this member. A blank member never stops. The member must
+    /// have made this greeting before the other one made its answer.
     pub fn reason_to_stop(&self, answer: &Greeting) -> Option<String> {
         let (own, other, members) = (self.log?, answer.log?, answer.leads.as_ref()?);
         let (name, leader) = (&self.member.name, &answer.member.name);
@@ -41,8 +43,9 @@ impl Greeting {
     }
 }
 
-/// Returns the other voters of a new cluster, or says why none may be founded. `others` are the
-/// other members in the settings, and `heard` has the latest greetings from anybody.
+/// Returns the other voters of a new cluster. `others` are the other members in the settings, and
+/// `heard` has the latest greetings from anybody. Fails with the reason if one of `heard` belongs
+/// to a log, or one of `others` was not heard.
 pub fn cofounders(
     others: &[MemberAddr],
     heard: &[Greeting],

@@ -28,6 +28,7 @@ pub struct LogName {
 pub struct MemberFile {
     /// The member that owns the folder.
     pub name: String,
+    /// The folder's random id in Raft.
     pub id: RaftId,
     /// The log to which the folder belongs. `None` for a blank folder, which has never voted.
     pub log: Option<LogName>,
@@ -36,8 +37,9 @@ pub struct MemberFile {
 }
 
 impl MemberFile {
-    /// Reads the file, or gives an empty folder a new identity. Fails if the folder belongs to
-    /// another member than `name`, or has only one of the file and the journal.
+    /// Reads the file, or durably gives an empty folder a new identity and a first journal record.
+    /// Fails if the file is damaged or names another member than `name`, or if the folder has lost
+    /// either the file or the journal.
     pub async fn claim(
         home: &Arc<dyn Disk>,
         name: &str,
@@ -100,6 +102,7 @@ impl MemberFile {
 pub struct FolderIdentity {
     /// The file as it was at startup.
     file: MemberFile,
+    /// The data folder.
     home: Arc<dyn Disk>,
     /// Set once the file durably names a log.
     log: OnceCell<LogName>,

@@ -1,4 +1,7 @@
 //! Carries out the leader's decisions about members (see `roster`), by itself and for operators.
+//!
+//! Raft's voters are data folders, each with a random id. A member whose folder was emptied joins
+//! again as a learner, which gets the log but has no vote.
 
 use super::RaftLog;
 use super::peers::Peers;
@@ -24,7 +27,7 @@ pub enum MembersError {
     /// The request is at fault.
     #[error("{0}")]
     Invalid(String),
-    /// The change is not safe at present.
+    /// The removal would leave no majority of voters that answer and are up to date.
     #[error("{0}")]
     Unsafe(String),
 }
@@ -141,7 +144,8 @@ fn is_halfway(members: &StoredMembership) -> bool {
     members.get_joint_config().len() > 1
 }
 
-/// While this member leads, takes in new folders and promotes learners. Never returns.
+/// While this member leads, takes in the new folders of members, promotes learners that have caught
+/// up, records new addresses, and finishes interrupted changes. Never returns.
 pub async fn replace_folders(raft: Raft, peers: Arc<Peers>) {
     loop {
         tokio::time::sleep(peers.settings.timing.retry_pause()).await;
@@ -202,13 +206,16 @@ impl RaftLog {
         }
     }
 
-    /// Asks all members how they are. Only the leader can.
+    /// Asks all members how they are, and lists them by name. Waits at most `LONGEST_SURVEY` for
+    /// their answers. Fails unless this member leads.
     pub async fn list_members(&self) -> Result<Vec<MemberInfo>, MembersError> {
         let members = self.settled_members().await?;
         Ok(survey(&self.raft, &self.peers, &members).await?.describe())
     }
 
-    /// Allows `member` to join. It gets its vote when it runs and has caught up. Idempotent.
+    /// Allows `member` to join. It gets its vote later, when it runs and has caught up. Idempotent.
+    /// Fails unless this member leads. Refuses a name or address that is malformed or another
+    /// member's, and more than `MAX_MEMBERS` members.
     pub async fn add_member(&self, member: MemberAddr) -> Result<(), MembersError> {
         let invalid = |why| Err(MembersError::Invalid(why));
         if !member.is_valid() || (self.peers.dial)(&member).is_err() {
@@ -232,7 +239,8 @@ impl RaftLog {
         Ok(commit(&self.raft, &self.peers, &members, step).await?)
     }
 
-    /// Removes the member `name`, if there is one. A leader that is asked to remove itself hands
+    /// Removes the member `name`, if there is one. Fails unless this member leads, and with
+    /// `Unsafe` if no working majority would be left. A leader that is asked to remove itself hands
     /// over instead, and fails with `NotLeader`.
     pub async fn remove_member(&self, name: &str) -> Result<(), MembersError> {
         let mut members = self.settled_members().await?;

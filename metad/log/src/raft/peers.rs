@@ -116,11 +116,13 @@ impl Peers {
         self.contacts.lock().iter().filter_map(of).collect()
     }
 
-    /// Returns the last greeting of each member that has called this one.
+    /// Returns the last greeting of at most [`MAX_MEMBERS`] members that have called, however old.
     pub fn callers(&self) -> Vec<Greeting> {
         self.callers.lock().values().cloned().collect()
     }
 
+    /// Keeps the caller's greeting. If [`MAX_MEMBERS`] are kept, first drops that of the lowest
+    /// name.
     pub fn note_caller(&self, greeting: Greeting) {
         let mut callers = self.callers.lock();
         if callers.len() >= MAX_MEMBERS {

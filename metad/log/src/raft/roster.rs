@@ -24,6 +24,7 @@ pub struct Seat {
 /// One change of the membership.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
+    /// Adds a folder that gets the log but has no vote.
     AddLearner(RaftId, MemberAddr),
     /// Puts the folder `new` in the place of the learner `old`.
     SwapLearner {
@@ -37,6 +38,7 @@ pub enum Step {
         learner: RaftId,
         replaces: Option<RaftId>,
     },
+    /// Removes the voter altogether; it does not stay as a learner.
     DropVoter(RaftId),
     /// Records a new address.
     Move(RaftId, MemberAddr),
@@ -58,8 +60,10 @@ impl Roster {
             .find(|seat| seat.member.name == name && seat.votes == votes)
     }
 
-    /// Returns the next change, if any. `newcomers` are the folders that answer greetings, belong
-    /// to no other log, and have no seat.
+    /// Returns the next change, if any. Drops a learner if the voter of its name answers, or else
+    /// promotes it once it is current. Then makes a learner of a newcomer whose name has seats, all
+    /// of them silent. `newcomers` are the folders that answer greetings, belong to no other log,
+    /// and have no seat.
     pub fn next_step(&self, newcomers: &[(RaftId, MemberAddr)]) -> Option<Step> {
         for learner in self.seats.iter().filter(|seat| !seat.votes) {
             let voter = self.seat(&learner.member.name, true);

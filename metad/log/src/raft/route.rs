@@ -9,8 +9,11 @@ const KEY: &str = "seam-raft-route";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Route {
+    /// The log to which the sender belongs.
     pub log: LogName,
+    /// The id of the sender's data folder.
     pub from: RaftId,
+    /// The id of the data folder for which the call is meant.
     pub to: RaftId,
 }
 

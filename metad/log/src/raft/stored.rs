@@ -45,6 +45,7 @@ impl<T: Stored> Stored for Option<T> {
 #[derive(Serialize, Deserialize)]
 pub struct LogIdTwin {
     term: u64,
+    /// The Raft id of the leader that created the entry.
     leader: u64,
     index: u64,
 }
@@ -69,6 +70,7 @@ impl Stored for LogId {
 #[derive(Serialize, Deserialize)]
 pub struct VoteTwin {
     term: u64,
+    /// The Raft id of the member that got the vote.
     member: u64,
     /// A quorum has elected `member`.
     elected: bool,
@@ -127,6 +129,7 @@ pub struct EntryTwin {
 
 #[derive(Serialize, Deserialize)]
 enum PayloadTwin {
+    /// The empty entry with which a leader begins its term.
     Blank,
     Command(Bytes),
     Members(MembershipTwin),

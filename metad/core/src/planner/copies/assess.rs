@@ -1,4 +1,7 @@
 //! Concludes from the survey of a sealed segment what is wrong with it, and what to do next.
+//!
+//! A holder is a node that should have a copy, and a spare is a copy on another node. A holder
+//! fills its copy by fetching the records. A node is present if it works and has listed its copies.
 
 use super::ledger::{Assessment, Finding, Task};
 use super::survey::{NodeCopy, Survey};
@@ -23,7 +26,8 @@ impl Assessment {
 }
 
 impl Survey<'_> {
-    /// Returns whether the segment has exactly the copies that it should, on nodes that stay.
+    /// Returns whether the digest is committed, the holders are as many as the topic asks for, and
+    /// each has a confirmed copy and is neither leaving nor reserved.
     pub(super) fn is_settled(&self) -> bool {
         self.is_vouched_for() && self.holders.len() == self.wanted
     }
@@ -33,6 +37,7 @@ impl Survey<'_> {
         self.assess().findings.contains(&Finding::Due(task))
     }
 
+    /// Returns the segment's findings and due tasks, their urgency, and when to assess it again.
     pub(super) fn assess(&self) -> Assessment {
         // The fewest copies go first. Moves and hopeless repairs must not delay the others.
         let is_urgent = self.good() < self.wanted && !self.is_unreadable();

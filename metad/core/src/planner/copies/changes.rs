@@ -3,6 +3,10 @@
 //! A copy moves in two independent steps. First the segment gets one holder too many. When that
 //! holder has its copy, the least useful holder is dropped. So a new leader needs no record of the
 //! moves that are under way.
+//!
+//! A holder is a node that should have a copy, and it fills that copy by fetching the records. A
+//! spare is a copy on another node. A witness is a holder with a confirmed copy that is neither
+//! leaving nor reserved.
 
 use super::ledger::Task;
 use super::spread::Spread;
@@ -21,16 +25,22 @@ pub(super) const MAX_CHANGES: usize = 1024;
 /// The next change that a segment needs.
 #[derive(Clone, Copy)]
 pub(super) enum Change {
+    /// Commit this digest, which two holders report. One suffices if the segment has only one
+    /// holder or needs only one copy.
     SetDigest(Digest),
     /// Make the node with this good spare a holder again.
     TakeBack(NodeId),
+    /// Add the holder that spreads the copies best over zones and disks.
     AddBest,
     /// Drop this holder, which is no witness.
     Drop(NodeId),
+    /// Drop the fullest witness in the zone with the most witnesses.
     DropLeastUseful,
 }
 
 impl Survey<'_> {
+    /// Returns the change that is needed and possible now, if any. The digest goes first. A holder
+    /// is dropped only while the segment keeps as many witnesses as its topic asks for copies.
     pub(super) fn next_change(&self) -> Option<Change> {
         // One node's memory error must not make all good copies wrong, so two must agree.
         let votes = self.holders.len().min(self.wanted).min(2);
@@ -54,7 +64,8 @@ impl Survey<'_> {
         spare.map(|spare| Change::TakeBack(spare.node)).or(new)
     }
 
-    /// Returns whether the segment needs another holder and cannot get one.
+    /// Returns whether the segment needs another holder, but no node qualifies or it is at its
+    /// limit of holders. False if no node can supply any of its records.
     pub(super) fn is_blocked(&self) -> bool {
         self.needs_holder() && !self.can_get_holder()
     }
@@ -71,7 +82,8 @@ impl Survey<'_> {
         self.cx.meta.takes_holder(self.segment) && self.possible_holders().next().is_some()
     }
 
-    /// Iterates over the nodes that could become a holder.
+    /// Iterates over the working nodes that have listed their copies, and are not holders, leaving
+    /// or reserved.
     pub(super) fn possible_holders(&self) -> impl Iterator<Item = NodeId> {
         let standings = self.planner.copies.standings.iter();
         let nodes = standings.filter_map(|(id, node)| node.is_dependable().then_some(*id));
@@ -133,7 +145,9 @@ impl Survey<'_> {
 }
 
 impl Planner {
-    /// Proposes the most urgent changes as one command, unless such a command is in flight.
+    /// Proposes the most urgent changes as one command, and uses any room left for rebalancing.
+    /// Does nothing while such a command is in flight, or the leader awaits a node's list of
+    /// copies.
     pub(super) fn propose_copy_changes(&mut self, cx: Context<'_>) {
         if self.copies.awaits_inventory() || self.proposals.contains(&Subject::ChangeCopies) {
             return;

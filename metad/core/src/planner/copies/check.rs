@@ -11,7 +11,8 @@ use seam_wire::health::{CheckAnswer, CheckFor, NodeCheck};
 use seam_wire::{NodeId, SegmentId, Tick};
 
 impl Survey<'_> {
-    /// Finds the nodes that the segment cannot do without.
+    /// Adds `ForbidsStop` and `ForbidsWipe` for the nodes that the segment cannot do without. A
+    /// segment without records forbids nothing, and one of a single-copy topic forbids no stop.
     pub(super) fn find_needed_nodes(&self, findings: &mut Vec<Finding>) {
         for copy in self.copies().filter(|_| self.has_records()) {
             let others = |condition: CopyCondition| {
@@ -35,7 +36,9 @@ impl Survey<'_> {
 }
 
 impl Planner {
-    /// Checks whether the cluster can do without `node` now. Reserves nothing.
+    /// Checks whether the cluster can do without `node` now. Reserves nothing. Answers `Unknown`
+    /// while the leader awaits or counts copies, or another node is late or suspect. A topic with a
+    /// single copy on the node forbids a wipe, but not a stop.
     pub fn check_node(&self, now: Tick, meta: &Meta, node: NodeId, purpose: CheckFor) -> NodeCheck {
         let cx = Context { now, meta };
         let unprotected = unprotected_on(meta, node);

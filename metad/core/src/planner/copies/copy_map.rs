@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 #[derive(Clone, Copy, Debug)]
 enum Packed {
     Open,
+    /// A finished copy, with its digest in little-endian order.
     Closed([u8; 8]),
     Damaged,
 }
@@ -16,6 +17,7 @@ enum Packed {
 pub(in crate::planner) struct CopyMap {
     /// The key is a segment id without its lowest byte. Each block is sorted by that byte.
     blocks: BTreeMap<u64, Vec<(u8, Packed)>>,
+    /// The number of entries in all blocks.
     len: usize,
 }
 
@@ -34,6 +36,7 @@ impl CopyMap {
         })
     }
 
+    /// Returns `Absent` for a segment without an entry.
     pub fn get(&self, id: SegmentId) -> CopyState {
         let block = self.blocks.get(&(id.0 >> 8)).map_or(&[][..], Vec::as_slice);
         let index = block.binary_search_by_key(&(id.0 as u8), |(low, _)| *low);
@@ -45,6 +48,7 @@ impl CopyMap {
         }
     }
 
+    /// Replaces the segment's entry. `Absent` removes it.
     pub fn set(&mut self, id: SegmentId, state: CopyState) {
         let packed = match state {
             CopyState::Open => Some(Packed::Open),

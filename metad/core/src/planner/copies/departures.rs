@@ -1,4 +1,6 @@
 //! Makes and ends reservations, records absences, and forgets nodes that have left.
+//!
+//! A reservation is metad's promise to an operator that a node may be stopped or wiped.
 
 use super::standing::Presence;
 use crate::planner::admin::invalid;
@@ -9,7 +11,9 @@ use seam_wire::health::{CheckAnswer, CheckFor, NodeCheck};
 use seam_wire::{NodeId, WireError};
 
 impl Planner {
-    /// Answers an operator's check. A yes with `reserve` is answered once it is committed.
+    /// Answers whether `node` may be stopped or wiped. With `reserve`, a yes reserves the node for
+    /// at most `reservation_ms`, and is answered once that is committed. Fails for an unknown node,
+    /// and leaves that answer to the caller.
     pub(in crate::planner) fn on_check(
         &mut self,
         cx: Context<'_>,
@@ -45,7 +49,8 @@ impl Planner {
         Ok(())
     }
 
-    /// Returns the answer for the operator whose `departure` was committed.
+    /// Returns the answer for the operator whose `departure` was committed: a yes for `Reserve`,
+    /// and `Drained` for all others.
     pub(in crate::planner) fn departure_answer(
         &self,
         cx: Context<'_>,
@@ -63,6 +68,9 @@ impl Planner {
         })
     }
 
+    /// Proposes at most one command for each node: to forget it, to end its reservation, or to
+    /// record its absence or return. Also makes rebalancing treat a leaving or long absent node as
+    /// new when it returns.
     pub(super) fn propose_departures(&mut self, cx: Context<'_>) {
         for &node in cx.meta.nodes.keys() {
             let standing = self.standing(node);

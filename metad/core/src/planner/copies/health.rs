@@ -1,5 +1,8 @@
 //! Describes the copies of the cluster, a topic, a node or a segment for operators. The work
 //! depends on the numbers of nodes and ranges, not on that of sealed segments.
+//!
+//! In a fill, a node fetches the records of a copy that it lacks. A node is present if it works and
+//! has listed its copies.
 
 use super::ledger::Finding;
 use super::unsealed::unsealed_segments;
@@ -18,7 +21,8 @@ use std::collections::BTreeMap;
 const MIN_MEASURED_FILLS: u64 = 8;
 
 impl Planner {
-    /// Sums up the copies of one topic, or of the cluster for `None`.
+    /// Sums up the copies of one topic, or of the cluster for `None`. The state is `Unknown`, and
+    /// the numbers may be outdated, unless this member leads and has finished counting.
     pub fn copy_health(&self, now: Tick, meta: &Meta, topic: Option<&TopicView>) -> CopyHealth {
         let (cx, ledger) = (Context { now, meta }, &self.copies.ledger);
         let sum = |finding| -> Amount {
@@ -100,7 +104,8 @@ impl Planner {
         rates.filter(|rate| *rate > 0).min()
     }
 
-    /// Describes the ranges that are stuck or have an under-replicated segment.
+    /// Describes the ranges that are stuck or have an under-replicated segment. Omits a range that
+    /// has no head yet.
     pub fn unhealthy_ranges(&self, now: Tick, meta: &Meta) -> Vec<RangeHealth> {
         let ranges = meta.ranges.keys();
         ranges
@@ -161,14 +166,16 @@ impl Planner {
         nodes
     }
 
-    /// Returns whether the node, described by `copies`, has yet to show all that it should have.
+    /// Returns whether the node lacks a copy or an open replica, or should have some and the leader
+    /// has not counted its list. `copies` is its entry in [`Planner::node_copies`].
     pub fn is_filling(&self, meta: &Meta, node: NodeId, copies: &NodeCopies) -> bool {
         let is_used = copies.held > 0 || meta.nodes.get(&node).is_some_and(|n| n.replicas > 0);
         let counted = self.present_inventory(node).is_some_and(|i| i.counted);
         copies.to_fill + copies.open_lacking > 0 || (is_used && !counted)
     }
 
-    /// Returns the names of the nodes that have not failed, and have not listed their copies.
+    /// Returns the names of the nodes that are not present, except those that are dead or have a
+    /// failed disk.
     pub fn unknown_nodes(&self, now: Tick, meta: &Meta) -> Vec<String> {
         let working = meta
             .nodes()
@@ -177,7 +184,8 @@ impl Planner {
         unknown.map(|node| node.name.clone()).collect()
     }
 
-    /// Describes the copies of a segment.
+    /// Describes the holders of a sealed segment, or the replicas of an unsealed one. The answer is
+    /// empty for an unknown or discarded segment.
     pub fn segment_copies(&self, now: Tick, meta: &Meta, id: SegmentId) -> SegmentCopies {
         let cx = Context { now, meta };
         let info = |(NodeId(node), condition)| HolderInfo { node, condition };

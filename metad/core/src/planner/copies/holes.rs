@@ -2,6 +2,9 @@
 //!
 //! The list comes from the holders' failed fills, each of which has asked every source. The consent
 //! carries a hash of the list, so it never covers an offset that the operator has not seen.
+//!
+//! A holder is a node that should have a copy. In a fill, it fetches the records from the nodes
+//! that have some, its sources. A hole is a run of offsets that none of them can read.
 
 use super::survey::{NodeCopy, Survey};
 use crate::planner::admin::{find_heads, invalid, unavailable};
@@ -17,8 +20,12 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 impl Planner {
-    /// Lists the unreadable sealed records of range number `index` of `topic`. Fails while a node
-    /// may be about to list its copies.
+    /// Lists the unreadable sealed records of range number `index` of `topic`, except those given
+    /// up earlier. Only counts the segments that holders are still searching, and those that follow
+    /// once the list has reached `MAX_HOLES` holes.
+    ///
+    /// Fails if the range is unknown or has no head, and while the leader awaits a node's list of
+    /// copies.
     pub fn sealed_loss(
         &self,
         now: Tick,
@@ -29,7 +36,12 @@ impl Planner {
         Ok(self.find_holes(Context { now, meta }, topic, index)?.0)
     }
 
-    /// Returns the command that gives up what [`Planner::sealed_loss`] lists now.
+    /// Returns the command that gives up what [`Planner::sealed_loss`] lists now, and fails where
+    /// that fails. Asks for a retry while a node that has not failed has not listed its copies.
+    ///
+    /// Refuses an internal topic, an empty list, a `consent` with the code of another list, and one
+    /// that omits an absent node which may have the records. Also refuses if no node can take the
+    /// new copies.
     pub(in crate::planner) fn accept_sealed_loss(
         &self,
         cx: Context<'_>,

@@ -1,4 +1,7 @@
 //! Keeps what each node has said about its copies on its newest session. None of it is replicated.
+//!
+//! A holder is a node that should have a copy, and a spare is a copy on another node. In a fill, a
+//! holder fetches the records of a copy that it lacks.
 
 use super::copies_of;
 use super::copy_map::CopyMap;
@@ -30,6 +33,7 @@ pub struct InventoryPage {
 pub(in crate::planner) struct NodeInventory {
     pub incarnation: Incarnation,
     pub session: SessionId,
+    /// The `number` that the next page must have.
     next_page: u64,
     /// When the first page arrived.
     pub began_at: Tick,
@@ -39,19 +43,24 @@ pub(in crate::planner) struct NodeInventory {
     pub complete: bool,
     /// The ledger has taken the complete list into account.
     pub counted: bool,
+    /// What the node has listed, without the copies that it was since ordered to delete.
     pub copies: CopyMap,
     /// The copies of segments that this cluster has deleted.
     pub discarded: BTreeSet<SegmentId>,
-    /// The fills that the node is working on.
+    /// The fills that the leader ordered on this session, and that have not ended.
     pub ordered: BTreeMap<SegmentId, FillOrder>,
     /// `None` while the node has no fills.
     pub progress: Option<FillProgress>,
+    /// The node's own limit on the rate of its fills.
     pub repair_bytes_per_s: u64,
+    /// The total size of the node's data disk.
     pub disk_bytes: u64,
 }
 
 impl Planner {
-    /// Records a page and answers with the node's orders.
+    /// Records a page and answers with the node's orders. The first page of a newer session
+    /// replaces all that the node has listed. Refuses a page that is too long, out of sequence, or
+    /// from a dead or outdated incarnation.
     pub(in crate::planner) fn on_inventory(
         &mut self,
         cx: Context<'_>,
@@ -123,19 +132,22 @@ impl Planner {
         Ok(())
     }
 
+    /// Forgets the node's list of copies, its spares and its failed fills.
     pub(super) fn forget_inventory(&mut self, node: NodeId) {
         self.copies.inventories.remove(&node);
         self.copies.spares.retain(|(_, on), _| *on != node);
         self.copies.failures.retain(|(_, on), _| *on != node);
     }
 
-    /// Returns the inventory of a node whose page was just accepted.
+    /// Returns the inventory of a node whose page was just accepted. Panics if the node has none.
     pub(super) fn inventory_mut(&mut self, node: NodeId) -> &mut NodeInventory {
         let inventory = self.copies.inventories.get_mut(&node);
         inventory.expect("the first page of a session creates the inventory")
     }
 
-    /// Records what `node` has of a segment now.
+    /// Records what `node` has of a segment now. Once the node's list is complete, this also has
+    /// the segment assessed again, and a `Closed` copy ends its fill. Ignores an unknown segment
+    /// beyond [`MAX_SURPLUS_COPIES`]. Panics if the node has no inventory.
     pub(super) fn note_copy(
         &mut self,
         cx: Context<'_>,

@@ -1,4 +1,7 @@
 //! Keeps the findings of all sealed segments, with their sums, task queues and timers.
+//!
+//! A holder is a node that should have a copy, and it fills that copy by fetching the records. A
+//! node is present if it works and has listed its copies.
 
 use crate::tally::{Amount, Tally};
 use seam_wire::{NodeId, RangeId, SegmentId, Tick};
@@ -7,9 +10,13 @@ use std::collections::{BTreeMap, BTreeSet};
 /// One fact about a sealed segment. An under-replicated segment has exactly one of the first four.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Finding {
+    /// Good copies are too few, and none of the next three causes applies.
     Missing,
+    /// A holder's copy is corrupt or has the wrong digest, and none is disputed.
     Damaged,
+    /// A holder is absent, and no copy is damaged or disputed.
     Away,
+    /// The holders report different digests, and none is committed or has the most votes.
     Disputed,
     /// Some records are readable on no live node.
     Unreadable,
@@ -34,7 +41,9 @@ pub(super) enum Finding {
 /// Something that the leader does for a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Task {
+    /// Order this holder to fill its copy.
     Fill(NodeId),
+    /// Order this node, which is no holder, to delete its copy.
     DeleteSpare(NodeId),
     /// Commit the digest or a change of holders.
     Change,
@@ -44,8 +53,10 @@ pub(super) enum Task {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Assessment {
     pub range: RangeId,
+    /// The size of one copy.
     pub bytes: u64,
-    /// Tasks with a lower rank run first.
+    /// Tasks with a lower rank run first. It is the number of good copies, or `u8::MAX` if the
+    /// segment has enough of them or is unreadable.
     pub rank: u8,
     pub findings: Vec<Finding>,
     /// When the earliest wait ends, so that the findings may change without any event.
@@ -58,7 +69,9 @@ pub(super) struct Ledger {
     segments: BTreeMap<SegmentId, Assessment>,
     /// The sums of each range, and under `None` those of the cluster. Tasks are not summed.
     sums: Tally<(Option<RangeId>, Finding)>,
+    /// The due tasks, each with the rank of its segment.
     tasks: BTreeSet<(Task, u8, SegmentId)>,
+    /// The `review_at` of each segment that has one.
     reviews: BTreeSet<(Tick, SegmentId)>,
 }
 
@@ -96,7 +109,7 @@ impl Ledger {
         }
     }
 
-    /// Returns a segment whose wait has ended.
+    /// Returns the segment whose wait ended first, if any has. It stays due until it is replaced.
     pub fn due_review(&self, now: Tick) -> Option<SegmentId> {
         let &(at, id) = self.reviews.first()?;
         (at <= now).then_some(id)

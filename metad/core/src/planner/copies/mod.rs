@@ -7,6 +7,8 @@
 //! A segment is assessed again when its record or one of its copies changes, or when a wait ends.
 //! Only a change of a node's `standing` or of a replica count starts a scan of all segments, which
 //! runs in small steps. A segment with all its copies has no findings and costs nothing.
+//!
+//! A holder is a node that should have a copy. In a fill, it fetches the records from other nodes.
 
 mod assess;
 mod changes;
@@ -48,11 +50,13 @@ const STEP_INTERVAL_MS: u64 = 2;
 /// What this leader knows about copies.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Copies {
+    /// What each node has listed on its newest session.
     pub inventories: BTreeMap<NodeId, NodeInventory>,
+    /// Whether the leader can count on each node, as of the last `count_copies`.
     standings: BTreeMap<NodeId, Standing>,
     /// The copies on nodes that are no holders, and when this leader first saw each as a spare.
     spares: BTreeMap<(SegmentId, NodeId), Tick>,
-    /// When each segment was sealed, for `catch_up_ms` after that.
+    /// When each segment was sealed. An entry goes after `catch_up_ms`, or once a copy is gone.
     sealed_at: BTreeMap<SegmentId, Tick>,
     /// The holders whose latest fill failed.
     pub failures: BTreeMap<(SegmentId, NodeId), FillFailure>,
@@ -65,8 +69,9 @@ pub(super) struct Copies {
     scan_due: bool,
     /// When the next step may run. `None` if the last step left no work.
     pub next_step: Option<Tick>,
-    /// The next free segment id and the time at which each range last used the limit `reroll_ms`.
-    /// All segments below that id share the one use.
+    /// For each range that replaced a segment for a lost replica in the last `reroll_ms`: the next
+    /// free segment id then, and the time. Meanwhile only segments below that id are replaced for a
+    /// loss that may recur.
     rerolled: BTreeMap<RangeId, (SegmentId, Tick)>,
     rebalancing: Rebalancing,
     /// Number of fills that succeeded since the shell last asked.
@@ -90,13 +95,14 @@ impl Copies {
     }
 }
 
-/// Returns the keys of all copies of a segment.
+/// Returns the keys of all copies of a segment, for maps such as [`Copies::failures`].
 pub(super) fn copies_of(id: SegmentId) -> RangeInclusive<(SegmentId, NodeId)> {
     (id, NodeId(0))..=(id, NodeId(u32::MAX))
 }
 
 impl Planner {
-    /// Notes an applied command, which changed the views of `segments`.
+    /// Marks for assessment what an applied command affects: `segments`, whose views it changed, or
+    /// all segments if it changed a replica count. Notes the time of a seal.
     pub(super) fn note_copy_changes(
         &mut self,
         cx: Context<'_>,
@@ -123,7 +129,8 @@ impl Planner {
         }
     }
 
-    /// Brings the ledger up to date, or takes one step toward that.
+    /// Updates the standings, and assesses up to [`SEGMENTS_PER_STEP`] segments for the ledger.
+    /// Assesses none before `next_step`, or while the leader awaits a node's list of copies.
     pub(super) fn count_copies(&mut self, cx: Context<'_>) {
         self.update_standings(cx);
         if self.copies.awaits_inventory() {

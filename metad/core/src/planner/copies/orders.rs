@@ -1,6 +1,9 @@
 //! Tells a node which copies to fill and to delete, and follows up on its fills.
 //!
 //! The ledger only suggests segments. Each order rests on a fresh survey.
+//!
+//! A holder is a node that should have a copy. In a fill, it fetches the records from other nodes.
+//! A closed copy is a finished one, with a digest.
 
 use super::copies_of;
 use super::ledger::Task;
@@ -10,7 +13,8 @@ use seam_wire::copies::{CopyOrder, CopyState, FailedFill, Fill};
 use seam_wire::{NodeId, SegmentId, Tick, backoff};
 use std::collections::BTreeSet;
 
-/// A node gets this many fills whatever their size, so that it never idles between heartbeats.
+/// A node gets this many fills whatever their size, if `queued_fills` allows, so that it does not
+/// idle between heartbeats.
 const MIN_QUEUED_FILLS: usize = 4;
 /// One answer orders at most this many deletions of each kind.
 const MAX_DELETIONS: usize = 256;
@@ -18,8 +22,10 @@ const MAX_DELETIONS: usize = 256;
 /// What a fill was ordered with.
 #[derive(Clone, Debug)]
 pub(in crate::planner) struct FillOrder {
+    /// The version of the segment's holders at the time of the order.
     holders_version: u32,
-    /// A node or a closed copy has appeared since, so a failure proves no loss.
+    /// A node has arrived since the order, or a closed copy since its failure. The failure then
+    /// proves no loss.
     outdated: bool,
 }
 
@@ -27,7 +33,9 @@ pub(in crate::planner) struct FillOrder {
 #[derive(Clone, Copy, Debug)]
 pub(in crate::planner) struct FillProgress {
     pub since: Tick,
+    /// The number of fills that have succeeded.
     pub fills: u64,
+    /// The total size of their segments.
     pub bytes: u64,
 }
 
@@ -36,11 +44,13 @@ pub(in crate::planner) struct FillProgress {
 pub(in crate::planner) struct FillFailure {
     /// Number of failures in a row.
     pub count: u32,
-    /// Since when the fills fail although the records may be readable. `None` if they are not.
+    /// Since when the fills fail for another reason than unreadable offsets, such as a full disk.
+    /// `None` if the latest one found such offsets.
     pub failing_since: Option<Tick>,
     backoff_ends_at: Tick,
     /// The order of the latest failure.
     pub order: FillOrder,
+    /// What the node said about the latest failure.
     report: FailedFill,
 }
 
@@ -49,7 +59,8 @@ impl FillFailure {
         !self.order.outdated && self.order.holders_version == segment.holders_version
     }
 
-    /// Returns when to fill again: at once if the circumstances have changed.
+    /// Returns when to fill again: after the backoff, or `Tick(0)` if the order is outdated or the
+    /// holders have changed.
     pub fn retry_at(&self, segment: &SegmentRecord) -> Tick {
         if self.is_current(segment) {
             self.backoff_ends_at
@@ -58,15 +69,18 @@ impl FillFailure {
         }
     }
 
-    /// Returns the node's report if it found unreadable offsets, and nothing has appeared since
-    /// that may have them.
+    /// Returns the node's report if it found unreadable offsets, unless the order is outdated or
+    /// the holders have changed.
     pub fn holes_in(&self, segment: &SegmentRecord) -> Option<&FailedFill> {
         (self.is_current(segment) && !self.report.holes.is_empty()).then_some(&self.report)
     }
 }
 
 impl Planner {
-    /// Returns the orders for a node that has the fills `filling` already.
+    /// Returns the next orders for a node that has the fills `filling` already, and records them as
+    /// given: a copy to delete counts as absent at once. While the leader awaits any node's list of
+    /// copies, it orders only the deletion of discarded segments. Panics if the node has no
+    /// inventory.
     pub(super) fn orders_for(
         &mut self,
         cx: Context<'_>,
@@ -157,7 +171,7 @@ impl Planner {
         orders
     }
 
-    /// Starts the wait before the next try. Ignores a fill that this session did not order.
+    /// Records the failure and starts the backoff. Ignores a fill that this session did not order.
     pub(super) fn note_failed_fill(&mut self, cx: Context<'_>, node: NodeId, report: FailedFill) {
         let id = report.segment;
         let Some(order) = self.inventory_mut(node).ordered.remove(&id) else {
@@ -197,6 +211,7 @@ impl Planner {
     }
 
     /// Ends all waits after failed fills, because a node has arrived that may have the records.
+    /// Marks the orders of failed and running fills as outdated.
     pub(super) fn retry_all_fills(&mut self) {
         let failed = self
             .copies

@@ -1,4 +1,5 @@
-//! Lists the copies on the nodes that this history neither has nor has deleted.
+//! Lists the orphans: copies of segments that the metadata neither has nor lets a node delete, such
+//! as those created after the backup from which the cluster was founded again.
 
 use crate::{Meta, Planner};
 use seam_wire::admin::NodeOrphans;
@@ -8,7 +9,8 @@ use seam_wire::meta::NodeView;
 const MAX_LISTED: usize = 10_000;
 
 impl Planner {
-    /// Returns the orphans of each node, in id order.
+    /// Returns for each node the number of its orphans and the lowest `MAX_LISTED` of their ids. A
+    /// node that has not listed all its copies has no number and no ids.
     pub fn orphans(&self, meta: &Meta) -> Vec<NodeOrphans> {
         let list = |node: &NodeView| {
             let known = self

@@ -19,6 +19,7 @@ pub(super) struct Rebalancing {
     nodes: BTreeSet<NodeId>,
     /// When the next search starts, if none is running.
     next_at: Tick,
+    /// The search that is running, if any.
     search: Option<Search>,
 }
 
@@ -43,7 +44,10 @@ impl Search {
 }
 
 impl Planner {
-    /// Continues the search, and returns at most `limit` new holders.
+    /// Starts or continues a search that is due. Returns at most `limit` changes that each add a
+    /// holder, and books the moves in `spread`; a later sweep drops the old holders. Returns none
+    /// while copies are being counted, lacking or moving, a node is reserved, or `rebalance_ms` is
+    /// 0.
     pub(super) fn rebalance(
         &mut self,
         cx: Context<'_>,

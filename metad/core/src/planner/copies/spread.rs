@@ -9,7 +9,9 @@ use std::collections::BTreeMap;
 
 struct Disk<'a> {
     zone: &'a str,
+    /// The size of the sealed segments that the node should have.
     held_bytes: u64,
+    /// The size of the disk. 0 unless the node works and has listed its copies.
     disk_bytes: u64,
     /// The node is draining or low on space, so it gets a copy only if no other node can.
     last_choice: bool,
@@ -19,6 +21,7 @@ struct Disk<'a> {
 pub(super) struct Spread<'a>(BTreeMap<NodeId, Disk<'a>>);
 
 impl Planner {
+    /// Returns the disks as the committed holders fill them, with no change planned yet.
     pub(super) fn spread<'a>(&self, cx: Context<'a>) -> Spread<'a> {
         let disks = cx.meta.nodes.iter().map(|(&id, node)| {
             let disk_bytes = self.present_inventory(id).map_or(0, |i| i.disk_bytes);
@@ -40,12 +43,14 @@ impl Planner {
 }
 
 impl Spread<'_> {
+    /// Books a planned copy of size `bytes` on the node. Ignores an unknown node.
     pub fn add(&mut self, node: NodeId, bytes: u64) {
         if let Some(disk) = self.0.get_mut(&node) {
             disk.held_bytes = disk.held_bytes.saturating_add(bytes);
         }
     }
 
+    /// Books the planned removal of a copy of size `bytes`. Ignores an unknown node.
     pub fn remove(&mut self, node: NodeId, bytes: u64) {
         if let Some(disk) = self.0.get_mut(&node) {
             disk.held_bytes = disk.held_bytes.saturating_sub(bytes);
@@ -68,7 +73,8 @@ impl Spread<'_> {
             .count()
     }
 
-    /// Returns the emptiest of `nodes` in the zone with the fewest `holders`.
+    /// Returns the emptiest of `nodes` in the zone with the fewest `holders`. A `last_choice` node
+    /// comes after all others, whatever its zone.
     pub fn best_addition(
         &self,
         holders: &[NodeId],
@@ -90,8 +96,8 @@ impl Spread<'_> {
     }
 
     /// Returns the holder from which a copy of size `bytes` should move, and the one of `nodes` to
-    /// which. A move must spread the copies over more zones, or keep their spread and leave a disk
-    /// that is `percent` fuller than the new one gets.
+    /// which, never a `last_choice`. A move must spread the copies over more zones, or keep their
+    /// spread and leave a disk that is over `percent` fuller than the new one gets.
     pub fn best_move(
         &self,
         holders: &[NodeId],

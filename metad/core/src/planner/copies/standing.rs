@@ -16,18 +16,22 @@ pub(super) enum Presence {
     Unknown,
     /// The node is dead or silent, its disk failed, or its list is overdue. It may return soon.
     Away,
-    /// The node has been away for `away_ms`, in an outage of many nodes.
+    /// The node has been away for `away_ms` but not yet `outage_ms`, while over a third of the
+    /// nodes are absent. The leader replaces it only for segments with fewer than two other holders
+    /// left.
     InOutage,
-    /// The leader has stopped waiting for the node.
+    /// The leader has stopped waiting for the node, and gives its segments to other nodes.
     Gone,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Standing {
     pub presence: Presence,
-    /// The cluster's uptime when the node was last present. `None` while it is.
+    /// The cluster's uptime when a leader first found the node not present. `None` while it is.
     pub absent_since_ms: Option<u64>,
+    /// An operator has ordered the node's removal.
     pub leaving: bool,
+    /// metad has promised that the node may be stopped or wiped.
     pub reserved: bool,
 }
 
@@ -40,13 +44,15 @@ impl Standing {
         self.presence == Presence::Unknown
     }
 
-    /// Returns whether the node may become a holder or a witness.
+    /// Returns whether the node is present, and neither leaving nor reserved. Only then may it get
+    /// new copies, or its copies justify dropping others.
     pub fn is_dependable(&self) -> bool {
         self.is_present() && !self.leaving && !self.reserved
     }
 }
 
 impl Planner {
+    /// Returns the node's standing as of the last update, or an `Unknown` one if it has none.
     pub(super) fn standing(&self, node: NodeId) -> Standing {
         self.copies
             .standings
@@ -61,13 +67,14 @@ impl Planner {
         inventory.filter(|_| self.standing(node).is_present())
     }
 
-    /// Returns whether the node shows no early sign of failure. Such signs pass too quickly to be
-    /// part of a standing, but they postpone deletions and the answers to checks.
+    /// Returns whether the node's heartbeats are on time and it is not suspect. That changes too
+    /// quickly to be part of a standing, but it postpones deletions and the answers to checks.
     pub(super) fn is_prompt(&self, cx: Context<'_>, node: NodeId) -> bool {
         self.is_responsive(cx, node) && !self.suspects().contains(&node)
     }
 
-    /// Recomputes all standings, and asks for a scan if one has changed.
+    /// Recomputes all standings, and asks for a scan of all segments if one has changed. Lets all
+    /// failed repairs retry at once if a node has become present. Forgets removed nodes.
     pub(super) fn update_standings(&mut self, cx: Context<'_>) {
         let nodes = cx.meta.nodes.keys();
         let mut standings: BTreeMap<_, _> = nodes.map(|&id| (id, self.observe(cx, id))).collect();

@@ -2,6 +2,9 @@
 //!
 //! A copy is confirmed only by the current session of a present node (invariant H1). Until a digest
 //! is committed, the right one is the one that more holders report than any other.
+//!
+//! A node is present if it works and has listed its copies. A holder is a node that should have a
+//! copy, and it fills that copy by fetching the records.
 
 use super::copies_of;
 use super::orders::FillFailure;
@@ -16,16 +19,19 @@ use seam_wire::{NodeId, SegmentId, Tick};
 #[derive(Clone, Copy)]
 pub(in crate::planner) struct NodeCopy<'a> {
     pub node: NodeId,
+    /// Whether the node is present, leaving or reserved.
     pub(super) standing: Standing,
-    /// `Absent` unless the node is present.
+    /// What the node reports. `Absent` unless the node is present.
     pub state: CopyState,
+    /// What the leader concludes from `state`, `standing` and the right digest.
     pub condition: CopyCondition,
     /// Set if the node's latest fill of the segment failed.
     pub failure: Option<&'a FillFailure>,
 }
 
 impl NodeCopy<'_> {
-    /// Returns whether the copy may justify dropping or deleting another.
+    /// Returns whether the copy is confirmed, on a node that is neither leaving nor reserved. Only
+    /// such a copy may justify dropping or deleting another.
     pub(super) fn is_witness(&self) -> bool {
         self.condition == Confirmed && self.standing.is_dependable()
     }
@@ -44,9 +50,11 @@ pub(in crate::planner) struct Survey<'a> {
     pub segment: &'a SegmentRecord,
     /// The topic's replica count.
     pub wanted: usize,
-    /// The right digest. `None` if none is committed and the holders report none or disagree.
+    /// The right digest. `None` if none is committed, and the holders report none or are tied.
     pub digest: Option<Digest>,
+    /// One entry for each holder, whether or not it has a copy.
     pub holders: Vec<NodeCopy<'a>>,
+    /// The copies on nodes that are no holders.
     pub spares: Vec<NodeCopy<'a>>,
 }
 
@@ -102,7 +110,9 @@ impl Planner {
         })
     }
 
-    /// Returns when the replicas of a recently sealed segment must have closed their copies.
+    /// Returns when the replicas of a segment must have reported finished copies: `catch_up_ms`
+    /// after the seal. `None` if this leader did not see the seal, a copy has gone since, or a
+    /// sweep found that time over.
     pub(super) fn catch_up_deadline(&self, id: SegmentId) -> Option<Tick> {
         let sealed_at = self.copies.sealed_at.get(&id)?;
         Some(sealed_at.after_ms(self.timing.repair.catch_up_ms))
@@ -151,12 +161,13 @@ impl<'a> Survey<'a> {
         self.count(Confirmed) + self.count(CatchingUp)
     }
 
+    /// Iterates over the holders for which [`NodeCopy::is_witness`] is true.
     pub(super) fn witnesses(&self) -> impl Iterator<Item = NodeId> {
         let witnesses = self.holders.iter().filter(|copy| copy.is_witness());
         witnesses.map(|copy| copy.node)
     }
 
-    /// Returns whether the segment has so many witnesses that it needs no other copy.
+    /// Returns whether the digest is committed and the segment has at least `wanted` witnesses.
     pub(super) fn is_vouched_for(&self) -> bool {
         self.segment.digest.is_some() && self.witnesses().count() >= self.wanted
     }

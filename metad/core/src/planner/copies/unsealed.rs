@@ -1,6 +1,6 @@
-//! Judges the replicas of heads and candidates. They cannot be filled, so a head that lacks one is
-//! rolled, and a candidate is released. Without that, replaced disks would cost an idle range its
-//! recovery quorum.
+//! Judges the replicas of heads and candidates. Repairs copy only sealed segments, so a head that
+//! lacks a replica is rolled, and a candidate is released. Without that, replaced disks would cost
+//! an idle range its recovery quorum.
 
 use crate::planner::admin::roll_request;
 use crate::planner::{Context, Planner};
@@ -19,7 +19,8 @@ pub(super) fn unsealed_segments(meta: &Meta) -> impl Iterator<Item = SegmentId> 
 }
 
 impl Planner {
-    /// Judges each replica of an unsealed segment.
+    /// Judges each replica of an unsealed segment by its node's list of copies, primary first.
+    /// Panics if the segment is unknown.
     pub(super) fn replicas(&self, cx: Context<'_>, id: SegmentId) -> Vec<(NodeId, CopyCondition)> {
         let planned_at = self
             .candidate_times
@@ -40,14 +41,19 @@ impl Planner {
         nodes.map(|&node| (node, condition(node))).collect()
     }
 
-    /// Returns whether an unsealed segment has fewer good replicas than its topic asks for.
+    /// Returns whether an unsealed segment has fewer good replicas than its topic asks for. A
+    /// replica counts as good while the leader awaits its node's list of copies.
     pub(super) fn lacks_replica(&self, cx: Context<'_>, id: SegmentId) -> bool {
         let replicas = self.replicas(cx, id).into_iter();
         let good = replicas.filter(|(_, condition)| condition.is_good() || *condition == Unknown);
         good.count() < cx.meta.wanted_copies(cx.meta.record(id))
     }
 
-    /// Releases the head's candidates and rolls the head, where a new segment would be better.
+    /// Proposes to roll head `id` and to release its candidates, each if it has lost a replica, has
+    /// an outdated quorum, uses a leaving or reserved node, or is old and could lie in more zones.
+    ///
+    /// Does nothing unless usable nodes can take all new replicas. Losses on a running node renew a
+    /// range only once in `reroll_ms`.
     pub(in crate::planner) fn renew_unsealed(&mut self, cx: Context<'_>, id: SegmentId) {
         let head = cx.meta.record(id);
         for segment in cx

@@ -1,4 +1,6 @@
 //! Gives the rig's nodes disks. After every step, it checks the leader's claims against them.
+//!
+//! A holder is a node that should have a copy. In a fill, it fetches that copy from other nodes.
 
 use crate::common::registration;
 use crate::rig::Rig;
@@ -12,13 +14,20 @@ use seam_wire::topic::{AlterTopic, TopicConfig};
 use seam_wire::{Incarnation, NodeId, SegmentId};
 use std::collections::BTreeMap;
 
+/// A finished copy with the digest that all intact segments have in these tests.
 pub const GOOD: CopyState = CopyState::Closed(Digest(7));
 pub const FIRST: SegmentId = SegmentId(1);
+/// How long the leader waits for an absent node before it gives the node's segments to others.
 pub const AWAY_MS: u64 = 10_000;
+/// Replaces `AWAY_MS` while over a third of the nodes are absent.
 pub const OUTAGE_MS: u64 = 40_000;
+/// How long a node keeps a copy that has moved elsewhere.
 pub const SPARE_MS: u64 = 15_000;
+/// How long a node's fills may fail before the leader asks another node.
 pub const PATIENCE_MS: u64 = 20_000;
+/// How long a node stays reserved for maintenance at most.
 pub const RESERVATION_MS: u64 = 20_000;
+/// The least time between two rolls of a range away from lost replicas.
 pub const REROLL_MS: u64 = 50_000;
 const STEP_MS: u64 = 100;
 
@@ -29,7 +38,9 @@ pub struct Disk {
     pub first_segment: SegmentId,
     /// The fills that wait. The node ends one in each step.
     pub fills: Vec<Fill>,
+    /// While set, the node ends no fill.
     pub fills_hang: bool,
+    /// While set, fills fail even from a good source, except those with accepted holes.
     pub fills_fail: bool,
     /// How many records at a segment's start the node finds when no copy is good.
     pub salvages: u64,
@@ -41,6 +52,7 @@ pub struct Disk {
 
 pub struct Fleet {
     pub rig: Rig,
+    /// By node id.
     disks: BTreeMap<u32, Disk>,
     /// While set, the head rolls as fast as it can. Otherwise it rolls only if metad asks.
     pub writing: bool,
@@ -82,6 +94,7 @@ impl Fleet {
         fleet
     }
 
+    /// Returns the node's disk, and creates a blank one if it has none.
     pub fn disk(&mut self, node: u32) -> &mut Disk {
         self.disks.entry(node).or_default()
     }
@@ -110,11 +123,13 @@ impl Fleet {
         );
     }
 
+    /// Orders the node's removal as an operator. Does not wait for its copies to move.
     pub fn remove(&mut self, node: u32) -> Answer {
         self.rig
             .call(AdminChange::RemoveNode { node: NodeId(node) })
     }
 
+    /// Changes the replica count of topic `t` as an operator. Does not wait for the copies.
     pub fn set_replicas(&mut self, replicas: u8) -> Answer {
         let patch = AlterTopic {
             replicas: Some(replicas),
@@ -126,12 +141,14 @@ impl Fleet {
         })
     }
 
+    /// Returns the leader's summary of all copies.
     pub fn health(&self) -> CopyHealth {
         self.rig
             .planner
             .copy_health(self.rig.now, &self.rig.meta, None)
     }
 
+    /// Returns whether the leader says that the node has yet to show all that it should have.
     pub fn is_filling(&self, node: u32) -> bool {
         let Rig {
             planner, meta, now, ..
@@ -175,7 +192,7 @@ impl Fleet {
             .collect()
     }
 
-    /// Seals `count` more segments.
+    /// Seals `count` more segments, and clears `writing`. Panics after a simulated minute.
     pub fn write(&mut self, count: u64) {
         let sealed = self.health().sealed + count;
         self.writing = true;
@@ -192,6 +209,7 @@ impl Fleet {
         });
     }
 
+    /// Steps until `wanted` is true. Panics after `ms` simulated milliseconds.
     #[track_caller]
     pub fn until(&mut self, ms: u64, wanted: impl Fn(&Fleet) -> bool) {
         let end = self.rig.now.after_ms(ms);
@@ -201,10 +219,14 @@ impl Fleet {
         }
     }
 
+    /// Steps for `ms` simulated milliseconds, rounded down to whole steps.
     pub fn run(&mut self, ms: u64) {
         (0..ms / STEP_MS).for_each(|_| self.step());
     }
 
+    /// Advances by `STEP_MS`. Each running node follows the views, does one `exchange`, and drives
+    /// the due rolls and releases. Panics if the leader claims health while a sealed segment lacks
+    /// a copy.
     pub fn step(&mut self) {
         self.rig.advance(STEP_MS);
         let views = self.rig.segments();
@@ -293,7 +315,8 @@ impl Fleet {
         })
     }
 
-    /// Sends a heartbeat with the node's changes, and obeys the answer.
+    /// Sends a heartbeat, ends at most one fill, lists the node's changes, and obeys the answer.
+    /// Drops the session if the leader refuses. Panics if an order deletes a copy that is needed.
     pub fn exchange(&mut self, node: u32) {
         if !self.rig.heartbeat(node) {
             self.rig.sessions.remove(&node);
