@@ -46,6 +46,7 @@ pub struct Summary {
     pub start: Offset,
     /// The segment's end and successor.
     pub decision: Decision,
+    /// The hash of the batches, which is equal on all good copies.
     pub digest: Digest,
     /// The total size of the batches.
     pub bytes: u64,

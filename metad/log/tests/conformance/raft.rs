@@ -171,5 +171,10 @@ async fn a_dead_member_is_not_dialed_without_pause() {
     }
     until("the first dial", || dials.load(Ordering::Relaxed) > 0).await;
     let per_second = dials.load(Ordering::Relaxed) / started.elapsed().as_secs();
-    assert!(per_second < 100, "{per_second} connections a second");
+    // Besides Raft's calls, two members greet on two connections each, four times per heartbeat.
+    let greetings = 2 * 2 * 40;
+    assert!(
+        per_second < 100 + greetings,
+        "{per_second} connections a second"
+    );
 }
