@@ -4,9 +4,9 @@
 
 mod commands;
 mod common;
+mod copies;
 mod disks;
 mod histories;
-mod copies;
 mod liveness;
 mod one_of_three;
 mod planner;
