@@ -63,7 +63,7 @@ impl ClusterTarget {
     pub async fn delete_topic(&self, topic: &str) {
         match self.client.admin().delete_topic(topic).await {
             Err(error) if error.code() != Some(ErrorCode::UnknownTopic) => {
-                eprintln!("loadgen: a topic is left ({error}); run `seam topic delete {topic}`");
+                eprintln!("loadgen: {error}; run `seam topic delete {topic} --yes`");
             }
             _ => self.created.lock().retain(|other| other != topic),
         }

@@ -55,6 +55,9 @@ pub struct RouterLimits {
     pub append_deadline_ms: u64,
     /// The most answers that may queue for one produce stream. Beyond that the router closes it.
     pub client_acks: usize,
+    /// The most topics that `/metrics` shows by name, with 21 series each. The others count
+    /// together.
+    pub metric_topics: usize,
     /// How long a request waits for the connection to a segd node.
     pub node_wait_ms: u64,
     /// The interval at which the router pings the nodes while it has clients. After four intervals
@@ -92,6 +95,7 @@ impl Default for RouterLimits {
             room_wait_ms: 3_000,
             append_deadline_ms: 60_000,
             client_acks: 65_536,
+            metric_topics: 100,
             node_wait_ms: 2_000,
             ping_ms: 150,
             query_ms: 3_000,

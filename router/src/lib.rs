@@ -20,6 +20,7 @@ mod router;
 mod server;
 mod tail;
 mod tail_bounds;
+mod topic_metrics;
 mod traces;
 mod upstream;
 

@@ -96,6 +96,10 @@ async fn read_appends(
         };
         let Frame { payload, trace, .. } = frame;
         router.metrics.append_bytes.inc_by(payload.len() as u64);
+        range
+            .metrics
+            .topic_append_bytes
+            .inc_by(payload.len() as u64);
         let mut append = ClientAppend {
             client,
             seq,
@@ -105,6 +109,7 @@ async fn read_appends(
                 base_sequence,
             }),
             payload,
+            received: router.clock.now(),
             deadline: Default::default(),
             trace,
         };

@@ -5,6 +5,7 @@
 
 use crate::offsets::ReplicaAddress;
 use crate::router::Router;
+use crate::topic_metrics::TopicMetrics;
 use crate::traces::AppendSpans;
 use crate::upstream::UpstreamSender;
 use parking_lot::Mutex;
@@ -27,6 +28,7 @@ use tokio_util::sync::CancellationToken;
 pub struct ActiveRange {
     pub id: RangeId,
     pub router: Arc<Router>,
+    pub metrics: Arc<TopicMetrics>,
     state: Mutex<RangeState>,
     /// Wakes the appends that wait because the range is at its in-flight limit.
     room: Notify,
@@ -86,8 +88,10 @@ impl ActiveRange {
             idle_since: None,
             spans: AppendSpans::default(),
         };
+        let metrics = router.topics.of(router.metadata.read().topic_name(id));
         let range = Arc::new(ActiveRange {
             id,
+            metrics,
             router,
             state: Mutex::new(state),
             room: Notify::new(),
@@ -176,8 +180,13 @@ impl ActiveRange {
                 client,
                 seq,
                 base_offset,
-            } => (client, seq, FromRouter::AppendAck { seq, base_offset }),
+                took_us,
+            } => {
+                self.metrics.topic_ack_seconds.observe_us(took_us);
+                (client, seq, FromRouter::AppendAck { seq, base_offset })
+            }
             Effect::FailClient { client, seq, error } => {
+                self.metrics.topic_append_failures.inc();
                 (client, seq, FromRouter::AppendError { seq, error })
             }
         };

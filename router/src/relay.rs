@@ -3,6 +3,7 @@
 
 use crate::offsets::ReplicaAddress;
 use crate::router::{Router, unavailable};
+use crate::topic_metrics::TopicMetrics;
 use crate::traces::record_span;
 use bytes::Bytes;
 use router_core::tail::{Effect, Input, TailRelay, TailStream};
@@ -43,8 +44,10 @@ pub async fn relay(
     let rotation = NEXT_ROTATION.fetch_add(1, Ordering::Relaxed);
     let settings = router.limits.tail(until.is_some());
     let core = TailRelay::new(range, start, until, rotation, settings);
+    let metrics = router.topics.of(router.metadata.read().topic_name(range));
     let relay = RelayLoop {
         router,
+        metrics,
         range,
         runner: Runner::new(core, router.clock),
         client,
@@ -61,6 +64,7 @@ pub async fn relay(
 struct RelayLoop<'a> {
     router: &'a Arc<Router>,
     range: RangeId,
+    metrics: Arc<TopicMetrics>,
     runner: Runner<TailRelay>,
     client: &'a mut FrameWriter,
     /// The open streams from segd: the current one and those of candidates.
@@ -210,6 +214,7 @@ impl RelayLoop<'_> {
     /// Writes records to the client. Returns false if the client has left.
     async fn deliver(&mut self, next: Offset, payload: Bytes) -> bool {
         self.router.metrics.tail_bytes.inc_by(payload.len() as u64);
+        self.metrics.topic_tail_bytes.inc_by(payload.len() as u64);
         let since = Instant::now();
         let begin_span = |trace| OpenSpan::child("router.first_delivery", &trace, since.into_std());
         let span = self.roll_trace.take().and_then(begin_span);

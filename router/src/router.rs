@@ -5,6 +5,7 @@ use crate::metadata::MetadataCache;
 use crate::metrics::{ErrorMetrics, RouterMetrics};
 use crate::nodes::NodeConnections;
 use crate::ranges::ActiveRanges;
+use crate::topic_metrics::TopicLabels;
 use seam_transport::clock::Clock;
 use seam_wire::{ErrorCode, WireError};
 use tokio::sync::Semaphore;
@@ -26,6 +27,7 @@ pub struct Router {
     pub tail_permits: Semaphore,
     pub metrics: RouterMetrics,
     pub errors: ErrorMetrics,
+    pub topics: TopicLabels,
     /// Cancelled when the router shuts down.
     pub stop: CancellationToken,
     /// The tasks of all client streams. A shutdown waits for them to send their last answers.

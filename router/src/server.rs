@@ -6,6 +6,7 @@ use crate::metrics::{ErrorMetrics, RouterMetrics};
 use crate::nodes::NodeConnections;
 use crate::range::RangeStatus;
 use crate::router::Router;
+use crate::topic_metrics::TopicLabels;
 use seam_transport::clock::Clock;
 use seam_transport::meta_client::MetaClient;
 use seam_transport::metrics::{MetricsServer, Registry, serve_metrics};
@@ -82,6 +83,7 @@ impl Server {
                 registry: registry.clone(),
                 logged_peers: Default::default(),
             },
+            topics: TopicLabels::new(&registry, limits.metric_topics),
             stop: Default::default(),
             streams: Default::default(),
         });

@@ -10,6 +10,8 @@ use std::time::Duration;
 
 seam_transport::metric_struct! {
     struct DiskMetrics {
+        /// Durations of the journal's syncs, rounded up by at most a quarter
+        journal_sync_seconds: Histogram,
         /// 99th percentile of the journal's syncs since the start
         journal_sync_p99_us: Gauge,
         /// Longest sync of the journal since the start
@@ -33,6 +35,9 @@ pub fn register(registry: &Registry, store: &Arc<Store>) {
     registry.on_scrape(move || {
         let Some(store) = store.upgrade() else { return };
         let stats = store.journal().stats();
+        let syncs = store.journal().sync_counts_us();
+        disk.journal_sync_seconds
+            .set(syncs, micros(stats.sync_total));
         disk.journal_sync_p99_us
             .set(gauge_value(micros(stats.sync_p99)));
         disk.journal_sync_max_us

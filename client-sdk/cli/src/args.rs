@@ -39,6 +39,10 @@ pub struct Global {
     /// Print JSON. Later releases keep the keys and may add new ones.
     #[arg(long, global = true)]
     pub json: bool,
+    /// How long to wait for a cluster that does not answer, such as 10m or forever [default: 4s at
+    /// the start].
+    #[arg(long, global = true, value_name = "TIME", value_parser = lab::reach::parse_wait)]
+    pub wait: Option<std::time::Duration>,
 }
 
 #[derive(Debug, Subcommand)]

@@ -3,8 +3,10 @@
 //! `args` defines the command line, `cmd` holds the commands that use a cluster through the SDK,
 //! and `dev` holds `seam dev`. Applications depend on the crate `seamlog`, not on this one.
 
+mod advice;
 mod args;
 mod cmd;
+mod consent;
 mod dev;
 mod exit;
 mod interrupt;
@@ -14,10 +16,10 @@ mod timestamp;
 
 use anyhow::Result;
 use args::{Cli, CliCommand};
-use clap::Parser;
+use clap::{CommandFactory, FromArgMatches};
 use exit::CheckFailed;
 use interrupt::Interrupted;
-use output::{Out, error_line, is_closed_stdout};
+use output::{Out, is_closed_stdout};
 use seam_transport::telemetry;
 use seam_wire::units;
 use std::process::ExitCode;
@@ -27,12 +29,22 @@ use std::process::ExitCode;
 /// to 12 for a check that did not pass, and otherwise 1.
 #[tokio::main]
 pub async fn main() -> ExitCode {
-    match run_with_logs(Cli::parse()).await {
+    let typed = Cli::command().get_matches();
+    let cli = Cli::from_arg_matches(&typed).unwrap_or_else(|error| error.exit());
+    if !matches!(
+        cli.command,
+        CliCommand::DevRelay(_) | CliCommand::DevExec(_)
+    ) {
+        lab::activity::enable();
+    }
+    let result = run_with_logs(cli).await;
+    lab::activity::clear();
+    match result {
         Err(error) if !is_closed_stdout(&error) => {
             if let Some(failed) = error.downcast_ref::<CheckFailed>() {
                 return ExitCode::from(*failed as u8);
             }
-            eprintln!("seam: {}", error_line(&error));
+            eprintln!("seam: {}", advice::explain(&error, &typed));
             let signal = error.downcast_ref::<Interrupted>();
             signal.map_or(ExitCode::FAILURE, |signal| signal.exit_status.into())
         }
@@ -61,17 +73,14 @@ async fn run(cli: Cli) -> Result<()> {
     match cli.command {
         CliCommand::Status(status) => status.run(global, &mut out).await,
         CliCommand::Completion(completion) => completion.run(&mut out),
-        CliCommand::Topic(topic) => {
-            topic.confirm_deletion()?;
-            session::with_hint(global, topic.run(global, &mut out)).await
-        }
+        CliCommand::Topic(topic) => topic.run(global, &mut out).await,
         CliCommand::Produce(produce) => produce.run(global, &mut out).await,
         CliCommand::Consume(consume) => consume.run(global, &mut out).await,
-        CliCommand::Group(group) => session::with_hint(global, group.run(global, &mut out)).await,
+        CliCommand::Group(group) => group.run(global, &mut out).await,
         CliCommand::Roll(roll) => roll.run(global, &mut out).await,
-        CliCommand::Range(range) => session::with_hint(global, range.run(global, &mut out)).await,
+        CliCommand::Range(range) => range.run(global, &mut out).await,
         CliCommand::Nodes(nodes) => nodes.run(global, &mut out).await,
-        CliCommand::Metad(metad) => session::with_hint(global, metad.run(global, &mut out)).await,
+        CliCommand::Metad(metad) => metad.run(global, &mut out).await,
         CliCommand::Dev(dev) => dev::run(dev, &mut out).await,
         CliCommand::DevRelay(relay) => lab::relay::run(&relay.config).await,
         CliCommand::DevExec(exec) => lab::daemonize(&exec.pid_file, &exec.command),

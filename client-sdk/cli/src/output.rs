@@ -6,6 +6,7 @@
 use anyhow::{Context, Result};
 use serde::Serialize;
 use std::io::{self, BufWriter, Stdout, Write};
+use std::{cell::Cell, rc::Rc};
 
 const BUFFER_BYTES: usize = 64 << 10;
 
@@ -14,12 +15,23 @@ pub struct Out {
     inner: BufWriter<Stdout>,
     /// Whether the user gave `--json`.
     json: bool,
+    /// How many lines were written.
+    lines: Rc<Cell<u64>>,
 }
 
 impl Out {
     pub fn new(json: bool) -> Self {
         let inner = BufWriter::with_capacity(BUFFER_BYTES, io::stdout());
-        Out { inner, json }
+        Out {
+            inner,
+            json,
+            lines: Rc::default(),
+        }
+    }
+
+    /// Returns a counter that follows the number of lines written.
+    pub fn lines(&self) -> Rc<Cell<u64>> {
+        self.lines.clone()
     }
 
     /// Whether the user asked for JSON.
@@ -32,8 +44,11 @@ impl Out {
         self.bytes_line(text.as_ref().as_bytes())
     }
 
-    /// Writes `bytes` unchanged, and a newline.
+    /// Writes `bytes` unchanged, and a newline. The first line ends the command's wait.
     pub fn bytes_line(&mut self, bytes: &[u8]) -> Result<()> {
+        if self.lines.replace(self.lines.get() + 1) == 0 {
+            lab::activity::clear();
+        }
         checked(self.inner.write_all(bytes))?;
         checked(self.inner.write_all(b"\n"))
     }

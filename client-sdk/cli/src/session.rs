@@ -1,14 +1,14 @@
-//! Creates the SDK client from the config file, and tells the user when metad is slow to answer.
+//! Creates the SDK client from the config file, and waits for the cluster to answer.
 
 use crate::args::{DEFAULT_CONFIG, Global};
 use anyhow::{Result, bail};
-use seamlog::{Client, ClientConfig, Peer};
-use std::io::IsTerminal;
+use lab::{activity, reach::Tier};
+use seamlog::{Admin, Client, ClientConfig};
 use std::path::Path;
 use std::time::Duration;
 
-/// How long a command waits before it prints which metad members it is trying.
-const HINT_AFTER: Duration = Duration::from_secs(2);
+/// `--wait` raises the time limit of a single request up to this.
+const REQUEST_MAX: Duration = Duration::from_secs(3_600);
 
 /// Loads the config file and the certificates and creates a client, which connects on first use.
 ///
@@ -23,25 +23,29 @@ pub fn open(global: &Global) -> Result<Client> {
         };
         bail!("there is no {}: {start}", global.config.display());
     }
-    let config = ClientConfig::load(&global.config)?;
+    let mut config = ClientConfig::load(&global.config)?;
     lab::enter_network(&config)?;
+    if let Some(wait) = global.wait {
+        config.request_timeout_ms = config
+            .request_timeout_ms
+            .max(REQUEST_MAX.min(wait).as_millis() as u64);
+    }
+    activity::set("waiting for the cluster to answer");
     Ok(Client::connect(config)?)
 }
 
-/// Awaits `command`. If that takes more than two seconds and standard error is a terminal, prints
-/// the metad members that the client is trying.
-pub async fn with_hint<T>(global: &Global, command: impl Future<Output = T>) -> T {
-    let mut command = std::pin::pin!(command);
-    if let Ok(result) = tokio::time::timeout(HINT_AFTER, &mut command).await {
-        return result;
-    }
-    // The command itself reports a bad config file.
-    if std::io::stderr().is_terminal()
-        && let Ok(config) = ClientConfig::load(&global.config)
-    {
-        let describe = |Peer { name, addr }: &Peer| format!("{name} at {addr}");
-        let members: Vec<_> = config.metad.iter().map(describe).collect();
-        eprintln!("seam: no answer yet, trying {} …", members.join(", "));
-    }
-    command.await
+/// Like [`open`], and waits until a router answers.
+pub async fn connect(global: &Global) -> Result<Client> {
+    let client = open(global)?;
+    Tier::Router.reach(&client, global.wait).await?;
+    activity::set("waiting for metad or a router to find the topic");
+    Ok(client)
+}
+
+/// Like [`open`], and waits until a member of metad answers.
+pub async fn admin(global: &Global) -> Result<Admin> {
+    let client = open(global)?;
+    Tier::Metad.reach(&client, global.wait).await?;
+    activity::set("waiting for metad's leader");
+    Ok(client.admin())
 }

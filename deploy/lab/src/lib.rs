@@ -19,6 +19,7 @@
 //! - Methods, the async ones too, block their thread while a process starts or exits.
 //! - Errors are messages for a person, with a remedy. Callers are not expected to match on them.
 
+pub mod activity;
 mod audit;
 mod certificates;
 mod config;
@@ -35,6 +36,7 @@ mod overrides;
 mod ports;
 mod process;
 mod progress;
+pub mod reach;
 mod ready;
 pub mod relay;
 pub mod removal;

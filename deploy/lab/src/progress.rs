@@ -1,10 +1,12 @@
 //! Shows the progress of a long operation on standard error.
 
+use crate::activity;
 use std::io::{IsTerminal, Write, stderr};
 use std::{cell::RefCell, time::Instant};
 
 /// A status line with the elapsed time. A terminal gets one line that is rewritten, and erased on
-/// drop; a file or pipe gets a new line whenever the text changes.
+/// drop; a file or pipe gets a new line whenever the text changes. [`activity`] repeats a text that
+/// stays.
 pub struct Progress {
     /// When the operation began. `None` turns all output off.
     began: Option<Instant>,
@@ -35,8 +37,10 @@ impl Progress {
         let line = format!("{:5.1} s  {text}", began.elapsed().as_secs_f64());
         let has_changed = self.shown.replace(text.to_owned()) != text;
         if stderr().is_terminal() {
+            activity::repeat(text);
             let _ = write!(stderr(), "\r\x1b[K{line}");
         } else if has_changed {
+            activity::repeat(text);
             let _ = writeln!(stderr(), "{line}");
         }
     }

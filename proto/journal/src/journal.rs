@@ -128,6 +128,12 @@ impl Journal {
         self.inner.ledger.synced_through()
     }
 
+    /// Returns the durations of syncs in microseconds, rounded up by at most a quarter, and how
+    /// often each occurred.
+    pub fn sync_counts_us(&self) -> Vec<(u64, u64)> {
+        self.inner.ledger.pool.counters.lock().sync.counts_us()
+    }
+
     /// Returns the counters since the open, and the current gauges.
     pub fn stats(&self) -> JournalStats {
         let OpenJournal { queue, ledger, .. } = &*self.inner;

@@ -92,6 +92,11 @@ impl Histogram {
         self.total += took;
     }
 
+    /// Returns the upper bound in microseconds and the count of each bucket that is not empty.
+    pub fn counts_us(&self) -> Vec<(u64, u64)> {
+        Vec::from_iter(self.buckets.iter().map(|(ns, count)| (ns / 1_000, *count)))
+    }
+
     fn count(&self) -> u64 {
         self.buckets.values().sum()
     }

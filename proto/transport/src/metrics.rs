@@ -1,16 +1,22 @@
 //! The registry of metrics, and the HTTP server for `/metrics`, `/healthz` and `/status`.
 //!
-//! No label may name a segment or a producer, because their number has no bound.
+//! No label may name a segment or a producer, because their number has no bound. Only a set number
+//! of topics and groups get a label of their own.
 
+mod histogram;
 mod registry;
 mod server;
 
+pub use histogram::Histogram;
 pub use prometheus_client::metrics::{counter::Counter, gauge::Gauge};
 pub use registry::Registry;
 pub use server::{MetricsServer, serve_health, serve_metrics};
 
-/// Declares a struct of [`Counter`]s and [`Gauge`]s, with a `new(&Registry)` that registers them.
-/// A field's name is the name of its metric, and its doc comment is the help text.
+/// The label of all topics or groups beyond the limit, together. It is no valid name.
+pub const OTHER: &str = "(other)";
+
+/// Declares a struct of counters, gauges and histograms, with a `new(&Registry)` that registers
+/// them. A field's name is the name of its metric, and its doc comment is the help text.
 #[macro_export]
 macro_rules! metric_struct {
     ($(#[$meta:meta])* $vis:vis struct $name:ident {
@@ -20,10 +26,21 @@ macro_rules! metric_struct {
             $($(#[doc = $help])+ $field_vis $field: $crate::metrics::$kind,)*
         }
 
+        #[allow(dead_code)]
         impl $name {
             /// Creates the metrics and adds them to `registry`.
             $vis fn new(registry: &$crate::metrics::Registry) -> Self {
-                Self { $($field: registry.metric(stringify!($field), concat!($($help),+), &[]),)* }
+                Self::labelled(registry, &[])
+            }
+
+            /// Like `new`, for the metrics with these label names and values.
+            $vis fn labelled(registry: &$crate::metrics::Registry, with: &[(&str, &str)]) -> Self {
+                Self { $($field: registry.metric(stringify!($field), concat!($($help),+), with),)* }
+            }
+
+            /// Removes the metrics with these label names and values from `registry`.
+            $vis fn remove(registry: &$crate::metrics::Registry, with: &[(&str, &str)]) {
+                $(registry.remove::<$crate::metrics::$kind>(stringify!($field), with);)*
             }
         }
     };

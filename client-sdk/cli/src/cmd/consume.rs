@@ -58,9 +58,9 @@ impl Consume {
         if let Some(group) = &self.group {
             let conflict = "a group assigns the ranges itself: leave out --range or --group";
             ensure!(self.range.is_none(), conflict);
-            return consume_group::run(&session::open(global)?, group, &self, out).await;
+            return consume_group::run(&session::connect(global).await?, group, &self, out).await;
         }
-        let builder = session::open(global)?.consumer(&self.topic);
+        let builder = session::connect(global).await?.consumer(&self.topic);
         let mut builder = builder.from(self.from).follow(self.follow);
         if let Some(range) = self.range {
             builder = builder.range(range);

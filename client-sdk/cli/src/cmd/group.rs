@@ -2,10 +2,12 @@
 
 use super::position::{POSITION_HELP, parse_position};
 use crate::args::Global;
+use crate::consent::Consent;
 use crate::output::{Out, or_dash};
 use crate::session;
 use anyhow::Result;
 use clap::Subcommand;
+use lab::{activity, reach::Tier};
 use seamlog::{GroupInfo, GroupMember, GroupRange, ReadFrom, ResetTo};
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -53,18 +55,40 @@ waits until its session times out.")]
         force: bool,
     },
     /// Delete a group and its committed offsets.
-    #[command(after_help = "Example:\n  seam group delete billing")]
+    #[command(after_help = "Example:\n  seam group delete billing --yes")]
     Delete {
         group: String,
         /// Delete the group even if it has members. They stop with an error.
         #[arg(long)]
         force: bool,
+        #[command(flatten)]
+        consent: Consent,
     },
 }
 
 impl GroupCommand {
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
-        let groups = session::open(global)?.groups();
+        if let GroupCommand::Delete { group, consent, .. } = &self {
+            consent.ask(&format!(
+                "delete the group {group} with its committed offsets"
+            ))?;
+        }
+        let client = session::open(global)?;
+        let (tier, awaited) = match self {
+            GroupCommand::List | GroupCommand::Delete { force: true, .. } => {
+                (Tier::Metad, "metad's leader")
+            }
+            GroupCommand::Describe { .. } => {
+                (Tier::Router, "the group's log and the ends of its ranges")
+            }
+            _ => (
+                Tier::Router,
+                "the group's log, and for silent members to time out",
+            ),
+        };
+        tier.reach(&client, global.wait).await?;
+        activity::set(format!("waiting for {awaited}"));
+        let groups = client.groups();
         match self {
             GroupCommand::List => {
                 let names = groups.list().await?;
@@ -91,7 +115,7 @@ impl GroupCommand {
                     .map(|(range, offset)| [range.to_string(), offset.to_string()]);
                 out.table(&["RANGE", "COMMITTED"], rows)
             }
-            GroupCommand::Delete { group, force } => {
+            GroupCommand::Delete { group, force, .. } => {
                 groups.delete(&group, force).await?;
                 out.json_or_line(&json!({ "deleted": group }), format!("{group} is deleted"))
             }

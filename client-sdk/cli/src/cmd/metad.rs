@@ -1,6 +1,7 @@
 //! `seam metad`: lists, adds and removes the members of the metadata service.
 
 use crate::args::Global;
+use crate::consent::Consent;
 use crate::output::Out;
 use crate::session;
 use anyhow::{Result, ensure};
@@ -41,14 +42,18 @@ Examples:
     #[command(after_help = "\
 Examples:
   seam metad remove metad-2")]
-    Remove { name: String },
+    Remove {
+        name: String,
+        #[command(flatten)]
+        consent: Consent,
+    },
 }
 
 impl MetadCommand {
     /// Runs the command. `Add` does not wait for the member, and `Remove` fails for an unknown
     /// name. Both fail if metad keeps its log in etcd.
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
-        let admin = session::open(global)?.admin();
+        let admin = session::admin(global).await?;
         match self {
             MetadCommand::List => print(&admin.list_members().await?, out),
             MetadCommand::Add { name, addr } => {
@@ -59,12 +64,13 @@ impl MetadCommand {
                 );
                 out.json_or_line(&json!({ "added": name }), text)
             }
-            MetadCommand::Remove { name } => {
+            MetadCommand::Remove { name, consent } => {
                 let members = admin.list_members().await?;
                 ensure!(
                     members.is_empty() || members.iter().any(|member| member.name == name),
                     "{name} is not a member: see `seam metad list`"
                 );
+                consent.ask(&format!("remove {name} from metad and stop it"))?;
                 admin.remove_member(&name).await?;
                 let text = format!("{name} is removed, and stops if it runs\n{UPDATE_SETTINGS}");
                 out.json_or_line(&json!({ "removed": name }), text)

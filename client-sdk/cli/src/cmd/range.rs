@@ -66,7 +66,7 @@ impl RangeCommand {
             i_accept_the_loss_of,
             also_absent,
         } = self;
-        let admin = session::open(global)?.admin();
+        let admin = session::admin(global).await?;
         let segment = match i_accept_the_loss_of {
             None => return warn(&admin, &topic, range, global, out).await,
             Some(Confirmation::Sealed(code)) => {

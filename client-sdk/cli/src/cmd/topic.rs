@@ -3,12 +3,13 @@
 use super::topic_args::{AlterFlags, CreateFlags};
 use super::topic_view;
 use crate::args::Global;
+use crate::consent::Consent;
 use crate::output::Out;
 use crate::session;
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use clap::Subcommand;
+use seamlog::{AlterTopic, TopicConfig};
 use serde_json::json;
-use std::io::{self, IsTerminal};
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum TopicCommand {
@@ -42,68 +43,76 @@ Examples:
     #[command(after_help = "\
 Examples:
   seam topic alter events --segment-bytes 256MiB --max-age 0
-  seam topic alter events --retention-bytes 1GiB
+  seam topic alter events --retention-bytes 1GiB --yes
   seam topic alter events --replicas 5     old segments too; `seam status` shows the progress")]
     Alter {
         topic: String,
         #[command(flatten)]
         settings: AlterFlags,
+        #[command(flatten)]
+        consent: Consent,
     },
     /// Delete a topic and all its records.
     #[command(after_help = "Example:\n  seam topic delete events --yes")]
     Delete {
         topic: String,
-        /// Do not ask for confirmation. The command asks only on a terminal.
-        #[arg(long, short)]
-        yes: bool,
+        #[command(flatten)]
+        consent: Consent,
     },
 }
 
 impl TopicCommand {
-    /// Asks the user to confirm `delete`, and fails unless the answer is yes. Does nothing for the
-    /// other commands, with `--yes`, or if standard input is not a terminal.
-    pub fn confirm_deletion(&self) -> Result<()> {
-        if let TopicCommand::Delete { topic, yes: false } = self
-            && io::stdin().is_terminal()
-        {
-            eprint!("Delete {topic} with all its records? Type yes: ");
-            let mut answer = String::new();
-            io::stdin().read_line(&mut answer)?;
-            let confirmed = matches!(answer.trim(), "yes" | "y");
-            ensure!(confirmed, "{topic} was not deleted");
-        }
-        Ok(())
-    }
-
-    /// Runs the command without asking; call [`Self::confirm_deletion`] first.
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
-        let admin = || session::open(global).map(|client| client.admin());
+        let admin = || session::admin(global);
         match self {
             TopicCommand::Create { topic, settings } => {
                 let config = settings.config()?;
                 seam_wire::topic::validate_user_name(&topic)?;
-                topic_view::settings(&admin()?.create_topic(&topic, config).await?, out)
+                topic_view::settings(&admin().await?.create_topic(&topic, config).await?, out)
             }
             TopicCommand::List { all } => {
-                let mut topics = admin()?.list_topics().await?;
+                let mut topics = admin().await?.list_topics().await?;
                 topics.retain(|topic| all || !seamlog::is_internal(&topic.name));
                 topic_view::list(&topics, out)
             }
             TopicCommand::Describe { topic } => {
-                topic_view::describe(&admin()?.describe_topic(&topic).await?, out)
+                topic_view::describe(&admin().await?.describe_topic(&topic).await?, out)
             }
-            TopicCommand::Alter { topic, settings } => {
+            TopicCommand::Alter {
+                topic,
+                settings,
+                consent,
+            } => {
                 let changes = settings.changes()?;
-                topic_view::settings(&admin()?.alter_topic(&topic, changes).await?, out)?;
+                let admin = admin().await?;
+                if let Some(what) =
+                    deleted_by(&changes, &admin.describe_topic(&topic).await?.config)
+                {
+                    consent.ask(&format!("delete {what} from {topic}"))?;
+                }
+                topic_view::settings(&admin.alter_topic(&topic, changes).await?, out)?;
                 if changes.replicas.is_some() && !out.is_json() {
                     out.line("old segments follow in the background: see `seam status`")?;
                 }
                 Ok(())
             }
-            TopicCommand::Delete { topic, yes: _ } => {
-                admin()?.delete_topic(&topic).await?;
+            TopicCommand::Delete { topic, consent } => {
+                consent.ask(&format!("delete {topic} with all its records"))?;
+                admin().await?.delete_topic(&topic).await?;
                 out.json_or_line(&json!({ "deleted": topic }), format!("{topic} is deleted"))
             }
         }
     }
+}
+
+/// Says what a topic with the settings `now` loses by `changes`, if anything.
+fn deleted_by(changes: &AlterTopic, now: &TopicConfig) -> Option<&'static str> {
+    // A limit of 0 is none.
+    let lowers = |new: Option<u64>, old| new.is_some_and(|new| new > 0 && (old == 0 || new < old));
+    if lowers(changes.retention_bytes, now.retention_bytes)
+        || lowers(changes.retention_ms, now.retention_ms)
+    {
+        return Some("the records beyond the new retention");
+    }
+    (changes.replicas? < now.replicas).then_some("copies of all records")
 }

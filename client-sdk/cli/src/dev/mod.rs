@@ -16,6 +16,14 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 /// cluster's network, if it has one.
 pub async fn run(args: DevArgs, out: &mut Out) -> Result<()> {
     let lab = &Lab::at(&args.dir)?;
+    lab::activity::set(match &args.command {
+        DevCommand::Down { .. } => "waiting for the processes to stop",
+        DevCommand::Restart(_) | DevCommand::Set { .. } | DevCommand::ReplaceDisk { .. } => {
+            "waiting for the processes to restart and be ready"
+        }
+        DevCommand::Logs(_) => "waiting for lines in the log",
+        _ => "waiting for the local cluster's processes",
+    });
     match args.command {
         DevCommand::Up(up) => up.run(lab, out).await,
         DevCommand::Down { wipe } => down(lab, wipe, out),

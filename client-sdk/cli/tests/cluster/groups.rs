@@ -200,7 +200,10 @@ fn an_operator_sees_and_moves_a_group() {
     assert_eq!(cluster.json("group list"), json!(["billing"]));
     assert!(!cluster.seam("topic list").contains("seam.group"));
     assert_contains(&cluster.seam("topic list --all"), &["seam.group.billing"]);
-    cluster.refuses("topic delete seam.group.billing", &["belong to Seamlog"]);
+    cluster.refuses(
+        "topic delete seam.group.billing --yes",
+        &["belong to Seamlog"],
+    );
     cluster.refuses("group describe nobody", &["seam group list"]);
 
     // A live member blocks a reset. A killed one delays it only for its session timeout.
@@ -211,7 +214,7 @@ fn an_operator_sees_and_moves_a_group() {
     drop(member);
     assert_eq!(cluster.json(reset)["committed"], json!({ "0": 0, "1": 0 }));
     assert_eq!((lag(), read(1000).len()), (500, 500));
-    cluster.seam("group delete billing");
+    cluster.seam("group delete billing --yes");
     assert_eq!(cluster.json("group list"), json!([]));
 
     // A consumer without a group can start at a timestamp.

@@ -9,8 +9,8 @@ use std::{fs, process::Command};
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_and_routers_outlive_all_members_in_their_settings() {
     let cluster = Cluster::up("--metad 1 --segd 3 --router 1");
-    cluster.refuses("metad remove metad-1", &["only member"]);
-    cluster.refuses("metad remove metad-7", &["not a member"]);
+    cluster.refuses("metad remove metad-1 --yes", &["only member"]);
+    cluster.refuses("metad remove metad-7 --yes", &["not a member"]);
     cluster.refuses("metad add metad-2 nowhere", &["HOST:PORT"]);
     let (topic, load) = cluster.load(200, 1.0).await;
     cluster.seam("dev scale metad=3");

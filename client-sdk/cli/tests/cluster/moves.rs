@@ -21,8 +21,8 @@ async fn assert_spread(topic: &Topic) {
 async fn new_nodes_get_old_data_and_take_over_from_removed_and_dead_ones() {
     let cluster = Cluster::up(&format!("{SMALL} --set metad.repair.away_ms=1s"));
     let (topic, records) = cluster.with_sealed(TopicConfig::default(), 12).await;
-    cluster.refuses("nodes remove segd-1", &["events"]);
-    cluster.refuses("nodes remove segd-9", &["there is no node"]);
+    cluster.refuses("nodes remove segd-1 --yes", &["events"]);
+    cluster.refuses("nodes remove segd-9 --yes", &["there is no node"]);
     assert!(!cluster.seam("nodes").contains("leaving"));
 
     // segd-4 joins the zone of segd-1, and segd-5 that of segd-2.
@@ -34,7 +34,10 @@ async fn new_nodes_get_old_data_and_take_over_from_removed_and_dead_ones() {
     cluster.await_health("evenly filled disks", is_even).await;
     assert_spread(&topic).await;
 
-    assert_contains(&cluster.seam("nodes remove segd-1"), &["segd-1 is removed"]);
+    assert_contains(
+        &cluster.seam("nodes remove segd-1 --yes"),
+        &["segd-1 is removed"],
+    );
     cluster.kill("segd-2");
     let is_replaced = |now: &ClusterHealth| {
         let node = &now.nodes[0];
@@ -43,7 +46,7 @@ async fn new_nodes_get_old_data_and_take_over_from_removed_and_dead_ones() {
     cluster
         .await_health("the dead node to be replaced", is_replaced)
         .await;
-    cluster.seam("nodes remove segd-2");
+    cluster.seam("nodes remove segd-2 --yes");
     assert_spread(&topic).await;
 
     // The last of the original disks goes too, so the new nodes have the only copies.
@@ -69,9 +72,9 @@ async fn a_new_replica_count_applies_to_old_segments() {
         ..TopicConfig::default()
     };
     let (topic, records) = cluster.with_sealed(single, 4).await;
-    cluster.refuses("topic alter events --replicas 4", &["nodes"]);
+    cluster.refuses("topic alter events --replicas 4 --yes", &["nodes"]);
     for replicas in [3, 2] {
-        cluster.seam(&format!("topic alter events --replicas {replicas}"));
+        cluster.seam(&format!("topic alter events --replicas {replicas} --yes"));
         let has_rolled = async || topic.head().await.replicas.len() as u64 == replicas;
         eventually("a new head", has_rolled).await;
         let is_exact = async || {

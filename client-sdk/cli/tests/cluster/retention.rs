@@ -151,9 +151,9 @@ async fn old_segments_go_from_every_disk_and_readers_go_on() {
 
     // A new limit applies without a roll. The head and the newest sealed segment always stay.
     let is_minimal = |range: &RangeInfo| range.chain().count() == 2;
-    cluster.seam("topic alter events --retention-bytes 1");
+    cluster.seam("topic alter events --retention-bytes 1 --yes");
     topic.await_range("a trim by size", is_minimal).await;
-    cluster.seam("topic alter events --retention-bytes 0 --retention-age 7d");
+    cluster.seam("topic alter events --retention-bytes 0 --retention-age 7d --yes");
     let kept = topic.range().await.start;
     fill_segments(&mut end, 3).await;
     assert_eq!(topic.range().await.start, kept, "nothing is a week old");

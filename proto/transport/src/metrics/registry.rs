@@ -46,8 +46,23 @@ impl Registry {
             Box::new(family)
         });
         let family: &Labelled<M> = family.downcast_ref().expect("a name has one metric type");
-        let owned = |(name, value): &(&str, &str)| (name.to_string(), value.to_string());
-        family.get_or_create_owned(&labels.iter().map(owned).collect())
+        family.get_or_create_owned(&owned(labels))
+    }
+
+    /// Stops showing the metric `name` of type `M` with the given labels, if it exists.
+    pub fn remove<M: 'static>(&self, name: &str, labels: &[(&str, &str)]) {
+        if let Some(family) = self.families.lock().get(name)
+            && let Some(family) = family.downcast_ref::<Labelled<M>>()
+        {
+            family.remove(&owned(labels));
+        }
+    }
+
+    /// Replaces all metrics with those of `other`. A scrape sees either the old or the new ones.
+    pub fn replace(&self, other: Registry) {
+        let mut families = self.families.lock();
+        *families = std::mem::take(&mut *other.families.lock());
+        *self.encoder.lock() = std::mem::take(&mut *other.encoder.lock());
     }
 
     /// Returns the counter `<name>_total`, without labels.
@@ -82,6 +97,14 @@ impl Registry {
         encode(&mut text, &self.encoder.lock()).expect("writing to a String does not fail");
         text
     }
+}
+
+fn owned(labels: &[(&str, &str)]) -> Vec<(String, String)> {
+    Vec::from_iter(
+        labels
+            .iter()
+            .map(|(name, value)| (name.to_string(), value.to_string())),
+    )
 }
 
 #[cfg(test)]

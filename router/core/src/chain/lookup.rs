@@ -32,6 +32,12 @@ impl Chains {
         topic().map_or(self.version > 0, |topic| topic.deleted)
     }
 
+    /// Returns the name of the topic of `range`, unless it is deleted or unknown.
+    pub fn topic_name(&self, range: RangeId) -> Option<&str> {
+        let topic = self.topics.get(&self.ranges.get(&range)?.topic?)?;
+        (!topic.deleted).then_some(topic.name.as_str())
+    }
+
     /// Returns the segment's view, or `None` if metad has not announced it or has reclaimed it.
     pub fn segment(&self, segment: SegmentId) -> Option<&SegmentView> {
         self.segments.get(&segment)

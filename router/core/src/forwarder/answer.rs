@@ -23,6 +23,7 @@ impl RangeForwarder {
                         client: append.client,
                         seq: append.seq,
                         base_offset,
+                        took_us: cx.now.since(append.received),
                     });
                 }
                 self.retries.remove(&segment);

@@ -61,6 +61,8 @@ pub struct ClientAppend {
     pub producer: Option<ProducerSeq>,
     /// The encoded batch.
     pub payload: Bytes,
+    /// When the router received the batch.
+    pub received: Tick,
     /// The forwarder fails the append if it is still unanswered at this time.
     pub deadline: Tick,
     /// The trace to pass on to segd, if the client sampled this append.
@@ -107,6 +109,8 @@ pub enum Effect {
         client: ClientStream,
         seq: u64,
         base_offset: Offset,
+        /// The time since the router received the batch.
+        took_us: u64,
     },
     /// Tell a client that its append `seq` failed.
     FailClient {

@@ -159,6 +159,7 @@ impl World {
                 client,
                 seq,
                 base_offset,
+                ..
             } => self.answer(client, seq, Ok(base_offset.0)),
             Effect::FailClient { client, seq, error } => {
                 if client.0 < 2 {
@@ -202,6 +203,7 @@ impl World {
                 base_sequence,
             }),
             payload,
+            received: seam_wire::Tick(self.now),
             deadline: seam_wire::Tick(self.now + self.deadline_us),
             trace: None,
         }));

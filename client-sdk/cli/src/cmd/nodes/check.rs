@@ -35,7 +35,7 @@ pub struct CheckArgs {
     #[arg(long)]
     reserve: bool,
     /// Ask again until the answer is yes, for up to this time, such as 10m.
-    #[arg(long, value_name = "TIME", value_parser = units::parse_duration)]
+    #[arg(long, value_name = "TIME", value_parser = lab::reach::parse_wait)]
     wait: Option<Duration>,
 }
 
@@ -54,9 +54,7 @@ impl CheckArgs {
     pub async fn run(&self, global: &Global, out: &mut Out) -> Result<()> {
         let admin = session::open(global)?.admin();
         let (began, progress) = (Instant::now(), Progress::on_stderr());
-        let mut check = session::with_hint(global, self.ask(&admin))
-            .await
-            .or_else(unknown)?;
+        let mut check = self.ask(&admin).await.or_else(unknown)?;
         while check.answer != CheckAnswer::Yes && began.elapsed() < self.wait.unwrap_or_default() {
             progress.show(check.reasons.first().map_or("waiting", |reason| reason));
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -127,8 +125,8 @@ fn unknown(error: anyhow::Error) -> Result<NodeCheck> {
 
 /// Ends the reservation of the node `name`, whoever made it. Succeeds if the node has none.
 pub async fn release(name: &str, global: &Global, out: &mut Out) -> Result<()> {
-    let admin = session::open(global)?.admin();
-    let node = session::with_hint(global, find(&admin, name)).await?;
+    let admin = session::admin(global).await?;
+    let node = find(&admin, name).await?;
     admin.release_node(node.id).await?;
     let text = format!("{name} is not reserved: check again before you stop it");
     out.json_or_line(&json!({ "released": name }), text)

@@ -12,8 +12,8 @@ use serde_json::json;
 /// Drains the node `name` and waits until its open segments have rolled to other nodes. Fails if
 /// too few other nodes remain or a roll takes too long; the node then stays in use.
 pub async fn drain(name: &str, global: &Global, out: &mut Out) -> Result<()> {
-    let admin = session::open(global)?.admin();
-    let node = session::with_hint(global, find(&admin, name)).await?;
+    let admin = session::admin(global).await?;
+    let node = find(&admin, name).await?;
     let mut others = admin.list_nodes().await?;
     others.retain(|other| other.id != node.id && !other.disk_failed);
     others.retain(|other| matches!(&*other.state, "live" | "filling"));
@@ -33,8 +33,8 @@ pub async fn drain(name: &str, global: &Global, out: &mut Out) -> Result<()> {
 
 /// Lets metad place new segments on the node `name` again, and cancels its removal.
 pub async fn undrain(name: &str, global: &Global, out: &mut Out) -> Result<()> {
-    let admin = session::open(global)?.admin();
-    let node = session::with_hint(global, find(&admin, name)).await?;
+    let admin = session::admin(global).await?;
+    let node = find(&admin, name).await?;
     admin.drain_node(node.id, false).await?;
     let json = json!({ "node": name, "state": "live" });
     out.json_or_line(&json, format!("{name} is in use again"))

@@ -66,15 +66,13 @@ impl Nodes {
             Some(NodesCommand::Remove(remove)) => remove.run(global, out).await,
             Some(NodesCommand::Drain { node }) => drain::drain(node, global, out).await,
             Some(NodesCommand::Undrain { node }) => drain::undrain(node, global, out).await,
-            Some(NodesCommand::Orphans) => {
-                session::with_hint(global, orphans::list(global, out)).await
-            }
-            None => session::with_hint(global, self.list(global, out)).await,
+            Some(NodesCommand::Orphans) => orphans::list(global, out).await,
+            None => self.list(global, out).await,
         }
     }
 
     async fn list(&self, global: &Global, out: &mut Out) -> Result<()> {
-        let admin = session::open(global)?.admin();
+        let admin = session::admin(global).await?;
         let nodes = admin.list_nodes().await?;
         if out.is_json() {
             return out.json(&nodes);

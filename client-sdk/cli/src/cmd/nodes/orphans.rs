@@ -11,7 +11,7 @@ const SHOWN: usize = 10;
 
 /// Prints the number of such segments on each node, and their lowest ids. Deletes nothing.
 pub async fn list(global: &Global, out: &mut Out) -> Result<()> {
-    let nodes = session::open(global)?.admin().list_orphans().await?;
+    let nodes = session::admin(global).await?.list_orphans().await?;
     if out.is_json() {
         return out.json(&nodes);
     }

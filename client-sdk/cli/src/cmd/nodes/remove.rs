@@ -2,6 +2,7 @@
 
 use super::find;
 use crate::args::Global;
+use crate::consent::Consent;
 use crate::output::Out;
 use crate::{interrupt, session};
 use anyhow::{Context, Result};
@@ -24,14 +25,21 @@ pub struct RemoveArgs {
     /// Return as soon as metad has recorded the order.
     #[arg(long)]
     no_wait: bool,
+    #[command(flatten)]
+    consent: Consent,
 }
 
 impl RemoveArgs {
     /// Orders the removal. Unless `no_wait` is set, shows its progress until metad has forgotten
     /// the node. A signal or a stalled removal fails the command, but the order stays.
     pub async fn run(&self, global: &Global, out: &mut Out) -> Result<()> {
-        let (admin, name) = (session::open(global)?.admin(), &self.node);
-        let ids = [session::with_hint(global, find(&admin, name)).await?.id];
+        let (admin, name) = (session::admin(global).await?, &self.node);
+        let node = find(&admin, name).await?;
+        if !node.leaving {
+            self.consent
+                .ask(&format!("empty {name} and remove it for good"))?;
+        }
+        let ids = [node.id];
         removal::order(&admin, &ids).await?;
         if self.no_wait {
             let text = format!("{name} is leaving: keep it running while `seam nodes` lists it");

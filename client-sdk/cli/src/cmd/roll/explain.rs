@@ -35,8 +35,8 @@ pub struct Explain {
 
 impl Explain {
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
-        let admin = session::open(global)?.admin();
-        let topic = session::with_hint(global, admin.describe_topic(&self.topic)).await?;
+        let admin = session::admin(global).await?;
+        let topic = admin.describe_topic(&self.topic).await?;
         let mut rolls = admin.traced_rolls(&self.topic, self.last).await?;
         if let Some(index) = self.range {
             let range = find_range(&topic, index)?;
@@ -55,7 +55,10 @@ impl Explain {
             }
             show(roll, &topic, out)?;
         }
-        Ok(())
+        waterfall::legend(
+            rolls.iter().map(|(roll, _)| Timeline::of(roll, &topic)),
+            out,
+        )
     }
 }
 

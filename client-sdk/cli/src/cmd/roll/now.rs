@@ -22,8 +22,8 @@ impl RollCommandArgs {
     /// waits up to `TIMEOUT`, prints the completed rolls, and fails if any is missing.
     pub(super) async fn roll_now(self, global: &Global, out: &mut Out) -> Result<()> {
         let topic = &self.topic.context("name a topic")?;
-        let admin = session::open(global)?.admin();
-        let mut pending = session::with_hint(global, admin.roll_topic(topic, self.range)).await?;
+        let admin = session::admin(global).await?;
+        let mut pending = admin.roll_topic(topic, self.range).await?;
         let mut json = json!({ "topic": topic, "rolling": pending });
         if self.no_wait {
             let text = format!("{topic}: asked to roll segment {}", spaced(pending));
@@ -61,6 +61,7 @@ impl RollCommandArgs {
 
 /// Waits until all `segments` have rolled or `TIMEOUT` has passed. Returns the recorded rolls.
 async fn await_rolls(admin: &Admin, topic: &str, segments: &[u64]) -> Result<Vec<RollRecord>> {
+    lab::activity::set(format!("waiting for {topic} to roll"));
     let deadline = Instant::now() + TIMEOUT;
     loop {
         let mut rolls = admin.roll_history(topic, HISTORY_DEPTH).await?;

@@ -30,6 +30,36 @@ pub fn draw(line: &Timeline, out: &mut Out) -> Result<()> {
     out.line(summary)
 }
 
+/// Explains the columns, the marks, and each phase that occurs in `lines`.
+pub fn legend(lines: impl Iterator<Item = Timeline>, out: &mut Out) -> Result<()> {
+    let mut rows = vec![
+        [
+            "*",
+            "the critical path: these phases follow each other, and add up to the roll",
+        ],
+        ["=", "runs beside the critical path, and adds nothing to it"],
+        ["~", "nobody waits; a long bar is drawn shorter"],
+        ["WHERE", "the process whose clock measured the phase"],
+        [
+            "START, END",
+            "the time since the announcement, or the failed primary's last heartbeat",
+        ],
+        [
+            "soft mark",
+            "the fill at which a segment asks for a successor",
+        ],
+        ["hard cap", "the fill at which writes move to the successor"],
+    ];
+    for phase in lines.flat_map(|line| line.phases) {
+        if !rows.contains(&[phase.phase, phase.about]) {
+            rows.push([phase.phase, phase.about]);
+        }
+    }
+    out.line("\nLegend")?;
+    rows.iter()
+        .try_for_each(|[word, meaning]| out.line(format!("  {word:<16}{meaning}")))
+}
+
 fn symbol(phase: &TimelinePhase) -> &'static str {
     match (phase.critical, phase.phase) {
         (true, STANDBY) => "~",

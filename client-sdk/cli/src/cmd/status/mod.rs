@@ -10,7 +10,7 @@ use crate::args::Global;
 use crate::exit::{self, CheckFailed};
 use crate::output::{Out, spaced};
 use crate::session;
-use crate::units::{count, parse_duration};
+use crate::units::count;
 use anyhow::Result;
 use clap::Args;
 use lab::Progress;
@@ -46,7 +46,7 @@ pub struct Status {
     #[arg(long)]
     check: bool,
     /// Like --check, but first wait up to this time, such as 10m, for the cluster to be healthy.
-    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    #[arg(long, value_name = "TIME", value_parser = lab::reach::parse_wait)]
     wait: Option<Duration>,
 }
 
