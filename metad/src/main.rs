@@ -1,8 +1,6 @@
 //! The `metad` program: one member of the metadata service.
 
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 fn main() -> std::process::ExitCode {
+    seam_alloc::return_free_memory();
     metad::main()
 }

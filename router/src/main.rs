@@ -1,8 +1,6 @@
 //! The `router` program. Its code is in the library, so that it is compiled only once.
 
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 fn main() -> anyhow::Result<()> {
+    seam_alloc::return_free_memory();
     router::main()
 }

@@ -1,8 +1,6 @@
 //! The `segd` program.
 
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 fn main() -> anyhow::Result<()> {
+    seam_alloc::return_free_memory();
     segd::program::main()
 }

@@ -10,6 +10,7 @@
 //! | `memory` | QUIC and TLS replaced by queues, for the simulator |
 //! | `runner`, `clock` | the loop around a pure core, and its time |
 //! | `service`, `config`, `descriptors` | the start of a service |
+//! | `memory_limit` | whether a service takes more memory than it may |
 //! | `metrics`, `telemetry` | `/metrics` and `/status`, logs and traces |
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
@@ -23,6 +24,7 @@ pub mod handshake;
 pub mod identity;
 #[cfg(feature = "in-memory")]
 pub mod memory;
+pub mod memory_limit;
 pub mod meta_client;
 pub mod metrics;
 pub mod net;

@@ -9,6 +9,7 @@ mod config;
 mod connect;
 #[cfg(not(feature = "in-memory"))]
 mod endpoint;
+mod incoming;
 
 #[cfg(feature = "in-memory")]
 pub use crate::memory::{
@@ -20,6 +21,7 @@ pub use config::{QuicConfig, QuicConfigError};
 pub use connect::{ConnectError, connect};
 #[cfg(not(feature = "in-memory"))]
 pub use endpoint::{EndpointError, client_endpoint, endpoint};
+pub use incoming::IncomingStreams;
 #[cfg(not(feature = "in-memory"))]
 pub use quinn::{Connection, Endpoint, Incoming, RecvStream, SendStream};
 

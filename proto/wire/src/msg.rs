@@ -111,6 +111,9 @@ pub enum FromSegd {
         next: SegmentId,
         start: Offset,
         accepted_through: Option<u64>,
+        /// The primary of `next`, for a router that metad has not told yet. `None` unless the
+        /// sender knows `next` as the successor of this stream's segment.
+        primary: Option<crate::NodeId>,
     },
     /// Accepts `TailOpen`. `start` is the segment's first offset, or `None` if it is not begun.
     TailOpened { start: Option<Offset> },

@@ -173,7 +173,7 @@ proptest! {
         check(&parts, ToSegd::Append { seq });
         check(&parts, ToSegd::TailOpen { from: start, until: None });
         check(&parts, ToSegd::Committed);
-        check(&parts, FromSegd::Moved { next, start: end, accepted_through: maybe });
+        check(&parts, FromSegd::Moved { next, start: end, accepted_through: maybe, primary: None });
         check(&parts, FromSegd::End { end, next });
         check(&parts, FromSegd::Committed { start, committed: end, end: None });
         check(&parts, Peer::Open);

@@ -168,6 +168,7 @@ impl FakeNode {
                     next,
                     start: segment.end,
                     accepted_through,
+                    primary: None,
                 });
             }
             let frame = tokio::select! {

@@ -15,6 +15,8 @@ const MIN_MTU: u16 = 1200;
 const MAX_MTU: u16 = 6500;
 /// The largest window that QUIC can express, which means no limit in practice.
 const NO_BOUND: u64 = (1 << 62) - 1;
+/// A new connection allows this many bidirectional streams. `IncomingStreams` raises the number.
+pub(super) const FIRST_STREAMS: u32 = 4096;
 
 /// The `[quic]` settings of an endpoint. Both ends should agree on `max_mtu`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,7 +35,8 @@ pub struct QuicConfig {
     pub connection_window_bytes: u64,
     /// The most unacknowledged bytes that this process buffers for one connection.
     pub send_window_bytes: u64,
-    /// The most bidirectional streams that a peer may have open. Further opens wait.
+    /// The most bidirectional streams that a peer may have open. Further opens wait. Each range
+    /// that the peer writes or reads needs one, and two during a roll.
     pub max_bidi_streams: u32,
     /// The most unidirectional streams that a peer may have open.
     pub max_uni_streams: u32,
@@ -57,7 +60,7 @@ impl Default for QuicConfig {
             stream_window_bytes: 8 * MIB,
             connection_window_bytes: 64 * MIB,
             send_window_bytes: 64 * MIB,
-            max_bidi_streams: 4096,
+            max_bidi_streams: 65_536,
             max_uni_streams: 4096,
             keep_alive_ms: 3_000,
             idle_timeout_ms: 15_000,
@@ -143,7 +146,7 @@ impl QuicConfig {
                 self.connection_window_bytes,
             )?)
             .send_window(self.send_window_bytes)
-            .max_concurrent_bidi_streams(self.max_bidi_streams.into())
+            .max_concurrent_bidi_streams(self.max_bidi_streams.min(FIRST_STREAMS).into())
             .max_concurrent_uni_streams(self.max_uni_streams.into())
             .keep_alive_interval(Some(Duration::from_millis(self.keep_alive_ms)))
             .max_idle_timeout(Some(idle))

@@ -9,14 +9,13 @@ use seam_wire::frame::{self, Frame, FrameHeader, HEADER_LEN, Message};
 use std::io;
 use tokio::io::AsyncReadExt;
 
-/// The usual size of a new buffer. The payloads of all frames in a buffer are slices of it.
-const READ_AHEAD: usize = 8 * MIN_ROOM;
-/// The reader allocates a new buffer when less room than this is left.
+/// The size of the buffer that small frames share, and all that an idle stream holds. A larger
+/// frame gets a buffer of exactly its size, so that its payload keeps no other memory alive.
 /// The simulator has many short streams of tiny frames, so it uses small buffers.
-const MIN_ROOM: usize = if cfg!(feature = "in-memory") {
-    120
+const READ_AHEAD: usize = if cfg!(feature = "in-memory") {
+    960
 } else {
-    8 << 10
+    4 << 10
 };
 
 /// The reading end of a stream of frames. Belongs to one task.
@@ -79,6 +78,10 @@ impl FrameReader {
         }
         self.header = None;
         let body: Bytes = self.buffer.split_to(need).freeze();
+        if self.buffer.capacity() == 0 {
+            // Even an empty rest would share the body's memory.
+            self.buffer = BytesMut::new();
+        }
         Ok(Some(frame::decode(&header, &header_bytes, body)?))
     }
 
@@ -101,11 +104,12 @@ impl FrameReader {
 
     /// Reads until `need` bytes are buffered. Returns false if the stream ends first.
     async fn fill(&mut self, need: usize) -> Result<bool, StreamError> {
+        if self.buffer.capacity() < need {
+            let mut larger = BytesMut::with_capacity(need.max(READ_AHEAD));
+            larger.extend_from_slice(&self.buffer);
+            self.buffer = larger;
+        }
         while self.buffer.len() < need {
-            let missing = need - self.buffer.len();
-            if self.buffer.capacity() - self.buffer.len() < missing.max(MIN_ROOM) {
-                self.buffer.reserve(missing.max(READ_AHEAD));
-            }
             let read = self.stream.read_buf(&mut self.buffer).await;
             if read.map_err(read_error)? == 0 {
                 return Ok(false);

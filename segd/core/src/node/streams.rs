@@ -84,10 +84,13 @@ impl Context<'_> {
     }
 
     fn reply_moved(&mut self, stream: StreamId, to: Decision, accepted_through: Option<u64>) {
+        let next = self.metadata.views.get(&to.next).map(|view| &view.spec);
+        let successor = next.filter(|spec| spec.prior == Some(self.segment));
         let moved = FromSegd::Moved {
             next: to.next,
             start: to.end,
             accepted_through,
+            primary: successor.map(|spec| spec.primary()),
         };
         self.reply(stream, moved, self.metadata.trace_starting(to.next));
     }

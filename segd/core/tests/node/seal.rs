@@ -140,6 +140,7 @@ fn moved_does_not_count_held_appends_as_accepted() {
         next: NEW,
         start: Offset(first_held),
         accepted_through: Some(first_held - 1),
+        primary: None,
     };
     assert_eq!(prepare_successor(&mut rig).replies(), [&moved]);
 }

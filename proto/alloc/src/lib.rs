@@ -1,0 +1,24 @@
+//! The memory allocator of segd, the router and metad. Only their `main.rs` uses this crate.
+
+use std::time::Duration;
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+#[allow(unsafe_code)] // The crate `mimalloc` links this function, but does not wrap it.
+unsafe extern "C" {
+    safe fn mi_collect(force: bool);
+}
+
+/// Starts a thread that gives free memory back to the system once a second. mimalloc does that only
+/// as a side effect of other calls, so a process that falls idle would keep its peak.
+pub fn return_free_memory() {
+    std::thread::spawn(|| {
+        // mimalloc ignores the call from a thread that has never allocated.
+        let _allocated = std::hint::black_box(Box::new(0u8));
+        loop {
+            std::thread::sleep(Duration::from_secs(1));
+            mi_collect(false);
+        }
+    });
+}
