@@ -254,6 +254,8 @@ pub enum RollReason {
     ReplicaLost,
     /// The topic's replica count or ack quorum has changed.
     ReplicaCount,
+    /// The topic can expire, and metad checks whether anybody still writes to it.
+    Expiry,
 }
 
 /// Whether a segd node is alive and takes new segments.

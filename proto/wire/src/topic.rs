@@ -43,6 +43,10 @@ topic_settings! {
         segment_records: u64 = 0, "segment-records", Count, ANY;
         /// The age, such as 10m, at which a segment that has records rolls; 0 means no limit.
         max_age_ms: u64 = 0, "max-age", Millis, ANY;
+        /// metad deletes the whole topic when nobody has written to it for this long; 0 means no
+        /// limit. This removes the logs of unused consumer groups. It needs a topic with one range
+        /// and no retention age. Only the time during which metad has a leader counts.
+        expire_ms: u64 = 0, "expire-after", Millis, ANY;
         /// Each range keeps at least this size, such as 10GiB, of its newest sealed segments, and
         /// deletes older segments whole; 0 means no limit.
         retention_bytes: u64 = 0, "retention-bytes", Bytes, ANY;
@@ -105,6 +109,8 @@ pub enum TopicConfigError {
     Quorum { quorum: u8, replicas: u8 },
     #[error("ack quorum 1 of {0} replicas could lose acked records with one disk; use at least 2")]
     QuorumOfOne(u8),
+    #[error("expire-after needs a topic with one range and no retention-age; leave it out")]
+    CannotExpire,
 }
 
 impl TopicConfig {
@@ -128,6 +134,9 @@ impl TopicConfig {
         }
         if quorum == 1 && replicas > 1 {
             return Err(TopicConfigError::QuorumOfOne(replicas));
+        }
+        if self.expire_ms > 0 && (self.ranges > 1 || self.retention_ms > 0) {
+            return Err(TopicConfigError::CannotExpire);
         }
         Ok(())
     }

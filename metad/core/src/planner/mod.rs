@@ -10,6 +10,7 @@
 mod admin;
 mod applied;
 mod copies;
+mod expiry;
 mod io;
 mod journals;
 mod liveness;
@@ -254,6 +255,9 @@ impl Planner {
         for range in cx.meta.ranges.keys() {
             if let Some(trim) = self.due_trim(cx, *range) {
                 self.propose(cx, trim);
+            }
+            if let Some(step) = self.due_expiry(cx, *range) {
+                self.propose(cx, step);
             }
         }
         self.sweep_copies(cx);
