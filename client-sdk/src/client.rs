@@ -7,6 +7,7 @@ use crate::consumer::ConsumerBuilder;
 use crate::error::Error;
 use crate::group::Groups;
 use crate::linger::LingerTimer;
+use crate::metrics::{ClientMetrics, Counters};
 use crate::producer::ProducerBuilder;
 use crate::query::RangeQuery;
 use seam_transport::clock::Clock;
@@ -16,7 +17,6 @@ use seam_transport::{CertWatch, TlsMaterial};
 use seam_wire::{ErrorCode, Offset, RangeId, WireError};
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// The state that all clones of a [`Client`] share.
@@ -31,8 +31,7 @@ pub(crate) struct ClientShared {
     pub linger_timer: LingerTimer,
     /// The monotonic clock of all the client's state machines.
     pub clock: Clock,
-    /// How many streams the client's consumers have left because a router withheld records.
-    pub tails_stuck: Arc<AtomicU64>,
+    pub counters: Arc<Counters>,
 }
 
 /// A handle to a cluster. Cheap to clone. It connects on first use and reconnects after failures.
@@ -84,7 +83,7 @@ impl Client {
             meta,
             linger_timer: LingerTimer::default(),
             clock: Clock::new(),
-            tails_stuck: Arc::default(),
+            counters: Arc::default(),
         });
         Ok(Client { inner })
     }
@@ -137,15 +136,14 @@ impl Client {
         topic: &str,
         range: u32,
     ) -> Result<(RangeId, Offsets), Error> {
-        let query = RangeQuery::new(topic, range, self.request_timeout());
+        let query = RangeQuery::new(topic, None, range, self.request_timeout());
         let found = async { query.run(self.connector()?).await }.await;
         found.map_err(Error::during(format!("find {topic:?}, range {range}")))
     }
 
-    /// Returns how often a consumer of this client left a router that sent nothing although records
-    /// were waiting. Each case is logged. A value above 0 points to a faulty router.
-    pub fn tails_stuck_total(&self) -> u64 {
-        self.inner.tails_stuck.load(Ordering::Relaxed)
+    /// Returns what the producers and consumers of this client and its clones have done so far.
+    pub fn metrics(&self) -> ClientMetrics {
+        self.inner.counters.read()
     }
 
     /// Returns the connector for producers and queries. Fails if the settings name no router.

@@ -137,12 +137,10 @@ pub enum ConsumeError {
     NoCopy { range: u32, error: WireError },
     #[error("topic {topic:?}: {detail}")]
     UnknownTopic { topic: String, detail: String },
-    #[error("topic {topic:?} has no range {range}: {detail}")]
-    UnknownRange {
-        topic: String,
-        range: u32,
-        detail: String,
-    },
+    /// The topic was deleted after the consumer was built. If it has been created again, `detail`
+    /// says so, and a new consumer can read it.
+    #[error("topic {topic:?}: {detail}")]
+    TopicDeleted { topic: String, detail: String },
     /// The start offset is beyond the end of the range.
     #[error("range {range}: {detail}")]
     OffsetOutOfRange { range: u32, detail: String },

@@ -16,8 +16,11 @@ mod config;
 mod connection;
 mod consumer;
 mod error;
+#[doc(hidden)]
+pub mod example;
 mod group;
 mod linger;
+mod metrics;
 mod producer;
 mod query;
 mod record;
@@ -36,7 +39,8 @@ pub use group::{
     Assignment, GroupConsumer, GroupConsumerBuilder, GroupInfo, GroupMember, GroupRange,
     GroupTopic, Groups, ResetTo,
 };
-pub use producer::{Completion, MAX_IN_FLIGHT, Producer, ProducerBuilder, SendHandle};
+pub use metrics::ClientMetrics;
+pub use producer::{Completion, FlushError, MAX_IN_FLIGHT, Producer, ProducerBuilder, SendHandle};
 /// The core of a producer's range. Public only so that the simulator can check its invariants.
 #[doc(hidden)]
 pub type ProducerCore = client_core::producer::RangeProducer<producer::OutcomeReceiver>;

@@ -1,19 +1,22 @@
-//! Queries about a topic: the ends of a range, and the number of ranges.
+//! Queries about a topic: the ends of a range, and the topic's id and number of ranges.
 
 use crate::client::{Client, Offsets};
 use crate::connection::RouterConnector;
 use crate::error::Error;
-use client_core::group::state::MAX_RANGES;
 use seam_wire::msg::{FromRouter, ToRouter};
-use seam_wire::{ErrorCode, RangeId, WireError};
+use seam_wire::{ErrorCode, RangeId, TopicId, WireError};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
 /// How long one server may take to answer before the client asks another.
 pub(crate) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
+/// How long the client waits for metad to find a topic before it asks a router too.
+const METAD_HEAD_START: Duration = Duration::from_millis(500);
+/// How long a query retries while routers do not know the topic or range.
+const UNKNOWN_PATIENCE: Duration = Duration::from_secs(2);
 
-/// A query for the id and both ends of a range.
+/// A query to the routers about a topic's ranges.
 pub(crate) struct RangeQuery {
     request: ToRouter,
     /// The time limit for all attempts together.
@@ -24,32 +27,55 @@ pub(crate) struct RangeQuery {
 }
 
 impl RangeQuery {
-    pub fn new(topic: &str, range_index: u32, timeout: Duration) -> Self {
+    /// Without a `topic_id`, the query is about whichever topic has the name now.
+    pub fn new(
+        topic: &str,
+        topic_id: Option<TopicId>,
+        range_index: u32,
+        timeout: Duration,
+    ) -> Self {
         let topic = topic.to_owned();
         RangeQuery {
-            request: ToRouter::Offsets { topic, range_index },
+            request: ToRouter::Offsets {
+                topic,
+                topic_id,
+                range_index,
+            },
             timeout,
-            unknown_patience: Duration::from_secs(2),
+            unknown_patience: UNKNOWN_PATIENCE,
         }
+    }
+
+    /// Returns the id and both ends of the range.
+    pub async fn run(&self, routers: &RouterConnector) -> Result<(RangeId, Offsets), WireError> {
+        let parse = |answer: &FromRouter| match *answer {
+            FromRouter::Offsets {
+                range,
+                earliest,
+                latest,
+            } => Some((range, Offsets { earliest, latest })),
+            _ => None,
+        };
+        self.ask(routers, parse).await
     }
 
     /// Asks until a router answers, an error is final or the time is up, and then returns the last
     /// result. Moves to the next router when one is silent for [`ATTEMPT_TIMEOUT`].
-    pub async fn run(&self, routers: &RouterConnector) -> Result<(RangeId, Offsets), WireError> {
+    async fn ask<T>(
+        &self,
+        routers: &RouterConnector,
+        parse: fn(&FromRouter) -> Option<T>,
+    ) -> Result<T, WireError> {
         let (started, mut avoid) = (Instant::now(), None);
         loop {
             let limit = ATTEMPT_TIMEOUT.min(self.timeout.saturating_sub(started.elapsed()));
             let mut used = None;
             let attempt = routers.open_stream(self.request.clone(), avoid, &mut used);
             let error = match timeout(limit, attempt).await {
-                Ok(Ok((answer, stream))) => match answer {
-                    FromRouter::Offsets {
-                        range,
-                        earliest,
-                        latest,
-                    } => return Ok((range, Offsets { earliest, latest })),
-                    other => {
-                        WireError::refused(ErrorCode::Internal, stream.unexpected(&other).detail)
+                Ok(Ok((answer, stream))) => match parse(&answer) {
+                    Some(parsed) => return Ok(parsed),
+                    None => {
+                        WireError::refused(ErrorCode::Internal, stream.unexpected(&answer).detail)
                     }
                 },
                 Ok(Err(error)) => error,
@@ -68,40 +94,45 @@ impl RangeQuery {
     }
 }
 
-/// Returns the number of ranges of `topic`, within `request_timeout_ms`. Asks metad first and falls
-/// back to a router, because producing and consuming must work while metad is down.
-pub(crate) async fn range_count(client: &Client, topic: &str) -> Result<u32, Error> {
-    let deadline = Instant::now() + client.request_timeout();
-    let metad_timeout = (client.request_timeout() / 2).min(ATTEMPT_TIMEOUT);
-    let why = match timeout(metad_timeout, client.admin().describe_topic(topic)).await {
-        Ok(Ok(info)) => return Ok(info.config.ranges),
-        Ok(Err(error)) if !error.is_retryable() => return Err(error),
-        Ok(Err(error)) => error.to_string(),
-        Err(_) => format!("no answer within {} ms", metad_timeout.as_millis()),
-    };
-    tracing::info!(%topic, %why, "metad did not give the topic's range count; asking a router");
-    let failed = Error::during(format!("find topic {topic:?} (metad: {why})"));
-    probe(client, topic, deadline).await.map_err(failed)
+/// The topic that had a name at one moment. Producers and consumers send its id with each request,
+/// so they never apply its offsets or its number of ranges to a later topic of that name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct FoundTopic {
+    pub id: TopicId,
+    pub ranges: u32,
 }
 
-/// Finds the number of ranges by an exponential search for the first index that does not exist.
-async fn probe(client: &Client, topic: &str, deadline: Instant) -> Result<u32, WireError> {
-    let (mut at_least, mut at_most, mut index) = (0, MAX_RANGES, 0);
-    while at_least < at_most {
-        let mut query = RangeQuery::new(topic, index, deadline - Instant::now());
-        if index > 0 {
-            query.unknown_patience = Duration::ZERO;
-        }
-        match query.run(client.connector()?).await {
-            Ok(_) => at_least = index + 1,
-            Err(error) if error.code != ErrorCode::UnknownRange => return Err(error),
-            Err(_) if index > 0 => at_most = index,
-            Err(error) => return Err(WireError::refused(ErrorCode::UnknownTopic, error.detail)),
-        }
-        index = match at_most {
-            MAX_RANGES => (index * 2).clamp(1, MAX_RANGES - 1),
-            _ => (at_least - 1).midpoint(at_most),
+/// Looks `topic` up within `request_timeout_ms`. Asks metad first, because routers may lag, and
+/// soon a router too, because producing and consuming must work while metad is down.
+pub(crate) async fn find_topic(client: &Client, topic: &str) -> Result<FoundTopic, Error> {
+    let head_start = (client.request_timeout() / 2).min(METAD_HEAD_START);
+    let ask_metad = async {
+        let described = client.admin().describe_topic(topic).await;
+        let found = described.map(|info| FoundTopic {
+            id: TopicId(info.id),
+            ranges: info.config.ranges,
+        });
+        Some(found).filter(|found| !found.as_ref().is_err_and(Error::is_retryable))
+    };
+    let ask_router = async {
+        sleep(head_start).await;
+        let query = RangeQuery {
+            request: ToRouter::FindTopic {
+                topic: topic.into(),
+            },
+            timeout: client.request_timeout() - head_start,
+            unknown_patience: UNKNOWN_PATIENCE,
         };
+        let parse = |answer: &FromRouter| match *answer {
+            FromRouter::TopicFound { id, ranges } if ranges > 0 => Some(FoundTopic { id, ranges }),
+            _ => None,
+        };
+        query.ask(client.connector()?, parse).await
+    };
+    let failed = Error::during(format!("find topic {topic:?} while metad does not answer"));
+    tokio::select! {
+        biased;
+        Some(found) = ask_metad => found,
+        found = ask_router => found.map_err(failed),
     }
-    Ok(at_most)
 }

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use seam_wire::Offset;
+use std::sync::Arc;
 
 /// The position of a record that is stored as safely as the topic's `ack` and `ack_quorum` demand.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -14,6 +15,8 @@ pub struct Ack {
 /// A record read from a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsumedRecord {
+    /// The name of the topic. All records of a consumer share the text.
+    pub topic: Arc<str>,
     /// Index of the range in its topic, from 0.
     pub range: u32,
     pub offset: Offset,

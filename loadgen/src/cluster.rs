@@ -133,8 +133,8 @@ impl Target for ClusterTarget {
         let chain = ranges.iter().take(1).flat_map(|range| range.chain());
         let chain = chain.map(|segment| ChainSegment {
             id: segment.id,
-            start: segment.start.unwrap_or(0),
-            end: segment.end,
+            start: segment.start.unwrap_or_default().0,
+            end: segment.end.map(|end| end.0),
             next: segment.next,
         });
         Ok(chain.collect())

@@ -38,7 +38,7 @@ pub struct NodesService {
 /// bad request. Takes the engine's lock.
 pub fn check_identity(engine: &Engine, identity: &Identity, node: NodeId) -> Result<(), Status> {
     match engine.lock().meta().node(node).map(|known| &known.name) {
-        Some(name) if **name != *identity.name => {
+        Some(name) if !identity.has_name(name) => {
             let why = format!("{identity} may not act as {node}, which is {name}");
             Err(denied(engine, why))
         }
@@ -58,7 +58,7 @@ impl Metadata for NodesService {
         let request = request.into_inner();
         let (id, name) = (NodeId(request.node_id), request.name);
         check_identity(engine, &identity, id)?;
-        if *name != *identity.name {
+        if !identity.has_name(&name) {
             let why =
                 format!("{identity} may not register as {name:?}; use the name in its certificate");
             return Err(denied(engine, why));

@@ -88,7 +88,7 @@ pub struct Metad {
 /// Checks that the member's name agrees with its certificate and with its entry in `[[members]]`.
 pub fn check_names(config: &MetadConfig, tls: &TlsMaterial) -> Result<(), StartError> {
     let (id, name, identity) = (config.id, config.name.clone(), tls.identity());
-    if *identity.name != *name || identity.role != Role::Metad {
+    if !identity.has_name(&name) || identity.role != Role::Metad {
         let certificate = identity.to_string();
         return Err(StartError::Name { name, certificate });
     }

@@ -42,9 +42,13 @@ async fn serve_stream(
     recv: RecvStream,
 ) -> Option<()> {
     let (mut reader, mut writer) = (FrameReader::new(recv), FrameWriter::new(send));
-    let resolve = |topic: String, index| router.metadata.read().resolve(&topic, index);
+    let resolve = |topic: String, id, index| router.metadata.read().resolve(&topic, id, index);
     let last = match reader.read().await.transpose()?.map(|frame| frame.msg) {
-        Ok(ToRouter::ProduceOpen { topic, range_index }) => match resolve(topic, range_index) {
+        Ok(ToRouter::ProduceOpen {
+            topic,
+            topic_id,
+            range_index,
+        }) => match resolve(topic, topic_id, range_index) {
             Ok(range) => {
                 produce::serve(&router, &peer, range, writer.into_inner(), reader).await;
                 return None;
@@ -53,17 +57,31 @@ async fn serve_stream(
         },
         Ok(ToRouter::TailOpen {
             topic,
+            topic_id,
             range_index,
             from,
             follow,
-        }) => match resolve(topic, range_index) {
+        }) => match resolve(topic, topic_id, range_index) {
             Ok(range) => tail::serve(&router, range, from, follow, &mut writer).await?,
             Err(error) => Err(error),
         },
-        Ok(ToRouter::Offsets { topic, range_index }) => match resolve(topic, range_index) {
+        Ok(ToRouter::Offsets {
+            topic,
+            topic_id,
+            range_index,
+        }) => match resolve(topic, topic_id, range_index) {
             Ok(range) => offsets::answer(&router, range).await,
             Err(error) => Err(error),
         },
+        Ok(ToRouter::FindTopic { topic }) => {
+            let chains = router.metadata.read();
+            chains
+                .find_topic(&topic, None)
+                .map(|found| FromRouter::TopicFound {
+                    id: found.id,
+                    ranges: found.ranges.len() as u32,
+                })
+        }
         Ok(ToRouter::Append { .. }) => {
             let detail = "a produce stream begins with ProduceOpen, not with an append";
             router.errors.bad_frame(&peer, "order", &detail);

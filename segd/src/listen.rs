@@ -48,7 +48,7 @@ pub async fn accept_loop(mut acceptor: Acceptor, shared: StreamContext) {
 async fn serve_connection(accepted: Accepted, shared: StreamContext) {
     let (connection, identity) = (accepted.connection, accepted.identity);
     let refuse = |why| quic::close(&connection, code::NOT_AUTHORIZED, why);
-    match (identity.role, node_of(&identity.name)) {
+    match (identity.role, node_of(&identity)) {
         (Role::Router, _) => {
             while let Ok((send, recv)) = connection.accept_bi().await {
                 tokio::spawn(router_stream(send, recv, shared.clone()));
@@ -67,7 +67,7 @@ async fn serve_connection(accepted: Accepted, shared: StreamContext) {
             };
             tokio::join!(messages, fetches);
         }
-        (Role::Segd, None) => refuse("a segd certificate must be named segd-<id>"),
+        (Role::Segd, None) => refuse("a segd certificate must have exactly one name segd-<id>"),
         (Role::Metad, _) => {
             while let Ok((send, recv)) = connection.accept_bi().await {
                 shared.meta_backup.serve(send, recv).await;
@@ -80,9 +80,13 @@ async fn serve_connection(accepted: Accepted, shared: StreamContext) {
     }
 }
 
-/// Parses the node id from a certificate's name, the only trusted source of a peer's identity.
-fn node_of(name: &str) -> Option<NodeId> {
-    name.strip_prefix("segd-")?.parse().ok().map(NodeId)
+/// Finds the node id among a certificate's names, the only trusted source of a peer's identity.
+/// Returns `None` unless they name exactly one node.
+pub fn node_of(identity: &seam_transport::Identity) -> Option<NodeId> {
+    let names = identity.names.iter();
+    let mut ids = names.filter_map(|name| name.strip_prefix("segd-")?.parse::<u32>().ok());
+    let id = ids.next()?;
+    ids.all(|other| other == id).then_some(NodeId(id))
 }
 
 async fn peer_stream(from: NodeId, recv: RecvStream, shared: StreamContext) {

@@ -69,8 +69,11 @@ impl Server {
         let tls = TlsMaterial::load(&config.tls)?;
         let identity = tls.identity();
         anyhow::ensure!(
-            *identity.name == *config.name && identity.role == Role::Segd,
-            "this is {} by its settings and {identity} by its certificate; make them agree",
+            crate::listen::node_of(&identity).is_some()
+                && identity.has_name(&config.name)
+                && identity.role == Role::Segd,
+            "this is {} by its settings and {identity} by its certificate; the certificate needs \
+             this name, the role segd and no other node's name",
             config.name
         );
         let client = MetaClient::new(&config.metad, &tls, &config.grpc, Default::default())?;

@@ -80,6 +80,29 @@ impl Admin {
         self.create_internal_topic(name, config).await
     }
 
+    /// Returns the topic, after creating it with `config` if it does not exist. Many programs may
+    /// call this at once. An existing topic keeps its own settings, which the answer shows.
+    pub async fn create_topic_if_missing(
+        &self,
+        name: &str,
+        config: TopicConfig,
+    ) -> Result<TopicInfo, Error> {
+        validate_user_name(name)?;
+        config.validate()?;
+        let found = match self.describe_topic(name).await {
+            Err(error) if error.code() == Some(ErrorCode::UnknownTopic) => {
+                self.create_topic(name, config).await
+            }
+            found => found,
+        };
+        match found {
+            Err(error) if error.code() == Some(ErrorCode::AlreadyExists) => {
+                self.describe_topic(name).await
+            }
+            found => found,
+        }
+    }
+
     /// Like [`Self::create_topic`], but allows names that begin with `seam.`.
     pub(crate) async fn create_internal_topic(
         &self,

@@ -88,8 +88,7 @@ impl ConsumerBuilder {
     }
 
     /// Opens the consumer's own connection to a router. The streams open at the first poll. Fails
-    /// if a setting is invalid, no router is reachable or, without [`range`](Self::range), the
-    /// topic cannot be looked up.
+    /// if a setting is invalid, no router is reachable or the topic or range cannot be found.
     pub async fn build(self) -> Result<Consumer, Error> {
         Ok(Consumer {
             reader: TopicReader::start(&self, true).await?,

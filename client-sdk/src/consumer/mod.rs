@@ -1,6 +1,7 @@
 //! The consumers that read without a group: record by record, or batch by batch.
 
 mod builder;
+mod control;
 mod pausing_clock;
 mod range;
 mod seek;
@@ -18,11 +19,14 @@ use seam_wire::Offset;
 use seam_wire::batch::{self, DecodedRecord};
 use std::fmt;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 /// A whole batch as the log stores it. Its checksum is verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsumedBatch {
+    /// The name of the topic.
+    pub topic: Arc<str>,
     /// Index of the range in its topic, from 0.
     pub range: u32,
     /// The offset of the first record to deliver. It is above the batch's base offset only if
@@ -72,6 +76,7 @@ impl Iterator for BatchCursor {
 
     fn next(&mut self) -> Option<ConsumedRecord> {
         self.records.next().map(|record| ConsumedRecord {
+            topic: Arc::clone(&self.batch.topic),
             range: self.batch.range,
             offset: record.offset,
             timestamp_ms: record.timestamp_ms,

@@ -6,7 +6,7 @@ use super::topic::TopicSource;
 use super::{BatchCursor, ConsumedBatch};
 use crate::clock::micros;
 use crate::connection::{DialNumber, RouterStream};
-use crate::query::{ATTEMPT_TIMEOUT, RangeQuery};
+use crate::query::ATTEMPT_TIMEOUT;
 use bytes::Bytes;
 use client_core::tail::{Tail, TailEffect, TailFailure, TailInput, TailSettings};
 use seam_transport::runner::Runner;
@@ -17,7 +17,6 @@ use seam_wire::{Machine, Offset, TraceContext, WireError};
 use std::collections::VecDeque;
 use std::error::Error;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 /// How long a consumer that follows waits for a stream to open, dialing included.
@@ -29,6 +28,8 @@ const MAX_SILENCE: Duration = Duration::from_secs(4);
 
 /// What a [`RangeReader`] found next. Reading continues after each event.
 pub(super) enum ReadEvent {
+    /// A stream has opened, and this offset is the next to deliver.
+    Opened(Offset),
     /// The next batch, with its checksum verified.
     Chunk(BatchCursor),
     /// Retention deleted the unread records `from..start`.
@@ -110,7 +111,11 @@ impl RangeReader {
                 Some(TailEffect::Finish) => return Ok(None),
                 Some(TailEffect::Fail(failure)) => return Err(failure),
             };
+            let has_opened = matches!(input, TailInput::Opened { .. });
             self.step(input);
+            if has_opened && let Some(next) = self.runner.machine.next_offset() {
+                return Ok(Some(ReadEvent::Opened(next)));
+            }
         }
     }
 
@@ -122,10 +127,13 @@ impl RangeReader {
             TailInput::Refused { error } => tracing::debug!(%topic, range, %error, "tail refused"),
             _ => {}
         }
+        if matches!(input, TailInput::Broken { .. } | TailInput::Refused { .. }) {
+            self.source.counters.stream_failures.add(1);
+        }
         let stuck_before = self.runner.machine.stuck_total;
         self.runner.step_at(self.clock.now(), input, &());
         if self.runner.machine.stuck_total != stuck_before {
-            self.source.tails_stuck.fetch_add(1, Ordering::Relaxed);
+            self.source.counters.tails_stuck.add(1);
             let next = self.runner.machine.next_offset();
             tracing::warn!(%topic, range, ?next, "leaving a router that withholds records");
         }
@@ -205,7 +213,10 @@ impl RangeReader {
             span.attribute("offset", first.to_string());
             span.end();
         }
+        self.source.counters.records_received.add(first.until(next));
+        self.source.counters.bytes_received.add(bytes.len() as u64);
         let batch = ConsumedBatch {
+            topic: Arc::clone(&self.source.topic),
             range: self.range,
             first,
             next,
@@ -216,7 +227,7 @@ impl RangeReader {
 
     /// Makes one short attempt. If it fails, the machine asks again later.
     async fn ask_end(&self) -> TailInput {
-        let mut query = RangeQuery::new(&self.source.topic, self.range, ATTEMPT_TIMEOUT);
+        let mut query = self.source.query(self.range, ATTEMPT_TIMEOUT);
         query.unknown_patience = Duration::ZERO;
         let found = query.run(&self.source.connector).await;
         let end = found.ok().map(|(_, ends)| ends.latest);
@@ -226,7 +237,8 @@ impl RangeReader {
     async fn open(&mut self, from: TailFrom, elsewhere: bool) -> TailInput {
         let avoid = self.last_connection.filter(|_| elsewhere);
         let request = ToRouter::TailOpen {
-            topic: self.source.topic.clone(),
+            topic: self.source.topic.to_string(),
+            topic_id: Some(self.source.found.id),
             range_index: self.range,
             from,
             follow: self.source.follow || self.is_probe,

@@ -5,7 +5,6 @@ use super::range::{RangeReader, ReadEvent};
 use super::topic::TopicSource;
 use super::{BatchCursor, ReadFrom};
 use crate::client::Offsets;
-use crate::query::RangeQuery;
 use client_core::seek::{Seek, SeekStep};
 use client_core::tail::TailFailure;
 use seam_wire::batch::BatchHeader;
@@ -51,7 +50,7 @@ impl Locator<'_> {
     /// Asks for both ends of the range. A consumer that follows retries until a router answers.
     async fn ends(&self) -> Result<Offsets, WireError> {
         let Locator { source, range } = *self;
-        let query = RangeQuery::new(&source.topic, range, source.request_timeout);
+        let query = source.query(range, source.request_timeout);
         loop {
             match query.run(&source.connector).await {
                 Err(error) if error.retryable && source.follow => {
@@ -126,6 +125,7 @@ impl Locator<'_> {
                     return Ok((gap_start.unwrap_or(from)..next, i64::MAX, None));
                 }
                 ReadEvent::Lost { from, .. } => gap_start = gap_start.or(Some(from)),
+                ReadEvent::Opened(_) => {}
                 ReadEvent::NoCopy(error) => return Err(error),
                 ReadEvent::Trimmed { from, start } => return Err(WireError::trimmed(from, start)),
             }

@@ -1,10 +1,12 @@
 //! Merges the readers of a topic's ranges into one stream. Ranges can be added and removed.
 
+use super::control::Positions;
 use super::range::{RangeReader, ReadEvent};
-use super::{BatchCursor, ConsumerBuilder, ReadFrom, resolve};
+use super::{BatchCursor, ConsumerBuilder};
 use crate::connection::RouterConnector;
-use crate::error::{ConsumeError, Error, require};
-use crate::query;
+use crate::error::{ConsumeError, Error, require, require_range};
+use crate::metrics::Counters;
+use crate::query::{self, FoundTopic, RangeQuery};
 use client_core::tail::TailFailure;
 use futures::StreamExt;
 use futures::stream::{self, AbortHandle, Abortable, BoxStream, SelectAll};
@@ -14,7 +16,6 @@ use seam_wire::msg::TailFrom;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -25,7 +26,9 @@ const MIN_BUFFER_BYTES: u64 = 64 << 10;
 pub(crate) struct TopicSource {
     pub connector: RouterConnector,
     pub clock: Clock,
-    pub topic: String,
+    pub topic: Arc<str>,
+    /// The topic that had this name when the consumer was built. The consumer reads no other.
+    pub found: FoundTopic,
     /// True: wait for new records and retry forever. False: stop at the committed end, and give up
     /// when failures last for `request_timeout`.
     pub follow: bool,
@@ -33,8 +36,14 @@ pub(crate) struct TopicSource {
     pub decode: bool,
     /// The client's `request_timeout_ms`. It also limits each query for a range's ends.
     pub request_timeout: Duration,
-    /// The client's count of streams that were left because a router withheld records.
-    pub tails_stuck: Arc<AtomicU64>,
+    pub counters: Arc<Counters>,
+}
+
+impl TopicSource {
+    /// Returns a query for the ends of the range with this index.
+    pub fn query(&self, range: u32, timeout: Duration) -> RangeQuery {
+        RangeQuery::new(&self.topic, Some(self.found.id), range, timeout)
+    }
 }
 
 /// The events of one range, each with the range's index.
@@ -46,6 +55,8 @@ pub(crate) struct TopicReader {
     ranges: SelectAll<Abortable<RangeEvents>>,
     /// The handle that stops each added range, by range index. It stays after the range has ended.
     aborts: BTreeMap<u32, AbortHandle>,
+    /// Empty for a group member, which keeps its own positions.
+    pub(super) positions: Positions,
 }
 
 impl fmt::Debug for TopicReader {
@@ -60,30 +71,20 @@ impl TopicReader {
         let mut reader = TopicReader::connect(settings, decode).await?;
         let indices = match settings.range {
             Some(index) => index..index + 1,
-            None => 0..query::range_count(&settings.client, &settings.topic).await?,
+            None => 0..reader.source.found.ranges,
         };
         for range in indices {
-            let (source, from) = (Arc::clone(&reader.source), settings.from);
-            reader.add(range, move || {
-                let source = Arc::clone(&source);
-                async move {
-                    match from {
-                        ReadFrom::Earliest => Ok(TailFrom::Earliest),
-                        ReadFrom::Latest => Ok(TailFrom::Latest),
-                        _ => resolve(&source, range, from).await.map(TailFrom::Offset),
-                    }
-                }
-            });
+            reader.restart(range, settings.from);
         }
         Ok(reader)
     }
 
-    /// Checks `settings` and opens the consumer's own connection to a router. Adds no range.
+    /// Checks `settings`, opens the consumer's own connection and looks the topic up. Adds no
+    /// range.
     pub async fn connect(settings: &ConsumerBuilder, decode: bool) -> Result<Self, Error> {
         let (client, window) = (&settings.client, settings.max_buffer_bytes);
         let message = format!("max_buffer_bytes must be at least {MIN_BUFFER_BYTES}, not {window}");
         require(window >= MIN_BUFFER_BYTES, message)?;
-        require(settings.range != Some(u32::MAX), "range is too high")?;
         let failed = || Error::during(format!("consume {:?}", settings.topic));
         client.connector().map_err(failed())?;
         let mut config = client.config().clone();
@@ -92,18 +93,22 @@ impl TopicReader {
         let connector = RouterConnector::new(&config, &client.inner.tls)?;
         let request_timeout = client.request_timeout();
         connector.connect(request_timeout).await.map_err(failed())?;
+        let found = query::find_topic(client, &settings.topic).await?;
+        require_range(&settings.topic, settings.range.unwrap_or(0), found.ranges)?;
         Ok(TopicReader {
             source: Arc::new(TopicSource {
                 connector,
                 clock: client.inner.clock,
-                topic: settings.topic.clone(),
+                topic: settings.topic.as_str().into(),
+                found,
                 follow: settings.follow,
                 decode,
                 request_timeout,
-                tails_stuck: Arc::clone(&client.inner.tails_stuck),
+                counters: Arc::clone(&client.inner.counters),
             }),
             ranges: SelectAll::new(),
             aborts: BTreeMap::new(),
+            positions: Positions::default(),
         })
     }
 
@@ -143,26 +148,35 @@ impl TopicReader {
         self.aborts.remove(&range).inspect(AbortHandle::abort);
     }
 
-    /// Polls for the next batch of any range. Yields `None` while no range is being read. Reading
-    /// continues after a passing error. Any other error stops all ranges, so that nobody
+    /// Polls for the next batch of any range. Yields `None` while no range is read or paused.
+    /// Reading continues after a passing error. Any other error stops all ranges, so that nobody
     /// mistakes a part of the topic for the whole.
     pub fn poll_next(
         &mut self,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<BatchCursor, ConsumeError>>> {
-        let next = ready!(self.ranges.poll_next_unpin(cx));
-        Poll::Ready(next.map(|(range, event)| match event {
-            Ok(ReadEvent::Chunk(chunk)) => Ok(chunk),
-            Ok(ReadEvent::Trimmed { from, start }) => {
-                Err(ConsumeError::Trimmed { range, from, start })
-            }
-            Ok(ReadEvent::Lost { from, next }) => Err(ConsumeError::Lost { range, from, next }),
-            Ok(ReadEvent::NoCopy(error)) => Err(ConsumeError::NoCopy { range, error }),
-            Err(failure) => {
-                self.ranges.clear();
-                Err(consume_error(self.source.topic.clone(), range, failure))
-            }
-        }))
+        while let Some((range, event)) = ready!(self.ranges.poll_next_unpin(cx)) {
+            let event = event.inspect(|event| self.positions.advance(range, event));
+            return Poll::Ready(Some(match event {
+                Ok(ReadEvent::Opened(_)) => continue,
+                Ok(ReadEvent::Chunk(chunk)) => Ok(chunk),
+                Ok(ReadEvent::Trimmed { from, start }) => {
+                    Err(ConsumeError::Trimmed { range, from, start })
+                }
+                Ok(ReadEvent::Lost { from, next }) => Err(ConsumeError::Lost { range, from, next }),
+                Ok(ReadEvent::NoCopy(error)) => Err(ConsumeError::NoCopy { range, error }),
+                Err(failure) => {
+                    self.ranges.clear();
+                    self.positions = Positions::default();
+                    Err(consume_error(self.source.topic.to_string(), range, failure))
+                }
+            }));
+        }
+        if self.positions.paused.is_empty() {
+            Poll::Ready(None)
+        } else {
+            Poll::Pending
+        }
     }
 }
 
@@ -187,11 +201,7 @@ fn consume_error(topic: String, range: u32, failure: TailFailure) -> ConsumeErro
         },
         TailFailure::Refused(error) => match (error.code, error.detail.clone()) {
             (ErrorCode::UnknownTopic, detail) => ConsumeError::UnknownTopic { topic, detail },
-            (ErrorCode::UnknownRange, detail) => ConsumeError::UnknownRange {
-                topic,
-                range,
-                detail,
-            },
+            (ErrorCode::TopicDeleted, detail) => ConsumeError::TopicDeleted { topic, detail },
             (ErrorCode::OffsetOutOfRange, detail) => {
                 ConsumeError::OffsetOutOfRange { range, detail }
             }

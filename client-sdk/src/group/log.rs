@@ -31,14 +31,14 @@ pub fn topic(group: &str) -> Result<String, Error> {
 pub async fn subscription(client: &Client, topic: &str) -> Result<Subscription, Error> {
     Ok(Subscription {
         topic: topic.to_owned(),
-        ranges: query::range_count(client, topic).await?,
+        ranges: query::find_topic(client, topic).await?.ranges,
         first_range: client.find_range(topic, 0).await?.0,
     })
 }
 
 /// Asks metad, or else a router, whether the log exists. Fails if neither answers.
 pub async fn exists(client: &Client, log: &str) -> Result<bool, Error> {
-    match query::range_count(client, log).await {
+    match query::find_topic(client, log).await {
         Ok(_) => Ok(true),
         Err(error) if error.code() == Some(ErrorCode::UnknownTopic) => Ok(false),
         Err(error) => Err(error),

@@ -136,7 +136,8 @@ impl MemberLoop {
             }
             ConsumeError::OffsetOutOfRange { .. } | ConsumeError::Trimmed { .. } => {}
             // Either the group was deleted, or the router's metadata lags.
-            ConsumeError::UnknownTopic { ref topic, .. } => {
+            ConsumeError::UnknownTopic { ref topic, .. }
+            | ConsumeError::TopicDeleted { ref topic, .. } => {
                 if let Ok(false) = log::exists(&self.client, topic).await {
                     let group = self.settings.group.clone();
                     return self.fail(GroupError::Deleted { group });

@@ -31,9 +31,9 @@ pub enum OutcomeReceiver {
 }
 
 /// A future for the outcome of one record. It completes within the producer's deadline, with an
-/// indeterminate error if the producer's task dies. Dropping it does not cancel the write.
+/// indeterminate error if the producer's task dies. Dropping it does not cancel the write, and
+/// [`flush`](crate::Producer::flush) still reports a failure.
 #[derive(Debug)]
-#[must_use = "a failed record goes unnoticed unless its handle is awaited"]
 pub struct SendHandle(pub(super) oneshot::Receiver<Result<Ack, SendError>>);
 
 impl SendHandle {
@@ -49,9 +49,13 @@ impl Future for SendHandle {
     type Output = Result<Ack, SendError>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let detail = "the producer's runtime shut down or its callback panicked";
-        let stopped = |_| Err(SendError::unknown(ErrorCode::Unavailable, detail));
         let outcome = Pin::new(&mut self.0).poll(cx);
-        outcome.map(|outcome| outcome.unwrap_or_else(stopped))
+        outcome.map(|outcome| outcome.unwrap_or_else(|_| Err(task_died())))
     }
+}
+
+/// Returns the error for the records that a range's task leaves without an outcome.
+pub(super) fn task_died() -> SendError {
+    let detail = "the producer's runtime shut down or its callback panicked";
+    SendError::unknown(ErrorCode::Unavailable, detail)
 }

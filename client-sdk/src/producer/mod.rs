@@ -3,24 +3,28 @@
 mod builder;
 mod completion;
 mod diagnosis;
+mod failures;
 mod inbox;
 mod producer_loop;
 mod traces;
 
 pub use builder::{MAX_IN_FLIGHT, ProducerBuilder};
 pub use completion::{Completion, SendHandle};
+pub use failures::FlushError;
 
 use crate::clock::{micros, timestamp_ms};
 use crate::error::{Error, require_range};
+use crate::metrics::Counters;
 use crate::{Record, SendError, query};
 use client_core::accumulate::{BatchSettings, Pushed, cost_of};
 use client_core::partition::range_of;
 use client_core::producer::{ProducerSettings, RangeProducer};
 pub use completion::OutcomeReceiver;
+use failures::Failures;
 use inbox::RangeInbox;
 use producer_loop::ProducerLoop;
 use seam_wire::batch::BatchError;
-use seam_wire::{ErrorCode, ProducerId, WireError};
+use seam_wire::{ErrorCode, ProducerId, TopicId, WireError};
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -29,6 +33,9 @@ use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
 
 /// Writes records to a topic. Clones are cheap and share the buffer and the streams. The producer
 /// is always idempotent: its own retries never write a record twice.
+///
+/// Once its topic is deleted, each record fails with [`ErrorCode::TopicDeleted`]. A new topic of
+/// the same name needs a new producer.
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
@@ -40,19 +47,24 @@ use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
 /// let handle = producer.send(Record::new("hello").key("user-7")).await?;
 /// let ack = handle.await?;
 /// println!("range {} offset {}", ack.range, ack.offset);
-/// producer.close().await;
+/// producer.close().await?;
 /// # Ok(())
 /// # }
 /// ```
 #[derive(Clone)]
 pub struct Producer {
     shared: Arc<ProducerShared>,
+    /// The failures that this clone has reported.
+    reported: Failures,
     _close_on_drop: Arc<CloseOnDrop>,
 }
 
 /// The state that a producer's handles and the tasks of its ranges share.
 struct ProducerShared {
     settings: ProducerBuilder,
+    /// The topic that had the name when the producer was built. The producer writes to no other.
+    topic_id: TopicId,
+    failures: Failures,
     /// One inbox for each range, by range index.
     inboxes: Vec<RangeInbox>,
     /// Has one permit for each free byte of `max_buffer_bytes`. A record that is larger than the
@@ -64,6 +76,15 @@ struct ProducerShared {
 }
 
 impl ProducerShared {
+    fn counters(&self) -> &Counters {
+        &self.settings.client.inner.counters
+    }
+
+    fn count_failed(&self, records: usize, error: &SendError) {
+        self.counters().records_failed.add(records as u64);
+        self.failures.add(records as u64, error);
+    }
+
     /// Returns the permits of records that together cost `bytes` to the buffer.
     fn free(&self, bytes: usize) {
         let permits = bytes.min(self.settings.max_buffer_bytes);
@@ -92,7 +113,7 @@ impl Producer {
         let ProducerBuilder { client, topic, .. } = &settings;
         let failed = Error::during(format!("produce to {topic:?}"));
         let router_names = client.connector().map_err(failed)?.router_names();
-        let ranges = query::range_count(client, topic).await?;
+        let query::FoundTopic { id, ranges } = query::find_topic(client, topic).await?;
         require_range(topic, settings.range.unwrap_or(0), ranges)?;
         let batching = BatchSettings {
             linger_us: micros(settings.linger),
@@ -105,6 +126,8 @@ impl Producer {
             ..ProducerSettings::default()
         };
         let shared = Arc::new(ProducerShared {
+            topic_id: id,
+            failures: Failures::default(),
             inboxes: (0..ranges).map(|_| RangeInbox::new(batching)).collect(),
             buffer: Semaphore::new(settings.max_buffer_bytes),
             keyless_range: AtomicUsize::new(0),
@@ -116,6 +139,7 @@ impl Producer {
             tokio::spawn(ProducerLoop::new(Arc::clone(&shared), range, machine).run());
         }
         Ok(Producer {
+            reported: Failures::default(),
             _close_on_drop: Arc::new(CloseOnDrop(Arc::clone(&shared))),
             shared,
         })
@@ -149,7 +173,9 @@ impl Producer {
             record,
             OutcomeReceiver::Handle(sender),
         );
-        pushed.map_or_else(SendHandle::failed, |()| SendHandle(outcome))
+        pushed
+            .inspect_err(|error| self.shared.count_failed(1, error))
+            .map_or_else(SendHandle::failed, |()| SendHandle(outcome))
     }
 
     /// Like [`Producer::submit`], but cheaper: the outcome goes to the `on_complete` callback,
@@ -165,16 +191,22 @@ impl Producer {
         self.push(self.try_reserve(&record), record, waiter)
     }
 
-    /// Sends the open batches now, and waits until every record queued so far has its outcome. Does
-    /// not report failed records.
-    pub async fn flush(&self) {
-        futures::future::join_all(self.shared.inboxes.iter().map(RangeInbox::flush)).await;
+    /// Sends the open batches now, and waits until every record queued so far has its outcome.
+    ///
+    /// Fails if any record's handle or callback has got an error since the last flush of this
+    /// clone, whichever clone sent the record. Give each task that flushes a clone of its own, so
+    /// that each hears of every failure. Cancel safe.
+    pub async fn flush(&self) -> Result<(), FlushError> {
+        let outcomes = futures::future::join_all(self.shared.inboxes.iter().map(RangeInbox::flush));
+        self.reported
+            .catch_up(&self.shared.failures, outcomes)
+            .await
     }
 
     /// Refuses further records, on all clones, and then flushes. The streams end afterwards.
-    pub async fn close(&self) {
+    pub async fn close(&self) -> Result<(), FlushError> {
         self.shared.inboxes.iter().for_each(RangeInbox::close);
-        self.flush().await;
+        self.flush().await
     }
 
     /// Returns the number of ranges of the topic, even if the producer writes to only one.

@@ -1,9 +1,10 @@
 //! The task that sends the batches of one range: the shell around a [`RangeProducer`].
 
 use super::ProducerShared;
-use super::completion::{Completion, OutcomeReceiver};
+use super::completion::{Completion, OutcomeReceiver, task_died};
 use super::diagnosis::Diagnosis;
 use super::traces::ProduceSpans;
+use crate::clock::micros;
 use crate::connection::{DialNumber, RouterConnection, RouterStream};
 use crate::record::Ack;
 use bytes::Bytes;
@@ -52,6 +53,8 @@ pub(super) struct ProducerLoop {
     runner: Runner<RangeProducer<OutcomeReceiver>>,
     /// The bytes of the producer's buffer that the batches in the machine take.
     pending_bytes: usize,
+    /// The number of records in those batches.
+    pending_records: usize,
     /// The running attempt to open a stream. It also yields the connection that it used, if any.
     opening: Option<BoxFuture<'static, (ProduceStreamId, OpenResult, Option<DialNumber>)>>,
     /// `None` until a router accepts a stream, and again after the stream fails.
@@ -73,6 +76,7 @@ impl ProducerLoop {
             shared,
             range,
             pending_bytes: 0,
+            pending_records: 0,
             opening: None,
             stream: None,
             last_connection: None,
@@ -120,6 +124,7 @@ impl ProducerLoop {
             {
                 drop(queue);
                 self.pending_bytes += batch.cost;
+                self.pending_records += batch.waiters.len();
                 self.step(Input::Batch(batch));
             } else {
                 let oldest = machine.first_order().unwrap_or(queue.records.first_order());
@@ -139,9 +144,13 @@ impl ProducerLoop {
 
     /// Steps the machine and carries out its effects.
     fn step(&mut self, input: Input<OutcomeReceiver>) {
+        if matches!(input, Input::Broken { .. } | Input::Refused { .. }) {
+            self.shared.counters().stream_failures.add(1);
+        }
         let stalls = self.runner.machine.stalls_total;
         self.runner.step(input, &());
         if self.runner.machine.stalls_total != stalls {
+            self.shared.counters().stream_failures.add(1);
             let super::ProducerBuilder { client, topic, .. } = &self.shared.settings;
             self.diagnosis.refresh(client, topic, self.range);
         }
@@ -156,6 +165,7 @@ impl ProducerLoop {
                     result,
                 } => {
                     self.pending_bytes -= cost;
+                    self.pending_records -= waiters.len();
                     self.complete(waiters, cost, result);
                 }
             }
@@ -167,9 +177,15 @@ impl ProducerLoop {
         let avoid = self.last_connection.filter(|_| elsewhere);
         let client = self.shared.settings.client.clone();
         let (topic, range_index) = (self.shared.settings.topic.clone(), self.range);
+        let topic_id = Some(self.shared.topic_id);
         self.opening = Some(Box::pin(async move {
             let connector = client.connector().expect("the builder checked for routers");
-            let (request, mut used) = (ToRouter::ProduceOpen { topic, range_index }, None);
+            let request = ToRouter::ProduceOpen {
+                topic,
+                topic_id,
+                range_index,
+            };
+            let mut used = None;
             let result = connector.open_stream(request, avoid, &mut used).await;
             (id, result, used)
         }));
@@ -216,6 +232,8 @@ impl ProducerLoop {
     fn send(&mut self, seq: u64, payload: Bytes) {
         // If an earlier send has just broken the stream, the machine resends this batch anyway.
         let Some(open) = &mut self.stream else { return };
+        self.shared.counters().batches_sent.add(1);
+        self.shared.counters().bytes_sent.add(payload.len() as u64);
         let trace = open.spans.on_send(seq, self.shared.settings.trace_share);
         let frame = Frame::new(ToRouter::Append { seq }).range(open.range);
         if let Err(error) = open.sender.try_send(frame.payload(payload).trace(trace)) {
@@ -233,6 +251,14 @@ impl ProducerLoop {
         let (done, range, settings) = (Instant::now(), self.range, &self.shared.settings);
         self.shared.free(cost);
         let result = result.map_err(|error| self.diagnosis.explain(error, &settings.topic));
+        match &result {
+            Ok(_) => self
+                .shared
+                .counters()
+                .records_acked
+                .add(waiters.len() as u64),
+            Err(error) => self.shared.count_failed(waiters.len(), error),
+        }
         for (waiter, index) in waiters.into_iter().zip(0..) {
             let offset = result.clone().map(|base| base.plus(index));
             let result = offset.map(|offset| Ack { range, offset });
@@ -275,7 +301,10 @@ impl ProducerLoop {
         let stream = open.id;
         match frame.msg {
             FromRouter::AppendAck { seq, base_offset } => {
-                open.spans.on_answer(seq, frame.trace);
+                if let Some(waited) = open.spans.on_answer(seq, frame.trace) {
+                    self.shared.counters().batches_acked.add(1);
+                    self.shared.counters().ack_wait_us.add(micros(waited));
+                }
                 self.step(Input::Ack {
                     stream,
                     seq,
@@ -310,7 +339,13 @@ impl Drop for ProducerLoop {
         let inbox = &self.shared.inboxes[self.range as usize];
         inbox.close();
         let left = std::iter::from_fn(|| inbox.queue.lock().records.take(Tick(0)));
-        left.for_each(|batch| self.shared.free(batch.cost));
+        for batch in left {
+            self.shared.free(batch.cost);
+            self.pending_records += batch.waiters.len();
+        }
+        if self.pending_records > 0 {
+            self.shared.count_failed(self.pending_records, &task_died());
+        }
         self.shared.free(self.pending_bytes);
         inbox.completed_below.send_replace(u64::MAX);
     }

@@ -4,7 +4,7 @@
 use seam_transport::telemetry::OpenSpan;
 use seam_wire::TraceContext;
 use std::collections::BTreeMap;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// The spans of one produce stream.
 #[derive(Default)]
@@ -27,12 +27,11 @@ impl ProduceSpans {
 
     /// Forgets the append `seq` and ends its span, if any. `roll` is the roll's trace if this
     /// answer is the first ack from a new segment; that trace then gets a span from the send until
-    /// now. Ignores an unknown `seq`.
-    pub fn on_answer(&mut self, seq: u64, roll: Option<TraceContext>) {
-        let Some((from, span)) = self.in_flight.remove(&seq) else {
-            return;
-        };
+    /// now. Returns how long the answer took, or `None` for an unknown `seq`.
+    pub fn on_answer(&mut self, seq: u64, roll: Option<TraceContext>) -> Option<Duration> {
+        let (from, span) = self.in_flight.remove(&seq)?;
         let first_ack = roll.and_then(|roll| OpenSpan::child("producer.first_ack", &roll, from));
         first_ack.into_iter().chain(span).for_each(OpenSpan::end);
+        Some(from.elapsed())
     }
 }

@@ -11,7 +11,7 @@ async fn fill(cluster: &Cluster, from: u32, to: u32) {
     for n in from..to {
         drop(producer.submit(Record::new(number(n)).key("k")));
     }
-    producer.flush().await;
+    producer.flush().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -100,7 +100,7 @@ async fn all_ranges_are_read_and_each_in_its_order() {
     for n in 0..2_000 {
         drop(producer.send(Record::new(number(n))).await.unwrap());
     }
-    producer.close().await;
+    producer.close().await.unwrap();
     cluster.on_tail(|count| match count % 37 {
         20 => TailFate::Broken,
         _ => TailFate::Served,

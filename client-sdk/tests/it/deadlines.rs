@@ -29,8 +29,8 @@ async fn fail(producer: Producer) -> SendError {
     let started = Instant::now();
     let error = in_time(write(&producer, "x")).await.unwrap_err();
     assert!(started.elapsed() >= RECORD_DEADLINE, "too early: {error}");
-    in_time(producer.flush()).await;
-    in_time(producer.close()).await;
+    in_time(producer.flush()).await.unwrap_err();
+    in_time(producer.close()).await.unwrap();
     error
 }
 

@@ -269,8 +269,8 @@ async fn a_callback_that_panics_leaves_nobody_waiting() {
         .await
         .unwrap_err();
     assert_failed(&error, ErrorCode::Unavailable, Definite);
-    in_time(producer.flush()).await;
-    in_time(producer.close()).await;
+    in_time(producer.flush()).await.unwrap_err();
+    in_time(producer.close()).await.unwrap();
     assert_eq!(producer.buffered_bytes(), 0);
 }
 
@@ -290,7 +290,7 @@ async fn a_producer_whose_runtime_has_shut_down_refuses_records() {
         .await
         .unwrap_err();
     assert_eq!(error.code, ErrorCode::Unavailable, "{error}");
-    in_time(producer.flush()).await;
-    in_time(producer.close()).await;
+    in_time(producer.flush()).await.unwrap_err();
+    in_time(producer.close()).await.unwrap();
     assert_eq!(producer.buffered_bytes(), 0);
 }

@@ -16,7 +16,7 @@ async fn fill(cluster: &Cluster, from: u32, to: u32) {
         for n in from..to {
             drop(producer.send(Record::new(number(n))).await.unwrap());
         }
-        producer.close().await;
+        producer.close().await.unwrap();
     }
 }
 
@@ -303,7 +303,7 @@ async fn a_member_hears_once_of_a_missing_copy_and_skips_nothing() {
         let cluster = Cluster::start(1, 1).await;
         let producer = start_producer(cluster.producer()).await;
         drop(producer.send(Record::new(number(0))).await.unwrap());
-        producer.close().await;
+        producer.close().await.unwrap();
         let tail = if in_log {
             &cluster.groups.plan.tail
         } else {

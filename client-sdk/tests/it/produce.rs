@@ -63,7 +63,7 @@ async fn records_without_a_key_share_batches_and_use_all_ranges() {
     for n in 0..1_000 {
         drop(producer.send(Record::new(number(n))).await.unwrap());
     }
-    producer.flush().await;
+    producer.flush().await.unwrap();
     let counts = Vec::from_iter(cluster.ranges.iter().map(|log| log.values().len()));
     assert_eq!(counts.iter().sum::<usize>(), 1_000);
     assert!(counts.iter().all(|count| *count > 100), "{counts:?}");
@@ -122,7 +122,7 @@ async fn a_record_waits_for_the_linger_time_unless_it_is_flushed() {
     assert!(started.elapsed() < lingered, "{:?}", started.elapsed());
     let forever = start_producer(client.producer(TOPIC).linger(Duration::from_secs(20))).await;
     let handle = forever.send(Record::new("c")).await.unwrap();
-    forever.flush().await;
+    forever.flush().await.unwrap();
     assert_eq!(handle.await.unwrap().offset, Offset(2));
 }
 
@@ -133,7 +133,7 @@ async fn closing_or_dropping_a_producer_still_sends_its_records() {
     let producer = start_producer(client.producer(TOPIC).linger(Duration::from_secs(20))).await;
     let handle = producer.submit(Record::new("a").key("k"));
     let clone = producer.clone();
-    producer.close().await;
+    producer.close().await.unwrap();
     let range = handle.await.unwrap().range;
     let error = clone.send(Record::new("b")).await.unwrap_err();
     assert_eq!(
@@ -141,8 +141,8 @@ async fn closing_or_dropping_a_producer_still_sends_its_records() {
         (ErrorCode::Unavailable, false),
         "{error}"
     );
-    clone.close().await;
-    clone.flush().await;
+    clone.close().await.unwrap();
+    clone.flush().await.unwrap();
 
     let dropped = start_producer(client.producer(TOPIC).linger(Duration::from_secs(20))).await;
     let handle = dropped.submit(Record::new("b").key("k"));

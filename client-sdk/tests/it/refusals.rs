@@ -19,18 +19,8 @@ async fn errors_name_the_missing_topic_range_or_offset() {
     let error = client.offsets(TOPIC, 9).await.unwrap_err();
     assert_eq!(error.code(), Some(ErrorCode::UnknownRange), "{error}");
 
-    let mut nothing = start_consumer(client.consumer("nothing").range(0)).await;
-    let error = nothing.next().await.unwrap().unwrap_err();
-    assert!(
-        matches!(&error, ConsumeError::UnknownTopic { topic, .. } if topic == "nothing"),
-        "{error}"
-    );
-    let mut no_range = start_consumer(client.consumer(TOPIC).range(9)).await;
-    let error = no_range.next().await.unwrap().unwrap_err();
-    assert!(
-        matches!(error, ConsumeError::UnknownRange { range: 9, .. }),
-        "{error}"
-    );
+    let error = client.consumer(TOPIC).range(9).build().await.unwrap_err();
+    assert!(error.to_string().contains("has no range 9"), "{error}");
     let mut too_high = start_consumer(
         client
             .consumer(TOPIC)

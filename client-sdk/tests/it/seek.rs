@@ -20,7 +20,7 @@ async fn fill(client: &Client, timestamps: impl IntoIterator<Item = i64>) {
         let record = Record::new("x".repeat(100)).timestamp_ms(timestamp_ms);
         drop(producer.send(record).await.unwrap());
     }
-    producer.close().await;
+    producer.close().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]

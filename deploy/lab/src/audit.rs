@@ -111,12 +111,12 @@ fn checksums(path: &Path, segment: &SegmentInfo) -> Result<Vec<u32>> {
         );
         if envelope.kind == EnvelopeKind::Batch && next < segment.end {
             let batch = BatchHeader::parse(&rest[body])?;
-            let base = batch.base_offset.0;
+            let base = batch.base_offset;
             ensure!(
                 Some(base) == next,
                 "the batch at offset {base} is out of place"
             );
-            next = Some(batch.next_offset().0);
+            next = Some(batch.next_offset());
             checksums.push(batch.crc);
         }
         is_closed = envelope.kind == EnvelopeKind::Footer;

@@ -149,9 +149,8 @@ impl Probe {
         let addr = router.listen.to_string();
         let connection = quic::connect(&endpoint, &addr, &router.name(), DIAL_TIMEOUT).await?;
         let (send, receive) = open_bi(&connection, REQUEST_TIMEOUT).await?;
-        let request = ToRouter::Offsets {
+        let request = ToRouter::FindTopic {
             topic: "seam.dev.probe".to_owned(),
-            range_index: 0,
         };
         let mut writer = FrameWriter::new(send);
         writer.write(&Frame::new(request)).await?;
@@ -160,7 +159,7 @@ impl Probe {
         quic::close(&connection, quic::code::DONE, "done");
         match answer?.context("the router closed the stream")?.msg {
             FromRouter::Error { error } if error.code != ErrorCode::UnknownTopic => bail!(error),
-            FromRouter::Error { .. } | FromRouter::Offsets { .. } => Ok(()),
+            FromRouter::Error { .. } | FromRouter::TopicFound { .. } => Ok(()),
             other => bail!("unexpected answer: {other:?}"),
         }
     }

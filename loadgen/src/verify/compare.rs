@@ -91,17 +91,17 @@ fn changed_segments(before: &RangeInfo, after: &TopicInfo) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seamlog::SegmentInfo;
+    use seamlog::{Offset, SegmentInfo};
 
     /// Returns one topic whose segments start at the given offsets. The last segment is open.
     fn topics(starts: &[u64]) -> [TopicInfo; 1] {
         let mut range = RangeInfo::default();
         for (id, start) in (1..).zip(starts) {
-            let end = starts.get(id as usize).copied();
+            let end = starts.get(id as usize).copied().map(Offset);
             range.segments.push(SegmentInfo {
                 id,
                 state: if end.is_some() { "sealed" } else { "open" }.to_owned(),
-                start: Some(*start),
+                start: Some(Offset(*start)),
                 end,
                 next: end.map(|_| id + 1),
                 ..SegmentInfo::default()

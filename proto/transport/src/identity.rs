@@ -48,8 +48,12 @@ impl fmt::Display for Role {
 /// The holder of a certificate. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Identity {
-    /// The first DNS name that is neither the role nor `localhost`; else the role's name.
+    /// The one of `names` that stands for the holder in messages: the shortest that begins with the
+    /// role, or else the shortest.
     pub name: Arc<str>,
+    /// All DNS names but the role and `localhost`, or the role's name if there is no other. Their
+    /// order does not depend on the certificate's.
+    pub names: Arc<[Arc<str>]>,
     pub role: Role,
 }
 
@@ -88,13 +92,22 @@ impl Identity {
                 names,
             });
         };
-        let own = names
-            .iter()
-            .find(|name| *name != role.as_str() && *name != "localhost");
+        let mut own = Vec::from_iter(names.iter().map(String::as_str));
+        own.retain(|name| *name != role.as_str() && *name != "localhost");
+        own.sort_by_key(|&name| (!name.starts_with(role.as_str()), name.len(), name));
+        if own.is_empty() {
+            own.push(role.as_str());
+        }
         Ok(Identity {
-            name: own.map_or(role.as_str(), String::as_str).into(),
+            name: own[0].into(),
+            names: own.into_iter().map(Arc::from).collect(),
             role,
         })
+    }
+
+    /// Whether the holder may act under `name`.
+    pub fn has_name(&self, name: &str) -> bool {
+        self.names.iter().any(|own| **own == *name)
     }
 
     /// Reads the identity from the first certificate of a chain that TLS has verified.
@@ -136,6 +149,21 @@ mod tests {
             .self_signed(&KeyPair::generate().unwrap())
             .unwrap();
         Identity::from_certificate(cert.der())
+    }
+
+    #[test]
+    fn the_names_count_in_any_order() {
+        let mut names = ["db", "segd-3.example.com", "segd", "localhost", "segd-3"];
+        let first = identity(&names).unwrap();
+        assert_eq!(&*first.name, "segd-3");
+        assert_eq!(
+            names.map(|name| first.has_name(name)),
+            [true, true, false, false, true]
+        );
+        for _ in 0..names.len() {
+            names.rotate_left(1);
+            assert_eq!(identity(&names).unwrap(), first);
+        }
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 #[cfg(not(feature = "simulated"))]
 mod machine;
+pub(crate) mod race;
 #[cfg(feature = "simulated")]
 pub mod simulated;
 

@@ -5,7 +5,7 @@
 use crate::health::{CheckFor, CopyHealth, NodeCopies, SegmentCopies};
 use crate::roll::RollRecord;
 use crate::topic::{AlterTopic, TopicConfig};
-use crate::{NodeId, SegmentId, TraceContext};
+use crate::{NodeId, Offset, SegmentId, TraceContext};
 use serde::{Deserialize, Serialize};
 
 /// A request to metad's leader. Each variant names the type of its answer.
@@ -122,7 +122,7 @@ pub struct RangeInfo {
     /// The position of the range in its topic, from 0.
     pub index: u32,
     /// The log start: the first offset that retention has not deleted.
-    pub start: u64,
+    pub start: Offset,
     /// Total size of the retained sealed segments.
     pub sealed_bytes: u64,
     /// Set if writes have stopped because too many replicas of the head are lost to recover it. The
@@ -156,9 +156,9 @@ pub struct SegmentInfo {
     /// `planned`, `ready`, `open`, `sealed`, `trimmed`, `reclaiming` or `reclaimed`.
     pub state: String,
     /// The first offset; `None` for a candidate.
-    pub start: Option<u64>,
+    pub start: Option<Offset>,
     /// The offset after the last record; `None` until the segment is sealed.
-    pub end: Option<u64>,
+    pub end: Option<Offset>,
     /// The id of the successor; `None` until the segment is sealed.
     pub next: Option<u64>,
     /// The id of the segment that this one was prepared to follow; `None` for a range's first.

@@ -10,6 +10,9 @@ use std::fmt;
 pub enum ErrorCode {
     UnknownTopic,
     UnknownRange,
+    /// The topic for which a producer or consumer was built is deleted. A new topic of the same
+    /// name needs a new producer or consumer.
+    TopicDeleted,
     /// This node does not know the segment, has deleted it, or does not serve it.
     UnknownSegment,
     /// This node is not the segment's primary, or no longer takes its appends.
@@ -66,6 +69,7 @@ impl ErrorCode {
         match self {
             ErrorCode::UnknownTopic => "UnknownTopic",
             ErrorCode::UnknownRange => "UnknownRange",
+            ErrorCode::TopicDeleted => "TopicDeleted",
             ErrorCode::UnknownSegment => "UnknownSegment",
             ErrorCode::NotPrimary => "NotPrimary",
             ErrorCode::OffsetOutOfRange => "OffsetOutOfRange",

@@ -1,5 +1,6 @@
 //! How an operator lists and gives up the sealed records that no live node can read.
 
+use crate::Offset;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 
@@ -23,7 +24,7 @@ pub struct SealedLoss {
 pub struct SegmentLoss {
     pub segment: u64,
     /// The offsets that no live node can read, in order.
-    pub holes: Vec<Range<u64>>,
+    pub holes: Vec<Range<Offset>>,
 }
 
 /// An operator's consent to a [`SealedLoss`].

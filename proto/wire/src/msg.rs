@@ -13,7 +13,7 @@
 use crate::error::WireError;
 use crate::meta::BeginRight;
 use crate::table::TableSnapshot;
-use crate::{Epoch, Offset, RangeId, SegmentId};
+use crate::{Epoch, Offset, RangeId, SegmentId, TopicId};
 use serde::{Deserialize, Serialize};
 
 /// Where a tail starts.
@@ -27,22 +27,36 @@ pub enum TailFrom {
 }
 
 /// A message from a client to a router. `range_index` counts a topic's ranges from 0.
+///
+/// With a `topic_id`, the router serves only the topic that has this id, and answers `TopicDeleted`
+/// once it is gone. With `None` it serves whichever topic has the name now.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ToRouter {
     /// First frame of a produce stream.
-    ProduceOpen { topic: String, range_index: u32 },
+    ProduceOpen {
+        topic: String,
+        topic_id: Option<TopicId>,
+        range_index: u32,
+    },
     /// Payload: one record batch. `seq` counts the appends of this stream from 0.
     Append { seq: u64 },
     /// The only frame of a tail stream. With `follow` the stream waits for new records; without, it
     /// ends at the committed end that the range had when the stream opened.
     TailOpen {
         topic: String,
+        topic_id: Option<TopicId>,
         range_index: u32,
         from: TailFrom,
         follow: bool,
     },
     /// The only frame of a query stream. Asks for the range's log start and committed end.
-    Offsets { topic: String, range_index: u32 },
+    Offsets {
+        topic: String,
+        topic_id: Option<TopicId>,
+        range_index: u32,
+    },
+    /// The only frame of a query stream. Asks which topic has this name now.
+    FindTopic { topic: String },
 }
 
 /// A message from a router to a client.
@@ -72,6 +86,8 @@ pub enum FromRouter {
     },
     /// The stream failed. This is its last frame.
     Error { error: WireError },
+    /// Answers `FindTopic` with the topic's id and its number of ranges.
+    TopicFound { id: TopicId, ranges: u32 },
 }
 
 /// A message from a router to a segd node, about the frame's segment.

@@ -91,7 +91,12 @@ fn limits_hold_when_writing() {
     let above = with_payload(MAX_PAYLOAD_BYTES + 1);
     assert!(is_too_large(above.unwrap_err(), "payload"));
     let (topic, range_index) = ("t".repeat(MAX_META_BYTES), 0);
-    let above = Frame::new(ToRouter::ProduceOpen { topic, range_index }).encode();
+    let above = Frame::new(ToRouter::ProduceOpen {
+        topic,
+        topic_id: None,
+        range_index,
+    })
+    .encode();
     assert!(is_too_large(above.unwrap_err(), "message"));
 }
 
@@ -157,10 +162,12 @@ proptest! {
     fn client_frames(parts: FrameParts, topic: String, range_index: u32, seq: u64, follow: bool) {
         let from = TailFrom::Offset(Offset(seq));
         let error = WireError::retry(ErrorCode::Overloaded, &topic);
-        check(&parts, ToRouter::ProduceOpen { topic: topic.clone(), range_index });
+        check(&parts, ToRouter::ProduceOpen { topic: topic.clone(), topic_id: None, range_index });
         check(&parts, ToRouter::Append { seq });
-        check(&parts, ToRouter::TailOpen { topic: topic.clone(), range_index, from, follow });
-        check(&parts, ToRouter::Offsets { topic, range_index });
+        let topic_id = Some(seam_wire::TopicId(seq));
+        let tail = ToRouter::TailOpen { topic: topic.clone(), topic_id, range_index, from, follow };
+        check(&parts, tail);
+        check(&parts, ToRouter::Offsets { topic, topic_id: None, range_index });
         check(&parts, FromRouter::AppendAck { seq, base_offset: Offset(!seq) });
         check(&parts, FromRouter::AppendError { seq, error });
         check(&parts, FromRouter::Records { next: Offset(seq) });

@@ -29,6 +29,7 @@ impl TestStream {
     pub async fn tail(connection: &Connection, from: TailFrom, follow: bool) -> Self {
         let request = ToRouter::TailOpen {
             topic: "t".to_owned(),
+            topic_id: None,
             range_index: 0,
             from,
             follow,

@@ -21,7 +21,15 @@ async fn unknown_names_and_offsets_are_refused() {
     world.node.add(2, Some(10));
     world.record_roll(1, 0..10).await;
     let (topic, range_index) = ("t".to_owned(), 0);
-    let mut query = TestStream::open(&world.client, ToRouter::Offsets { topic, range_index }).await;
+    let mut query = TestStream::open(
+        &world.client,
+        ToRouter::Offsets {
+            topic,
+            topic_id: None,
+            range_index,
+        },
+    )
+    .await;
     let offsets = FromRouter::Offsets {
         range: RangeId(7),
         earliest: Offset(0),

@@ -157,7 +157,15 @@ impl World {
     /// Asks for a produce stream, without reading the answer.
     pub async fn open_produce(&self, topic: &str, range_index: u32) -> TestStream {
         let topic = topic.to_owned();
-        TestStream::open(&self.client, ToRouter::ProduceOpen { topic, range_index }).await
+        TestStream::open(
+            &self.client,
+            ToRouter::ProduceOpen {
+                topic,
+                topic_id: None,
+                range_index,
+            },
+        )
+        .await
     }
 
     /// Asks for a read stream, without reading the answer. With `follow` it goes on past the

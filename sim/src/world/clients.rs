@@ -186,7 +186,11 @@ async fn consume(client: &Client, who: Proc, n: u8) {
         });
     }
     // The SDK's last resort must not hide a tail that is stuck in a router.
-    assert_eq!(client.tails_stuck_total(), 0, "liveness: a tail was stuck");
+    assert_eq!(
+        client.metrics().tails_stuck,
+        0,
+        "liveness: a tail was stuck"
+    );
 }
 
 impl World {

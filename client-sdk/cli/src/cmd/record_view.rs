@@ -82,6 +82,7 @@ mod tests {
     #[test]
     fn a_record_in_json_is_text_where_it_can_be() {
         let record = ConsumedRecord {
+            topic: "events".into(),
             range: 1,
             offset: Offset(7),
             timestamp_ms: 3,

@@ -54,17 +54,14 @@ pub fn describe(loss: &SealedLoss) -> String {
         .iter()
         .flat_map(|segment| &segment.holes)
         .collect();
-    let offsets: u64 = holes
-        .iter()
-        .map(|hole| hole.end.saturating_sub(hole.start))
-        .sum();
+    let offsets: u64 = holes.iter().map(|hole| hole.start.until(hole.end)).sum();
     let mut text = format!(
         "{offsets} offset(s) in {} sealed segment(s):",
         loss.segments.len()
     );
     for run in holes.chunk_by(|one, next| one.end == next.start) {
         let (first, end) = (run[0].start, run[run.len() - 1].end);
-        text += &format!("\n  {first} through {}", end.saturating_sub(1));
+        text += &format!("\n  {first} through {}", end.0.saturating_sub(1));
     }
     text
 }

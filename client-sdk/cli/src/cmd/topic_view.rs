@@ -117,7 +117,7 @@ fn segment_row(segment: &SegmentInfo) -> [String; 7] {
         segment.state.clone() + warning,
         or_dash(segment.start),
         or_dash(segment.end),
-        or_dash(offsets.map(|(start, end)| end.saturating_sub(start))),
+        or_dash(offsets.map(|(start, end)| start.until(end))),
         or_dash(segment.end.map(|_| units::bytes_rough(segment.bytes))),
         spaced(segment.copies.holders.iter().map(copies_view::holder)),
     ]
@@ -127,7 +127,7 @@ fn segment_row(segment: &SegmentInfo) -> [String; 7] {
 fn segments_keep_their_json_keys() {
     let mut range = RangeInfo::default();
     range.segments.push(SegmentInfo {
-        end: Some(9),
+        end: Some(seamlog::Offset(9)),
         next: Some(5),
         replicas: vec![3, 1],
         ..SegmentInfo::default()

@@ -89,14 +89,17 @@ async fn bad_batches(raw: &RawClient, cluster: &Cluster) {
 async fn bad_names_and_offsets(raw: &RawClient, cluster: &Cluster) {
     let produce = |topic: &str, range_index| ToRouter::ProduceOpen {
         topic: topic.to_owned(),
+        topic_id: None,
         range_index,
     };
     let offsets = ToRouter::Offsets {
         topic: "absent".to_owned(),
+        topic_id: None,
         range_index: 0,
     };
     let tail = |follow| ToRouter::TailOpen {
         topic: TOPIC.to_owned(),
+        topic_id: None,
         range_index: 0,
         from: TailFrom::Offset(BEYOND_THE_END),
         follow,

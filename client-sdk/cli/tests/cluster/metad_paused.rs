@@ -77,7 +77,7 @@ async fn metad_paused() {
             !roll.by_recovery && roll.stats.appends_waited == 0,
             "{roll:?}"
         );
-        let recorded = (roll.segment.0, Some(roll.start.0), Some(roll.end.0));
+        let recorded = (roll.segment.0, Some(roll.start), Some(roll.end));
         assert_eq!(recorded, (segment.id, segment.start, segment.end));
     }
 }

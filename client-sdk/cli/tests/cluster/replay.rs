@@ -31,8 +31,8 @@ async fn replay_is_identical() {
     // Any replica can serve a sealed segment.
     let assert_readable = |segment: &SegmentInfo| {
         let (start, end) = segment.start.zip(segment.end).expect("sealed");
-        let line = format!("consume events --from {start} --count {}", end - start);
-        assert!(cluster.seam_bytes(&line) == printed[start as usize..end as usize].concat());
+        let line = format!("consume events --from {start} --count {}", start.until(end));
+        assert!(cluster.seam_bytes(&line) == printed[start.0 as usize..end.0 as usize].concat());
     };
     let topic = Topic {
         client: cluster.client(),

@@ -127,7 +127,7 @@ async fn old_segments_go_from_every_disk_and_readers_go_on() {
     eventually("all replicas to confirm", confirmed).await;
 
     // Readers below the log start learn what they missed. `Earliest` misses nothing.
-    let start = topic.range().await.start;
+    let start = topic.range().await.start.0;
     let missed = read(&mut slow, 10..end).await.expect("overtaken");
     assert_eq!(missed.end, start);
     let mut late = topic.follow(ReadFrom::Offset(Offset(1))).await;
@@ -154,17 +154,17 @@ async fn old_segments_go_from_every_disk_and_readers_go_on() {
     cluster.seam("topic alter events --retention-bytes 1 --yes");
     topic.await_range("a trim by size", is_minimal).await;
     cluster.seam("topic alter events --retention-bytes 0 --retention-age 7d --yes");
-    let kept = topic.range().await.start;
+    let kept = topic.range().await.start.0;
     fill_segments(&mut end, 3).await;
-    assert_eq!(topic.range().await.start, kept, "nothing is a week old");
+    assert_eq!(topic.range().await.start.0, kept, "nothing is a week old");
     let one_ms = AlterTopic {
         retention_ms: Some(1),
         ..AlterTopic::default()
     };
     admin.alter_topic(TOPIC, one_ms).await.expect("altered");
-    let start = topic.await_range("a trim by age", is_minimal).await.start;
+    let start = topic.await_range("a trim by age", is_minimal).await.start.0;
     assert!(start > kept);
     let mut rest = topic.follow(ReadFrom::Earliest).await;
     assert_eq!(read(&mut rest, start..end).await, None);
-    producer.close().await;
+    producer.close().await.unwrap();
 }

@@ -36,14 +36,14 @@ impl MetadDouble {
         let segment = SegmentInfo {
             id: 9,
             state: "open".to_owned(),
-            start: Some(4),
+            start: Some(seamlog::Offset(4)),
             replicas: vec![3, 1, 2],
             ack_quorum: 2,
             ..Default::default()
         };
         let range = RangeInfo {
             id: 7,
-            start: 4,
+            start: seamlog::Offset(4),
             segments: vec![segment],
             ..Default::default()
         };

@@ -66,11 +66,26 @@ struct ServedStream {
 impl ServedStream {
     async fn serve(mut self, router: RouterDouble) -> Option<()> {
         let request = self.reader.read::<ToRouter>().await.ok()??.msg;
-        let (ToRouter::ProduceOpen { topic, range_index }
+        if let ToRouter::FindTopic { topic } = &request {
+            let ranges = match router.groups.log(topic) {
+                Some(_) => Ok(1),
+                None => router.log(topic, 0).map(|_| router.ranges.len() as u32),
+            };
+            let id = seam_wire::TopicId(1);
+            return match ranges {
+                Ok(ranges) => self.send(FromRouter::TopicFound { id, ranges }).await,
+                Err(error) => self.refuse(error).await,
+            };
+        }
+        let (ToRouter::ProduceOpen {
+            topic, range_index, ..
+        }
         | ToRouter::TailOpen {
             topic, range_index, ..
         }
-        | ToRouter::Offsets { topic, range_index }) = &request
+        | ToRouter::Offsets {
+            topic, range_index, ..
+        }) = &request
         else {
             panic!("{request:?} does not open a stream")
         };

@@ -88,7 +88,7 @@ impl seam_grpc::raft_server::Raft for RaftService {
     async fn greet(&self, request: Request<RaftMessage>) -> Reply {
         let caller = require_role(&request, &[Role::Metad])?;
         let greeting: Greeting = decode(request.get_ref())?;
-        if *greeting.member.name != *caller.name || !greeting.member.is_valid() {
+        if !caller.has_name(&greeting.member.name) || !greeting.member.is_valid() {
             let why = format!("{caller} must greet with its own name and a valid address");
             return Err(Status::permission_denied(why));
         }

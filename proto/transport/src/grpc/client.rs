@@ -1,10 +1,11 @@
 //! Creates gRPC channels that connect on first use and reconnect after a failure.
 
 use super::{ChannelError, GrpcConfig, NoConnection};
-use crate::net::TcpStream;
+use crate::net::{TcpStream, race};
 use crate::tls::TlsMaterial;
 use hyper_util::rt::TokioIo;
 use rustls_pki_types::ServerName;
+use std::net::SocketAddr;
 use std::time::Duration;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -47,13 +48,14 @@ async fn dial(
     tls: &TlsMaterial,
     timeout: Duration,
 ) -> Result<TlsStream<TcpStream>, NoConnection> {
-    let unreachable = |error| {
+    let unreachable = |error: std::io::Error| {
         NoConnection::Unreachable(format!(
             "cannot reach {addr}; check that the process listens there: {error}"
         ))
     };
-    let connect = async {
-        let tcp = TcpStream::connect(addr).await.map_err(unreachable)?;
+    let (name, deadline) = (&name, tokio::time::Instant::now() + timeout);
+    let attempt = |target: SocketAddr| async move {
+        let tcp = TcpStream::connect(target).await.map_err(unreachable)?;
         tcp.set_nodelay(true).map_err(unreachable)?;
         let handshake = TlsConnector::from(tls.grpc_client()).connect(name.clone(), tcp);
         handshake.await.map_err(|error| {
@@ -66,11 +68,20 @@ async fn dial(
             }
         })
     };
-    match tokio::time::timeout(timeout, connect).await {
-        Ok(result) => result,
-        Err(_) => Err(NoConnection::Unreachable(format!(
-            "no connection to {addr} within {} ms; check that the process listens there",
-            timeout.as_millis()
-        ))),
-    }
+    let targets = race::addresses(addr, deadline).await.map_err(unreachable)?;
+    let attempts = targets.into_iter().map(attempt).collect();
+    let connected = race::first_success(attempts, deadline).await;
+    connected.map_err(|errors| {
+        // A rejected certificate explains more than an address at which nobody listens.
+        let is_untrusted = |error: &NoConnection| matches!(error, NoConnection::Untrusted(_));
+        errors
+            .into_iter()
+            .max_by_key(is_untrusted)
+            .unwrap_or_else(|| {
+                NoConnection::Unreachable(format!(
+                    "no connection to {addr} within {} ms; check that the process listens there",
+                    timeout.as_millis()
+                ))
+            })
+    })
 }

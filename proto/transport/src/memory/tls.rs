@@ -17,7 +17,8 @@ impl TlsMaterial {
         let name: std::sync::Arc<str> = paths.cert.to_string_lossy().into();
         let role = name.split('-').next().and_then(Role::named);
         let role = role.expect("a simulated process is named ROLE-NUMBER");
-        Ok(TlsMaterial(Identity { name, role }))
+        let names = [name.clone()].into();
+        Ok(TlsMaterial(Identity { name, names, role }))
     }
 
     pub fn identity(&self) -> Identity {

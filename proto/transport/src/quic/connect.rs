@@ -1,5 +1,6 @@
-//! Dials a QUIC peer. It tries each address of the host in turn, within one deadline.
+//! Dials a QUIC peer. It tries all addresses of the host side by side, within one deadline.
 
+use crate::net::race;
 use crate::quic::{Connection, Endpoint};
 use quinn::{ConnectError as StartError, ConnectionError};
 use std::io;
@@ -46,46 +47,40 @@ pub async fn connect(
     server_name: &str,
     timeout: Duration,
 ) -> Result<Connection, ConnectError> {
-    let attempts = tokio::time::timeout(timeout, try_addresses(endpoint, addr, server_name));
-    attempts.await.map_err(|_| ConnectError::Timeout {
-        addr: addr.to_owned(),
-        after_ms: timeout.as_millis(),
-    })?
-}
-
-async fn try_addresses(
-    endpoint: &Endpoint,
-    addr: &str,
-    server_name: &str,
-) -> Result<Connection, ConnectError> {
+    let deadline = tokio::time::Instant::now() + timeout;
     let unresolved = |source| ConnectError::Resolve {
         addr: addr.to_owned(),
         source,
     };
     let local = endpoint.local_addr().map_err(unresolved)?;
-    let targets = tokio::net::lookup_host(addr).await.map_err(unresolved)?;
-    let mut failure = ConnectError::NoAddress {
-        addr: addr.to_owned(),
-        local,
-    };
+    let mut targets = race::addresses(addr, deadline).await.map_err(unresolved)?;
     // An IPv6 socket reaches IPv4 addresses too, but not the reverse.
-    for target in targets.filter(|target| local.is_ipv6() || target.is_ipv4()) {
+    targets.retain(|target| local.is_ipv6() || target.is_ipv4());
+    if targets.is_empty() {
+        let addr = addr.to_owned();
+        return Err(ConnectError::NoAddress { addr, local });
+    }
+    let attempt = |target| async move {
         let started = endpoint.connect(target, server_name);
         let handshake = started.map_err(|source| ConnectError::Start {
             addr: addr.to_owned(),
             server_name: server_name.to_owned(),
             source,
         })?;
-        failure = match handshake.await {
-            Ok(connection) => return Ok(connection),
-            Err(source) => ConnectError::Handshake {
-                addr: addr.to_owned(),
-                server_name: server_name.to_owned(),
-                source,
-            },
-        };
-    }
-    Err(failure)
+        handshake.await.map_err(|source| ConnectError::Handshake {
+            addr: addr.to_owned(),
+            server_name: server_name.to_owned(),
+            source,
+        })
+    };
+    let attempts = targets.into_iter().map(attempt).collect();
+    let connected = race::first_success(attempts, deadline).await;
+    connected.map_err(|mut errors| {
+        errors.pop().unwrap_or_else(|| ConnectError::Timeout {
+            addr: addr.to_owned(),
+            after_ms: timeout.as_millis(),
+        })
+    })
 }
 
 fn hint(error: &ConnectionError) -> &'static str {

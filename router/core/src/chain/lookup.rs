@@ -1,24 +1,48 @@
 //! Read-only queries on the router's copy of the metadata.
 
-use super::Chains;
-use seam_wire::meta::{NodeState, NodeView, SegmentView};
+use super::{Chains, deleted_error};
+use seam_wire::meta::{NodeState, NodeView, SegmentView, TopicView};
 use seam_wire::msg::Decision;
-use seam_wire::{ErrorCode, NodeId, Offset, RangeId, SegmentId, TraceContext, WireError};
+use seam_wire::{ErrorCode, NodeId, Offset, RangeId, SegmentId, TopicId, TraceContext, WireError};
 
 impl Chains {
-    /// Returns the id of range number `index` of `topic`.
+    /// Returns the topic that has `name` now. If the client names an `id`, the topic must have it.
     ///
     /// # Errors
-    /// `UnknownTopic`, `UnknownRange`, or `Unavailable` before the first update from metad.
-    pub fn resolve(&self, topic: &str, index: u32) -> Result<RangeId, WireError> {
+    /// `TopicDeleted`, `UnknownTopic`, or `Unavailable` before the first update from metad.
+    pub fn find_topic(&self, name: &str, id: Option<TopicId>) -> Result<&TopicView, WireError> {
         if self.version == 0 {
             let detail = "this router has no metadata from metad yet; try again shortly";
             return Err(WireError::retry(ErrorCode::Unavailable, detail));
         }
-        let Some(view) = self.by_name.get(topic).and_then(|id| self.topics.get(id)) else {
-            let detail = format!("no topic {topic:?}; create it first with `seam topic create`");
-            return Err(WireError::refused(ErrorCode::UnknownTopic, detail));
-        };
+        let current = self.by_name.get(name).copied();
+        let is_deleted = |id| self.topics.get(&id).is_some_and(|topic| topic.deleted);
+        if id.is_some_and(|id| is_deleted(id) || current > Some(id)) {
+            return Err(deleted_error(current.is_some()));
+        }
+        // If the client knows a newer topic, this router lags and must not serve the older one.
+        let wanted = current.filter(|current| id.is_none_or(|id| id == *current));
+        wanted.and_then(|id| self.topics.get(&id)).ok_or_else(|| {
+            let detail = format!("no topic {name:?}; create it with `seam topic create {name}`");
+            WireError::refused(ErrorCode::UnknownTopic, detail)
+        })
+    }
+
+    /// Returns the error for a client that writes or reads `range`, whose topic is deleted.
+    pub(crate) fn topic_deleted(&self, range: RangeId) -> WireError {
+        let topic = || self.topics.get(&self.ranges.get(&range)?.topic?);
+        deleted_error(topic().is_some_and(|topic| self.by_name.contains_key(&topic.name)))
+    }
+
+    /// Returns the id of range number `index` of `topic`. Fails as [`Self::find_topic`] does, or
+    /// with `UnknownRange`.
+    pub fn resolve(
+        &self,
+        topic: &str,
+        id: Option<TopicId>,
+        index: u32,
+    ) -> Result<RangeId, WireError> {
+        let view = self.find_topic(topic, id)?;
         view.ranges.get(index as usize).copied().ok_or_else(|| {
             let ranges = view.ranges.len();
             let detail = format!("topic {topic:?} has {ranges} ranges, no index {index}");

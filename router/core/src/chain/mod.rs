@@ -123,6 +123,11 @@ impl Chains {
 }
 
 /// Returns the error for a client whose topic was deleted while it wrote or read.
-pub(crate) fn topic_deleted() -> WireError {
-    WireError::refused(ErrorCode::UnknownTopic, "the topic was deleted")
+fn deleted_error(is_created_again: bool) -> WireError {
+    let detail = if is_created_again {
+        "the topic was deleted and created again; start a new producer or consumer for it"
+    } else {
+        "the topic was deleted; create it again, then start a new producer or consumer"
+    };
+    WireError::refused(ErrorCode::TopicDeleted, detail)
 }

@@ -1,7 +1,6 @@
 //! Decides whether the forwarder queues a client's append or refuses it.
 
 use super::{ClientAppend, Context, ProducerSeq, RangeForwarder};
-use crate::chain::topic_deleted;
 use seam_wire::{ErrorCode, WireError};
 
 /// Remembers that a client's batch was refused as `Overloaded`.
@@ -41,7 +40,8 @@ impl RangeForwarder {
     pub(super) fn admit(&mut self, cx: &mut Context<'_>, append: ClientAppend) {
         self.counters.appends += 1;
         if cx.chains.deleted(self.range) {
-            return self.fail(cx, &append, topic_deleted());
+            let error = cx.chains.topic_deleted(self.range);
+            return self.fail(cx, &append, error);
         }
         let (first, detail) = if self.follows_refused(&append) {
             let first = self.refused[&append.client].first;

@@ -3,7 +3,7 @@
 
 use super::stream::{Upstream, UpstreamState};
 use super::{Context, Effect, RangeForwarder};
-use crate::chain::{Chains, topic_deleted};
+use crate::chain::Chains;
 use seam_wire::{Certainty, SegmentId};
 
 /// The most `Moved` messages that are followed beyond metad's head. A longer chain is a loop.
@@ -31,7 +31,7 @@ impl RangeForwarder {
         self.review_streams(cx, &needed);
         if chains.deleted(self.range) {
             while let Some(id) = self.inflight.first_queued() {
-                self.fail_batch(cx, id, topic_deleted());
+                self.fail_batch(cx, id, chains.topic_deleted(self.range));
             }
         } else {
             needed.into_iter().for_each(|id| self.open_stream(cx, id));

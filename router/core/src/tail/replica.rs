@@ -1,7 +1,7 @@
 //! Chooses the replica that a tail reads, and leaves a replica that fails.
 
 use super::{Context, Effect, RelayState, SilenceTimer, SourceReplica, TailRelay, TailStream};
-use crate::chain::{Chains, topic_deleted};
+use crate::chain::Chains;
 use seam_wire::{Certainty, ErrorCode, NodeId, Offset, SegmentId, WireError};
 
 /// The relay believes `OffsetOutOfRange` after this many rounds over all replicas.
@@ -75,7 +75,7 @@ impl TailRelay {
         };
         let (chains, from) = (cx.chains, self.next_offset);
         if chains.deleted(self.range) {
-            return self.fail(cx, topic_deleted());
+            return self.fail(cx, chains.topic_deleted(self.range));
         }
         if let Some(start) = chains.earliest(self.range).filter(|start| from < *start) {
             return self.fail(cx, WireError::trimmed(from, start));

@@ -123,10 +123,11 @@ fn an_old_snapshot_is_ignored_and_a_newer_one_replaces_everything() {
 
 #[test]
 fn names_resolve_or_say_why() {
-    let error = |chains: &Chains, topic, index| chains.resolve(topic, index).unwrap_err().code;
+    let error =
+        |chains: &Chains, topic, index| chains.resolve(topic, None, index).unwrap_err().code;
     assert_eq!(error(&Chains::default(), "t", 0), ErrorCode::Unavailable);
     let mut chains = chains([]);
-    assert_eq!(chains.resolve("t", 0), Ok(RANGE));
+    assert_eq!(chains.resolve("t", None, 0), Ok(RANGE));
     assert_eq!(error(&chains, "t", 1), ErrorCode::UnknownRange);
     assert_eq!(error(&chains, "u", 0), ErrorCode::UnknownTopic);
     let MetaItem::Topic(mut view) = topic() else {
@@ -136,6 +137,33 @@ fn names_resolve_or_say_why() {
     apply(&mut chains, [MetaItem::Topic(view)]);
     assert_eq!(error(&chains, "t", 0), ErrorCode::UnknownTopic);
     assert!(chains.deleted(RANGE));
+}
+
+#[test]
+fn a_client_gets_only_the_topic_that_it_looked_up() {
+    let MetaItem::Topic(mut old) = topic() else {
+        unreachable!()
+    };
+    let mut new = old.clone();
+    new.id.0 += 1;
+    new.ranges[0].0 += 1;
+    let (old_id, new_id, new_range) = (Some(old.id), Some(new.id), new.ranges[0]);
+    let error = |chains: &Chains, id| chains.resolve("t", id, 0).unwrap_err();
+    let mut chains = chains([]);
+    assert_eq!(
+        error(&chains, new_id).code,
+        ErrorCode::UnknownTopic,
+        "the router lags"
+    );
+    old.deleted = true;
+    apply(&mut chains, [MetaItem::Topic(old)]);
+    assert_eq!(error(&chains, old_id).code, ErrorCode::TopicDeleted);
+    // A router that starts later may never hear of the old topic.
+    for mut chains in [chains, Chains::default()] {
+        apply(&mut chains, [MetaItem::Topic(new.clone())]);
+        assert!(error(&chains, old_id).detail.contains("created again"));
+        assert_eq!(chains.resolve("t", new_id, 0), Ok(new_range));
+    }
 }
 
 /// A trimmed segment must not count as never chosen: appends sent to it may have committed.

@@ -28,7 +28,8 @@ impl Produce {
             Ok(signal) = stopped => Some(signal),
             () = self.send_lines(producer, tally, handles) => None,
         };
-        producer.close().await;
+        // The collector reports each failure with its line.
+        let _ = producer.close().await;
         collector.await.context("the outcome collector panicked")?;
         Ok(signal)
     }

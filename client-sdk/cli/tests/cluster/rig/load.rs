@@ -181,7 +181,8 @@ async fn write(producer: Producer, shared: Arc<LoadCounters>) -> u64 {
             }
         }
     }
-    producer.close().await;
+    // Each record has reported its own outcome.
+    let _ = producer.close().await;
     sent
 }
 

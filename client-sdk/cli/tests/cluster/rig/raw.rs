@@ -96,6 +96,7 @@ impl RawClient {
     pub async fn produce(&self) -> (FrameWriter, FrameReader) {
         let open = ToRouter::ProduceOpen {
             topic: TOPIC.to_owned(),
+            topic_id: None,
             range_index: 0,
         };
         let (writer, mut reader) = self.request(open).await;

@@ -70,7 +70,7 @@ impl Topic {
         for record in records {
             last = send(&producer, record).await;
         }
-        producer.close().await;
+        producer.close().await.unwrap();
         last
     }
 
@@ -126,7 +126,7 @@ impl Topic {
         let chain = self.chain().await;
         let head = chain.last().expect("a range has a head");
         assert_eq!((&*head.state, head.end), ("open", None), "{head:?}");
-        assert_eq!(chain[0].start, Some(0), "{chain:?}");
+        assert_eq!(chain[0].start, Some(seamlog::Offset(0)), "{chain:?}");
         for (segment, next) in chain.iter().zip(&chain[1..]) {
             let link = (&*segment.state, segment.next, segment.end);
             assert_eq!(link, ("sealed", Some(next.id), next.start), "{chain:?}");

@@ -110,10 +110,10 @@ impl Planner {
             hole_count += holes.len();
             let accepted = cx.meta.holes(survey.id);
             let new = holes.iter().filter(|hole| !accepted.contains(hole));
-            let new: Vec<_> = new.map(|hole| hole.start.0..hole.end.0).collect();
+            let new: Vec<_> = new.cloned().collect();
             for number in new
                 .iter()
-                .flat_map(|hole| [survey.id.0, hole.start, hole.end])
+                .flat_map(|hole| [survey.id.0, hole.start.0, hole.end.0])
             {
                 code.write(&number.to_le_bytes());
             }
