@@ -8,10 +8,12 @@ use crate::log::Log;
 use crate::status::{authorize, bad_request, name_leader, not_leader, read_failed, rejection};
 use crate::views::{cluster_health, node_infos, topic_info, topic_infos};
 use metad_core::{Answer, Input};
+use metad_log::raft::Dialer;
 use seam_grpc::admin_server::Admin;
 use seam_grpc::{AdminMessage, StatusRequest, StatusResponse};
 use seam_transport::Role;
 use seam_wire::admin::{AcceptedLoss, AdminChange, AdminRequest};
+use seam_wire::members::MemberAddr;
 use seam_wire::meta::TopicView;
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
@@ -24,13 +26,15 @@ pub struct AdminService {
     /// An answer about topics lists about this many segments at most.
     pub listed_segments: usize,
     pub log: Log,
-    /// The names of the members in the settings, including this one.
-    pub members: Vec<String>,
+    /// The members in the settings, including this one.
+    pub members: Vec<MemberAddr>,
+    /// Connects to another member.
+    pub dialer: Dialer,
 }
 
 impl AdminService {
     /// Locks the state once it includes every committed command. Fails unless this member leads.
-    async fn lock_current(&self) -> Result<EngineGuard<'_>, Status> {
+    pub async fn lock_current(&self) -> Result<EngineGuard<'_>, Status> {
         let barrier = self.engine.log().barrier().await;
         barrier.map_err(|why| read_failed(&self.engine, &why))?;
         let guard = Some(self.engine.lock()).filter(|guard| guard.planner().leads());
@@ -83,6 +87,7 @@ impl Admin for AdminService {
         let mut response = Response::new(match request {
             AdminRequest::Change(change) => self.change(change).await?,
             AdminRequest::Members(request) => self.serve_members(request).await?,
+            AdminRequest::FinishUpgrade => AdminMessage::pack(&self.finish_upgrade().await?),
             AdminRequest::ListTopics => {
                 let guard = self.lock_current().await?;
                 AdminMessage::pack(&topic_infos(&guard, self.listed_segments))
@@ -130,13 +135,14 @@ impl Admin for AdminService {
         &self,
         request: Request<StatusRequest>,
     ) -> Result<Response<StatusResponse>, Status> {
-        authorize(&self.engine, &request, &[Role::Client])?;
+        authorize(&self.engine, &request, &[Role::Client, Role::Metad])?;
         let log = self.engine.log().status();
         let leader = self.engine.log().leadership().borrow().leader.clone();
         let (version, counters) = {
             let guard = self.engine.lock();
             (guard.meta().version(), guard.meta().counters())
         };
+        let time = self.engine.node_clocks.cluster_time();
         let mut response = Response::new(StatusResponse {
             name: self.name.clone(),
             leader: leader.unwrap_or_default(),
@@ -149,7 +155,11 @@ impl Admin for AdminService {
             candidates_used: counters.used,
             candidates_reclaimed: counters.reclaimed,
             candidates_open: counters.open,
-            members: self.member_names(),
+            members: Vec::from_iter(self.current_members().into_iter().map(|member| member.name)),
+            format_level: self.engine.releases.level.borrow().number,
+            releases: self.engine.releases.list(&self.name),
+            unreached_nodes: self.engine.node_clocks.unreached(),
+            cluster_unix_ms: if time.agreed { time.unix_ms } else { 0 },
             joining: matches!(&self.log, Log::Raft(log) if !log.votes()),
         });
         name_leader(&self.engine, response.metadata_mut());

@@ -5,6 +5,7 @@ use crate::clocks::NodeClocks;
 use crate::entry::LogEntry;
 use crate::hub::Hub;
 use crate::metrics::MetadMetrics;
+use crate::releases::Releases;
 use crate::traces::Traces;
 use bytes::Bytes;
 use metad_core::{
@@ -13,6 +14,7 @@ use metad_core::{
 };
 use metad_log::{MetaLog, ProposeError, RestoreError, StateMachine};
 use parking_lot::{Mutex, MutexGuard};
+use seam_grpc::Release;
 use seam_transport::clock::{Clock, unix_ms};
 use seam_transport::metrics::Registry;
 use seam_transport::runner::Runner;
@@ -29,8 +31,9 @@ pub struct Engine {
     /// Recent updates for watchers.
     pub hub: Hub,
     pub metrics: MetadMetrics,
-    /// How far the nodes' wall clocks are from this member's.
+    /// The nodes' wall clocks, which give the cluster's time.
     pub node_clocks: NodeClocks,
+    pub releases: Releases,
     /// Publishes whether the planner leads.
     pub leads: watch::Sender<bool>,
     /// A random number that marks this process's entries in the log.
@@ -77,7 +80,12 @@ impl EngineGuard<'_> {
 impl Engine {
     /// Creates an engine with an empty state. Call [`Engine::attach`] before serving requests.
     /// Panics outside a Tokio runtime.
-    pub fn new(timing: PlannerTiming, hub: Hub, registry: &Registry) -> Arc<Engine> {
+    pub fn new(
+        timing: PlannerTiming,
+        hub: Hub,
+        registry: &Registry,
+        release: Release,
+    ) -> Arc<Engine> {
         let clock = Clock::new();
         Arc::new(Engine {
             core: Mutex::new(LockedCore {
@@ -89,6 +97,7 @@ impl Engine {
             hub,
             metrics: MetadMetrics::new(registry),
             node_clocks: NodeClocks::default(),
+            releases: Releases::new(release),
             leads: watch::Sender::new(false),
             proposer: rand::random(),
             clock,
@@ -144,15 +153,24 @@ impl Engine {
     }
 
     /// Commits the random tag of a new term, and waits until the state contains it and all earlier
-    /// commands.
+    /// commands. A new cluster first gets the newest format level.
     pub async fn begin_term(&self) -> Result<(), ProposeError> {
         self.log().barrier().await?;
+        let is_new = self.lock().meta().history_point().is_none();
+        let newest = self.releases.newest_level();
+        if is_new && newest.number > self.releases.level.borrow().number {
+            self.commit(Command::RaiseLevel(newest)).await?;
+        }
+        let tag = rand::random();
+        self.commit(Command::BeginTerm { tag }).await
+    }
+
+    /// Commits a command that does not come from the planner, and waits until it is applied.
+    pub async fn commit(&self, command: Command) -> Result<(), ProposeError> {
         let entry = LogEntry {
             proposer: self.proposer,
             token: 0, // The planner's tokens start at 1.
-            command: Command::BeginTerm {
-                tag: rand::random(),
-            },
+            command,
         };
         self.log().propose(entry.encode()).await.map(drop)
     }
@@ -233,6 +251,10 @@ impl StateMachine for Applier {
         let engine = &self.0;
         let mut core = engine.core.lock();
         let applied = core.meta.apply(&entry.command);
+        if let Command::RaiseLevel(_) = entry.command {
+            let adopted = engine.releases.adopt(core.meta.format_level());
+            adopted.unwrap_or_else(|why| panic!("{why}"));
+        }
         engine.metrics.applied.inc();
         let segments = applied.segments();
         // Publish first: a caller that gets an answer may expect watchers to have the change.
@@ -260,6 +282,10 @@ impl StateMachine for Applier {
 
     fn restore(&mut self, _index: u64, snapshot: &[u8]) -> Result<(), RestoreError> {
         let meta = Meta::restore(snapshot).map_err(|why| RestoreError(why.to_string()))?;
+        self.0
+            .releases
+            .adopt(meta.format_level())
+            .map_err(RestoreError)?;
         let mut core = self.0.core.lock();
         self.0.hub.reset(meta.version());
         core.meta = meta;
@@ -274,6 +300,7 @@ fn log_event(command: &Command, outcome: &Outcome) {
         Command::RegisterNode(node) => {
             tracing::info!(node = %node.id, incarnation = %node.incarnation, "a node registered");
         }
+        Command::RaiseLevel(level) => tracing::info!(?level, "the format level is set"),
         Command::KeepOrphan { segment, node } => {
             tracing::error!(%segment, %node, "a node keeps a segment; see `seam nodes orphans`");
         }

@@ -25,6 +25,7 @@ mod members;
 mod metrics;
 mod nodes;
 mod program;
+mod releases;
 mod server;
 mod session;
 mod status;

@@ -53,12 +53,12 @@ impl AdminService {
         })
     }
 
-    /// Returns the names of all members in this member's log, including those without a vote yet,
+    /// Returns all members in this member's log, including those without a vote yet,
     /// or those in the settings if the log has none.
-    pub fn member_names(&self) -> Vec<String> {
+    pub fn current_members(&self) -> Vec<MemberAddr> {
         match self.engine.log().members() {
             logged if logged.is_empty() => self.members.clone(),
-            logged => logged.into_iter().map(|member| member.name).collect(),
+            logged => logged,
         }
     }
 }

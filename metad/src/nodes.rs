@@ -3,7 +3,7 @@
 
 use crate::engine::Engine;
 use crate::status::{authorize, bad_request, denied, name_leader, not_leader, rejection};
-use crate::{history, session, watching};
+use crate::{history, releases, session, watching};
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use metad_core::{Answer, HistoryMismatch, Input, Registration};
@@ -88,10 +88,13 @@ impl Metadata for NodesService {
         let admission = match history::leaders_mismatch(engine, seen).await? {
             Some(HistoryMismatch::FoundedAgain(at)) => Admission::FoundedAgain { at },
             Some(why) => return Err(history::refuse(engine, &why)),
-            None => match engine.ask(|reply| Input::Register(node, reply)).await {
-                Answer::Registration(admission) => admission,
-                answer => return Err(rejection(engine, answer)),
-            },
+            None => {
+                releases::check_caller(engine, request.release.as_ref())?;
+                match engine.ask(|reply| Input::Register(node, reply)).await {
+                    Answer::Registration(admission) => admission,
+                    answer => return Err(rejection(engine, answer)),
+                }
+            }
         };
         let admission = seam_wire::codec::encode(&admission).into();
         Ok(Response::new(RegisterResponse { admission }))
@@ -207,7 +210,11 @@ impl Metadata for NodesService {
             return Err(Status::resource_exhausted(why));
         }
         let seen = history::seen_by(&self.engine, request.metadata())?;
-        let WatchRequest { after_version, who } = request.into_inner();
+        let WatchRequest {
+            after_version,
+            who,
+            release,
+        } = request.into_inner();
         tracing::debug!(%identity, who, after_version, "watch");
         // A member that is still replaying its log would give a new watcher an outdated snapshot.
         let caught_up =
@@ -217,7 +224,9 @@ impl Metadata for NodesService {
             return Err(Status::unavailable(why));
         }
         history::check_watcher(&self.engine, seen).await?;
+        releases::check_caller(&self.engine, release.as_ref())?;
         let updates = watching::watch(self.engine.clone(), after_version, self.watch_idle);
+        let updates = releases::track(self.engine.clone(), identity, release, updates);
         let updates = crate::members::announce_changes(self.engine.clone(), updates).boxed();
         let mut response = Response::new(updates);
         name_leader(&self.engine, response.metadata_mut());

@@ -10,12 +10,14 @@ use crate::nodes::NodesService;
 use crate::{leadership, metrics};
 use metad_log::raft::StartError as LogError;
 use metad_log::{MetaLog, StateMachine};
+use seam_grpc::Release;
 use seam_grpc::admin_server::AdminServer;
 use seam_grpc::backups_server::BackupsServer;
 use seam_grpc::metadata_server::MetadataServer;
 use seam_transport::grpc::{ChannelError, GrpcError, GrpcServer, MAX_MESSAGE_BYTES, channel};
 use seam_transport::metrics::{MetricsServer, Registry, serve_metrics};
 use seam_transport::{CertWatch, Role, TlsError, TlsMaterial};
+use seam_wire::members::MemberAddr;
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -104,8 +106,13 @@ impl Metad {
     /// # Errors
     /// Fails if the settings, certificates, addresses or data directory cannot be used.
     pub async fn start(config: MetadConfig) -> Result<Metad, StartError> {
+        Metad::start_as(config, Release::this()).await
+    }
+
+    /// Like [`Metad::start`], for tests: the member claims to run `release`.
+    pub async fn start_as(config: MetadConfig, release: Release) -> Result<Metad, StartError> {
         let open_log = async |state, tls| Log::start(&config, state, &tls).await;
-        Metad::start_with(&config, open_log).await
+        Metad::start_with(&config, release, open_log).await
     }
 
     /// Like [`Metad::start`], for the simulator: the member uses the log that `join` returns for
@@ -116,12 +123,12 @@ impl Metad {
         join: impl FnOnce(Box<dyn StateMachine>) -> Arc<dyn MetaLog>,
     ) -> Result<Metad, StartError> {
         let open_log = async |state, _| Ok(Log::External(join(state)));
-        Metad::start_with(&config, open_log).await
+        Metad::start_with(&config, Release::this(), open_log).await
     }
 
     async fn start_with(
         config: &MetadConfig,
-
+        release: Release,
         open_log: impl AsyncFnOnce(Box<dyn StateMachine>, TlsMaterial) -> Result<Log, StartError>,
     ) -> Result<Metad, StartError> {
         let tls = TlsMaterial::load(&config.tls)?;
@@ -137,16 +144,20 @@ impl Metad {
         let limits = &config.limits;
         let hub = Hub::new(limits.watch_updates, limits.watch_bytes);
         let registry = Registry::new("seam_metad");
-        let engine = Engine::new(config.planner_timing(), hub, &registry);
+        let engine = Engine::new(config.planner_timing(), hub, &registry, release);
         let log = open_log(Box::new(Applier(engine.clone())), tls.clone()).await?;
         engine.attach(log.meta());
 
-        let routes = routes(config, &engine, &log);
+        let routes = routes(config, &engine, &log, &tls);
         let (stop_serving, stopped) = oneshot::channel::<()>();
         let serving = tokio::spawn(server.serve(routes, async move { drop(stopped.await) }));
         let mut tasks = JoinSet::new();
         tasks.spawn(leadership::follow_leadership(engine.clone()));
         tasks.spawn(engine.clone().run_timer());
+        tasks.spawn(crate::releases::keep_folder_marked(
+            engine.clone(),
+            config.data_dir.clone(),
+        ));
 
         metrics::register(&registry, engine.clone(), log);
         failures.show(&registry);
@@ -242,8 +253,8 @@ impl Metad {
     }
 }
 
-fn routes(config: &MetadConfig, engine: &Arc<Engine>, log: &Log) -> Routes {
-    let members = Vec::from_iter(config.members.iter().map(|member| member.name.clone()));
+fn routes(config: &MetadConfig, engine: &Arc<Engine>, log: &Log, tls: &TlsMaterial) -> Routes {
+    let members = Vec::from_iter(config.log_settings().members.iter().map(MemberAddr::from));
     let nodes = NodesService {
         engine: engine.clone(),
         max_watchers: config.limits.watchers,
@@ -254,6 +265,7 @@ fn routes(config: &MetadConfig, engine: &Arc<Engine>, log: &Log) -> Routes {
         engine: engine.clone(),
         name: config.name.clone(),
         members,
+        dialer: crate::log::dialer(config, tls),
         log: log.clone(),
     };
     let nodes = MetadataServer::new(nodes)

@@ -40,7 +40,7 @@ pub async fn serve(
             }
         };
         let Ok(Some(beat)) = beat else { break };
-        clock.note(&identity.name, beat.unix_ms);
+        clock.note(&identity.name, &beat);
         let answer = answer_heartbeat(&engine, &identity, session, number, beat).await;
         let refused = answer.is_err();
         if answers.send(answer).await.is_err() {
@@ -74,9 +74,12 @@ async fn answer_heartbeat(
         round_trip_us: beat.round_trip_us,
         journal_end: beat.journal_end,
     };
+    let time = engine.node_clocks.cluster_time();
     match engine.ask(|reply| Input::Heartbeat(heartbeat, reply)).await {
         Answer::Heartbeat { known: true } => Ok(HeartbeatResponse {
             known: true,
+            cluster_unix_ms: time.unix_ms,
+            time_agreed: time.agreed,
             orders: crate::copies::exchange(engine, session, number, &beat).await?,
         }),
         Answer::Heartbeat { known } => Ok(HeartbeatResponse {

@@ -147,7 +147,12 @@ mod tests {
     /// Returns an engine whose hub has room for four updates.
     fn engine() -> Arc<Engine> {
         let hub = Hub::new(4, usize::MAX);
-        Engine::new(Default::default(), hub, &Registry::new("test"))
+        Engine::new(
+            Default::default(),
+            hub,
+            &Registry::new("test"),
+            Default::default(),
+        )
     }
 
     async fn update(

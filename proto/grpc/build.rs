@@ -7,6 +7,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bytes(".")
         .type_attribute("StatusResponse", "#[derive(Serialize, Deserialize)]")
         .type_attribute("NodeClock", "#[derive(Serialize, Deserialize)]")
+        .type_attribute("Release", "#[derive(Serialize, Deserialize)]")
+        .type_attribute("ProcessRelease", "#[derive(Serialize, Deserialize)]")
         .compile_fds(files)?;
     Ok(())
 }

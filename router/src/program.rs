@@ -23,12 +23,13 @@ pub async fn main() -> anyhow::Result<()> {
     let failure = format!("{} cannot start", config.name);
     let server = Server::start(config).await.context(failure)?;
     let start_again = tokio::select! {
-        () = stop => false,
-        () = server.founded_again() => true,
+        () = stop => Ok(false),
+        () = server.founded_again() => Ok(true),
+        why = server.refused() => Err(anyhow::anyhow!("metad refuses this router: {why}")),
     };
     server.shutdown().await;
     telemetry.shutdown().await;
-    if start_again {
+    if start_again? {
         return Err(seam_transport::service::start_again());
     }
     Ok(())

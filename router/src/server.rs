@@ -58,6 +58,14 @@ impl Server {
         tracing::warn!(%lineage, "the cluster was founded again; starting again");
     }
 
+    /// Waits until metad refuses this release, and returns why. The router must then stop.
+    pub async fn refused(&self) -> String {
+        match &self.metad {
+            Some(metad) => metad.release_refused().await,
+            None => std::future::pending().await,
+        }
+    }
+
     /// Like `start`, with loaded certificates and with `updates` in place of metad's watch.
     pub async fn start_with(
         config: RouterConfig,

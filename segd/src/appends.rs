@@ -79,7 +79,7 @@ pub async fn serve(
             stream,
             seq,
             header,
-            batch: frame.payload,
+            batch: batch::with_arrival(frame.payload, shared.health.clock.unix_ms()),
             trace: frame.trace,
         };
         if !shared.inbox.send(append).await {

@@ -104,6 +104,9 @@ pub struct SegdLimits {
     pub repair_timeout_ms: u64,
     /// Repairs leave this many bytes of the disk free, or a tenth of the disk if that is less.
     pub repair_reserve_bytes: u64,
+    /// How many milliseconds a starting node waits for another node to connect, before it reports
+    /// that nobody reaches its advertised address.
+    pub reach_wait_ms: u64,
     /// The interval between heartbeats to metad, in milliseconds. Values below 10 count as 10.
     pub heartbeat_ms: u64,
     /// The interval at which the node asks for a newer backup of metad's state, in milliseconds.
@@ -136,6 +139,7 @@ impl Default for SegdLimits {
             repair_timeout_ms: 5_000,
             repair_reserve_bytes: 1 << 30,
             inventory_copies: seam_wire::copies::MAX_INVENTORY_COPIES,
+            reach_wait_ms: 5_000,
             heartbeat_ms: 200,
         }
     }

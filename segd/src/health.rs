@@ -22,10 +22,10 @@ pub struct NodeHealth {
     pub writes: OnceLock<Arc<Completions>>,
     /// Since when the node loop takes no traffic because the disk is behind, if it is.
     pub behind_since: Mutex<Option<Instant>>,
+    pub clock: crate::cluster_clock::ClusterClock,
+    pub reach: crate::reach::Reach,
     /// When metad last accepted a heartbeat.
     answered_at: Mutex<Option<Instant>>,
-    /// Set once metad has accepted a heartbeat of this process.
-    was_accepted: AtomicBool,
     /// The last error of the session with metad. An accepted heartbeat clears it.
     metad_error: Mutex<Option<String>>,
 }
@@ -34,7 +34,7 @@ impl NodeHealth {
     /// Records that metad accepted a heartbeat.
     pub fn metad_answered(&self) {
         *self.answered_at.lock() = Some(Instant::now());
-        self.was_accepted.store(true, Ordering::Relaxed);
+        self.reach.registered.cancel();
         *self.metad_error.lock() = None;
     }
 
@@ -61,14 +61,18 @@ impl NodeHealth {
                 .is_some_and(|at| at.elapsed() < patience)
     }
 
-    /// Returns the text for `/healthz`. It is `Err` before metad first accepts a heartbeat, and
-    /// after a disk failure. A later error of metad only shows in the `Ok` text.
+    /// Returns the text for `/healthz`. It is `Err` before metad first accepts a heartbeat, while
+    /// no node reaches this one, and after a disk failure. A later error of metad only shows in the
+    /// `Ok` text.
     pub fn check(&self) -> Result<String, String> {
         if self.disk_failed.load(Ordering::Relaxed) {
             return Err("the journal failed: see this node's log, then restart it".to_owned());
         }
+        if self.reach.is_unreached() {
+            return Err("no other node reaches this one: correct `advertise`".to_owned());
+        }
         let error = self.metad_error.lock();
-        match (self.was_accepted.load(Ordering::Relaxed), &*error) {
+        match (self.reach.registered.is_cancelled(), &*error) {
             (false, None) => Err("not registered with metad yet".to_owned()),
             (false, Some(why)) => Err(format!("not registered with metad: {why}")),
             (true, None) => Ok("ok".to_owned()),

@@ -5,7 +5,8 @@
 //! records.
 
 pub mod appends;
-pub mod completions;
+pub mod cluster_clock;
+mod completions;
 pub mod config;
 pub mod counters;
 pub mod data_dir;
@@ -20,7 +21,8 @@ pub mod meta;
 pub mod meta_backup;
 pub mod node_loop;
 pub mod program;
-pub mod registration;
+pub mod reach;
+mod registration;
 pub mod server;
 pub mod status;
 pub mod store;

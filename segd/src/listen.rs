@@ -55,6 +55,7 @@ async fn serve_connection(accepted: Accepted, shared: StreamContext) {
             }
         }
         (Role::Segd, Some(node)) => {
+            shared.health.reach.dialed_in.cancel();
             let messages = async {
                 while let Ok(recv) = connection.accept_uni().await {
                     tokio::spawn(peer_stream(node, recv, shared.clone()));

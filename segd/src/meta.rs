@@ -65,7 +65,10 @@ impl MetadLink {
             let why = loop {
                 let orders = match session.answer().await {
                     Ok(answer) if !answer.known => return Ok(()),
-                    Ok(answer) => answer.orders,
+                    Ok(answer) => {
+                        self.health.clock.set(&answer, session.round_trip());
+                        answer.orders
+                    }
                     Err(why) => break why,
                 };
                 self.health.metad_answered();
@@ -98,6 +101,7 @@ impl MetadLink {
         HeartbeatRequest {
             unix_ms: seam_transport::clock::unix_ms(),
             disk_wait_ms: self.health.disk_wait().as_millis() as u64,
+            unreached: self.health.reach.is_unreached(),
             node_id: self.config.id,
             incarnation: self.incarnation.0,
             free_bytes: self.home.free_bytes().unwrap_or(0),
@@ -107,6 +111,21 @@ impl MetadLink {
             disk_failed: self.health.disk_failed.load(Ordering::Relaxed),
             round_trip_us: u64::try_from(round_trip.as_micros()).unwrap_or(u64::MAX),
             inventory: seam_wire::codec::encode(&self.inventory()).into(),
+        }
+    }
+
+    /// Marks the data folder whenever the cluster's format level rises.
+    pub async fn keep_folder_marked(self: Arc<Self>) {
+        let mut levels = self.client.format_level();
+        let mut marked = seam_wire::codec::OLDEST_LEVEL;
+        loop {
+            let risen = levels.wait_for(|level| *level > marked);
+            marked = *risen.await.expect("the client keeps the sender");
+            let home = Arc::clone(&self.home);
+            let mark = move || seam_journal::folder::raise(&*home, marked);
+            if let Ok(Err(error)) = seam_work::blocking(mark).await {
+                tracing::error!(%error, "cannot note the format level; the next start tries again");
+            }
         }
     }
 

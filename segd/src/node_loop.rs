@@ -185,6 +185,7 @@ impl NodeLoop {
             NodeEvent::Link(node, None) => return self.links.set_connection(node, None),
             NodeEvent::Link(node, connection) => {
                 self.links.set_connection(node, connection);
+                self.health.reach.dialed_out.cancel();
                 Input::PeerUp(node)
             }
         };

@@ -72,6 +72,7 @@ impl MetadLink {
                 let why = format!("the cluster was founded again, as {}", at.lineage);
                 self.restart(why, move |identity| identity.note_seen(at)).await
             }
+            why = self.client.release_refused() => Exit::Refused(why),
             exit = self.register_repeatedly() => exit,
         }
     }
@@ -160,6 +161,7 @@ impl MetadLink {
             incarnation: self.incarnation.0,
             earlier_incarnations: earlier.map(|earlier| earlier.0).collect(),
             journal_end: self.registration.told_end.load(Ordering::Relaxed),
+            ..Default::default()
         }
     }
 

@@ -173,6 +173,8 @@ impl Server {
         tasks.spawn(accept_loop(acceptor, shared));
         tasks.spawn(Arc::clone(&metad).watch());
         tasks.spawn(Arc::clone(&metad).keep_history_stored());
+        tasks.spawn(Arc::clone(&metad).keep_folder_marked());
+        tasks.spawn(crate::reach::check(Arc::clone(&metad)));
         let registered = Arc::clone(&metad).stay_registered();
         tasks.spawn(async move { drop(refuse.send(registered.await)) });
         Ok(Server {

@@ -200,6 +200,9 @@ pub enum Command {
     },
     /// Raises the cluster's uptime to this value, unless it is higher already.
     AdvanceUptime { uptime_ms: u64 },
+    /// Raises the cluster's format level, unless it is that high already. Every release must be
+    /// able to read this command, so that it can tell when it is too old.
+    RaiseLevel(crate::FormatLevel),
     /// Changes the digests and holders of sealed segments. Skips each change whose conditions no
     /// longer hold.
     ChangeCopies(Vec<CopyChange>),
@@ -236,7 +239,7 @@ impl Command {
             CreateTopic { .. } | AlterTopic { .. } | DeleteTopic { .. } => None,
             ChangeCopies(_) | AcceptHoles(_) | Depart { .. } => None,
             PrepareRoot { range, .. } | Trim { range, .. } => Some(*range),
-            AdvanceUptime { .. } => None,
+            AdvanceUptime { .. } | RaiseLevel(_) => None,
             Prepare { prior: segment, .. }
             | MarkReady { segment, .. }
             | AskRelease { segment }

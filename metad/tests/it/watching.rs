@@ -100,6 +100,7 @@ async fn an_idle_watch_sends_keep_alives() {
     let request = rpc::WatchRequest {
         after_version: 0,
         who: "idle".to_owned(),
+        release: Some(rpc::Release::this()),
     };
     let answer = client.watch(request).await.unwrap();
     assert_eq!(answer.metadata().get("seam-leader").unwrap(), &name);

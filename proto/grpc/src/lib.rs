@@ -7,19 +7,43 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 tonic::include_proto!("seamlog.v1");
 
+/// The largest size of an admin message before compression.
+const MAX_ADMIN_BYTES: u32 = 128 << 20;
+
 impl AdminMessage {
-    /// Encodes a request or an answer of `seam_wire::admin`.
+    /// Encodes a request or an answer of `seam_wire::admin`. The bytes name their fields, so that a
+    /// client can read the answers of later releases.
     pub fn pack(value: &impl Serialize) -> Self {
-        let body = codec::encode(value);
+        let body = codec::store_compressed(value);
         AdminMessage { body: body.into() }
     }
 
     /// Decodes the body. Fails with `InvalidArgument` unless it is exactly one `T`.
     pub fn unpack<T: DeserializeOwned>(&self) -> Result<T, tonic::Status> {
-        codec::decode(&self.body).map_err(|why| {
+        let value = match self.body.first_chunk().copied().map(u32::from_le_bytes) {
+            Some(0..=MAX_ADMIN_BYTES) => codec::load_compressed(&self.body),
+            _ => Err(codec::CodecError::Malformed("bad length".to_owned())),
+        };
+        value.map_err(|why| {
             tonic::Status::invalid_argument(format!(
                 "cannot decode the admin message ({why}); use the same release for client and metad"
             ))
         })
+    }
+}
+
+impl Release {
+    /// Returns the release of this program.
+    pub fn this() -> Self {
+        Release {
+            version: codec::RELEASE.to_owned(),
+            oldest_level: codec::OLDEST_LEVEL,
+            newest_level: codec::NEWEST_LEVEL,
+        }
+    }
+
+    /// Returns whether the release can work in a cluster with this format level.
+    pub fn knows(&self, level: u32) -> bool {
+        (self.oldest_level..=self.newest_level).contains(&level)
     }
 }

@@ -1,11 +1,12 @@
 //! The file `format` in a data folder, which says which releases can read the folder.
 //!
-//! It holds one line of text, such as `format 2 seamlog 0.1.0`: the storage version, and the first
-//! release that wrote this version here. Every release must keep this layout.
+//! It holds one line of text, such as `format 2 seamlog 0.1.0`: the format level, and the first
+//! release that used this level here. Every release must keep this layout.
 
 use std::io;
+use std::ops::RangeInclusive;
 
-use seam_wire::codec::{OLDEST_STORAGE_VERSION, RELEASE, STORAGE_VERSION};
+use seam_wire::codec::{NEWEST_LEVEL, OLDEST_LEVEL, RELEASE};
 
 use crate::{Disk, whole};
 
@@ -17,11 +18,11 @@ const UNVERSIONED_FILES: [&str; 3] = ["incarnation", "member", "on-etcd"];
 /// Why this release must not use a data folder. Only after `Io` may the folder have changed.
 #[derive(Debug, thiserror::Error)]
 pub enum FolderError {
-    /// The folder's storage version is too new or too old. `release` first wrote it here.
+    /// The folder's format level is too new or too old. `release` first wrote it here.
     #[error(
         "the folder was written by seamlog {release} (format {format}), and this is seamlog \
-         {RELEASE} (format {STORAGE_VERSION}): start seamlog {release}{}; nothing was changed",
-        if *.format > u32::from(STORAGE_VERSION) { " or later" } else { "" }
+         {RELEASE} (format {NEWEST_LEVEL}): start seamlog {release}{}; nothing was changed",
+        if *.format > NEWEST_LEVEL { " or later" } else { "" }
     )]
     OtherFormat { format: u32, release: String },
     #[error(
@@ -39,30 +40,44 @@ pub enum FolderError {
     Io(io::Error),
 }
 
-/// Checks that this release can read the data folder `home`, and durably marks it with this storage
-/// version, so that releases with an older one refuse it. Call it before anything else touches the
-/// folder. Blocks on the disk.
+/// Checks that this release can read the data folder `home`, and marks a new folder with the oldest
+/// level. Call it before anything else touches the folder. Blocks on the disk.
 pub fn claim(home: &dyn Disk) -> Result<(), FolderError> {
-    if let Some(text) = whole::read(home, NAME).map_err(FolderError::Io)? {
-        let (format, release) = parse(&text).ok_or(FolderError::Damaged)?;
-        if format == u32::from(STORAGE_VERSION) {
-            // An earlier start may have died between the rename and its sync.
-            return home.sync_dir().map_err(FolderError::Io);
-        }
-        if format > STORAGE_VERSION.into() || format < OLDEST_STORAGE_VERSION.into() {
-            return Err(FolderError::OtherFormat { format, release });
-        }
-    } else {
-        let names = home.list().map_err(FolderError::Io)?;
-        if names
-            .iter()
-            .any(|name| UNVERSIONED_FILES.contains(&&**name))
-        {
-            return Err(FolderError::Unversioned);
+    claim_for(home, OLDEST_LEVEL..=NEWEST_LEVEL)
+}
+
+fn claim_for(home: &dyn Disk, levels: RangeInclusive<u32>) -> Result<(), FolderError> {
+    match read(home)? {
+        // An earlier start may have died between the rename and its sync.
+        Some((format, _)) if levels.contains(&format) => home.sync_dir().map_err(FolderError::Io),
+        Some((format, release)) => Err(FolderError::OtherFormat { format, release }),
+        None => {
+            let names = home.list().map_err(FolderError::Io)?;
+            if names
+                .iter()
+                .any(|name| UNVERSIONED_FILES.contains(&&**name))
+            {
+                return Err(FolderError::Unversioned);
+            }
+            raise(home, *levels.start())
         }
     }
-    let line = format!("format {STORAGE_VERSION} seamlog {RELEASE}\n");
+}
+
+/// Durably marks `home` with the cluster's format `level`, so that releases which do not know the
+/// level refuse the folder. Never lowers the mark. Blocks on the disk.
+pub fn raise(home: &dyn Disk, level: u32) -> Result<(), FolderError> {
+    if read(home)?.is_some_and(|(marked, _)| marked >= level) {
+        return Ok(());
+    }
+    let line = format!("format {level} seamlog {RELEASE}\n");
     whole::replace(home, NAME, &[line.as_bytes()]).map_err(FolderError::Io)
+}
+
+fn read(home: &dyn Disk) -> Result<Option<(u32, String)>, FolderError> {
+    let text = whole::read(home, NAME).map_err(FolderError::Io)?;
+    text.map(|text| parse(&text).ok_or(FolderError::Damaged))
+        .transpose()
 }
 
 fn parse(text: &[u8]) -> Option<(u32, String)> {
@@ -86,6 +101,18 @@ mod tests {
         claim(&home).unwrap();
         let line = format!("format 2 seamlog {RELEASE}\n");
         assert_eq!(home.contents(NAME).unwrap(), line.as_bytes());
+    }
+
+    #[test]
+    fn the_release_before_can_use_a_folder_until_the_level_rises() {
+        let home = SimDisk::new(1);
+        for levels in [2..=3, 2..=2, 2..=3, 2..=2] {
+            claim_for(&home, levels).unwrap();
+        }
+        raise(&home, 3).unwrap();
+        raise(&home, 2).unwrap();
+        claim_for(&home, 2..=3).unwrap();
+        assert!(claim_for(&home, 2..=2).is_err());
     }
 
     #[test]

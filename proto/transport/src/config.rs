@@ -1,5 +1,10 @@
 //! Loads TOML settings files. Errors name the file, the line and the remedy.
 
+mod mistakes;
+mod shape;
+
+pub use mistakes::Mistakes;
+
 use serde::de::DeserializeOwned;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -18,16 +23,45 @@ pub enum ConfigError {
         column: usize,
         detail: String,
     },
+    /// A service's settings have these mistakes. Each text has its place and its remedy.
+    #[error("correct these settings (docs/settings.md explains each):\n{}", .0.join("\n"))]
+    Mistakes(Vec<String>),
+}
+
+/// The settings file of a service. Each of its tables must deny unknown fields.
+pub trait Settings: DeserializeOwned {
+    /// A file with every required key, also those of optional tables. Its values stand in for
+    /// missing and malformed ones, so that the check can go on.
+    const EXAMPLE: &'static str;
+
+    /// Adds all that is wrong with the values. It may read files, but changes nothing, so it works
+    /// beside a running service.
+    fn check(&self, mistakes: &mut Mistakes);
+}
+
+/// Reads and checks a service's settings. The error lists all mistakes, in the order of the file.
+pub fn load_settings<T: Settings>(path: &Path) -> Result<T, ConfigError> {
+    let mut mistakes = Mistakes::new(read(path)?);
+    let settings = shape::parse::<T>(&mut mistakes);
+    let settings = settings.inspect(|settings| settings.check(&mut mistakes));
+    let lines = mistakes.into_lines(path);
+    settings
+        .filter(|_| lines.is_empty())
+        .ok_or(ConfigError::Mistakes(lines))
+}
+
+fn read(path: &Path) -> Result<String, ConfigError> {
+    std::fs::read_to_string(path).map_err(|source| ConfigError::Read {
+        path: path.to_path_buf(),
+        source,
+    })
 }
 
 /// Reads the file at `path` as a `T`. `T` should deny unknown fields, so that a misspelt setting is
 /// an error.
 pub fn load_toml<T: DeserializeOwned>(path: impl AsRef<Path>) -> Result<T, ConfigError> {
     let path = path.as_ref();
-    let text = std::fs::read_to_string(path).map_err(|source| ConfigError::Read {
-        path: path.to_path_buf(),
-        source,
-    })?;
+    let text = read(path)?;
     toml::from_str(&text).map_err(|error| {
         let (line, column) = position(&text, error.span().map_or(0, |span| span.start));
         ConfigError::Parse {

@@ -8,6 +8,7 @@ mod backup;
 mod call;
 mod config;
 mod error;
+mod level;
 mod members;
 mod seen;
 mod session;
@@ -16,6 +17,7 @@ mod watch;
 pub use backup::BackupParts;
 pub use config::{MetaClientConfig, MetaMember};
 pub use error::{MetaError, RETRY_KEY};
+pub use level::WRONG_RELEASE_KEY;
 pub use members::{LEADER_KEY, MEMBERS_KEY};
 pub use seen::SEEN_KEY;
 pub use session::MetaSession;
@@ -85,7 +87,11 @@ impl MetaClient {
 
     /// Announces a segd node to the leader after a start of its process, or when the leader no
     /// longer knows it.
-    pub async fn register(&self, request: rpc::RegisterRequest) -> Result<Admission, MetaError> {
+    pub async fn register(
+        &self,
+        mut request: rpc::RegisterRequest,
+    ) -> Result<Admission, MetaError> {
+        request.release = Some(self.config.release.clone());
         let attempt = |channel, body| async {
             metadata(channel)
                 .register(self.members.seen.attach(traced(body)))

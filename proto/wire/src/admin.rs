@@ -15,6 +15,9 @@ pub enum AdminRequest {
     Change(AdminChange),
     /// Lists or changes metad's members. The inner request names the answers.
     Members(crate::members::MembersRequest),
+    /// Raises the format level to the newest that any process knows. Refused unless all know it.
+    /// Answered with the level as `u32`, also if it was that high before.
+    FinishUpgrade,
     /// Answered with `Vec<TopicInfo>`.
     ListTopics,
     /// Asks for the topic with this name. Answered with [`TopicInfo`].

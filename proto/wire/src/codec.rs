@@ -2,25 +2,30 @@
 //!
 //! | use | functions | first byte | then |
 //! | --- | --- | --- | --- |
-//! | disks, logs, etcd | [`store`], [`load`] | [`STORAGE_VERSION`] | MessagePack |
-//! | messages inside gRPC | [`encode`], [`decode`] | [`MESSAGE_VERSION`] | postcard |
+//! | disks, logs, etcd, admin calls | [`store`], [`load`] | [`STORAGE_VERSION`] | MessagePack |
+//! | other messages inside gRPC | [`encode`], [`decode`] | [`MESSAGE_VERSION`] | postcard |
 //!
 //! Stored bytes name their fields and variants, so a type may reorder them, and may gain a field
 //! that has a default. Messages live only for a moment, so they are compact and go by position.
-//! `docs/formats.md` says which change needs a new version.
+//! `docs/formats.md` says which change needs a new format level.
 
 use std::fmt::Display;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// The version of stored values and of the folders that hold them.
+/// The lowest format level of a cluster in which this release can run.
+pub const OLDEST_LEVEL: u32 = 2;
+
+/// The highest format level that this release knows. No process may store or send what a level has
+/// introduced before the cluster has reached that level.
+pub const NEWEST_LEVEL: u32 = 2;
+
+/// The version of the encoding of stored values. A new field or variant does not change it.
 pub const STORAGE_VERSION: u8 = 2;
 
-/// The oldest storage version that this release reads.
-pub const OLDEST_STORAGE_VERSION: u8 = 2;
-
-/// The version of the messages in frames and inside gRPC.
+/// The version of the encoding of messages, in frames and inside gRPC. Processes that differ in it
+/// cannot talk to each other, so a new message does not change it.
 pub const MESSAGE_VERSION: u8 = 2;
 
 /// The release of this program, as errors and folders name it.
@@ -58,8 +63,7 @@ pub fn store<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
 
 /// Decodes what [`store`] wrote. Skips fields that `T` does not have. Refuses trailing bytes.
 pub fn load<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
-    let mut decoder =
-        rmp_serde::Deserializer::new(body(bytes, OLDEST_STORAGE_VERSION, STORAGE_VERSION)?);
+    let mut decoder = rmp_serde::Deserializer::new(body(bytes, STORAGE_VERSION)?);
     decoder.set_max_depth(DEPTH_MAX);
     let value = T::deserialize(&mut decoder).map_err(malformed)?;
     nothing_left(decoder.get_ref())?;
@@ -89,8 +93,8 @@ pub fn encode<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
 
 /// Decodes what [`encode`] wrote. Refuses trailing bytes and any other message version.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
-    let (value, rest) = postcard::take_from_bytes(body(bytes, MESSAGE_VERSION, MESSAGE_VERSION)?)
-        .map_err(malformed)?;
+    let (value, rest) =
+        postcard::take_from_bytes(body(bytes, MESSAGE_VERSION)?).map_err(malformed)?;
     nothing_left(rest)?;
     Ok(value)
 }
@@ -115,14 +119,14 @@ macro_rules! stored_as_row {
     };
 }
 
-/// Returns the bytes after the version, which must be from `oldest` to `known`.
-fn body(bytes: &[u8], oldest: u8, known: u8) -> Result<&[u8], CodecError> {
+/// Returns the bytes after the version, which must be `known`.
+fn body(bytes: &[u8], known: u8) -> Result<&[u8], CodecError> {
     let Some((&found, body)) = bytes.split_first() else {
         return Err(malformed("there are none"));
     };
     if found > known {
         Err(CodecError::Newer { found, known })
-    } else if found < oldest {
+    } else if found < known {
         Err(CodecError::Older { found, known })
     } else {
         Ok(body)

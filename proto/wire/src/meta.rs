@@ -254,6 +254,8 @@ pub enum RollReason {
     ReplicaLost,
     /// The topic's replica count or ack quorum has changed.
     ReplicaCount,
+    /// Retention by age needs the roll, or the topic's age limits have changed.
+    Retention,
     /// The topic can expire, and metad checks whether anybody still writes to it.
     Expiry,
 }

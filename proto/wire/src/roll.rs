@@ -132,6 +132,7 @@ impl RollCause {
             Self::Asked(RollReason::Drain) => "drain",
             Self::Asked(RollReason::ReplicaLost) => "replica-lost",
             Self::Asked(RollReason::ReplicaCount) => "replica-count",
+            Self::Asked(RollReason::Retention) => "retention",
             Self::Asked(RollReason::Expiry) => "expiry",
         }
     }

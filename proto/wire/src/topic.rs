@@ -3,7 +3,7 @@
 //! Each setting is declared once, in the table below. Its bound check, its flag, its help and its
 //! line in `seam topic describe` all come from there. To add a setting, add a row and regenerate
 //! `docs/settings.md` as that page says. Stored settings that lack the row get its default, so the
-//! default must mean what such topics did before. `docs/formats.md` lists the versions to raise.
+//! default must mean what such topics did before. `docs/formats.md` says how to keep upgrades safe.
 
 mod setting;
 
@@ -50,8 +50,8 @@ topic_settings! {
         /// Each range keeps at least this size, such as 10GiB, of its newest sealed segments, and
         /// deletes older segments whole; 0 means no limit.
         retention_bytes: u64 = 0, "retention-bytes", Bytes, ANY;
-        /// How long a segment is kept after it was sealed, such as 7d; 0 means no limit. Only the
-        /// time during which metad has a leader counts.
+        /// How long a record is kept, such as 7d; 0 means no limit. It is deleted within a further
+        /// tenth of that time, plus some seconds. Only time during which metad has a leader counts.
         retention_ms: u64 = 0, "retention-age", Millis, ANY;
     }
 }
@@ -119,6 +119,17 @@ impl TopicConfig {
         Quorum {
             replicas: self.replicas.into(),
             ack: self.ack_quorum.into(),
+        }
+    }
+
+    /// Returns the age at which a segment with records rolls; 0 means no limit. Retention deletes
+    /// whole segments, so none spans more than a tenth of `retention_ms`, or 5 s if that is more.
+    pub fn roll_age_ms(&self) -> u64 {
+        let for_retention = (self.retention_ms / 10).max(5_000);
+        match (self.max_age_ms, self.retention_ms) {
+            (max_age_ms, 0) => max_age_ms,
+            (0, _) => for_retention,
+            (max_age_ms, _) => max_age_ms.min(for_retention),
         }
     }
 

@@ -158,7 +158,7 @@ impl Marks {
         Marks {
             bytes: Fill::empty(config.segment_bytes, now, pace.rate_bytes_per_s),
             records: Fill::empty(max_records, now, pace.rate_records_per_s),
-            max_age_us: config.max_age_ms.saturating_mul(1000),
+            max_age_us: config.roll_age_ms().saturating_mul(1000),
             anticipation: config.anticipation,
             opened: now,
             roll_latency_us: pace.roll_latency_us,

@@ -35,6 +35,7 @@ pub(super) enum Subject {
     AcceptHoles,
     Depart(NodeId),
     AdvanceUptime,
+    RaiseLevel,
     /// The confirmation that this node has deleted its replica of this segment.
     ConfirmReclaimed(SegmentId, NodeId),
     RequestRoll(SegmentId),
@@ -65,6 +66,7 @@ impl Subject {
             AcceptHoles(_) => Subject::AcceptHoles,
             Depart { node, .. } => Subject::Depart(*node),
             AdvanceUptime { .. } => Subject::AdvanceUptime,
+            RaiseLevel(_) => Subject::RaiseLevel,
             ConfirmReclaimed { segment, node } => Subject::ConfirmReclaimed(*segment, *node),
             RequestRoll { segment, .. } => Subject::RequestRoll(*segment),
             GateOpened { segment, .. } => Subject::GateOpened(*segment),

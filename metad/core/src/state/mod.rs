@@ -11,6 +11,7 @@ mod holders;
 mod holdings;
 mod holes;
 mod invariants;
+mod level;
 mod lineage;
 mod nodes;
 mod page;
@@ -31,6 +32,7 @@ pub use history::HistoryMismatch;
 pub use holders::{CopyChange, CopyStep};
 pub use holes::{AcceptedHoles, SegmentHoles};
 pub use invariants::BrokenInvariant;
+pub use level::FormatLevel;
 pub use read::{RangeView, SealInfo};
 pub use snapshot::RestoreError;
 
@@ -65,6 +67,7 @@ pub struct Meta {
     pub(crate) limits: MetaLimits,
     /// The cluster's id, its lineage and its leaders' terms.
     history: history::History,
+    format_level: FormatLevel,
     /// The highest uptime of the cluster that a leader has committed.
     uptime_ms: u64,
     /// One above the highest topic id used so far. Starts at 1, as do range and segment ids.
@@ -150,6 +153,7 @@ impl Meta {
             version: 0,
             limits,
             history: Default::default(),
+            format_level: FormatLevel::default(),
             uptime_ms: 0,
             next_topic: 1,
             next_range: 1,
@@ -207,6 +211,7 @@ impl Meta {
         use Command::*;
         match command {
             BeginTerm { tag } => self.begin_term(*tag),
+            RaiseLevel(level) => self.raise_level(level),
             RecordJournals { ends } => self.record_journals(ends),
             KeepOrphan { segment, node } => self.keep_orphan(*segment, *node),
             RegisterNode(node) => self.register_node(node),

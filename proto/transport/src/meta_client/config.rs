@@ -35,6 +35,8 @@ pub struct MetaClientConfig {
     /// The most updates that may wait for the watch's consumer; then the watch pauses. 0 counts as
     /// 1.
     pub watch_queue: usize,
+    /// What the process tells metad that it runs. Only tests change it.
+    pub release: seam_grpc::Release,
 }
 
 impl Default for MetaClientConfig {
@@ -48,6 +50,7 @@ impl Default for MetaClientConfig {
             stall_ms: 700,
             first_update_ms: 4_000,
             watch_queue: 256,
+            release: seam_grpc::Release::this(),
         }
     }
 }

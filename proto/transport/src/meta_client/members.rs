@@ -1,6 +1,7 @@
 //! The members of the metadata cluster, and which of them this process takes for the leader.
 
 use super::config::MetaMember;
+use super::level::KnownLevel;
 use super::seen::Seen;
 use crate::grpc::Channel;
 use crate::grpc::{ChannelError, GrpcConfig, channel};
@@ -60,6 +61,7 @@ pub(super) struct Members {
     failed: Mutex<Option<usize>>,
     /// How much of the members' history this process knows.
     pub seen: Seen,
+    pub level: KnownLevel,
 }
 
 impl Members {
@@ -82,6 +84,7 @@ impl Members {
             grpc: grpc.clone(),
             leader: watch::Sender::new(None),
             failed: Mutex::new(None),
+            level: KnownLevel::default(),
             seen: Seen::default(),
         })
     }

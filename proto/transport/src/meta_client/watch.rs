@@ -136,6 +136,7 @@ impl WatchLoop {
                     tracing::warn!(%member, why, "a member has another history; ignoring it");
                 }
                 Err(why) => {
+                    self.members.level.note_failure(&why);
                     let member = &self.members.get(at).name;
                     tracing::debug!(%member, %why, "cannot watch this metadata member");
                 }
@@ -173,6 +174,7 @@ impl WatchLoop {
         let request = WatchRequest {
             after_version: self.version,
             who: self.who.clone(),
+            release: Some(self.config.release.clone()),
         };
         let request = self.members.seen.attach(Request::new(request));
         let (members, patience) = (self.members.clone(), self.config.attempt_timeout());
@@ -234,7 +236,10 @@ impl WatchLoop {
             };
             let message = match message {
                 Err(_) => return "the member sent no keep-alive".to_owned(),
-                Ok(Err(status)) => return status.message().to_owned(),
+                Ok(Err(status)) => {
+                    self.members.level.note_failure(&status);
+                    return status.message().to_owned();
+                }
                 Ok(Ok(None)) => return "the member ended the stream".to_owned(),
                 Ok(Ok(Some(message))) => message,
             };
@@ -251,6 +256,7 @@ impl WatchLoop {
                     return "the member belongs to another lineage or cluster".to_owned();
                 }
                 self.version = update.version;
+                self.members.level.note(message.format_level);
                 // Dropping the receiver aborts this task.
                 let _ = self.sender.send(update).await;
             }

@@ -71,7 +71,7 @@ impl Default for QuicConfig {
     }
 }
 
-/// A setting out of its bounds.
+/// A setting out of its bounds. Each text starts with its key.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum QuicConfigError {
     #[error("quic.max_mtu = {0} must lie in 1200..=6500; use 1452 on Ethernet, 6500 on loopback")]
@@ -108,14 +108,20 @@ impl QuicConfig {
 
     /// Returns the first setting that is out of its bounds as an error.
     pub fn validate(&self) -> Result<(), QuicConfigError> {
+        self.mistakes().into_iter().next().map_or(Ok(()), Err)
+    }
+
+    /// Returns all settings that are out of their bounds.
+    pub(crate) fn mistakes(&self) -> Vec<QuicConfigError> {
+        let mut all = Vec::new();
         if !(MIN_MTU..=MAX_MTU).contains(&self.max_mtu) {
-            return Err(QuicConfigError::MaxMtu(self.max_mtu));
+            all.push(QuicConfigError::MaxMtu(self.max_mtu));
         }
         if !(64 * KIB..=self.connection_window_bytes).contains(&self.stream_window_bytes) {
-            return Err(QuicConfigError::StreamWindow(self.stream_window_bytes));
+            all.push(QuicConfigError::StreamWindow(self.stream_window_bytes));
         }
         if self.keep_alive_ms == 0 || self.keep_alive_ms > self.idle_timeout_ms / 2 {
-            return Err(QuicConfigError::KeepAlive(self.keep_alive_ms));
+            all.push(QuicConfigError::KeepAlive(self.keep_alive_ms));
         }
         let positive = [
             ("send_window_bytes", self.send_window_bytes),
@@ -125,10 +131,9 @@ impl QuicConfig {
             ("handshake_timeout_ms", self.handshake_timeout_ms),
             ("socket_buffer_bytes", self.socket_buffer_bytes as u64),
         ];
-        match positive.into_iter().find(|(_, value)| *value == 0) {
-            Some((name, _)) => Err(QuicConfigError::Zero(name)),
-            None => Ok(()),
-        }
+        let zeros = positive.into_iter().filter(|(_, value)| *value == 0);
+        all.extend(zeros.map(|(name, _)| QuicConfigError::Zero(name)));
+        all
     }
 
     /// Validates the settings and converts them to quinn's settings for a connection.

@@ -13,7 +13,7 @@ pub(super) const LENGTH_END: usize = 12;
 
 // Byte positions of the header's fields.
 pub(super) const AT_LENGTH: usize = 8;
-pub(super) const AT_LEADER_EPOCH: usize = 12;
+pub(super) const AT_ARRIVAL: usize = 12;
 pub(super) const AT_MAGIC: usize = 16;
 pub(super) const AT_CRC: usize = 17;
 pub(super) const AT_ATTRIBUTES: usize = 21;

@@ -1,5 +1,5 @@
 //! Kafka record batches, format v2: the unit that is produced, replicated, stored and read. Servers
-//! parse the header, write the base offset in place and pass the rest on unchanged.
+//! parse the header, write the base offset and the arrival, and pass the rest on unchanged.
 //!
 //! The header, 61 bytes, big-endian (source of the format: the Apache Kafka protocol documentation,
 //! "Record Batch"):
@@ -8,7 +8,7 @@
 //! | --- | --- | --- | --- |
 //! | 0 | base offset | i64 | offset of the first record; outside the checksum |
 //! | 8 | batch length | i32 | bytes after this field; the whole batch is 12 longer |
-//! | 12 | leader epoch | i32 | outside the checksum; written -1, ignored when read |
+//! | 12 | arrival | u32 | see [`arrived_by_ms`]; outside the checksum; Kafka's leader epoch |
 //! | 16 | magic | i8 | 2 |
 //! | 17 | crc | u32 | CRC-32C of everything from `attributes` to the end |
 //! | 21 | attributes | i16 | low 3 bits: 0 uncompressed, 3 LZ4; `0x20`: [`gap`] entry; others 0 |
@@ -39,6 +39,7 @@
 //! The router checks each incoming batch completely with [`verify_with`]. segd then needs only
 //! [`BatchHeader::parse`] and [`verify_crc`].
 
+mod arrival;
 mod builder;
 mod compress;
 mod error;
@@ -50,6 +51,7 @@ mod split;
 mod stamp;
 mod varint;
 
+pub use arrival::{arrived_by_ms, with_arrival};
 pub use builder::BatchBuilder;
 pub use compress::Compression;
 pub use error::BatchError;

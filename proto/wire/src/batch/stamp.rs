@@ -54,7 +54,7 @@ pub(super) fn write_producer(
 pub(super) fn finish_header(batch: &mut [u8], attributes: u16, records: i32) {
     let length = i32::try_from(batch.len() - LENGTH_END).expect("callers bound the size");
     set_field(batch, AT_LENGTH, length.to_be_bytes());
-    set_field(batch, AT_LEADER_EPOCH, (-1i32).to_be_bytes());
+    set_field(batch, AT_ARRIVAL, super::arrival::UNKNOWN.to_be_bytes());
     set_field(batch, AT_MAGIC, MAGIC.to_be_bytes());
     set_field(batch, AT_ATTRIBUTES, attributes.to_be_bytes());
     set_field(batch, AT_LAST_OFFSET_DELTA, (records - 1).to_be_bytes());
