@@ -80,6 +80,7 @@ async fn answer_heartbeat(
             known: true,
             cluster_unix_ms: time.unix_ms,
             time_agreed: time.agreed,
+            full_disks: Vec::new(),
             orders: crate::copies::exchange(engine, session, number, &beat).await?,
         }),
         Answer::Heartbeat { known } => Ok(HeartbeatResponse {

@@ -133,6 +133,8 @@ fn node_info(guard: &EngineGuard<'_>, copies: NodeCopies, report: NodeReport) ->
         state: state.to_owned(),
         incarnation: report.view.incarnation.0,
         free_bytes: report.free_bytes.unwrap_or(0),
+        space: Default::default(),
+        largest_topics: Vec::new(),
         write_bytes_per_s: report.write_bytes_per_s,
         primaries: report.primaries,
         replicas: report.replicas,

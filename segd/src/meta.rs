@@ -105,6 +105,7 @@ impl MetadLink {
             node_id: self.config.id,
             incarnation: self.incarnation.0,
             free_bytes: self.home.free_bytes().unwrap_or(0),
+            space: Default::default(),
             write_bytes_per_s: load.write_bytes_per_s,
             open_segments: load.open_segments,
             journal_end: self.registration.journal_end(),

@@ -29,6 +29,9 @@ pub struct JournalConfig {
     /// Most free files to keep for reuse; further ones are deleted. At least `spare_files`, and at
     /// least 1. Default 16.
     pub keep_files: usize,
+    /// Most files in all, at least 2. Once unreleased entries fill half of them the writer slows
+    /// down, and when they fill all it waits for a release. Default: no limit.
+    pub max_files: usize,
     /// Largest entry in bytes. An entry never spans files, so one group holding it must fit in a
     /// file. Default 20 MiB.
     pub max_entry_bytes: usize,
@@ -57,6 +60,7 @@ impl JournalConfig {
             file_bytes: 64 << 20,
             spare_files: 2,
             keep_files: 16,
+            max_files: usize::MAX,
             max_entry_bytes: 20 << 20,
             queue_bytes: 64 << 20,
             max_group_bytes: 8 << 20,
@@ -64,6 +68,11 @@ impl JournalConfig {
             lazy_sync_bytes: 4 << 20,
             fill_pause: Duration::from_millis(5),
         }
+    }
+
+    /// Returns the total size of `max_files` files.
+    pub fn limit_bytes(&self) -> u64 {
+        self.file_bytes.saturating_mul(self.max_files as u64)
     }
 
     /// Returns the size of the smallest file that can hold the largest entry.
@@ -83,6 +92,8 @@ impl JournalConfig {
             "raise file_bytes or lower max_entry_bytes: the largest entry must fit in a file"
         } else if self.keep_files < self.spare_files.max(1) {
             "raise keep_files to spare_files, and to at least 1"
+        } else if self.max_files < 2 {
+            "raise max_files to at least 2"
         } else if self.max_group_bytes == 0 {
             "raise max_group_bytes above 0"
         } else if self.queue_bytes < crate::queue::cost(self.max_entry_bytes) {

@@ -13,6 +13,8 @@
 //!   Until then each name may have its old or its new state; a replaced name never disappears.
 //! - After a failed write or sync, the state of the file's unsynced sectors is unknown, even if a
 //!   later `sync_data` succeeds. The caller must stop using the file.
+//! - The exception is a write that fails for lack of space ([`is_full`]). It may have stored some
+//!   of its bytes, harms no others, and can be repeated.
 //! - Writes within a file's length need no new space.
 //!
 //! All calls block. Threads may share handles, but must not write overlapping ranges concurrently.
@@ -41,6 +43,14 @@ pub fn open_shared_dir(path: &Path) -> Result<Arc<dyn Disk>, OpenError> {
     #[cfg(feature = "simulated")]
     let disk = crate::sim::machine::dir(path);
     Ok(Arc::new(disk))
+}
+
+/// Returns whether `error` says that the disk, or the user's quota on it, is used up.
+pub fn is_full(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
+    )
 }
 
 /// A directory of files.

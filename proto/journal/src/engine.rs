@@ -26,15 +26,18 @@ impl JournalEngine {
         mut replay: impl FnMut(Lsn, Bytes),
     ) -> Result<(JournalEngine, OpenReport), OpenError> {
         config.validate()?;
-        let (ledger, report) = recover(disk, config, &mut replay)?;
-        let writer = GroupWriter::new(Arc::new(ledger), report.next_lsn);
+        let (writer, report) = recover(disk, config, &mut replay)?;
         Ok((JournalEngine { writer }, report))
     }
 
     /// Writes entries, in order, in as few groups as the files allow. Does not sync them. Creates a
-    /// file if no spare is ready. The caller must keep each entry within `max_entry_bytes`.
+    /// file if no spare is ready. The caller must keep each entry within `max_entry_bytes`. Fails
+    /// if there is no room for a file.
     pub fn write(&mut self, entries: &[Entry]) -> io::Result<()> {
-        self.writer.write(entries)
+        if self.writer.write(entries)? < entries.len() {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+        Ok(())
     }
 
     /// Makes everything written durable.

@@ -7,8 +7,8 @@ use crate::pool::SpareFileLoop;
 use crate::queue::Queue;
 use crate::write_loop::WriteLoop;
 use crate::{
-    CompleteWhen, Disk, Entry, JournalConfig, JournalError, JournalStats, Lsn, OpenError,
-    OpenReport,
+    CompleteWhen, Disk, Entry, JournalConfig, JournalError, JournalStats, JournalUsage, Lsn,
+    OpenError, OpenReport,
 };
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -59,7 +59,7 @@ impl Journal {
     ) -> Result<(Journal, OpenReport), OpenError> {
         let (JournalEngine { writer }, report) = JournalEngine::open(disk, &config, replay)?;
         let pool = writer.ledger.pool.clone();
-        let queue = Arc::new(Queue::new(config, report.next_lsn));
+        let queue = Arc::new(Queue::new(config, report.next_lsn, pool.supplied.clone()));
         // A failure in either thread closes the queue before any append completes with the error.
         let weak = Arc::downgrade(&queue);
         pool.health.on_failure(Box::new(move |error| {
@@ -144,6 +144,19 @@ impl Journal {
         stats
     }
 
+    /// Returns how much of the journal's files is in use. Cheaper than [`Journal::stats`].
+    pub fn usage(&self) -> JournalUsage {
+        let ledger = &self.inner.ledger;
+        let pinned_bytes = ledger.pinned_bytes();
+        let free = ledger.pool.free.lock();
+        JournalUsage {
+            pinned_bytes,
+            limit_bytes: ledger.pool.config.limit_bytes(),
+            has_spare: !free.ready.is_empty(),
+            waits_for_file: free.is_awaited,
+        }
+    }
+
     /// Returns the bytes that wait to be written, including 64 bytes of overhead for each entry.
     pub fn queued_bytes(&self) -> usize {
         self.inner.queue.bytes()
@@ -168,7 +181,8 @@ impl Journal {
     }
 
     /// Refuses further appends, writes and syncs the queued ones, and joins the threads. Blocks; do
-    /// not call it from a completion. Returns `Err` if the journal has failed.
+    /// not call it from a completion. Returns `Err` if the journal has failed, or has no room for
+    /// the queued appends.
     pub fn shutdown(&self) -> Result<(), JournalError> {
         self.inner.shut_down();
         self.failed().map_or(Ok(()), Err)

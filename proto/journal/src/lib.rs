@@ -13,7 +13,8 @@
 //! - *No stale entry*: bytes from an earlier use of a file are never replayed.
 //!
 //! A failed write or sync fails the journal permanently. It is never retried, because after a
-//! failed sync the kernel may have marked unwritten pages as clean.
+//! failed sync the kernel may have marked unwritten pages as clean. Lack of room for a new file is
+//! no failure: the writer waits until there is room, or until the owner releases a file.
 
 pub mod disk;
 pub mod engine;
@@ -28,6 +29,7 @@ mod error;
 mod health;
 mod journal;
 mod ledger;
+mod pace;
 mod pool;
 mod queue;
 mod real;
@@ -40,13 +42,13 @@ mod writer;
 mod tests;
 
 pub use config::{CompleteWhen, JournalConfig};
-pub use disk::{Disk, DiskFile, open_dir, open_shared_dir};
+pub use disk::{Disk, DiskFile, is_full, open_dir, open_shared_dir};
 pub use entry::Entry;
 pub use error::{JournalError, OpenError};
 pub use journal::{Completion, Journal};
 pub use real::RealDisk;
 pub use recover::OpenReport;
-pub use stats::JournalStats;
+pub use stats::{JournalStats, JournalUsage};
 
 /// The log sequence number of an entry. Numbers are consecutive and start at 1.
 ///

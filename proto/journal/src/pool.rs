@@ -7,19 +7,21 @@
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use seam_work::{Bell, Next, Work};
 
 use crate::config::JournalConfig;
-use crate::disk::{Disk, DiskFile};
+use crate::disk::{Disk, DiskFile, is_full};
 use crate::format::{FileHeader, OpenCount};
 use crate::health::FailureFlag;
 use crate::stats::JournalCounters;
 use crate::{JournalError, Lsn, OpenError, whole};
 
 const FILL_STEP_BYTES: usize = 1 << 20;
+/// How often a journal that lacks a file looks whether the disk has room again.
+pub(crate) const ROOM_POLL: Duration = Duration::from_millis(500);
 
 /// An open journal file, live (holding entries) or free.
 pub(crate) struct JournalFile {
@@ -58,8 +60,11 @@ pub(crate) struct FreeFiles {
     retiring: VecDeque<(JournalFile, FileHeader)>,
     /// The highest number used in a file name so far.
     pub last_number: u64,
-    /// Creating a spare failed for lack of space, so the background work creates no more. Cleared
-    /// when a file is taken or recycled.
+    /// The number of all files: live, free and unfinished.
+    pub total: usize,
+    /// The writer found no file, and could not create one.
+    pub is_awaited: bool,
+    /// Creating a spare failed for lack of space, so the background work pauses before the next.
     is_full: bool,
     /// Tells [`SpareFileLoop`] to end.
     is_stopping: bool,
@@ -97,23 +102,30 @@ pub(crate) struct Pool {
     pub free: Mutex<FreeFiles>,
     /// Wakes [`SpareFileLoop`].
     pub changed: Bell,
+    /// Wakes the writer when a file becomes ready.
+    pub supplied: Bell,
 }
 
 impl Pool {
     /// Durably records the open count, the floor and `synced_through` in the header of a ready
     /// file, which it creates if there is none. An open must do this before it writes entries or
     /// deletes a file that has a header.
-    pub fn record_open(&self, synced_through: Lsn) -> Result<(), OpenError> {
-        let mut free = self.free.lock();
-        if free.ready.is_empty() {
-            let name = free.take_name();
-            let handle = self.make(&name).map_err(OpenError::io("make", &name))?;
-            free.ready.push_back(handle);
+    ///
+    /// Returns false if there is no room for a file. The open may write all the same, because each
+    /// file that becomes ready later gets the open count before its first entry.
+    pub fn record_open(&self, synced_through: Lsn) -> Result<bool, OpenError> {
+        if self.ready_count() == 0 {
+            let Some(handle) = self.try_make().map_err(OpenError::io("make", "a file"))? else {
+                return Ok(false);
+            };
+            self.free.lock().ready.push_back(handle);
         }
+        let free = self.free.lock();
         let handle = free.ready.back().expect("a file is ready by now");
         handle
             .write_header(&self.free_header(handle, self.floor, synced_through))
-            .map_err(OpenError::io("mark", &handle.name))
+            .map_err(OpenError::io("mark", &handle.name))?;
+        Ok(true)
     }
 
     fn free_header(&self, handle: &JournalFile, floor: Lsn, synced_through: Lsn) -> FileHeader {
@@ -132,19 +144,41 @@ impl Pool {
     }
 
     /// Takes a ready file for the writer, and wakes the loop that replaces it. If there is none,
-    /// counts a wait and creates one, which blocks for long.
-    pub fn take(&self) -> io::Result<JournalFile> {
-        let name = {
-            let mut free = self.free.lock();
-            free.is_full = false;
-            self.changed.ring();
-            match free.ready.pop_front() {
-                Some(handle) => return Ok(handle),
-                None => free.take_name(),
-            }
+    /// counts a wait and creates one, which blocks for long. Returns `None` if there is no room.
+    pub fn take(&self) -> io::Result<Option<JournalFile>> {
+        let mut handle = self.free.lock().ready.pop_front();
+        if handle.is_none() {
+            handle = self.try_make()?;
+            self.counters.lock().stats.journal_file_waits += u64::from(handle.is_some());
+        }
+        let mut free = self.free.lock();
+        free.is_full = false;
+        if !std::mem::replace(&mut free.is_awaited, handle.is_none()) && handle.is_none() {
+            tracing::warn!("the journal waits: it is at its limit, or the disk is full");
+        }
+        self.changed.ring();
+        Ok(handle)
+    }
+
+    /// Creates a file, unless the limit or the disk has no room for it.
+    fn try_make(&self) -> io::Result<Option<JournalFile>> {
+        let Some(name) = self.free.lock().take_name(&self.config) else {
+            return Ok(None);
         };
-        self.counters.lock().stats.journal_file_waits += 1;
-        self.make(&name)
+        match self.make(&name) {
+            Err(error) if is_full(&error) => {
+                self.free.lock().total -= 1;
+                Ok(None)
+            }
+            made => made.map(Some),
+        }
+    }
+
+    /// Returns whether the disk says that another file does not fit.
+    pub fn lacks_room(&self) -> bool {
+        self.disk
+            .free_bytes()
+            .is_ok_and(|free| free < self.config.file_bytes)
     }
 
     /// Queues a released file, whose entries all lie below `floor`, for reuse. Its free header will
@@ -179,6 +213,7 @@ impl Pool {
                 let mut free = self.free.lock();
                 free.is_full = false;
                 free.ready.push_back(handle);
+                self.supplied.ring();
                 Ok(())
             }
             PoolTask::Make(name) => self.add_spare(&name, self.make(&name)),
@@ -192,11 +227,14 @@ impl Pool {
     /// Adds a newly created file to the pool, or handles the error of its creation.
     fn add_spare(&self, name: &str, made: io::Result<JournalFile>) -> Result<(), JournalError> {
         match made {
-            Ok(handle) => self.free.lock().ready.push_back(handle),
-            // A full disk is not fatal yet: recycled files may keep the writer going.
-            Err(error) if error.kind() == io::ErrorKind::StorageFull => {
-                tracing::warn!(%name, "no space for a spare journal file; free some space");
-                self.free.lock().is_full = true;
+            Ok(handle) => {
+                self.free.lock().ready.push_back(handle);
+                self.supplied.ring();
+            }
+            Err(error) if is_full(&error) => {
+                let mut free = self.free.lock();
+                (free.is_full, free.total) = (true, free.total - 1);
+                drop(free);
                 self.discard(name)
                     .map_err(|error| self.fail("remove", name, &error))?;
             }
@@ -229,11 +267,17 @@ impl Pool {
 
     /// Durably removes the file `name`, if it exists, so that its space is free.
     pub fn discard(&self, name: &str) -> io::Result<()> {
-        whole::remove(&*self.disk, name)?;
-        self.disk.sync_dir()
+        if whole::remove(&*self.disk, name)? {
+            self.disk.sync_dir()?;
+        }
+        Ok(())
     }
 
     fn begin(&self, name: String) -> io::Result<Filling> {
+        // A file that cannot be finished would take the last bytes from the owner's other files.
+        if self.lacks_room() {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
         Ok(Filling {
             file: self.disk.create(&name)?,
             name,
@@ -293,7 +337,10 @@ impl Work for SpareFileLoop {
             None => {
                 let task = pool.free.lock().next_task(&pool.config);
                 match task {
-                    None => return Next::Wait(None),
+                    None => {
+                        let was_full = std::mem::take(&mut pool.free.lock().is_full);
+                        return Next::Wait(was_full.then(|| Instant::now() + ROOM_POLL));
+                    }
                     Some(PoolTask::Make(name)) => match pool.begin(name.clone()) {
                         Ok(filling) => filling,
                         Err(error) => return next(pool.add_spare(&name, Err(error))),
@@ -314,9 +361,13 @@ impl Work for SpareFileLoop {
 }
 
 impl FreeFiles {
-    fn take_name(&mut self) -> String {
-        self.last_number += 1;
-        file_name(self.last_number)
+    /// Counts a new file and returns its name; `None` at the limit.
+    fn take_name(&mut self, config: &JournalConfig) -> Option<String> {
+        (self.total < config.max_files).then(|| {
+            self.total += 1;
+            self.last_number += 1;
+            file_name(self.last_number)
+        })
     }
 
     /// Prefers recycling to creating. Deletes the oldest free file, because the newest one's header
@@ -325,10 +376,18 @@ impl FreeFiles {
         if let Some((handle, header)) = self.retiring.pop_front() {
             return Some(PoolTask::Retire(handle, header));
         }
-        if self.ready.len() > config.keep_files {
+        let keep = if self.total > config.max_files {
+            1
+        } else {
+            config.keep_files
+        };
+        if self.ready.len() > keep {
+            self.total -= 1;
             return self.ready.pop_front().map(PoolTask::Remove);
         }
         let needs_spare = self.ready.len() < config.spare_files && !self.is_full;
-        needs_spare.then(|| PoolTask::Make(self.take_name()))
+        needs_spare
+            .then(|| self.take_name(config))?
+            .map(PoolTask::Make)
     }
 }

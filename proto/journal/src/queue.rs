@@ -55,13 +55,13 @@ impl QueueState {
 }
 
 impl Queue {
-    pub fn new(config: JournalConfig, next_lsn: Lsn) -> Self {
+    pub fn new(config: JournalConfig, next_lsn: Lsn, arrived: Bell) -> Self {
         Queue {
             inner: Mutex::new(QueueState {
                 next_lsn,
                 ..QueueState::default()
             }),
-            arrived: Bell::default(),
+            arrived,
             config,
         }
     }
@@ -114,10 +114,10 @@ impl Queue {
         Ok(first)
     }
 
-    /// Takes the oldest entries, up to one group's size but at least one; an empty list if none
-    /// wait. They occupy room until [`Queue::written`]. Returns `None` if the writer must end: the
-    /// journal has failed, or is closed with nothing left to write.
-    pub fn take(&self) -> Option<Vec<QueuedAppend>> {
+    /// Takes the oldest entries, up to `max_bytes` and one group's size but at least one; an empty
+    /// list if none wait. They occupy room until [`Queue::written`]. Returns `None` if the writer
+    /// must end: the journal has failed, or is closed with nothing left to write.
+    pub fn take(&self, max_bytes: usize) -> Option<Vec<QueuedAppend>> {
         let mut inner = self.inner.lock();
         if inner.waiting.is_empty() || inner.is_failed() {
             return inner.refusal.is_none().then(Vec::new);
@@ -125,10 +125,24 @@ impl Queue {
         let mut bytes = 0;
         let fitting = inner.waiting.iter().take_while(|pending| {
             bytes += cost(pending.entry.len);
-            bytes <= self.config.max_group_bytes
+            bytes <= self.config.max_group_bytes.min(max_bytes)
         });
         let count = fitting.count().max(1);
         Some(inner.waiting.drain(..count).collect())
+    }
+
+    /// Returns taken entries to the front of the queue.
+    pub fn put_back(&self, appends: Vec<QueuedAppend>) {
+        let waiting = &mut self.inner.lock().waiting;
+        appends
+            .into_iter()
+            .rev()
+            .for_each(|append| waiting.push_front(append));
+    }
+
+    /// Returns whether the queue refuses appends.
+    pub fn is_closed(&self) -> bool {
+        self.inner.lock().refusal.is_some()
     }
 
     /// Frees room in the queue: entries with a total [`cost`] of `bytes` were written.

@@ -7,6 +7,7 @@ use crate::format::{
 };
 use crate::ledger::{ClosedFile, Ledger};
 use crate::pool::{FreeFiles, JournalFile, Pool, file_number};
+use crate::writer::GroupWriter;
 use crate::{Disk, JournalConfig, Lsn, OpenError};
 use bytes::Bytes;
 use std::collections::VecDeque;
@@ -78,7 +79,7 @@ pub(crate) fn recover(
     disk: Arc<dyn Disk>,
     config: &JournalConfig,
     deliver: &mut dyn FnMut(Lsn, Bytes),
-) -> Result<(Ledger, OpenReport), OpenError> {
+) -> Result<(GroupWriter, OpenReport), OpenError> {
     let listing = list_files(&*disk)?;
     let files = listing.live.iter().chain(&listing.free);
     let headers = || files.clone().map(|file| file.header);
@@ -95,11 +96,19 @@ pub(crate) fn recover(
 
     // All checks have passed. Only now may the disk change.
     let mut closed = VecDeque::new();
+    // The header of the last of `closed`, and the byte position after its last entry.
+    let mut last_end = None;
     for replayed in replayed {
         let rewritten = replayed.rewrite_after(replay.known_synced);
-        let ReplayedFile { file, end_lsn, .. } = replayed;
+        let ReplayedFile {
+            file,
+            end_lsn,
+            groups,
+            ..
+        } = replayed;
         rewritten.map_err(OpenError::io("rewrite", &file.handle.name))?;
-        if end_lsn > file.header.first_lsn {
+        if let Some(last) = groups.iter().rfind(|group| group.count > 0) {
+            last_end = Some((file.header, last.position + last.padded_bytes()));
             closed.push_back(ClosedFile {
                 handle: file.handle,
                 first_lsn: file.header.first_lsn,
@@ -135,6 +144,7 @@ pub(crate) fn recover(
             free.ready.push_back(handle);
         }
     }
+    free.total = closed.len() + free.ready.len();
     let pool = Arc::new(Pool {
         disk: disk.clone(),
         config: config.clone(),
@@ -144,18 +154,46 @@ pub(crate) fn recover(
         floor,
         free: free.into(),
         changed: Default::default(),
+        supplied: Default::default(),
     });
     // Unfinished files go first, because `record_open` may need their space.
     for name in &listing.unfinished {
         pool.discard(name).map_err(OpenError::io("remove", name))?;
     }
-    pool.record_open(synced_through)?;
-    for name in &too_small {
-        disk.remove(name).map_err(OpenError::io("remove", name))?;
+    if pool.record_open(synced_through)? {
+        for name in &too_small {
+            disk.remove(name).map_err(OpenError::io("remove", name))?;
+        }
+    } else if closed.is_empty() {
+        return Err(OpenError::io("make", "its first file")(
+            io::ErrorKind::StorageFull.into(),
+        ));
     }
     disk.sync_dir()
         .map_err(OpenError::io("sync", "directory"))?;
-    Ok((Ledger::new(pool, closed, synced_through), replay.report))
+    // An open normally begins a new file. On a full disk, a few restarts would use them all up.
+    let resumed = last_end
+        .filter(|_| pool.lacks_room())
+        .and_then(|end| Some((closed.pop_back()?.handle, end)));
+    let ledger = Arc::new(Ledger::new(pool, closed, synced_through));
+    let mut writer = GroupWriter::new(ledger, replay.report.next_lsn);
+    if let Some((handle, (header, position))) = resumed {
+        clear_from(&handle, position).map_err(OpenError::io("clear", &handle.name))?;
+        writer.resume(handle, &header, position);
+    }
+    Ok((writer, replay.report))
+}
+
+/// Durably zeroes a file from the byte `start` on. Otherwise a group of a torn tail could pass for
+/// the continuation of new entries.
+fn clear_from(handle: &JournalFile, start: u64) -> io::Result<()> {
+    for position in (start..handle.file_bytes).step_by(SCAN_STEP_BYTES as usize) {
+        let step = vec![0; SCAN_STEP_BYTES.min(handle.file_bytes - position) as usize];
+        handle
+            .file
+            .write_all_at(&mut [IoSlice::new(&step)], position)?;
+    }
+    handle.file.sync_data()
 }
 
 fn list_files(disk: &dyn Disk) -> Result<Listing, OpenError> {

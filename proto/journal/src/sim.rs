@@ -122,6 +122,13 @@ impl SimDisk {
         self.sim.lock().capacity_bytes = bytes;
     }
 
+    /// Lets the files grow by only `bytes` more, as if another program had taken the rest.
+    /// `set_capacity(u64::MAX)` ends that.
+    pub fn leave_free(&self, bytes: u64) {
+        let mut sim = self.sim.lock();
+        sim.capacity_bytes = sim.used_bytes().saturating_add(bytes);
+    }
+
     /// Simulates a power cut and a reboot: keeps all synced data and a random part of the rest.
     /// Open handles and any planned fault become void.
     pub fn power_cut(&self) {
@@ -254,7 +261,7 @@ impl SimDirectory {
     fn write(&mut self, id: u64, data: &[u8], offset: usize) -> io::Result<()> {
         let grown = (offset + data.len()).saturating_sub(self.inode(id).current.len());
         let is_limited = self.capacity_bytes < u64::MAX;
-        if is_limited && self.used_bytes() + grown as u64 > self.capacity_bytes {
+        if is_limited && grown > 0 && self.used_bytes() + grown as u64 > self.capacity_bytes {
             return Err(Fault::NoSpace.error());
         }
         self.inode(id).write(data, offset);

@@ -44,6 +44,19 @@ pub struct JournalStats {
     pub pinned_bytes: u64,
 }
 
+/// What an owner needs to release entries in time.
+#[derive(Clone, Copy, Debug)]
+pub struct JournalUsage {
+    /// Bytes of files that cannot be recycled yet.
+    pub pinned_bytes: u64,
+    /// The size that the files may have together.
+    pub limit_bytes: u64,
+    /// A free file is ready for the writer.
+    pub has_spare: bool,
+    /// The writer stands still: it needs a file, and the limit or the disk allows no new one.
+    pub waits_for_file: bool,
+}
+
 /// The counters that the journal's two threads update.
 #[derive(Default)]
 pub(crate) struct JournalCounters {

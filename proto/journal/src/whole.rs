@@ -3,7 +3,11 @@
 
 use std::io::{self, ErrorKind, IoSlice};
 
-use crate::disk::Disk;
+use crate::disk::{Disk, is_full};
+use crate::format::SECTOR_BYTES;
+
+/// Ends the content of a padded file. Only zeroes follow.
+const END_MARK: u8 = 0x80;
 
 /// Returns the content of the file `name`, or `None` if it does not exist.
 pub fn read(disk: &dyn Disk, name: &str) -> io::Result<Option<Vec<u8>>> {
@@ -28,6 +32,35 @@ pub fn replace(disk: &dyn Disk, name: &str, pieces: &[&[u8]]) -> io::Result<()> 
     file.sync_data()?;
     disk.rename(&aside, name)?;
     disk.sync_dir()
+}
+
+/// Like [`replace`], but pads `content` to whole sectors. A file of one sector can then be replaced
+/// on a full disk too: in place, which is atomic.
+pub fn replace_padded(disk: &dyn Disk, name: &str, content: &[u8]) -> io::Result<()> {
+    let mut padded = [content, &[END_MARK]].concat();
+    padded.resize(padded.len().next_multiple_of(SECTOR_BYTES), 0);
+    let error = match replace(disk, name, &[&padded]) {
+        Err(error) if is_full(&error) && padded.len() == SECTOR_BYTES => error,
+        done => return done,
+    };
+    let file = match disk.open(name) {
+        Ok(file) if file.bytes()? == SECTOR_BYTES as u64 => file,
+        Ok(_) | Err(_) => return Err(error),
+    };
+    file.write_all_at(&mut [IoSlice::new(&padded)], 0)?;
+    file.sync_data()?;
+    disk.sync_dir() // An earlier rename may not be durable yet.
+}
+
+/// Like [`read`], for a file from [`replace_padded`]. Fails if the padding is damaged.
+pub fn read_padded(disk: &dyn Disk, name: &str) -> io::Result<Option<Vec<u8>>> {
+    let Some(mut content) = read(disk, name)? else {
+        return Ok(None);
+    };
+    let end = content.iter().rposition(|byte| *byte != 0);
+    let end = end.filter(|end| content[*end] == END_MARK);
+    content.truncate(end.ok_or(ErrorKind::InvalidData)?);
+    Ok(Some(content))
 }
 
 /// Removes `name` and returns whether it existed. The removal is durable after the next `sync_dir`.

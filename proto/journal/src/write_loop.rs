@@ -2,6 +2,8 @@
 //! their completions.
 
 use crate::health::FailureFlag;
+use crate::pace::Pace;
+use crate::pool::ROOM_POLL;
 use crate::queue::{Queue, QueuedAppend, cost};
 use crate::writer::GroupWriter;
 use crate::{CompleteWhen, Completion, JournalError, Lsn};
@@ -19,6 +21,8 @@ pub(crate) struct WriteLoop {
     sync_due: Option<Instant>,
     /// The next turn syncs. It is a separate turn so that a simulation can crash before it.
     syncs_next: bool,
+    /// The earliest time for the next group, while the journal is more than half full.
+    paused_until: Option<Instant>,
 }
 
 impl Work for WriteLoop {
@@ -29,8 +33,17 @@ impl Work for WriteLoop {
         if std::mem::take(&mut self.syncs_next) {
             return self.sync().map_or(Next::End, |()| Next::Again);
         }
-        let next = match self.queue.take() {
-            Some(batch) if !batch.is_empty() => self.write(batch).unwrap_or(Next::End),
+        self.paused_until
+            .take_if(|until| *until <= Instant::now() || self.queue.is_closed());
+        if self.paused_until.is_some() {
+            return Next::Wait(self.paused_until);
+        }
+        let pace = Pace::of(
+            self.writer.ledger.pinned_bytes(),
+            self.queue.config.limit_bytes(),
+        );
+        let next = match self.queue.take(pace.map_or(usize::MAX, Pace::group_bytes)) {
+            Some(batch) if !batch.is_empty() => self.write(batch, pace).unwrap_or(Next::End),
             Some(_) if self.is_sync_due() => Next::Sync,
             Some(_) => return Next::Wait(self.sync_due),
             None => {
@@ -55,6 +68,7 @@ impl WriteLoop {
             unsynced: Vec::new(),
             sync_due: None,
             syncs_next: false,
+            paused_until: None,
         }
     }
 
@@ -66,12 +80,29 @@ impl WriteLoop {
         self.sync_due.is_some_and(|due| due <= Instant::now())
     }
 
-    fn write(&mut self, mut batch: Vec<QueuedAppend>) -> Result<Next, JournalError> {
+    fn write(
+        &mut self,
+        mut batch: Vec<QueuedAppend>,
+        pace: Option<Pace>,
+    ) -> Result<Next, JournalError> {
         let take_entry = |append: &mut QueuedAppend| std::mem::take(&mut append.entry);
-        let entries: Vec<_> = batch.iter_mut().map(take_entry).collect();
+        let mut entries: Vec<_> = batch.iter_mut().map(take_entry).collect();
         let written = self.writer.write(&entries);
+        if let Ok(count) = written
+            && count < batch.len()
+        {
+            let rest = batch.drain(count..).zip(entries.drain(count..));
+            self.queue.put_back(
+                rest.map(|(append, entry)| QueuedAppend { entry, ..append })
+                    .collect(),
+            );
+            if count == 0 {
+                return self.wait_for_file();
+            }
+        }
         let bytes = entries.into_iter().map(|entry| cost(entry.len)).sum();
         self.queue.written(bytes);
+        self.paused_until = pace.map(|pace| Instant::now() + pace.pause(bytes));
         let written = written.map_err(|error| self.fail("write", &error));
         let delay = self.queue.config.lazy_sync_delay;
         self.sync_due.get_or_insert_with(|| Instant::now() + delay);
@@ -85,10 +116,21 @@ impl WriteLoop {
         }
         written?;
         let is_full = self.writer.unsynced_bytes >= self.queue.config.lazy_sync_bytes;
-        if !self.unsynced.is_empty() || self.is_sync_due() || is_full {
+        if !self.unsynced.is_empty() || self.is_sync_due() || is_full || pace.is_some() {
             return Ok(Next::Sync);
         }
         Ok(Next::Again)
+    }
+
+    /// Syncs first, because only a synced file can be recycled. A shutdown does not wait.
+    fn wait_for_file(&self) -> Result<Next, JournalError> {
+        if self.sync_due.is_some() {
+            return Ok(Next::Sync);
+        }
+        if self.queue.is_closed() {
+            return Err(self.fail("write at shutdown", &std::io::ErrorKind::StorageFull.into()));
+        }
+        Ok(Next::Wait(Some(Instant::now() + ROOM_POLL)))
     }
 
     fn sync(&mut self) -> Result<(), JournalError> {

@@ -21,16 +21,17 @@ struct ActiveFile {
     first_lsn: Lsn,
     /// The byte position of the next group.
     position: u64,
+    /// Marks the file's groups, so that stale bytes of an earlier use are never replayed.
+    generation: u64,
 }
 
 pub(crate) struct GroupWriter {
     /// The shared list of files with entries. The writer reports its writes and syncs there, and
     /// takes free files from its pool.
     pub ledger: Arc<Ledger>,
-    /// `None` until the first write after the open.
+    /// `None` until the first write after the open, and while the writer waits for a file.
     active: Option<ActiveFile>,
-    /// Marks the active file's groups, so that stale bytes of an earlier use are never replayed.
-    /// Each new file gets the next number.
+    /// The generation of the last file that this open began. Each new file gets the next number.
     generation: u64,
     /// The number of the next entry to write.
     next_lsn: Lsn,
@@ -55,6 +56,24 @@ impl GroupWriter {
         }
     }
 
+    /// Goes on in the last file of an earlier open, which has only zeroes from the byte `position`
+    /// on.
+    pub fn resume(&mut self, handle: JournalFile, header: &FileHeader, position: u64) {
+        let FileHeader {
+            first_lsn,
+            generation,
+            ..
+        } = *header;
+        self.ledger.note_active(first_lsn, position, self.next_lsn);
+        self.needs_closing_group = true;
+        self.active = Some(ActiveFile {
+            handle,
+            first_lsn,
+            position,
+            generation,
+        });
+    }
+
     /// Returns whether a group of `count` entries with `payload` bytes fits in the active file.
     fn has_room(&self, count: u64, payload: u64) -> bool {
         let bytes = group_bytes(count, payload);
@@ -64,10 +83,13 @@ impl GroupWriter {
 
     /// Writes `entries` in order, in as few groups as the files allow, without syncing them. Blocks
     /// to create a file if no spare is ready. After an error the writer must not be used again.
-    pub fn write(&mut self, mut entries: &[Entry]) -> io::Result<()> {
+    ///
+    /// Returns the number of written entries. The others need a file for which there is no room.
+    pub fn write(&mut self, mut entries: &[Entry]) -> io::Result<usize> {
+        let total = entries.len();
         while let Some(first) = entries.first() {
-            if !self.has_room(1, first.len as u64) {
-                self.rotate()?;
+            if !self.has_room(1, first.len as u64) && !self.rotate()? {
+                break;
             }
             let mut payload = 0;
             let fitting = entries.iter().zip(1..).take_while(|(entry, count)| {
@@ -78,12 +100,12 @@ impl GroupWriter {
             self.write_group(&entries[..count])?;
             entries = &entries[count..];
         }
-        Ok(())
+        Ok(total - entries.len())
     }
 
     /// Closes the active file and starts the next. The new header is synced with the first group.
-    fn rotate(&mut self) -> io::Result<()> {
-        let handle = self.ledger.pool.take()?;
+    /// Returns false if there is no room for a file.
+    fn rotate(&mut self) -> io::Result<bool> {
         if let Some(full) = self.active.take() {
             self.ledger.note_closed(ClosedFile {
                 handle: full.handle,
@@ -91,6 +113,9 @@ impl GroupWriter {
                 end_lsn: self.next_lsn,
             });
         }
+        let Some(handle) = self.ledger.pool.take()? else {
+            return Ok(false);
+        };
         self.generation += 1;
         self.ledger
             .note_active(self.next_lsn, BLOCK_BYTES, self.next_lsn);
@@ -111,8 +136,9 @@ impl GroupWriter {
             handle,
             first_lsn: self.next_lsn,
             position: BLOCK_BYTES,
+            generation: self.generation,
         });
-        Ok(())
+        Ok(true)
     }
 
     fn write_group(&mut self, entries: &[Entry]) -> io::Result<()> {
@@ -126,7 +152,7 @@ impl GroupWriter {
             .collect();
         let pieces = || entries.iter().flat_map(|entry| &entry.pieces);
         let header = GroupHeader {
-            generation: self.generation,
+            generation: active.generation,
             position: active.position,
             first_lsn: self.next_lsn,
             synced_through: self.ledger.synced_through(),

@@ -221,6 +221,9 @@ pub struct NodeInfo {
     pub incarnation: u64,
     /// Free space on the data disk; 0 if this leader has had no heartbeat from the node.
     pub free_bytes: u64,
+    pub space: crate::space::DiskSpace,
+    /// Up to three topics with the most bytes on the node. Empty unless `space` needs attention.
+    pub largest_topics: Vec<crate::space::TopicBytes>,
     /// The node's recent write rate, from its heartbeats.
     pub write_bytes_per_s: u64,
     /// Number of unsealed segments whose primary is on this node.
@@ -229,7 +232,7 @@ pub struct NodeInfo {
     pub replicas: u32,
     /// Time since the last heartbeat; 0 if this leader has had none.
     pub heartbeat_age_ms: u64,
-    /// The disk is full or broken. The node takes no writes until it is repaired and restarted.
+    /// The disk is broken. The node takes no writes until it is repaired and restarted.
     pub disk_failed: bool,
     /// An operator has ordered the node's removal. Also set while the node is dead.
     pub leaving: bool,

@@ -45,6 +45,8 @@ pub enum ErrorCode {
     InvalidArgument,
     AlreadyExists,
     Internal,
+    /// Too few of the nodes that the request needs have room. The detail names the full ones.
+    DiskFull,
     /// No live node can serve the offset `from`. Offsets up to `end`, the end of its segment, may
     /// be affected; `None` if that segment is open. The detail names the nodes that had them.
     NoCopy {
@@ -88,6 +90,7 @@ impl ErrorCode {
             ErrorCode::InvalidArgument => "InvalidArgument",
             ErrorCode::AlreadyExists => "AlreadyExists",
             ErrorCode::Internal => "Internal",
+            ErrorCode::DiskFull => "DiskFull",
             ErrorCode::NoCopy { .. } => "NoCopy",
         }
     }

@@ -29,6 +29,7 @@ pub mod msg;
 mod quorum;
 pub mod report;
 pub mod roll;
+pub mod space;
 pub mod table;
 pub mod topic;
 pub mod traps;

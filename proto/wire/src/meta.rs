@@ -258,6 +258,8 @@ pub enum RollReason {
     Retention,
     /// The topic can expire, and metad checks whether anybody still writes to it.
     Expiry,
+    /// Other nodes have more room than those of the segment.
+    DiskSpace,
 }
 
 /// Whether a segd node is alive and takes new segments.

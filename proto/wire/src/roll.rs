@@ -134,6 +134,7 @@ impl RollCause {
             Self::Asked(RollReason::ReplicaCount) => "replica-count",
             Self::Asked(RollReason::Retention) => "retention",
             Self::Asked(RollReason::Expiry) => "expiry",
+            Self::Asked(RollReason::DiskSpace) => "disk-space",
         }
     }
 }

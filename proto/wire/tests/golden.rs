@@ -38,6 +38,7 @@ fn golden_messages_between_metad_and_the_services() {
         .message::<report::Report>("Report")
         .message::<meta::MetaUpdate>("MetaUpdate")
         .message::<copies::Inventory>("Inventory")
+        .message::<seam_wire::space::SpaceReport>("SpaceReport")
         .message::<copies::CopyOrder>("CopyOrder")
         .message::<identity::Admission>("Admission")
         .message::<identity::HistoryPoint>("HistoryPoint")

@@ -18,6 +18,8 @@ enum Step {
     Release(u8),
     /// Recycles, deletes or creates one spare file.
     Supply,
+    /// Takes all free space of the disk, or gives it back.
+    Fill(bool),
     /// Injects the fault after this number of disk operations.
     Plan(u8, Fault),
     /// Ends the process in this way, then opens the journal again and checks the replay.
@@ -47,6 +49,7 @@ fn any_step() -> impl Strategy<Value = Step> {
         4 => Just(Step::Sync),
         3 => (0u8..12).prop_map(Step::Release),
         4 => Just(Step::Supply),
+        1 => any::<bool>().prop_map(Step::Fill),
         2 => (0u8..30, any_fault()).prop_map(|(ahead, fault)| Step::Plan(ahead, fault)),
         1 => stop.prop_map(Step::Stop),
     ]
@@ -117,6 +120,10 @@ impl Owner {
             Step::Supply => engine.supply().is_ok(),
             Step::Plan(ahead, fault) => {
                 self.disk.fault_after(u64::from(*ahead), *fault);
+                true
+            }
+            Step::Fill(full) => {
+                self.disk.leave_free(if *full { 0 } else { u64::MAX });
                 true
             }
             Step::Stop(_) => false,

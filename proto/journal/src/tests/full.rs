@@ -1,6 +1,6 @@
-//! A disk without room for a journal's first file.
+//! Starts on a disk without room.
 
-use super::engine::{open, small_config};
+use super::engine::{open, reopen, small_config};
 use crate::config::JournalConfig;
 use crate::sim::{Fault, SimDisk};
 
@@ -22,5 +22,20 @@ fn a_start_that_fails_for_lack_of_space_leaves_no_partial_file() {
         disk.kill();
         disk.set_capacity(config.file_bytes);
         open(&disk, &config).expect("there is room for one file");
+    }
+}
+
+#[test]
+fn restarts_on_a_full_disk_go_on_in_the_last_file_and_replace_small_files() {
+    let disk = SimDisk::new(1);
+    crate::whole::replace_padded(&disk, "small", b"").unwrap();
+    for count in 0..4 {
+        let (mut engine, _, replayed) = reopen(&disk);
+        let small = crate::whole::read_padded(&disk, "small").unwrap();
+        assert_eq!((replayed.len(), small), (count, Some(vec![0; count])));
+        disk.leave_free(0);
+        engine.write_and_sync(&[vec![7].into()]);
+        crate::whole::replace_padded(&disk, "small", &vec![0; count + 1]).unwrap();
+        disk.power_cut();
     }
 }

@@ -97,13 +97,32 @@ fn the_last_handle_may_be_dropped_by_a_completion() {
 }
 
 #[test]
-fn no_space_for_spares_is_no_failure_until_the_writer_needs_a_file() {
+fn a_writer_without_a_file_waits_for_room_or_a_release() {
     let disk = SimDisk::new(1);
     disk.set_capacity(2 * (64 << 10) + 1000);
-    let journal = open(&disk);
-    let fails = |n: &u8| write(&journal, vec![*n; 20_000], CompleteWhen::Synced).is_err();
-    let first_failure = (1..=30).find(fails).expect("two files cannot hold all");
-    assert!(first_failure > 3, "the existing files can be filled");
+    let mut config = small();
+    config.max_files = 3;
+    let (journal, _) = Journal::open_on(Arc::new(disk.clone()), config, |_, _| ()).unwrap();
+    // A file holds three of these entries.
+    let stops_after = |last: u64| {
+        while journal.synced_through().0 < last || !journal.usage().waits_for_file {
+            assert_eq!(journal.failed(), None);
+            if journal.queued_bytes() == 0 {
+                journal
+                    .append(vec![1; 20_000], CompleteWhen::Written, Box::new(drop))
+                    .unwrap();
+            }
+            std::thread::sleep(std::time::Duration::from_millis(1));
+        }
+        assert_eq!(journal.synced_through(), Lsn(last));
+    };
+    stops_after(6);
+    disk.set_capacity(u64::MAX);
+    stops_after(9);
+    journal.release(Lsn(4));
+    stops_after(12);
+    assert_eq!(disk.list().unwrap().len(), 3);
+    assert!(journal.shutdown().is_err(), "one entry has no room");
 }
 
 /// Four threads append until a power cut, repeatedly. All completed entries must survive.

@@ -1,7 +1,7 @@
 //! Explains in a sentence why a roll or recovery started, and why the head switched.
 
 use crate::units;
-use seam_wire::meta::RollReason::{Drain, Expiry, Operator, ReplicaCount, ReplicaLost, Retention};
+use seam_wire::meta::RollReason::{DiskSpace, Drain, Expiry, Operator, ReplicaCount, ReplicaLost, Retention};
 use seam_wire::roll::MarkBasis::{AtOpen, Floor, Lead, Off, Unmeasured};
 use seam_wire::roll::RollCause::{Age, Asked, Bytes, Records};
 use seam_wire::roll::{Announcement, RecoveryCause, RecoveryStats, RollRecord, RollStats};
@@ -28,6 +28,7 @@ fn announced(figures: &Announcement) -> String {
         Asked(Drain) => return format!("one of its nodes is drained: asked for {fill}"),
         Asked(Retention) => return format!("an age limit needed it: asked for {fill}"),
         Asked(ReplicaLost) => return format!("a replica was lost: asked for {fill}"),
+        Asked(DiskSpace) => return format!("a disk has little room: asked for {fill}"),
         Asked(ReplicaCount) => return format!("the replica count changed: asked for {fill}"),
         Asked(Expiry) => return format!("metad checked whether the topic is in use, {fill}"),
         Age => String::new(),
