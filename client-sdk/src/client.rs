@@ -35,6 +35,25 @@ pub(crate) struct ClientShared {
 }
 
 /// A handle to a cluster. Cheap to clone. It connects on first use and reconnects after failures.
+///
+/// ```
+/// # seamlog::example::run(async |_, topic| {
+/// # let path = std::env::var("SEAM_EXAMPLES")?;
+/// use seamlog::{Client, ClientConfig, Offset, Offsets, Record};
+/// let client = Client::connect(ClientConfig::load(path)?)?;
+/// client.connect_router().await?;
+/// client.admin().create_topic_if_missing(topic, Default::default()).await?;
+/// let producer = client.producer(topic).build().await?;
+/// producer.submit(Record::new("d")).await?;
+///
+/// let Offsets { earliest, latest } = client.offsets(topic, 0).await?;
+/// assert_eq!((earliest.until(latest), earliest.plus(4)), (4, Offset(4)));
+/// let mut consumer = client.consumer(topic).build().await?;
+/// assert_eq!(consumer.next().await.unwrap()?.offset, earliest);
+/// assert_eq!(client.metrics().records_acked, 1);
+/// println!("{:?}", client.groups().list().await?);
+/// # Ok(()) });
+/// ```
 #[derive(Clone)]
 pub struct Client {
     pub(crate) inner: Arc<ClientShared>,

@@ -12,13 +12,21 @@ use std::path::{Path, PathBuf};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Peer {
-    /// The name in the server's certificate, such as `router-1` or `metad-2`.
+    /// The name in the server's certificate, such as `router-1` or `metad-2`. For several routers
+    /// behind one host name, write `router`.
     pub name: String,
-    /// The server's address, as `host:port`.
+    /// The server's address, as `host:port`. The client tries all addresses of the host.
     pub addr: String,
 }
 
 /// Facts about a local cluster. `seam dev up` writes them for test tools such as loadgen.
+///
+/// ```
+/// # seamlog::example::run(async |client, _| {
+/// let dev = client.config().dev.as_ref().ok_or("this test needs a local cluster")?;
+/// assert!(dev.dir.is_some());
+/// # Ok(()) });
+/// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct DevConfig {
@@ -35,7 +43,7 @@ pub struct DevConfig {
 impl DevConfig {
     /// Whether `netns` is set, and this process is outside that namespace or cannot inspect it. The
     /// cluster's addresses would then lead to other hosts.
-    pub fn is_elsewhere(&self) -> bool {
+    fn is_elsewhere(&self) -> bool {
         let id = |path: &Path| path.metadata().ok().map(|file| (file.dev(), file.ino()));
         let differs = |theirs| Some(theirs) != id(Path::new("/proc/self/ns/net"));
         self.netns.iter().any(|netns| id(netns).is_none_or(differs))
@@ -95,6 +103,20 @@ fn default_request_timeout_ms() -> u64 {
 
 impl ClientConfig {
     /// Creates settings with the default for everything else.
+    ///
+    /// ```
+    /// # seamlog::example::run(async |client, _| {
+    /// # let ClientConfig { routers, metad, tls, .. } = client.config().clone();
+    /// # let (addr, TlsPaths { ca, cert, key }) = (routers[0].addr.clone(), tls);
+    /// use seamlog::{Client, ClientConfig, Peer, QuicConfig, TlsPaths};
+    /// let any_router = Peer { name: "router".into(), addr };
+    /// let mut config = ClientConfig::new(vec![any_router], metad, TlsPaths { ca, cert, key });
+    /// config.quic = QuicConfig { keep_alive_ms: 200, ..config.quic };
+    /// let client = Client::connect(config)?;
+    /// client.connect_router().await?;
+    /// assert_eq!(client.config().quic.keep_alive_ms, 200);
+    /// # Ok(()) });
+    /// ```
     pub fn new(routers: Vec<Peer>, metad: Vec<Peer>, tls: TlsPaths) -> Self {
         ClientConfig {
             routers,

@@ -11,6 +11,18 @@ use std::ops::RangeInclusive;
 use thiserror::Error;
 
 /// A failure to create a client, a producer or a consumer, or a failed request.
+///
+/// ```
+/// # seamlog::example::run(async |client, _| {
+/// use seamlog::{Certainty, Error, ErrorCode, WireError};
+/// let error = client.producer("absent").build().await.unwrap_err();
+/// assert_eq!(error.code(), Some(ErrorCode::UnknownTopic));
+/// assert!(!error.is_retryable() && error.certainty() == Certainty::Definite);
+/// if let Error::Request { what, source: WireError { code, detail, .. } } = error {
+///     println!("{what} failed with {}: {detail}", code.name());
+/// }
+/// # Ok(()) });
+/// ```
 #[derive(Debug, Error)]
 pub enum Error {
     /// The settings file cannot be read or parsed.
@@ -110,6 +122,21 @@ impl Error {
 /// [`ConsumeError::Trimmed`] and [`ConsumeError::Lost`] report missed records, and
 /// [`ConsumeError::NoCopy`] unavailable ones. The consumer continues after these three. Every other
 /// error ends it.
+///
+/// ```
+/// # seamlog::example::run(async |client, topic| {
+/// let mut consumer = client.consumer(topic).build().await?;
+/// client.admin().delete_topic(topic).await?;
+/// let error = loop {
+///     match consumer.next().await.unwrap() {
+///         Ok(record) => println!("{:?}", record.value),
+///         Err(missed) if missed.is_passing() => eprintln!("{missed}"),
+///         Err(error) => break error,
+///     }
+/// };
+/// assert!(matches!(error, seamlog::ConsumeError::TopicDeleted { .. }));
+/// # Ok(()) });
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ConsumeError {
     /// Retention deleted the records `from..start` before they were read. The consumer reports this

@@ -1,5 +1,5 @@
 //! Runs the examples of this documentation against the cluster whose `client.toml` is named by
-//! `SEAM_EXAMPLES`. Use a cluster that is there only for them: they drain its nodes and change
+//! `SEAM_EXAMPLES`. Use a cluster that is there only for them: they remove its node 4 and change
 //! metad's members.
 
 use crate::{Client, ClientConfig, Record, TopicConfig};

@@ -5,6 +5,9 @@
 //! reconnects after failures. Its errors ([`SendError`], [`ConsumeError`], [`Error`]) name the
 //! cause and say whether a write may have taken effect.
 //!
+//! In the examples, `client` is a [`Client`], and `topic` names a topic whose only range holds the
+//! values `a`, `b` and `c`.
+//!
 //! The crate `client-core` makes the decisions; this crate does the I/O.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
@@ -48,7 +51,18 @@ pub use record::{Ack, ConsumedRecord};
 pub use seam_transport::TlsPaths;
 pub use seam_transport::quic::QuicConfig;
 /// Sets up logs and traces from environment variables, for programs without a tracer provider.
-pub use seam_transport::telemetry;
+///
+/// ```
+/// # seamlog::example::run(async |_, _| {
+/// use seamlog::telemetry::{TelemetryError, TelemetryGuard, has_collector, init};
+/// let guard: Result<TelemetryGuard, TelemetryError> = init("billing", "billing-1");
+/// tracing::info!(exports_traces = has_collector(), "started");
+/// guard?.shutdown().await;
+/// # Ok(()) });
+/// ```
+pub mod telemetry {
+    pub use seam_transport::telemetry::{TelemetryError, TelemetryGuard, has_collector, init};
+}
 pub use seam_wire::batch::Compression;
 pub use seam_wire::health::{
     CheckAnswer, CheckFor, ClusterHealth, CopyCondition, CopyHealth, HealthState, HolderInfo,

@@ -32,6 +32,14 @@ macro_rules! counters {
 counters! {
     /// Totals over all producers and consumers of a client since it was created. They include the
     /// entries that group members write to their group's log and read from it.
+    ///
+    /// ```
+    /// # seamlog::example::run(async |client, _| {
+    /// let metrics = client.metrics();
+    /// assert_eq!((metrics.records_acked, metrics.records_failed), (3, 0));
+    /// println!("an ack took {} µs on average", metrics.ack_wait_us / metrics.batches_acked);
+    /// # Ok(()) });
+    /// ```
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
     #[non_exhaustive]
     pub struct ClientMetrics {

@@ -23,16 +23,19 @@ pub struct SendError {
 
 impl SendError {
     /// Creates the error for a record that was not written and that a retry cannot help.
+    #[doc(hidden)]
     pub fn refused(code: ErrorCode, detail: impl Into<String>) -> Self {
         WireError::refused(code, detail).into()
     }
 
     /// Creates the error for a record that was not written but may succeed later.
+    #[doc(hidden)]
     pub fn retry(code: ErrorCode, detail: impl Into<String>) -> Self {
         WireError::retry(code, detail).into()
     }
 
     /// Creates the retryable error for a record that may have been written.
+    #[doc(hidden)]
     pub fn unknown(code: ErrorCode, detail: impl Into<String>) -> Self {
         WireError::unknown(code, detail).into()
     }

@@ -9,6 +9,19 @@ use seam_wire::health::{CheckFor, ClusterHealth, NodeCheck};
 impl Admin {
     /// Returns how many segments lack copies and why, the affected ranges, all nodes, and how much
     /// is left to copy. It lists no single segments.
+    ///
+    /// ```
+    /// # seamlog::example::run(async |client, _| {
+    /// use seamlog::{ClusterHealth, CopyHealth, HealthState, RangeHealth};
+    /// let ClusterHealth { copies, ranges, .. } = client.admin().health().await?;
+    /// if let CopyHealth { state: HealthState::Healing, bytes_left, .. } = copies {
+    ///     println!("{bytes_left} bytes are left to copy");
+    /// }
+    /// for RangeHealth { range, missing, .. } in ranges {
+    ///     println!("range {range} lacks copies on {missing:?}");
+    /// }
+    /// # Ok(()) });
+    /// ```
     pub async fn health(&self) -> Result<ClusterHealth, Error> {
         self.read("cluster health", AdminRequest::Health).await
     }
@@ -16,6 +29,18 @@ impl Admin {
     /// Asks whether the node with this id may be stopped or wiped now. Topics with a single copy on
     /// the node prevent a wipe, but not a stop. Two callers can each get a yes for nodes that must
     /// not go together; [`Self::reserve_node`] prevents that.
+    ///
+    /// ```
+    /// # seamlog::example::run(async |client, _| {
+    /// use seamlog::{CheckAnswer, CheckFor, NodeCheck};
+    /// let NodeCheck { answer, reasons, .. } = client.admin().check_node(1, CheckFor::Wipe).await?;
+    /// println!("{answer:?}: {reasons:?}");
+    /// if client.admin().reserve_node(1, CheckFor::Stop).await?.answer == CheckAnswer::Yes {
+    ///     println!("segd-1 may be stopped now");
+    /// }
+    /// client.admin().release_node(1).await?;
+    /// # Ok(()) });
+    /// ```
     pub async fn check_node(&self, node: u32, purpose: CheckFor) -> Result<NodeCheck, Error> {
         let check = AdminChange::CheckNode {
             node: NodeId(node),
@@ -48,6 +73,15 @@ impl Admin {
     /// the node. Until then [`Self::drain_node`] with `false` cancels it.
     ///
     /// Fails if a topic would have fewer nodes than replicas.
+    ///
+    /// ```
+    /// # seamlog::example::run(async |client, _| {
+    /// client.admin().drain_node(4, true).await?;
+    /// client.admin().remove_node(4).await?;
+    /// let nodes = client.admin().list_nodes().await?;
+    /// assert!(nodes.iter().all(|node| node.id != 4 || node.leaving));
+    /// # Ok(()) });
+    /// ```
     pub async fn remove_node(&self, node: u32) -> Result<(), Error> {
         let change = AdminChange::RemoveNode { node: NodeId(node) };
         self.change(&format!("remove node {node}"), change).await

@@ -16,6 +16,19 @@ impl Admin {
     /// Allows the metad with the certificate `name` to join from `addr` (`host:port`). It gets its
     /// vote once it runs and has caught up; this call does not wait for that. Fails if the log is
     /// in etcd, or if a different member has the name or the address.
+    ///
+    /// ```
+    /// # seamlog::example::run(async |client, _| {
+    /// use seamlog::{MemberInfo, MemberState, Status};
+    /// client.admin().add_member("metad-9", "127.0.0.1:7109").await?;
+    /// let Status { leader, .. } = client.admin().status().await?;
+    /// for MemberInfo { name, state, .. } in client.admin().list_members().await? {
+    ///     println!("{name}: {}, healthy: {}", state.as_str(), state.is_healthy());
+    ///     assert_eq!(state == MemberState::Leader, name == leader);
+    /// }
+    /// client.admin().remove_member("metad-9").await?;
+    /// # Ok(()) });
+    /// ```
     pub async fn add_member(&self, name: &str, addr: &str) -> Result<(), Error> {
         let member = MemberAddr {
             name: name.to_owned(),

@@ -21,26 +21,29 @@ use seam_wire::loss::{LossConsent, SealedLoss};
 use seam_wire::topic::{TopicConfig, validate_user_name};
 use seam_wire::{Certainty, ErrorCode, NodeId, SegmentId, WireError};
 use serde::de::DeserializeOwned;
-use std::time::{Duration, Instant};
 use tonic::Code;
 
 /// A handle for administering a cluster. It is cheap to clone. Each call ends within the client's
 /// `request_timeout_ms`. Calls that name a missing topic fail with `UnknownTopic`.
 ///
-/// ```no_run
-/// # async fn example() -> Result<(), seamlog::Error> {
-/// use seamlog::{Client, ClientConfig, TopicConfig};
-///
-/// let client = Client::connect(ClientConfig::load("client.toml")?)?;
+/// ```
+/// # seamlog::example::run(async |client, _| {
+/// use seamlog::{AckMode, AlterTopic, Anticipation, Placement, TopicConfig, is_internal};
 /// let admin = client.admin();
-/// let config = TopicConfig { segment_bytes: 4 << 20, ..TopicConfig::default() };
-/// let topic = admin.create_topic("events", config).await?;
-/// println!("{} ranges", topic.ranges.len());
-/// for roll in admin.roll_history("events", 10).await? {
-///     println!("{} -> {} at {}", roll.segment, roll.next, roll.end);
+/// let config = TopicConfig { ranges: 2, ack: AckMode::Replicated, ..Default::default() };
+/// config.validate()?;
+/// let created = admin.create_topic("clicks", config).await?;
+/// let found = admin.create_topic_if_missing("clicks", TopicConfig::default()).await?;
+/// assert_eq!((found.id, found.config.ranges), (created.id, 2));
+///
+/// let (placement, anticipation) = (Some(Placement::Sticky), Some(Anticipation::AtOpen));
+/// let patch = AlterTopic { placement, anticipation, ..Default::default() };
+/// assert_eq!(admin.alter_topic("clicks", patch).await?.config.placement, Placement::Sticky);
+/// for info in admin.list_topics().await?.iter().filter(|info| !is_internal(&info.name)) {
+///     println!("{}", info.name);
 /// }
-/// # Ok(())
-/// # }
+/// admin.delete_topic("clicks").await?;
+/// # Ok(()) });
 /// ```
 #[derive(Clone, Debug)]
 pub struct Admin {
@@ -142,12 +145,42 @@ impl Admin {
     }
 
     /// Returns a topic with its settings, ranges and segments.
+    ///
+    /// ```
+    /// # seamlog::example::run(async |client, topic| {
+    /// use seamlog::*;
+    /// let info: TopicInfo = client.admin().describe_topic(topic).await?;
+    /// let range: &RangeInfo = &info.ranges[0];
+    /// assert_eq!(range.chain().last(), range.head());
+    /// for SegmentInfo { copies: SegmentCopies { holders, .. }, recovery, .. } in info.segments() {
+    ///     for HolderInfo { node, condition } in holders {
+    ///         println!("node {node} has a good copy: {}", CopyCondition::is_good(*condition));
+    ///     }
+    ///     if let Some(RecoveryInfo { agent, .. }) = recovery {
+    ///         println!("node {agent} has run a recovery");
+    ///     }
+    /// }
+    /// # Ok(()) });
+    /// ```
     pub async fn describe_topic(&self, name: &str) -> Result<TopicInfo, Error> {
         let query = AdminRequest::DescribeTopic(name.into());
         self.read(&format!("describe topic {name:?}"), query).await
     }
 
     /// Returns all segd nodes sorted by id, including dead ones.
+    ///
+    /// ```
+    /// # seamlog::example::run(async |client, _| {
+    /// use seamlog::{NodeCopies, NodeInfo, NodeOrphans};
+    /// for node in client.admin().list_nodes().await? {
+    ///     let NodeInfo { name, copies: NodeCopies { held, .. }, .. } = node;
+    ///     println!("{name} holds {held} copies");
+    /// }
+    /// for NodeOrphans { node, segments, .. } in client.admin().list_orphans().await? {
+    ///     assert!(segments.is_empty(), "{node} has orphans");
+    /// }
+    /// # Ok(()) });
+    /// ```
     pub async fn list_nodes(&self) -> Result<Vec<NodeInfo>, Error> {
         self.read("list nodes", AdminRequest::ListNodes).await
     }
@@ -161,6 +194,24 @@ impl Admin {
 
     /// Asks the head segment of one range, or of all ranges for `None`, to roll to its successor
     /// now. Returns the ids of these heads without waiting for the rolls.
+    ///
+    /// ```
+    /// # seamlog::example::run(async |client, topic| {
+    /// use seamlog::{Offset, RollAnnouncement, RollRecord, RollRecovery};
+    /// client.admin().roll_topic(topic, None).await?;
+    /// while client.admin().roll_history(topic, 1).await?.is_empty() {
+    ///     tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+    /// }
+    /// let (roll, trace): (RollRecord, _) = client.admin().traced_rolls(topic, 1).await?[0];
+    /// assert_eq!(roll.end, Offset(3));
+    /// println!("announced in {} µs, trace {trace:?}", roll.announce_us());
+    /// if let Some(RollRecovery { work_us, .. }) = roll.recovery {
+    ///     println!("recovered in {work_us} µs");
+    /// } else if let Some(RollAnnouncement { fill, hard, .. }) = roll.stats.announced {
+    ///     println!("announced at {fill} of {hard}");
+    /// }
+    /// # Ok(()) });
+    /// ```
     pub async fn roll_topic(
         &self,
         name: &str,
@@ -175,6 +226,16 @@ impl Admin {
     /// The range with index `range` continues in a new segment, and readers are told of the gap.
     ///
     /// Fails unless `segment` is the head of the range and [`RangeInfo::stuck`] is set.
+    ///
+    /// ```
+    /// # seamlog::example::run(async |client, topic| {
+    /// let range = client.admin().describe_topic(topic).await?.ranges.remove(0);
+    /// match client.admin().accept_loss(topic, 0, range.head().unwrap().id).await {
+    ///     Ok(seamlog::AcceptedLoss { candidate, .. }) => println!("continues in {candidate}"),
+    ///     Err(refusal) => assert_eq!(range.stuck, None, "{refusal}"),
+    /// }
+    /// # Ok(()) });
+    /// ```
     pub async fn accept_loss(
         &self,
         name: &str,
@@ -192,6 +253,19 @@ impl Admin {
 
     /// Lists the sealed records of the range with index `range` that no live node can read. The
     /// answer only counts the segments that nodes are still searching, or that do not fit into it.
+    ///
+    /// ```
+    /// # seamlog::example::run(async |client, topic| {
+    /// use seamlog::{LossConsent, SealedLoss, SegmentLoss};
+    /// let SealedLoss { segments, code, .. } = client.admin().sealed_loss(topic, 0).await?;
+    /// for SegmentLoss { segment, holes } in &segments {
+    ///     println!("segment {segment} lacks {holes:?}");
+    /// }
+    /// let consent = LossConsent { code, also_absent: Vec::new() };
+    /// let accepted = client.admin().accept_sealed_loss(topic, 0, consent).await;
+    /// assert!(accepted.is_err(), "this topic has lost nothing");
+    /// # Ok(()) });
+    /// ```
     pub async fn sealed_loss(&self, name: &str, range: u32) -> Result<SealedLoss, Error> {
         let query = AdminRequest::SealedLoss {
             name: name.into(),
@@ -244,13 +318,6 @@ impl Admin {
     pub async fn status(&self) -> Result<Status, Error> {
         let answer = self.meta().status(seam_grpc::StatusRequest {}).await;
         answer.map_err(|error| read_error("status", error))
-    }
-
-    /// Returns the round-trip time of one [`Self::status`] call.
-    pub async fn ping(&self) -> Result<Duration, Error> {
-        let started = Instant::now();
-        self.status().await?;
-        Ok(started.elapsed())
     }
 }
 

@@ -27,6 +27,19 @@ pub enum ReadFrom {
 }
 
 /// Configures a [`Consumer`].
+///
+/// ```
+/// # seamlog::example::run(async |client, topic| {
+/// let builder = client.consumer(topic).from(seamlog::ReadFrom::Last(1)).max_buffer_bytes(1 << 20);
+/// let mut alone = builder.clone().range(0).follow(false).build().await?;
+/// assert_eq!(alone.next().await.unwrap()?.value.unwrap(), "c");
+/// assert!(alone.next().await.is_none());
+///
+/// let mut member = builder.group("newest").build().await?;
+/// assert_eq!(member.next().await.unwrap()?.value.unwrap(), "c");
+/// member.close().await?;
+/// # Ok(()) });
+/// ```
 #[derive(Clone, Debug)]
 #[must_use = "a builder does nothing until it is built"]
 pub struct ConsumerBuilder {

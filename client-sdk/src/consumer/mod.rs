@@ -88,6 +88,19 @@ impl Iterator for BatchCursor {
 }
 
 /// Reads a topic batch by batch. This is the fast way for programs that copy or count records.
+///
+/// ```
+/// # seamlog::example::run(async |client, topic| {
+/// use seamlog::{ConsumedBatch, ConsumerBuilder, Offset, ReadFrom};
+/// let builder: ConsumerBuilder = client.consumer(topic);
+/// let mut batches = builder.build_batches().await?;
+/// batches.pause(0)?;
+/// batches.seek(0, ReadFrom::Offset(Offset(2)))?;
+/// batches.resume(0)?;
+/// let batch: ConsumedBatch = batches.next().await.unwrap()?;
+/// assert_eq!((batch.first, batch.records()?.len()), (Offset(2), 1));
+/// # Ok(()) });
+/// ```
 #[derive(Debug)]
 pub struct BatchConsumer(TopicReader);
 
@@ -111,22 +124,24 @@ impl Stream for BatchConsumer {
 /// connection it resumes behind the last delivered record. Every error ends the consumer except
 /// the [passing](ConsumeError::is_passing) ones, which report missed or unavailable records.
 ///
-/// ```no_run
-/// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
-/// use seamlog::{Client, ClientConfig, ReadFrom};
-///
-/// let client = Client::connect(ClientConfig::load("client.toml")?)?;
-/// let builder = client.consumer("events").from(ReadFrom::Earliest).follow(false);
-/// let mut consumer = builder.build().await?;
-/// while let Some(record) = consumer.next().await {
-///     let record = record?;
-///     println!("{}/{}: {:?}", record.range, record.offset, record.value);
-/// }
-/// # Ok(())
-/// # }
-/// ```
-///
 /// The consumer also implements [`Stream`].
+///
+/// ```
+/// # seamlog::example::run(async |client, topic| {
+/// use seamlog::{ConsumedRecord, Offset, ReadFrom};
+/// let mut consumer = client.consumer(topic).build().await?;
+/// let record: ConsumedRecord = consumer.next().await.unwrap()?;
+/// assert_eq!((&*record.topic, record.range, record.offset), (topic, 0, Offset(0)));
+///
+/// for range in 0..consumer.ranges() {
+///     consumer.pause(range)?;
+/// }
+/// consumer.resume(0)?;
+/// assert_eq!(consumer.next().await.unwrap()?.value.unwrap(), "b");
+/// consumer.seek(0, ReadFrom::Earliest)?;
+/// assert_eq!(consumer.next().await.unwrap()?.value.unwrap(), "a");
+/// # Ok(()) });
+/// ```
 pub struct Consumer {
     /// Yields the decoded batches of all ranges that the consumer reads.
     reader: TopicReader,

@@ -16,6 +16,19 @@ pub const MAX_IN_FLIGHT: usize = REMEMBERED_BATCHES;
 const MAX_DEADLINE: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// Configures a [`Producer`].
+///
+/// ```
+/// # seamlog::example::run(async |client, topic| {
+/// use seamlog::{Compression, MAX_IN_FLIGHT, Record};
+/// use std::time::Duration;
+/// let producer = client.producer(topic).range(0).trace_share(0.01)
+///     .linger(Duration::from_millis(5)).deadline(Duration::from_secs(60))
+///     .compression(Compression::Lz4).max_batch_bytes(256 << 10)
+///     .max_in_flight(MAX_IN_FLIGHT).max_buffer_bytes(8 << 20)
+///     .build().await?;
+/// producer.submit(Record::new("d")).await?;
+/// # Ok(()) });
+/// ```
 #[derive(Clone)]
 #[must_use = "a builder does nothing until it is built"]
 pub struct ProducerBuilder {
@@ -118,6 +131,18 @@ impl ProducerBuilder {
     /// Sets the callback for the outcomes of [`Producer::send_due`]. It runs on the task of the
     /// record's range and must not block. If it panics or the runtime shuts down, the producer
     /// closes that range and reports no more of the range's outcomes.
+    ///
+    /// ```
+    /// # seamlog::example::run(async |client, topic| {
+    /// use seamlog::{Completion, Producer, Record};
+    /// let (sender, outcomes) = std::sync::mpsc::channel();
+    /// let report = move |outcome: Completion| drop(sender.send(outcome));
+    /// let producer: Producer = client.producer(topic).on_complete(report).build().await?;
+    /// producer.send_due(Record::new("d"), std::time::Instant::now(), 7)?;
+    /// producer.close().await?;
+    /// assert_eq!(outcomes.try_recv()?.token, 7);
+    /// # Ok(()) });
+    /// ```
     pub fn on_complete(mut self, callback: impl Fn(Completion) + Send + Sync + 'static) -> Self {
         self.on_complete = Some(Arc::new(callback));
         self

@@ -6,6 +6,19 @@ use thiserror::Error;
 
 /// The failed records that [`flush`](crate::Producer::flush) or
 /// [`close`](crate::Producer::close) found. Their handles say which records they are.
+///
+/// ```
+/// # seamlog::example::run(async |client, topic| {
+/// use seamlog::{ErrorCode, Record, SendError};
+/// let producer = client.producer(topic).build().await?;
+/// producer.submit(Record::new("small"));
+/// producer.submit(Record::new(vec![0; 2 << 20]));
+/// let error = producer.close().await.unwrap_err();
+/// assert_eq!((error.failed, error.uncertain), (1, 0));
+/// let cause: SendError = error.last;
+/// assert!(cause.code == ErrorCode::BatchTooLarge && cause.is_definite());
+/// # Ok(()) });
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("{failed} record(s) failed, of which {uncertain} may have been written; the last: {last}")]
 pub struct FlushError {

@@ -37,19 +37,19 @@ use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
 /// Once its topic is deleted, each record fails with [`ErrorCode::TopicDeleted`]. A new topic of
 /// the same name needs a new producer.
 ///
-/// ```no_run
-/// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
-/// use seamlog::{Client, ClientConfig, Record};
-/// use std::time::Duration;
+/// ```
+/// # seamlog::example::run(async |client, topic| {
+/// use seamlog::{Ack, Offset, Record, SendHandle};
+/// let producer = client.producer(topic).build().await?;
+/// let record = Record::new("d").key("user-7").header("source", "web").timestamp_ms(1_000);
+/// let handle: SendHandle = producer.send(record).await?;
+/// assert_eq!(handle.await?, Ack { range: 0, offset: Offset(3) });
 ///
-/// let client = Client::connect(ClientConfig::load("client.toml")?)?;
-/// let producer = client.producer("events").linger(Duration::from_millis(2)).build().await?;
-/// let handle = producer.send(Record::new("hello").key("user-7")).await?;
-/// let ack = handle.await?;
-/// println!("range {} offset {}", ack.range, ack.offset);
+/// producer.submit(Record::new("e"));
+/// producer.flush().await?;
+/// assert_eq!((producer.ranges(), producer.buffered_bytes()), (1, 0));
 /// producer.close().await?;
-/// # Ok(())
-/// # }
+/// # Ok(()) });
 /// ```
 #[derive(Clone)]
 pub struct Producer {

@@ -17,7 +17,6 @@ async fn queries_return_what_metad_answers() {
     let topics = admin.list_topics().await.unwrap();
     assert!(topics.iter().map(|topic| &topic.name).eq(["a", "b"]));
     assert_eq!(admin.status().await.unwrap().term, 3);
-    assert!(admin.ping().await.unwrap().as_nanos() > 0);
     assert_eq!(
         admin.roll_history(TOPIC, 1).await.unwrap()[0].gate.gate_us,
         77

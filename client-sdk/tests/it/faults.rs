@@ -294,3 +294,22 @@ async fn a_producer_whose_runtime_has_shut_down_refuses_records() {
     in_time(producer.close()).await.unwrap();
     assert_eq!(producer.buffered_bytes(), 0);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn flush_tells_each_clone_of_a_failure_once() {
+    let cluster = Cluster::start(1, 1).await;
+    cluster.on_append(|count| if count == 0 { Fate::Bad } else { Fate::Written });
+    let client = cluster.client();
+    let producer = start_producer(client.producer(TOPIC).linger(Duration::from_secs(20))).await;
+    let clone = producer.clone();
+    producer.submit(Record::new("a"));
+    producer.submit(Record::new("b"));
+    let error = producer.flush().await.unwrap_err();
+    assert_eq!((error.failed, error.uncertain), (2, 0));
+    assert_failed(&error.last, ErrorCode::BadBatch, Definite);
+    producer.submit(Record::new("c"));
+    producer.flush().await.unwrap();
+    assert_eq!(clone.close().await, Err(error));
+    let metrics = client.metrics();
+    assert_eq!((metrics.records_failed, metrics.records_acked), (2, 1));
+}

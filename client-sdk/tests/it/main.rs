@@ -10,6 +10,7 @@ mod double;
 mod faults;
 mod groups;
 mod helpers;
+mod pause;
 mod produce;
 mod refusals;
 mod seek;

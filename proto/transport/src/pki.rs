@@ -150,7 +150,16 @@ fn ca_params(name: &str) -> Result<CertificateParams, PkiError> {
 }
 
 fn leaf_params(name: &str, role: Role, expiry: SystemTime) -> Result<CertificateParams, PkiError> {
-    let names = [name, role.as_str(), "localhost", "127.0.0.1", "::1"];
+    // Like a certificate of a company's CA, it begins with a host name.
+    let host = format!("{name}.localhost");
+    let names = [
+        host.as_str(),
+        name,
+        role.as_str(),
+        "localhost",
+        "127.0.0.1",
+        "::1",
+    ];
     let mut names = Vec::from(names.map(str::to_owned));
     names.dedup();
     let mut params = CertificateParams::new(names)?;

@@ -27,6 +27,7 @@ macro_rules! choice {
 
         impl $name {
             /// The word and the meaning of each variant, in declaration order.
+            #[doc(hidden)]
             pub const WORDS: &[(&str, &str)] = &[$(($word, concat!($($meaning),+).trim_ascii())),+];
         }
 

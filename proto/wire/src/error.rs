@@ -58,10 +58,12 @@ pub enum ErrorCode {
 impl ErrorCode {
     /// Returns true for `NotPrimary`, `UnknownSegment` and `Fenced`. They are about the addressed
     /// segment and not about the request, which may succeed at the range's current head.
+    #[doc(hidden)]
     pub fn refers_to_segment(self) -> bool {
         matches!(self, Self::NotPrimary | Self::UnknownSegment | Self::Fenced)
     }
 
+    #[doc(hidden)]
     pub fn is_unknown_topic_or_range(self) -> bool {
         matches!(self, Self::UnknownTopic | Self::UnknownRange)
     }
@@ -118,6 +120,7 @@ pub struct WireError {
 
 impl WireError {
     /// Creates an error for a request that had no effect and that a retry cannot help.
+    #[doc(hidden)]
     pub fn refused(code: ErrorCode, detail: impl Into<String>) -> Self {
         WireError {
             code,
@@ -128,6 +131,7 @@ impl WireError {
     }
 
     /// Creates an error for a request that had no effect and may succeed later or elsewhere.
+    #[doc(hidden)]
     pub fn retry(code: ErrorCode, detail: impl Into<String>) -> Self {
         WireError {
             retryable: true,
@@ -136,6 +140,7 @@ impl WireError {
     }
 
     /// Creates the final error for a read at `wanted`, which lies below the log start `start`.
+    #[doc(hidden)]
     pub fn trimmed(wanted: Offset, start: Offset) -> Self {
         let detail = format!(
             "offset {wanted} was deleted by retention; the log starts at {start}, \
@@ -146,6 +151,7 @@ impl WireError {
 
     /// Creates an error for a request that may have taken effect. It is retryable, because an
     /// idempotent producer cannot write a batch twice.
+    #[doc(hidden)]
     pub fn unknown(code: ErrorCode, detail: impl Into<String>) -> Self {
         WireError {
             certainty: Certainty::Indeterminate,

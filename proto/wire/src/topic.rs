@@ -115,6 +115,7 @@ pub enum TopicConfigError {
 
 impl TopicConfig {
     /// Returns the quorum sizes of the topic's segments.
+    #[doc(hidden)]
     pub fn quorum(&self) -> Quorum {
         Quorum {
             replicas: self.replicas.into(),
@@ -124,6 +125,7 @@ impl TopicConfig {
 
     /// Returns the age at which a segment with records rolls; 0 means no limit. Retention deletes
     /// whole segments, so none spans more than a tenth of `retention_ms`, or 5 s if that is more.
+    #[doc(hidden)]
     pub fn roll_age_ms(&self) -> u64 {
         let for_retention = (self.retention_ms / 10).max(5_000);
         match (self.max_age_ms, self.retention_ms) {

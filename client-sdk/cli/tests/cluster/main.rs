@@ -19,6 +19,7 @@ mod loss;
 mod members;
 mod metad_paused;
 mod moves;
+mod names;
 mod on_etcd;
 mod recoveries;
 mod repairs;

@@ -87,10 +87,12 @@ pub enum QuicConfigError {
 }
 
 impl QuicConfig {
+    #[doc(hidden)]
     pub fn open_timeout(&self) -> Duration {
         Duration::from_millis(self.open_timeout_ms)
     }
 
+    #[doc(hidden)]
     pub fn handshake_timeout(&self) -> Duration {
         Duration::from_millis(self.handshake_timeout_ms)
     }
@@ -98,6 +100,7 @@ impl QuicConfig {
     /// Returns a copy with the given stream window and no connection window. Streams that nobody
     /// reads then cannot stall the others.
     #[must_use]
+    #[doc(hidden)]
     pub fn with_independent_streams(&self, stream_window_bytes: u64) -> QuicConfig {
         QuicConfig {
             stream_window_bytes,
@@ -107,6 +110,7 @@ impl QuicConfig {
     }
 
     /// Returns the first setting that is out of its bounds as an error.
+    #[doc(hidden)]
     pub fn validate(&self) -> Result<(), QuicConfigError> {
         self.mistakes().into_iter().next().map_or(Ok(()), Err)
     }

@@ -110,6 +110,7 @@ macro_rules! topic_settings {
 
         impl TopicConfig {
             /// The description of each field, in declaration order.
+            #[doc(hidden)]
             pub const SETTINGS: &[TopicSetting] = &[$(TopicSetting {
                 name: stringify!($name),
                 flag: $flag,
@@ -130,9 +131,11 @@ macro_rules! topic_settings {
 
         impl AlterTopic {
             /// The names of the settings that can change after a topic is created.
+            #[doc(hidden)]
             pub const SETTINGS: &[&str] = &[$(stringify!($name)),*];
 
             /// Returns `config` with these changes, without validating it.
+            #[doc(hidden)]
             pub fn applied_to(&self, config: &TopicConfig) -> TopicConfig {
                 TopicConfig { $($name: self.$name.unwrap_or(config.$name),)* ..config.clone() }
             }
