@@ -18,6 +18,10 @@ seam_transport::metric_struct! {
         pub segments_unreadable: Gauge,
         /// Sealed segments that need another holder while no node can become one
         pub segments_blocked: Gauge,
+        /// Under-replicated segments whose repair fails again and again
+        pub segments_failing: Gauge,
+        /// Losses of records that `seam status` shows and no operator has acknowledged
+        pub losses_unacknowledged: Gauge,
         /// Sealed segments with a copy that is moving to another node
         pub segments_moving: Gauge,
         /// Size of the copies that are still to be made
@@ -49,6 +53,8 @@ pub fn register(registry: &Registry, engine: Arc<Engine>) {
         set(&metrics.segments_sealed, copies.sealed);
         set(&metrics.segments_unreadable, copies.unreadable);
         set(&metrics.segments_blocked, copies.blocked);
+        set(&metrics.segments_failing, copies.failing);
+        set(&metrics.losses_unacknowledged, health.losses.len());
         set(&metrics.segments_moving, copies.moving);
         set(&metrics.repair_bytes_left, copies.bytes_left);
         set(

@@ -301,6 +301,9 @@ fn log_event(command: &Command, outcome: &Outcome) {
             tracing::info!(node = %node.id, incarnation = %node.incarnation, "a node registered");
         }
         Command::RaiseLevel(level) => tracing::info!(?level, "the format level is set"),
+        Command::RecordShortened { segment, node, .. } => {
+            tracing::error!(%segment, %node, "acknowledged records are lost; see `seam status`");
+        }
         Command::KeepOrphan { segment, node } => {
             tracing::error!(%segment, %node, "a node keeps a segment; see `seam nodes orphans`");
         }

@@ -115,7 +115,7 @@ impl Metadata for NodesService {
         // The reservation keeps two nodes from each relying on the other.
         let request = AdminChange::CheckNode {
             node,
-            purpose: CheckFor::Wipe,
+            purpose: CheckFor::QuickWipe,
             reserve: true,
         };
         match engine.ask(|reply| Input::Admin { request, reply }).await {

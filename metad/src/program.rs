@@ -37,7 +37,11 @@ fn run(args: Args) -> anyhow::Result<()> {
             seam_transport::install_default();
             return crate::found_again::run(&config, args.from_node).await;
         }
-        let (telemetry, stop) = seam_transport::service::init("metad", &config.name)?;
+        let (telemetry, stop) = seam_transport::service::init(
+            "metad",
+            &config.name,
+            seam_transport::service::STOP_LIMIT,
+        )?;
         let outcome = Metad::start(config).await?.run_until(stop).await;
         telemetry.shutdown().await;
         Ok(outcome?)

@@ -101,6 +101,7 @@ pub fn cluster_health(guard: &EngineGuard<'_>) -> ClusterHealth {
         ranges: planner.unhealthy_ranges(now, meta),
         range_count: meta.topics().map(|topic| topic.ranges.len() as u64).sum(),
         unprotected: unprotected.map(|topic| topic.name).collect(),
+        losses: planner.losses(meta),
     }
 }
 

@@ -19,7 +19,8 @@ struct Args {
 #[tokio::main]
 pub async fn main() -> anyhow::Result<()> {
     let config: RouterConfig = seam_transport::config::load_toml(Args::parse().config)?;
-    let (telemetry, stop) = seam_transport::service::init("router", &config.name)?;
+    let (telemetry, stop) =
+        seam_transport::service::init("router", &config.name, seam_transport::service::STOP_LIMIT)?;
     let failure = format!("{} cannot start", config.name);
     let server = Server::start(config).await.context(failure)?;
     let start_again = tokio::select! {

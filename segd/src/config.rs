@@ -62,6 +62,9 @@ pub struct SegdLimits {
     pub history_sync_ms: u64,
     /// Milliseconds between two attempts to start with a damaged journal.
     pub journal_retry_ms: u64,
+    /// Milliseconds that a clean stop may take after SIGTERM. Then the process exits anyway, which
+    /// counts as a crash.
+    pub stop_ms: u64,
     /// How many bytes of each open segment's newest records stay in memory for readers. Records
     /// that are not yet in the segment file stay even beyond this.
     pub cache_bytes: usize,
@@ -83,8 +86,11 @@ pub struct SegdLimits {
     pub close_delay_ms: u64,
     /// The interval at which the node looks for deleted segment files, in milliseconds.
     pub folder_check_ms: u64,
-    /// How fast the node reads its closed copies to find damage, in bytes per second; 0 turns this
-    /// scrub off. The default reads a terabyte in six days.
+    /// The scrub reads every copy and replica at least once in this many milliseconds of running,
+    /// to find damage. It reads as fast as that requires. 0 turns the scrub off.
+    pub scrub_period_ms: u64,
+    /// The scrub reads at least this many bytes per second, so a small node needs less than the
+    /// period.
     pub scrub_bytes_per_s: u64,
     /// The pause before each pass of the scrub over all copies, in milliseconds.
     pub scrub_pause_ms: u64,
@@ -122,6 +128,7 @@ impl Default for SegdLimits {
             input_queue: 8192,
             history_sync_ms: 5000,
             journal_retry_ms: 2000,
+            stop_ms: 20_000,
             cache_bytes: 8 << 20,
             tail_chunk_bytes: 256 << 10,
             sync_bytes: 16 << 20,
@@ -130,6 +137,7 @@ impl Default for SegdLimits {
             write_step_ms: 25,
             close_delay_ms: 500,
             folder_check_ms: 20_000,
+            scrub_period_ms: 14 * 24 * 3_600_000,
             scrub_bytes_per_s: 2 << 20,
             scrub_pause_ms: 30_000,
             part_keep_ms: 3_600_000,

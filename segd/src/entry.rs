@@ -41,8 +41,10 @@ pub enum Content {
     Header(SegmentSpec),
     /// The segment's start offset, and the producer table at that offset.
     Start { start: Offset, table: TableSnapshot },
-    /// One batch with the offsets `base..next`.
+    /// One batch with the offsets `base..next`. When the node stored it, it knew the records below
+    /// `committed` as acknowledged.
     Batch {
+        committed: Offset,
         base: Offset,
         next: Offset,
         batch: Bytes,
@@ -112,14 +114,22 @@ pub fn encode(segment: SegmentId, write: &Write) -> Vec<RawEnvelope> {
             let kind = EnvelopeKind::Fence;
             return vec![wrap(kind, segment, Offset(0), *epoch, Bytes::new())];
         }
-        Write::Records { epoch, payload, .. } => {
+        Write::Records {
+            committed, payload, ..
+        } => {
             let envelopes = batch::split(payload.clone()).map(|batch| {
                 let batch = batch.expect("R2: the core has checked these batches");
                 let header = batch::BatchHeader::parse(&batch).expect("`split` has parsed it");
                 let base = header.base_offset;
                 RawEnvelope {
                     records: Some((base, header.next_offset())),
-                    ..wrap(EnvelopeKind::Batch, segment, base, *epoch, batch)
+                    ..wrap(
+                        EnvelopeKind::Batch,
+                        segment,
+                        base,
+                        Epoch(committed.0),
+                        batch,
+                    )
                 }
             });
             return envelopes.collect();
@@ -221,6 +231,7 @@ pub fn decode(bytes: &Bytes) -> Result<(SegmentId, Content, usize), EntryError> 
                 });
             }
             Content::Batch {
+                committed: Offset(envelope.epoch.0),
                 base,
                 next: header.next_offset(),
                 batch: body,

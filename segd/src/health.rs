@@ -16,6 +16,9 @@ pub struct NodeHealth {
     pub load: Mutex<Load>,
     /// The state of each copy. The node loop writes it, and heartbeats list it.
     pub copies: Mutex<segd_core::inventory::CopyList>,
+    /// The lagging followers of this node's heads, as the node loop last published them.
+    pub lagging: Mutex<Vec<(seam_wire::SegmentId, seam_wire::NodeId)>>,
+    pub silent_peers: Mutex<crate::silent_peers::SilentPeers>,
     /// Set when a disk write or sync has failed. Only a restart clears it.
     pub disk_failed: AtomicBool,
     /// The journal's unfinished writes. Set when the node loop starts.

@@ -6,7 +6,7 @@ use crate::node_loop::NodeEvent;
 use seam_transport::meta_client::MetaError;
 use seam_wire::codec;
 use seam_wire::copies::{CopyOrder, Inventory, MAX_INVENTORY_COPIES};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 use tokio::time::Instant;
 
 /// When a heartbeat was sent, by two clocks. The monotonic one may stand still while the machine is
@@ -37,14 +37,20 @@ impl MetadLink {
     /// Returns the inventory for the next heartbeat, and counts its content as told. If the
     /// heartbeat is not sent, the session must therefore end.
     pub(crate) fn inventory(&self) -> Inventory {
+        let patience = Duration::from_millis(self.config.limits.heartbeat_ms) * 3 / 2;
         let mut inventory = Inventory {
+            silent_peers: self.health.silent_peers.lock().look(patience),
+            lagging: self.health.lagging.lock().clone(),
             disk_bytes: self.home.total_bytes().unwrap_or(0),
             ..Inventory::default()
         };
+        inventory.lagging.truncate(MAX_INVENTORY_COPIES);
         self.fills.report(&mut inventory);
         // The copies come last, so that a fill which has just ended is listed as closed.
         let listed = self.health.copies.lock().next_inventory(self.page_copies());
         (inventory.copies, inventory.complete) = (listed.copies, listed.complete);
+        // A full page may have left out the damage that a verification has found.
+        inventory.verifying |= inventory.copies.len() == self.page_copies();
         inventory
     }
 
@@ -69,6 +75,7 @@ impl MetadLink {
         for order in orders {
             match order {
                 CopyOrder::Fill(fill) => self.fills.order(fill),
+                CopyOrder::Verify(segments) => self.fills.verify(segments),
                 CopyOrder::DeleteSpare { .. } | CopyOrder::DeleteDiscarded { .. } => {
                     deletes = self
                         .inbox

@@ -24,6 +24,7 @@ pub mod program;
 pub mod reach;
 mod registration;
 pub mod server;
+pub mod silent_peers;
 pub mod status;
 pub mod store;
 pub mod tails;

@@ -20,6 +20,8 @@ use tokio::time::{sleep, timeout};
 const NAME: &str = "metad-backup";
 /// The name of a backup while it is being written.
 const NEW_NAME: &str = "metad-backup.new";
+/// The node reads its whole backup once in this many rounds, to find damage.
+const FULL_READ_ROUNDS: u64 = 30;
 /// How long the leader may take for each part of a backup.
 const PART_TIMEOUT: Duration = Duration::from_secs(30);
 /// The node tells `--found-again` that it has no leader if none answers within this time.
@@ -49,9 +51,9 @@ impl MetaBackup {
     /// knows its cluster. After a failure the old backup stays. Never returns.
     pub async fn keep_fresh(self: Arc<Self>, interval_ms: u64) {
         let mut was_failing = false;
-        loop {
+        for round in 0u64.. {
             sleep(Duration::from_millis(interval_ms.max(10))).await;
-            let outcome = self.refresh().await;
+            let outcome = self.refresh(round % FULL_READ_ROUNDS == 0).await;
             if let Err(why) = &outcome {
                 self.failures.inc();
                 if !was_failing {
@@ -62,12 +64,21 @@ impl MetaBackup {
         }
     }
 
-    async fn refresh(&self) -> Result<()> {
+    /// Returns the backup's version. Fails on damage in its head, or with `reads_all` anywhere.
+    async fn stored_version(&self, reads_all: bool) -> Result<u64> {
+        let (version, bytes, file) = self.open().await?;
+        let read = move |part: &mut [u8], at| file.read_exact_at(part, at);
+        let check = self.on_disk(move |_| backup::has_intact_snapshot(bytes, read));
+        ensure!(!reads_all || check.await?, "the backup is damaged");
+        Ok(version)
+    }
+
+    async fn refresh(&self, reads_all: bool) -> Result<()> {
         if self.client.seen().is_none() {
             return Ok(());
         }
-        // A backup that is missing or has a damaged head is simply replaced.
-        let stored = self.open().await.map_or(0, |(version, ..)| version);
+        // A backup that is missing or damaged is simply replaced.
+        let stored = self.stored_version(reads_all).await.unwrap_or(0);
         let outcome = self.store(self.client.backup(stored).await?).await;
         if outcome.is_err() {
             self.on_disk(|home| whole::remove(home, NEW_NAME)).await?;

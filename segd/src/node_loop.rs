@@ -129,6 +129,7 @@ impl NodeLoop {
             let now = self.clock.now();
             if now >= upkeep_due {
                 upkeep_due = Tick(now.0 + UPKEEP_US);
+                *self.health.lagging.lock() = self.runner.machine.lagging_followers();
                 *self.health.load.lock() = self.runner.machine.load(now);
                 self.links.close_idle_streams();
             }
@@ -182,10 +183,15 @@ impl NodeLoop {
             },
             NodeEvent::Flush(_done) => return,
             NodeEvent::Fill(order, reply) => return drop(reply.send(self.fill_facts(&order))),
-            NodeEvent::Link(node, None) => return self.links.set_connection(node, None),
             NodeEvent::Link(node, connection) => {
-                self.links.set_connection(node, connection);
-                self.health.reach.dialed_out.cancel();
+                self.health
+                    .silent_peers
+                    .lock()
+                    .set_connection(node, connection.clone());
+                self.links.set_connection(node, connection.clone());
+                if connection.is_none() {
+                    return;
+                }
                 Input::PeerUp(node)
             }
         };
@@ -216,6 +222,7 @@ impl NodeLoop {
         FillFacts {
             view: self.runner.machine.view(order.segment),
             copy: self.runner.machine.copy_state(order.segment),
+            is_disputed: self.runner.machine.disputes(order.segment),
             sources: order
                 .sources
                 .iter()
@@ -231,6 +238,7 @@ impl NodeLoop {
             && peer.state != NodeState::Dead
         {
             self.links.dial(peer);
+            self.health.silent_peers.lock().watch(peer);
         }
     }
 

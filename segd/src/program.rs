@@ -30,13 +30,11 @@ pub async fn main() -> anyhow::Result<()> {
     let args = Args::parse();
     let mut config: SegdConfig = load_toml(&args.config)?;
     config.without_journal |= args.without_journal;
-    let (telemetry, stop) = seam_transport::service::init("segd", &config.name)?;
+    let stop_limit = std::time::Duration::from_millis(config.limits.stop_ms);
+    let (telemetry, stop) = seam_transport::service::init("segd", &config.name, stop_limit)?;
     let name = config.name.clone();
-    let mut stop = std::pin::pin!(stop);
-    let mut server = tokio::select! {
-        started = Server::start(config) => started.with_context(|| format!("{name} cannot start"))?,
-        () = &mut stop => return Ok(()),
-    };
+    let started = Server::start(config).await;
+    let mut server = started.with_context(|| format!("{name} cannot start"))?;
     let exit = tokio::select! {
         () = stop => None,
         exit = server.refused() => Some(exit),

@@ -168,6 +168,7 @@ impl Server {
         let (refuse, refusal) = oneshot::channel();
         let mut tasks = JoinSet::new();
         tasks.spawn(scrub);
+        tasks.spawn(Arc::clone(&fills).run_verifications());
         tasks.spawn(fills.run());
         tasks.spawn(backups);
         tasks.spawn(accept_loop(acceptor, shared));

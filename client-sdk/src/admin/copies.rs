@@ -62,6 +62,12 @@ impl Admin {
         self.change(&format!("reserve node {node}"), check).await
     }
 
+    /// Clears [`ClusterHealth::losses`]. Deletes nothing, and brings no record back.
+    pub async fn acknowledge_losses(&self) -> Result<(), Error> {
+        self.change("acknowledge the losses", AdminChange::AcknowledgeLosses)
+            .await
+    }
+
     /// Ends the reservation of the node with this id, if it has one.
     pub async fn release_node(&self, node: u32) -> Result<(), Error> {
         let change = AdminChange::EndReservation { node: NodeId(node) };

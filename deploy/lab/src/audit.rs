@@ -60,6 +60,11 @@ impl Lab {
                 match listed.get(&file.segment).filter(|_| file.is_log()) {
                     Some(&"sealed") => files.extend([((file.segment, node.id), file.path)]),
                     Some(&("planned" | "ready" | "open")) => {}
+                    // Only an operator deletes `ID.kept`, `ID.kept-2` and so on.
+                    _ if file
+                        .path
+                        .extension()
+                        .is_some_and(|it| it.as_encoded_bytes().starts_with(b"kept")) => {}
                     _ => anyhow::bail!("{} is left over", file.path.display()),
                 }
             }

@@ -204,10 +204,10 @@ impl Victim {
     async fn replace_disk(&self) -> Result<Instant> {
         let NodeInfo { id, name, .. } = self.info().await?;
         let asked = Instant::now();
-        let mut check = self.admin.check_node(id, CheckFor::Wipe).await?;
+        let mut check = self.admin.check_node(id, CheckFor::QuickWipe).await?;
         while check.answer == CheckAnswer::Unknown && asked.elapsed() < PATIENCE {
             tokio::time::sleep(POLL_INTERVAL).await;
-            check = self.admin.check_node(id, CheckFor::Wipe).await?;
+            check = self.admin.check_node(id, CheckFor::QuickWipe).await?;
         }
         let reasons = check.reasons.join("; ");
         ensure!(

@@ -124,6 +124,15 @@ pub enum Command {
     /// Records that `node` keeps a discarded segment, which it knows as a part of a chain. The
     /// segment becomes an orphan, which nodes must keep. Refused for a segment that is in use.
     KeepOrphan { segment: SegmentId, node: NodeId },
+    /// Records that `node` knows of acknowledged records up to `committed`, beyond the end of a
+    /// sealed segment.
+    RecordShortened {
+        segment: SegmentId,
+        node: NodeId,
+        committed: Offset,
+    },
+    /// Records that an operator has seen the orphans and the shortened segments.
+    AcknowledgeLosses,
     /// Adds a node, or brings it back after a restart or after it was marked dead. Refused for an
     /// outdated incarnation.
     RegisterNode(Registration),
@@ -234,7 +243,11 @@ impl Command {
     pub(crate) fn range(&self, meta: &Meta) -> Option<RangeId> {
         use Command::*;
         match self {
-            BeginTerm { .. } | RecordJournals { .. } | KeepOrphan { .. } => None,
+            BeginTerm { .. }
+            | RecordJournals { .. }
+            | KeepOrphan { .. }
+            | RecordShortened { .. }
+            | AcknowledgeLosses => None,
             RegisterNode(_) | SetNodeState { .. } => None,
             CreateTopic { .. } | AlterTopic { .. } | DeleteTopic { .. } => None,
             ChangeCopies(_) | AcceptHoles(_) | Depart { .. } => None,

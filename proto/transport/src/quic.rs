@@ -10,6 +10,7 @@ mod connect;
 #[cfg(not(feature = "in-memory"))]
 mod endpoint;
 mod incoming;
+mod silence;
 
 #[cfg(feature = "in-memory")]
 pub use crate::memory::{
@@ -24,6 +25,7 @@ pub use endpoint::{EndpointError, client_endpoint, endpoint};
 pub use incoming::IncomingStreams;
 #[cfg(not(feature = "in-memory"))]
 pub use quinn::{Connection, Endpoint, Incoming, RecvStream, SendStream};
+pub use silence::SilenceWatch;
 
 use crate::identity::{Identity, IdentityError};
 use quinn::VarInt;

@@ -78,6 +78,9 @@ pub enum AdminChange {
         range_index: u32,
         consent: crate::loss::LossConsent,
     },
+    /// Clears [`ClusterHealth::losses`](crate::health::ClusterHealth::losses), and deletes nothing.
+    /// Answered with `()`.
+    AcknowledgeLosses,
 }
 
 impl From<AdminChange> for AdminRequest {

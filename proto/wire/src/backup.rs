@@ -34,6 +34,22 @@ pub fn snapshot_of(backup: &[u8]) -> Option<&[u8]> {
     verified(&backup[HEAD_BYTES..]).filter(|snapshot| !snapshot.is_empty())
 }
 
+/// Returns whether the snapshot in a backup of `bytes` bytes has its checksum. `read` fills a
+/// buffer of at most [`PART_BYTES`] from a position in the backup; its errors fail the call.
+pub fn has_intact_snapshot<E>(
+    bytes: u64,
+    read: impl Fn(&mut [u8], u64) -> Result<(), E>,
+) -> Result<bool, E> {
+    let (end, mut sum, mut stored) = (bytes.saturating_sub(4), 0, [0; 4]);
+    for at in (HEAD_BYTES as u64..end).step_by(PART_BYTES) {
+        let mut part = vec![0; PART_BYTES.min((end - at) as usize)];
+        read(&mut part, at)?;
+        sum = crc32c::crc32c_append(sum, &part);
+    }
+    read(&mut stored, end)?;
+    Ok(end > HEAD_BYTES as u64 && stored == sum.to_le_bytes())
+}
+
 fn checksum(bytes: &[u8]) -> [u8; 4] {
     crc32c::crc32c(bytes).to_le_bytes()
 }
@@ -79,6 +95,12 @@ mod tests {
         for at in 0..good.len() {
             let mut bad = good.clone();
             bad[at] ^= 1;
+            let read =
+                |part: &mut [u8], at| std::io::Read::read_exact(&mut &bad[at as usize..], part);
+            assert_eq!(
+                has_intact_snapshot(bad.len() as u64, read).ok(),
+                Some(at < HEAD_BYTES)
+            );
             assert_eq!(
                 (snapshot_of(&bad), snapshot_of(&good[..at])),
                 (None, None),

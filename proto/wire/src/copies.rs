@@ -9,7 +9,7 @@
 
 use crate::batch::BatchHeader;
 use crate::mix::SplitMix64;
-use crate::{NodeId, Offset, SegmentId};
+use crate::{Incarnation, NodeId, Offset, SegmentId};
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 
@@ -66,6 +66,12 @@ pub struct Inventory {
     pub filling: Vec<SegmentId>,
     /// Fills that this session ordered and that failed. The node lists each failure once.
     pub failed: Vec<FailedFill>,
+    /// The node has not finished a [`CopyOrder::Verify`], or has not listed all that it found.
+    pub verifying: bool,
+    /// The followers of this node's heads that have lacked committed records for seconds.
+    pub lagging: Vec<(SegmentId, NodeId)>,
+    /// The processes of other nodes that do not answer this node's packets.
+    pub silent_peers: Vec<(NodeId, Incarnation)>,
     /// The fastest rate at which the node fills copies.
     pub repair_bytes_per_s: u64,
     /// The size of the node's data disk; 0 if unknown.
@@ -83,7 +89,7 @@ pub struct FailedFill {
     pub patched: Option<Digest>,
 }
 
-/// What the leader asks a node to do with one copy. A node refuses to delete a segment whose view
+/// What the leader asks a node to do with its copies. A node refuses to delete a segment whose view
 /// it has reported as disputed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CopyOrder {
@@ -99,6 +105,8 @@ pub enum CopyOrder {
     DeleteDiscarded {
         segment: SegmentId,
     },
+    /// Read these copies and replicas in full, and list those that are damaged.
+    Verify(Vec<SegmentId>),
 }
 
 /// An order to build a closed copy from the node's own sound batches and those of other nodes.

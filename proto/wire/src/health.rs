@@ -20,6 +20,9 @@ pub struct ClusterHealth {
     pub range_count: u64,
     /// The names of the topics that ask for a single copy.
     pub unprotected: Vec<String>,
+    /// Sentences about records that nodes keep although no topic has them any more. They stay until
+    /// an operator acknowledges them.
+    pub losses: Vec<String>,
 }
 
 /// A range that is stuck or has an under-replicated segment.
@@ -46,7 +49,7 @@ pub enum HealthState {
     Healthy,
     /// Copies are lacking, and the cluster is making them or waiting for a node to return.
     Healing,
-    /// A range is stuck, or a segment is unreadable, disputed or blocked.
+    /// A range is stuck, or a segment is unreadable, disputed, blocked or failing.
     NeedsOperator,
     /// The leader is waiting for inventories or still counting. The counts may be out of date.
     #[default]
@@ -73,6 +76,8 @@ pub struct CopyHealth {
     pub unreadable: u64,
     /// Segments that need another holder while no node can become one. The remedy is a new node.
     pub blocked: u64,
+    /// Under-replicated segments whose repair fails again and again. The node's log says why.
+    pub failing: u64,
     /// Segments that have all their copies, while one moves to another node.
     pub moving: u64,
     /// Open segments that lack a replica. A roll replaces them.
@@ -80,7 +85,7 @@ pub struct CopyHealth {
     /// The size of all copies that are still to be made, for repairs and moves.
     pub bytes_left: u64,
     /// How long copying `bytes_left` takes, without any wait for an absent node. `None` if nothing
-    /// is left or no node can copy.
+    /// is left, or if a part cannot be copied before an operator acts.
     pub seconds_left: Option<u64>,
 }
 
@@ -99,7 +104,8 @@ pub struct NodeCopies {
     pub open_lacking: u64,
     /// The fastest rate at which the node fills copies; 0 if unknown.
     pub repair_bytes_per_s: u64,
-    /// How long filling takes. `None` if nothing is left or the rate is unknown.
+    /// How long filling takes. `None` if nothing is left, the rate is unknown, or a fill cannot
+    /// succeed.
     pub seconds_left: Option<u64>,
 }
 
@@ -121,6 +127,8 @@ pub enum CopyCondition {
     Away,
     /// The node has not listed its copies to this leader yet.
     Unknown,
+    /// The segment is open, and the replica has lacked committed records for seconds.
+    Lagging,
 }
 
 impl CopyCondition {
@@ -153,8 +161,11 @@ pub struct HolderInfo {
 pub enum CheckFor {
     /// Stop it, and start it again with its data.
     Stop,
-    /// Stop it and destroy its data.
+    /// Stop it and destroy its data. Before a yes, the other holders read their copies of the
+    /// node's segments. The answer is `Unknown` meanwhile; ask at least every five seconds.
     Wipe,
+    /// Like `Wipe`, but nobody reads anything, so damage that no node has noticed yet is missed.
+    QuickWipe,
 }
 
 /// Whether a node may be stopped or wiped now.
@@ -178,4 +189,6 @@ pub struct NodeCheck {
     /// The longest time for which later checks count the node as absent. `None` if this check made
     /// no such reservation.
     pub reserved_ms: Option<u64>,
+    /// The answer is `Unknown` only because the other holders are still reading their copies.
+    pub verifying: bool,
 }

@@ -67,6 +67,12 @@ pub enum Report {
     },
     /// metad's view contradicts what the node has stored, so the node keeps its replica as it is.
     Disputed { segment: SegmentId },
+    /// metad has sealed the segment below `committed`, up to which the node knows that records were
+    /// acknowledged. So the disks that answered the recovery had lost synced writes.
+    Shortened {
+        segment: SegmentId,
+        committed: Offset,
+    },
 }
 
 impl Report {
@@ -81,6 +87,7 @@ impl Report {
             | Self::Reclaimed { segment, .. }
             | Self::Stalled { segment }
             | Self::Disputed { segment }
+            | Self::Shortened { segment, .. }
             | Self::Undecidable { segment, .. }
             | Self::Recovered { segment, .. } => segment,
         }

@@ -106,6 +106,8 @@ pub enum Input {
     },
     /// metad's leader orders a deletion, in answer to a heartbeat that is `age_us` old.
     Delete { order: CopyOrder, age_us: u64 },
+    /// metad has committed another digest than `found`, that of the node's closed copy.
+    WrongDigest { segment: SegmentId, found: Digest },
     /// metad has answered a report. If `done` is false, the node repeats the report soon.
     ReportAnswered { id: ReportId, done: bool },
     /// The time returned by `next_deadline` has come.
@@ -137,9 +139,10 @@ pub enum Write {
     Header { spec: SegmentSpec },
     /// The segment's first offset, and the producer table at that offset.
     Start { start: Offset, table: TableSnapshot },
-    /// The batches with the offsets `base..next`, back to back, sent by the writer of `epoch`.
+    /// The batches with the offsets `base..next`, back to back. The records below `committed` are
+    /// known to be acknowledged.
     Records {
-        epoch: Epoch,
+        committed: Offset,
         base: Offset,
         next: Offset,
         payload: Bytes,

@@ -29,6 +29,8 @@ pub struct FillFacts {
     pub view: Option<SegmentView>,
     /// What this node has of the segment.
     pub copy: CopyState,
+    /// The view contradicts the node's replica.
+    pub is_disputed: bool,
     /// Those of the order's sources that this node has dialed as peers.
     pub sources: Vec<NodeView>,
 }
@@ -42,6 +44,8 @@ struct RunningFill<'a> {
     start: Offset,
     /// The segment's end and successor.
     decision: Decision,
+    /// The old file may have records that the new one lacks. Only an operator deletes those.
+    keeps_old: bool,
     /// The other nodes among the order's sources whose addresses were known when the fill began.
     sources: Vec<NodeView>,
 }
@@ -85,6 +89,7 @@ impl Fills {
             let FillFacts {
                 view,
                 copy,
+                is_disputed,
                 sources,
             } = facts.await.context("the node is stopping")?;
             let is_done =
@@ -102,6 +107,7 @@ impl Fills {
                     spec,
                     start,
                     decision,
+                    keeps_old: is_disputed || !order.holes.is_empty(),
                     sources,
                 }));
             }
@@ -211,36 +217,40 @@ impl RunningFill<'_> {
 
     async fn install(&self, part: Part, ranking: &[NodeId]) -> Result<()> {
         let Self { fills, order, .. } = *self;
-        let (digest, table) = (order.digest, self.find_table(ranking).await);
+        let (digest, table) = (order.digest, self.find_table(ranking).await?);
         // Retention may have taken the segment meanwhile, or the replica may have caught up.
         if fills.look_up(order, Tick(0)).await?.is_none() {
             return Ok(blocking(move || part.discard()).await?);
         }
         let closed = blocking(move || part.close(digest, table)).await??;
-        // The old file may have records that were given up. Only an operator deletes those.
-        closed.install(!order.holes.is_empty()).await?;
+        closed.install(self.keeps_old).await?;
         fills.inbox.flush().await;
         fills.counters.fills.inc();
         Ok(())
     }
 
     /// Returns the producer table at the segment's end, or else at its start. If an accepted loss
-    /// took the table too, an empty one lets the successor begin.
-    async fn find_table(&self, ranking: &[NodeId]) -> Option<TableAt> {
-        let mut found = None;
+    /// took the table too, an empty one lets the successor begin. Fails if only a source that gave
+    /// no answer may have a table.
+    async fn find_table(&self, ranking: &[NodeId]) -> Result<Option<TableAt>> {
+        let (mut found, mut failure) = (None, None);
         for &node in ranking {
             if found.is_some() && self.fills.links.is_silent(node) {
                 continue;
             }
             match self.ask(node, Wanted::Table).await.map(|frame| frame.msg) {
                 Ok(Fetched::Table(Some(table))) if table.0 == self.decision.end => {
-                    return Some(table);
+                    return Ok(Some(table));
                 }
                 Ok(Fetched::Table(Some(table))) if table.0 == self.start => found = Some(table),
-                Ok(_) | Err(_) => {}
+                Ok(_) => {}
+                Err(error) => failure = Some(error.context(format!("no table from {node}"))),
             }
         }
-        found.or((!self.order.holes.is_empty()).then(|| (self.start, Default::default())))
+        if let (None, Some(error)) = (&found, failure) {
+            return Err(error);
+        }
+        Ok(found.or((!self.order.holes.is_empty()).then(|| (self.start, Default::default()))))
     }
 
     async fn ask(&self, node: NodeId, wanted: Wanted) -> Result<Frame<Fetched>> {

@@ -9,6 +9,7 @@ mod copy;
 mod links;
 mod pace;
 mod source;
+mod verify;
 
 pub use copy::FillFacts;
 
@@ -21,9 +22,11 @@ use pace::Pacer;
 use parking_lot::Mutex;
 use seam_transport::clock::Clock;
 use seam_transport::quic::Endpoint;
-use seam_wire::NodeId;
 use seam_wire::copies::{Fill, Inventory};
+use seam_wire::{NodeId, SegmentId};
 use segd_core::fill::FillQueue;
+use segd_core::io::Input;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -41,6 +44,10 @@ pub struct Fills {
     queue: Mutex<FillQueue>,
     /// Wakes [`Fills::run`] when an order arrives.
     ordered: Notify,
+    /// The segments that the leader wants read in full, including the one being read.
+    unverified: Mutex<BTreeSet<SegmentId>>,
+    /// Wakes [`Fills::run_verifications`].
+    verify_ordered: Notify,
     links: SourceLinks,
     /// metad has accepted this disk. Before that, its data may be another cluster's (invariant H7).
     is_admitted: AtomicBool,
@@ -74,6 +81,8 @@ impl Fills {
             clock,
             queue: Mutex::default(),
             ordered: Notify::new(),
+            unverified: Mutex::default(),
+            verify_ordered: Notify::new(),
             is_admitted: AtomicBool::new(false),
             links: SourceLinks::new(endpoint.clone(), timeout),
             filling: Pacer::new(limits, store.journal(), clock),
@@ -85,6 +94,17 @@ impl Fills {
     /// Queues an order of the leader, in the place of a waiting one for the same segment. Drops it
     /// if that segment is being filled or the queue is full.
     pub fn order(&self, fill: Fill) {
+        let segment = fill.segment;
+        // After an accepted loss the old copy has another digest too, but no wrong records.
+        if let Some(right) = fill.digest.filter(|_| fill.holes.is_empty())
+            && let Some(own) = self.store.log(segment).and_then(|log| log.copy()?.closed)
+            && own.digest != right
+        {
+            self.inbox.push(Input::WrongDigest {
+                segment,
+                found: own.digest,
+            });
+        }
         self.queue.lock().push(self.clock.now(), fill);
         self.ordered.notify_one();
     }
@@ -94,6 +114,7 @@ impl Fills {
     /// least one of the two lists.
     pub fn report(&self, inventory: &mut Inventory) {
         inventory.repair_bytes_per_s = self.limits.repair_bytes_per_s;
+        inventory.verifying = !self.unverified.lock().is_empty();
         self.queue.lock().report(inventory);
     }
 

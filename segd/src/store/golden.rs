@@ -49,7 +49,7 @@ fn golden_files() -> anyhow::Result<()> {
         (
             "records",
             Write::Records {
-                epoch,
+                committed: Offset(3),
                 base: start,
                 next: Offset(1),
                 payload,

@@ -13,6 +13,7 @@ mod clean_stop;
 mod closing;
 mod contents;
 mod copies;
+mod copy_check;
 mod file_loop;
 mod file_reader;
 mod file_writer;
@@ -31,13 +32,14 @@ mod scan;
 mod scrub;
 
 pub use checkpoint::Checkpoint;
+pub use copy_check::CopyCheck;
 pub use file_reader::ReadError;
 pub use folder::{file_name, segment_of};
 pub use footer::{Layout, Summary};
 pub use log::{Batches, Published, SegmentLog};
 pub use part::{ClosedPart, Part, PartError};
 pub use read::TableAt;
-pub use scrub::{CopyCheck, scrub};
+pub use scrub::scrub;
 
 use crate::completions::Completions;
 use crate::config::SegdLimits;

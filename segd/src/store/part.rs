@@ -23,7 +23,7 @@ use seam_wire::copies::Digest;
 use seam_wire::meta::SegmentSpec;
 use seam_wire::msg::Decision;
 use seam_wire::table::TableSnapshot;
-use seam_wire::{Epoch, Offset, SegmentId, codec};
+use seam_wire::{Offset, SegmentId, codec};
 use segd_core::io::Write;
 use segd_core::table::ProducerTable;
 use std::io;
@@ -154,7 +154,7 @@ impl Part {
             next = end;
         }
         let write = Write::Records {
-            epoch: Epoch::PRIMARY,
+            committed: Offset(0),
             base,
             next,
             payload: batches,

@@ -89,9 +89,12 @@ impl SegmentLog {
         loop {
             let item = reader.next();
             let (at, base, next, batch) = match self.unless_damaged(open.generation, item)? {
-                Some(Some((at, Content::Batch { base, next, batch }))) if next > from => {
-                    (at, base, next, batch)
-                }
+                Some(Some((
+                    at,
+                    Content::Batch {
+                        base, next, batch, ..
+                    },
+                ))) if next > from => (at, base, next, batch),
                 Some(Some(_)) => continue,
                 None if found.is_none() => {
                     reader.skip_damage();

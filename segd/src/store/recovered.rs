@@ -36,6 +36,8 @@ pub struct RecoveredSegment {
     start_table: TableSnapshot,
     /// The offset after the last recovered record. Without records it is `start`, or 0.
     end: Offset,
+    /// The highest committed end that is stored with a batch.
+    committed: Offset,
     /// The producer table at `end`.
     table: ProducerTable,
     /// The end and successor that the primary chose, if its seal entry was found.
@@ -112,7 +114,13 @@ impl RecoveredSegment {
                 (self.start, self.end) = (Some(start), start);
                 self.start_table = table;
             }
-            Content::Batch { base, next, batch } => {
+            Content::Batch {
+                committed,
+                base,
+                next,
+                batch,
+            } => {
+                self.committed = self.committed.max(committed);
                 let header = BatchHeader::parse(&batch).expect("R2: decode parsed this header");
                 if let Some(claim) = claim(&header) {
                     self.table.record(&claim, base);
@@ -226,6 +234,7 @@ impl RecoveredSegment {
             state,
             start_table: self.start_table,
             table: self.table,
+            committed: self.committed,
             bytes: self.bytes,
         })
     }

@@ -42,9 +42,12 @@ impl Scan {
         while self.position < pause_at {
             let (segment, from) = (self.reader.segment, self.offsets.start);
             match self.reader.next()? {
-                Some((at, Content::Batch { base, next, batch }))
-                    if base == from && next <= self.offsets.end =>
-                {
+                Some((
+                    at,
+                    Content::Batch {
+                        base, next, batch, ..
+                    },
+                )) if base == from && next <= self.offsets.end => {
                     let header = self.contents.add(&batch, at);
                     if let Some((table, claim)) = self.table.as_mut().zip(claim(&header)) {
                         table.record(&claim, base);

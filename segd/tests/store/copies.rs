@@ -52,8 +52,8 @@ fn install(part: Part, digest: Option<Digest>) -> Result<(), PartError> {
 }
 
 impl Rig {
-    /// Writes a replica with the offsets `START..end`, which the writer of `epoch` sent.
-    fn replicate(&mut self, end: u64, epoch: Epoch) {
+    /// Writes a replica with the offsets `START..end`.
+    fn replicate(&mut self, end: u64) {
         self.store.begin().unwrap();
         self.persist(&[
             Write::Header { spec: spec() },
@@ -62,7 +62,7 @@ impl Rig {
                 table: TableSnapshot::default(),
             },
             Write::Records {
-                epoch,
+                committed: Offset(end - 40),
                 base: START,
                 next: Offset(end),
                 payload: batches(10..end),
@@ -94,7 +94,7 @@ impl Rig {
     fn scrub(&self) -> StoredCopy {
         let mut check = CopyCheck::new(self.store.log(SEGMENT).unwrap());
         while !check.is_finished() {
-            check.step();
+            check.step().unwrap();
         }
         self.copy()
     }
@@ -120,11 +120,11 @@ impl Rig {
 }
 
 #[test]
-fn copies_agree_whatever_their_epochs_and_surplus_records() {
-    for (end, epoch) in [(110, Epoch(0)), (115, Epoch(4))] {
+fn copies_agree_whatever_their_surplus_records() {
+    for end in [110, 115] {
         let dir = tempfile::tempdir().unwrap();
         let (mut rig, _) = open(dir.path());
-        rig.replicate(end, epoch);
+        rig.replicate(end);
         rig.close();
         rig.persist(&[Write::Promise(Epoch(9))]); // This must not overwrite the footer.
         let (rig, stored) = rig.restart(dir.path());
@@ -147,7 +147,7 @@ fn copies_agree_whatever_their_epochs_and_surplus_records() {
 fn a_replica_with_a_torn_footer_is_sound_and_is_closed_again() {
     let dir = tempfile::tempdir().unwrap();
     let (mut rig, _) = open(dir.path());
-    rig.replicate(110, Epoch(0));
+    rig.replicate(110);
     rig.close();
     change(&dir.path().join("segments/7.log"), |bytes| {
         bytes.truncate(bytes.len() - 70)
@@ -164,12 +164,12 @@ fn a_record_that_imitates_a_footer_closes_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("segments/7.log");
     let (mut rig, _) = open(dir.path());
-    rig.replicate(110, Epoch(0));
+    rig.replicate(110);
     rig.close();
     // All but the tag is what a client could know, even the footer of another replica.
     let forged = fs::read(&file).unwrap();
     rig.store.forget(SEGMENT, None);
-    rig.replicate(110, Epoch(0));
+    rig.replicate(110);
     change(&file, |bytes| bytes.extend(&forged[bytes.len()..]));
     let (rig, stored) = rig.restart(dir.path());
     assert!(stored.copies.is_empty());
@@ -181,7 +181,7 @@ fn damage_costs_only_its_batches_and_is_remembered_until_a_fill() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("segments/7.log");
     let (mut rig, _) = open(dir.path());
-    rig.replicate(110, Epoch(0));
+    rig.replicate(110);
     rig.close();
     change(&file, |bytes| bytes[50_000] ^= 1);
     let (rig, stored) = rig.restart(dir.path());
@@ -215,7 +215,7 @@ fn a_file_that_cannot_be_opened_costs_one_copy() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("segments/7.log");
     let (mut rig, _) = open(dir.path());
-    rig.replicate(50, Epoch(0));
+    rig.replicate(50);
     fs::remove_file(&file).unwrap();
     std::os::unix::fs::symlink(&file, &file).unwrap();
     let (rig, stored) = rig.restart(dir.path());
@@ -231,7 +231,7 @@ fn a_start_notices_a_deleted_file_and_an_older_folder() {
     let dir = tempfile::tempdir().unwrap();
     let checkpoint = dir.path().join("segments/checkpoint");
     let (mut rig, _) = open(dir.path());
-    rig.replicate(50, Epoch(0));
+    rig.replicate(50);
     // A start begins a new journal file, so one more entry lets the old file go.
     let (rig, _) = rig.restart(dir.path());
     rig.store.begin().unwrap();
@@ -258,7 +258,7 @@ fn a_start_notices_a_deleted_file_and_an_older_folder() {
 fn a_part_resumes_and_its_copy_outlives_the_old_replicas_journal_entries() {
     let dir = tempfile::tempdir().unwrap();
     let (mut rig, _) = open(dir.path());
-    rig.replicate(50, Epoch(0));
+    rig.replicate(50);
     rig.store.forget(SEGMENT, None);
     let mut part = rig.part();
     assert!(matches!(
@@ -295,7 +295,7 @@ fn a_part_never_destroys_other_records_and_yields_to_a_deletion() {
     let dir = tempfile::tempdir().unwrap();
     let exists = |name: &str| dir.path().join("segments").join(name).exists();
     let (mut rig, _) = open(dir.path());
-    rig.replicate(50, Epoch(0));
+    rig.replicate(50);
     rig.refill();
     let (at, table) = rig.store.table(SEGMENT).unwrap();
     assert_eq!(
@@ -329,7 +329,7 @@ fn a_part_never_destroys_other_records_and_yields_to_a_deletion() {
 fn a_replica_whose_last_byte_is_unreadable_is_not_closed() {
     let dir = tempfile::tempdir().unwrap();
     let (mut rig, _) = open(dir.path());
-    rig.replicate(110, Epoch(0));
+    rig.replicate(110);
     change(&dir.path().join("segments/7.log"), |bytes| {
         bytes.truncate(50_000)
     });

@@ -96,7 +96,7 @@ fn batch(base: u64, sequence: i32, value: &[u8]) -> Bytes {
 fn records(base: u64, sequence: i32, value: &[u8]) -> Write {
     let payload = batch(base, sequence, value);
     Write::Records {
-        epoch: Epoch(0),
+        committed: Offset(base),
         base: Offset(base),
         next: Offset(base + 1),
         payload,
@@ -154,6 +154,7 @@ fn a_restart_finds_what_was_durable() {
     let (rig, restored) = open(dir.path());
     let replica = restored.first().unwrap();
     assert_eq!(replica.spec, spec());
+    assert_eq!(replica.committed, Offset(11));
     assert_eq!(
         (replica.state.start, replica.state.durable_end),
         (Some(Offset(10)), Offset(12))

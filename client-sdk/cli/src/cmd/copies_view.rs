@@ -54,7 +54,7 @@ fn work_left(bytes: u64, seconds: Option<u64>) -> String {
 }
 
 /// Returns one line with a remedy for each of these kinds of segments that exists: unreadable, with
-/// differing copies, or without a node for another copy.
+/// differing copies, without a node for another copy, or with a failing repair.
 pub fn remedies(copies: &CopyHealth) -> impl Iterator<Item = String> {
     let all = [
         (
@@ -70,6 +70,10 @@ pub fn remedies(copies: &CopyHealth) -> impl Iterator<Item = String> {
         (
             copies.blocked,
             "without a node for another copy: bring a node back, or add one",
+        ),
+        (
+            copies.failing,
+            "whose repair keeps failing: the log of the node that lacks the copy says why",
         ),
     ];
     let present = all.into_iter().filter(|(segments, _)| *segments > 0);
@@ -116,6 +120,7 @@ pub fn holder(holder: &HolderInfo) -> String {
         CopyCondition::Damaged => " (damaged)",
         CopyCondition::Disputed => " (disputed)",
         CopyCondition::Away => " (away)",
+        CopyCondition::Lagging => " (lagging)",
         CopyCondition::Unknown => " (unknown)",
     };
     format!("{}{condition}", NodeId(holder.node))

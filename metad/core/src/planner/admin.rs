@@ -100,6 +100,7 @@ impl Planner {
                 range_index,
                 consent,
             } => self.accept_sealed_loss(cx, &name, range_index, &consent)?,
+            AdminChange::AcknowledgeLosses => Command::AcknowledgeLosses,
             AdminChange::RollTopic { name, range_index } => {
                 let heads = find_heads(cx.meta, &name, range_index)?;
                 self.roll_calls.entry(reply).or_default().outstanding = heads.len();

@@ -191,6 +191,14 @@ impl Planner {
             Report::Disputed { segment } => {
                 ReportAction::Propose(Command::KeepOrphan { segment, node })
             }
+            Report::Shortened { .. } if !cx.meta.has_replica(id, node) => is_not("replica"),
+            Report::Shortened { segment, committed } => {
+                ReportAction::Propose(Command::RecordShortened {
+                    segment,
+                    node,
+                    committed,
+                })
+            }
             Report::Stalled { .. } => {
                 let mut involved = segment.candidates.iter().chain([&id]);
                 if !involved.any(|segment| cx.meta.has_replica(*segment, node)) {

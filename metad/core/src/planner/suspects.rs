@@ -1,8 +1,8 @@
 //! Moves the primaries away from a node that is not dead, but holds its ranges up.
 //!
-//! A node is *suspect* if its heartbeats are late, its disk hangs, or a router cannot reach it. The
-//! leader recovers its heads and places segments there last. Nothing is committed about the node,
-//! so a wrong suspicion costs one roll for each of its heads.
+//! A node is *suspect* if its heartbeats are late, its disk hangs, a router cannot reach it, or it
+//! is cut off from other nodes. The leader recovers its heads and places segments there last.
+//! Nothing is committed about the node, so a wrong suspicion costs one roll for each of its heads.
 //!
 //! Suspicion is relative. Unless most live nodes are clearly well, the cause is likely this leader,
 //! the network or an overload, where recoveries would only add work. No node is suspect then.
@@ -61,6 +61,7 @@ impl Planner {
         for &id in cx.meta.nodes.keys().filter(|id| !self.is_lost(cx, **id)) {
             live += 1;
             match self.condition(cx, &self.health(cx, id)) {
+                _ if self.is_cut_off(cx, id) => suspects.push(id),
                 Condition::Well => well += 1,
                 Condition::Doubtful => {}
                 Condition::Bad => suspects.push(id),
@@ -77,6 +78,27 @@ impl Planner {
             self.liveness.suspects = suspects;
             self.dirty.extend(cx.meta.ranges.keys());
         }
+    }
+
+    /// Returns whether two nodes that are better connected than `node` do not answer it. One
+    /// broken link is left alone, because a quorum can do without it.
+    fn is_cut_off(&self, cx: Context<'_>, node: NodeId) -> bool {
+        let silent = self.silent_peers(cx, node);
+        let is_better = |peer: &&NodeId| self.silent_peers(cx, **peer).len() < silent.len();
+        silent.iter().filter(is_better).nth(1).is_some()
+    }
+
+    /// Returns the nodes that do not answer `node`, although they look well to the leader.
+    fn silent_peers(&self, cx: Context<'_>, node: NodeId) -> Vec<NodeId> {
+        let listed = self.copies.inventories.get(&node).into_iter();
+        let well = listed
+            .flat_map(|it| &it.silent_peers)
+            .filter(|&(&peer, &run)| {
+                cx.meta.incarnation(peer) == Some(run)
+                    && self.is_reachable(cx, peer)
+                    && self.condition(cx, &self.health(cx, peer)) == Condition::Well
+            });
+        well.map(|(peer, _)| *peer).collect()
     }
 
     fn condition(&self, cx: Context<'_>, health: &NodeLiveness) -> Condition {

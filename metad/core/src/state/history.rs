@@ -11,7 +11,7 @@ use seam_wire::SegmentId;
 use seam_wire::identity::{ClusterId, HistoryPoint, Lineage};
 use seam_wire::traps::{self, Trap};
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use thiserror::Error;
 
@@ -29,6 +29,10 @@ pub(super) struct History {
     pub skipped_ids: Vec<Range<SegmentId>>,
     /// Other segments that are in no chain, but may hold acknowledged records.
     pub orphans: BTreeSet<SegmentId>,
+    /// An operator has acknowledged the orphans below this id.
+    pub acknowledged_below: SegmentId,
+    /// The segments that lost acknowledged records, until an operator acknowledges that.
+    pub shortened: BTreeMap<SegmentId, super::losses::Shortening>,
 }
 
 /// Why the state does not contain a point that a caller has seen.

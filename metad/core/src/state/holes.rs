@@ -47,7 +47,7 @@ impl Meta {
     }
 
     /// Sets the holes, digest and holders of all segments, or of none. A repetition succeeds.
-    /// Refuses if one of `accepted.nodes` has returned or restarted, if a segment is gone or its
+    /// Refuses if a node has joined, returned or restarted, if a segment is gone or its
     /// holders have changed, or if an entry is malformed.
     pub(super) fn accept_holes(&mut self, accepted: &AcceptedHoles) -> CommandResult {
         let is_done = |new: &SegmentHoles| {
@@ -56,11 +56,9 @@ impl Meta {
         if accepted.segments.iter().all(is_done) {
             return Ok(Outcome::Done);
         }
-        for &(node, then) in &accepted.nodes {
-            if self
-                .live_incarnation(node)
-                .is_some_and(|now| Some(now) != then)
-            {
+        for &node in self.nodes.keys() {
+            let now = self.live_incarnation(node);
+            if now.is_some() && !accepted.nodes.contains(&(node, now)) {
                 return Err(Refusal::ReturnedMeanwhile(node));
             }
         }

@@ -58,7 +58,7 @@ impl Meta {
             self.record_mut(root).primary_incarnation = Some(Default::default());
             self.make_head(root, Offset(0));
         }
-        self.history.orphans.extend(&candidates);
+        candidates.iter().for_each(|id| self.add_orphan(*id));
         self.reclaim_trees(candidates);
         if let Some(head) = self.ranges[&range].head {
             self.record_mut(head).recovery = None;
@@ -80,7 +80,7 @@ impl Meta {
     /// waiting for that deletion. Refuses a segment that is in use or was never created.
     pub(super) fn keep_orphan(&mut self, id: SegmentId, node: NodeId) -> CommandResult {
         self.confirm_reclaimed(id, node)?;
-        self.history.orphans.insert(id);
+        self.add_orphan(id);
         Ok(Outcome::Done)
     }
 }

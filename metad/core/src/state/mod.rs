@@ -13,6 +13,7 @@ mod holes;
 mod invariants;
 mod level;
 mod lineage;
+pub(crate) mod losses;
 mod nodes;
 mod page;
 mod prepare;
@@ -214,6 +215,12 @@ impl Meta {
             RaiseLevel(level) => self.raise_level(level),
             RecordJournals { ends } => self.record_journals(ends),
             KeepOrphan { segment, node } => self.keep_orphan(*segment, *node),
+            RecordShortened {
+                segment,
+                node,
+                committed,
+            } => self.record_shortened(*segment, *node, *committed),
+            AcknowledgeLosses => self.acknowledge_losses(),
             RegisterNode(node) => self.register_node(node),
             SetNodeState {
                 id,

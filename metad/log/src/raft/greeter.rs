@@ -81,9 +81,14 @@ async fn keep_greeting(raft: Raft, peers: Arc<Peers>, contact: Weak<Contact>) {
     while let Some(contact) = contact.upgrade() {
         let (peer, addr) = (&contact.member.name, &contact.member.addr);
         let (own, started) = (own_greeting(&raft, &peers), Instant::now());
-        let [first, second] =
-            [&contact.control, &contact.heartbeats].map(|client| greet(client.clone(), peer, &own));
-        let (answer, _) = tokio::join!(first, second);
+        let first = greet(contact.control.clone(), peer, &own);
+        // One connection is enough to notice that a dead member has returned.
+        let has_answered = contact.answer.lock().is_some();
+        let second = greet(contact.heartbeats.clone(), peer, &own);
+        let answer = match has_answered {
+            true => tokio::join!(first, second).0,
+            false => first.await,
+        };
         let round_trip = started.elapsed();
         let both_logs = answer
             .as_ref()
@@ -118,6 +123,7 @@ async fn keep_greeting(raft: Raft, peers: Arc<Peers>, contact: Weak<Contact>) {
         }
         *contact.answer.lock() = answer.ok();
         // A member that returns with an empty folder must hear of this log before it founds one.
-        tokio::time::sleep(both_logs.map_or(timing.retry_pause(), |_| INTERVAL)).await;
+        let settled = both_logs.filter(|_| has_answered);
+        tokio::time::sleep(settled.map_or(timing.retry_pause(), |_| INTERVAL)).await;
     }
 }

@@ -76,8 +76,9 @@ pub struct TailRelay {
     /// Since when no replica has served the tail; it fails `patience_us` later. `None` while one
     /// does, and before the first input.
     unserved_since: Option<Tick>,
-    /// When the unserved tail fails with `NoCopy`; `None` unless its segment may lack copies.
-    no_copy_at: Option<Tick>,
+    /// When the unserved tail fails with `NoCopy`, and whether its segment was sealed when that
+    /// wait began. `None` unless the segment may lack copies.
+    no_copy_at: Option<(Tick, bool)>,
     /// The last known reason for leaving a replica. Cleared when one serves the tail again.
     last_error: Option<WireError>,
     counters: RelayCounters,
@@ -125,7 +126,7 @@ impl Machine for TailRelay {
                 retry_at
                     .into_iter()
                     .chain(give_up)
-                    .chain(self.no_copy_at)
+                    .chain(self.no_copy_at.map(|(at, _)| at))
                     .min()
             }
             RelayState::Reading(source) => {

@@ -80,10 +80,13 @@ impl TailRelay {
         if let Some(start) = chains.earliest(self.range).filter(|start| from < *start) {
             return self.fail(cx, WireError::trimmed(from, start));
         }
-        let due = self
-            .no_copy_at
-            .unwrap_or(cx.now.after_us(self.settings.no_copy_us));
-        self.no_copy_at = chains.may_lack_copies(self.range, from).map(|_| due);
+        let sealed = chains
+            .may_lack_copies(self.range, from)
+            .map(|view| view.state.decision().is_some());
+        // The holders get the full time after a recovery, during which they could not serve.
+        let running = self.no_copy_at.filter(|(_, was)| Some(*was) == sealed);
+        let due = running.map_or(cx.now.after_us(self.settings.no_copy_us), |(at, _)| at);
+        self.no_copy_at = sealed.map(|sealed| (due, sealed));
         if cx.now >= due
             && let Some(error) = chains.no_copy(self.range, from)
         {

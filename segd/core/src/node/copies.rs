@@ -8,8 +8,8 @@ use super::{Node, Outbox};
 use crate::io::{ClosedCopy, Effect, StoredCopy};
 use crate::segment::{PeerFrame, Segment};
 use crate::traps::{self, Trap};
-use seam_wire::SegmentId;
-use seam_wire::copies::{CopyOrder, CopyState};
+use seam_wire::copies::{CopyOrder, CopyState, Digest};
+use seam_wire::{NodeId, Offset, SegmentId};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Default)]
@@ -20,6 +20,10 @@ pub(crate) struct Copies {
     pub closing: BTreeSet<SegmentId>,
     /// The segments whose view contradicts what the node has stored. It deletes none of them.
     pub disputed: BTreeSet<SegmentId>,
+    /// The digests that metad has shown to be wrong. A copy that has one serves no reader.
+    pub wrong: BTreeMap<SegmentId, Digest>,
+    /// The lagging followers of this node's heads, each with the end that it should have by now.
+    pub lagging: BTreeMap<(SegmentId, NodeId), Offset>,
     /// The requests that wait for the footer of a closed copy.
     pub waiting: BTreeMap<SegmentId, Vec<PeerFrame>>,
     /// All replicas that earlier processes created on this disk have lower ids.
@@ -54,6 +58,7 @@ impl Copies {
     pub fn remove(&mut self, segment: SegmentId) -> bool {
         self.closing.remove(&segment);
         self.waiting.remove(&segment);
+        self.wrong.remove(&segment);
         self.stored.remove(&segment).is_some()
     }
 }
@@ -73,6 +78,23 @@ impl Node {
             .state(segment, replica.unwrap_or(CopyState::Absent))
     }
 
+    /// Returns whether metad's view contradicts the node's replica, whose file must then be kept.
+    pub fn disputes(&self, segment: SegmentId) -> bool {
+        self.copies.disputed.contains(&segment)
+    }
+
+    /// Returns the followers that lack records which were committed `stall_patience_us` ago or
+    /// earlier, and forgets those that have caught up.
+    pub fn lagging_followers(&mut self) -> Vec<(SegmentId, NodeId)> {
+        let mut lagging = std::mem::take(&mut self.copies.lagging);
+        lagging.retain(|&(id, node), due| {
+            self.primary(id)
+                .is_some_and(|primary| primary.quorum().held_by(node) < Some(*due))
+        });
+        self.copies.lagging = lagging;
+        self.copies.lagging.keys().copied().collect()
+    }
+
     /// Returns all that the node has, in no particular order. [`Effect::CopyState`] tells the
     /// changes.
     pub fn copy_states(&self) -> impl Iterator<Item = (SegmentId, CopyState)> {
@@ -86,11 +108,11 @@ impl Node {
 
     /// Deletes a copy if the order agrees with the node's view and the segment is not disputed. For
     /// a spare, `age_us` must also be below `delete_order_us`. Lists the copy again even if it
-    /// stays, because the leader counts it as gone until it hears otherwise. Ignores a `Fill`.
+    /// stays, because the leader counts it as gone until it hears otherwise. Ignores other orders.
     pub(super) fn on_delete_order(&mut self, order: &CopyOrder, age_us: u64, out: &mut Outbox) {
         let view = |segment| self.metadata.views.get(&segment);
         let (segment, obey) = match *order {
-            CopyOrder::Fill(_) => return,
+            CopyOrder::Fill(_) | CopyOrder::Verify(_) => return,
             CopyOrder::DeleteSpare {
                 segment,
                 holders_version,

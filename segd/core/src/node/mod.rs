@@ -285,6 +285,10 @@ impl Node {
                     segment.on_footer(table, bytes, cx)
                 });
             }
+            Input::WrongDigest { segment, found } => {
+                self.copies.wrong.insert(segment, found);
+                self.visit(segment, out, Segment::on_view);
+            }
             Input::Delete { order, age_us } => self.on_delete_order(&order, age_us, out),
             Input::Tick => {}
         }

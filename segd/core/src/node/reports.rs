@@ -45,7 +45,7 @@ impl ReportKind {
             Report::Stalled { .. } => Self::Stalled,
             Report::Undecidable { .. } => Self::Undecidable,
             Report::Recovered { .. } => Self::Recovered,
-            Report::Disputed { .. } => Self::Disputed,
+            Report::Disputed { .. } | Report::Shortened { .. } => Self::Disputed,
         }
     }
 }

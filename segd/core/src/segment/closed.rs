@@ -77,7 +77,8 @@ impl Segment {
 
     /// Drops the replica of a sealed segment whose copy is closed, and lets tails read the copy.
     /// A copy with other bounds than metad's counts as damaged and serves nobody (invariant H7).
-    /// Returns `None` if the segment is not sealed or the copy not closed.
+    /// Nor does one with a wrong digest. Returns `None` if the segment is not sealed or the copy
+    /// not closed.
     pub(super) fn serve_closed_copy(&mut self, cx: &mut Context<'_>) -> Option<()> {
         let (segment, view, closed) = (cx.segment, cx.view()?, cx.copies.closed(cx.segment)?);
         let SegmentState::Sealed { start, end, next } = view.state else {
@@ -89,7 +90,8 @@ impl Segment {
         cx.cancel_timers();
         let found = (closed.range, closed.start, closed.decision.end);
         let expected = (view.spec.range, start, end);
-        let serves = found == expected;
+        let is_wrong = cx.copies.wrong.get(&segment) == Some(&closed.digest);
+        let serves = found == expected && !is_wrong;
         cx.out.push(Effect::Publish {
             segment,
             start: Some(start),
@@ -97,7 +99,9 @@ impl Segment {
             decision: serves.then_some(Decision { end, next }),
             serves,
         });
-        if !serves && !std::mem::replace(&mut cx.copies.stored.get_mut(&segment)?.damaged, true) {
+        if found != expected
+            && !std::mem::replace(&mut cx.copies.stored.get_mut(&segment)?.damaged, true)
+        {
             let detail = format!(
                 "the closed copy has the range, start and end {found:?}, but metad has \
                  {expected:?}; a repair will set the file aside"
@@ -162,6 +166,7 @@ impl Segment {
                 },
                 start_table: TableSnapshot::default(),
                 table: ProducerTable::from_snapshot(table),
+                committed: closed.start,
                 bytes,
             };
             self.role = ReplicaRole::Follower(Box::new(replica.into()));

@@ -27,6 +27,8 @@ pub struct RestoredReplica {
     pub table: ProducerTable,
     /// The total size of the replica's batches.
     pub bytes: u64,
+    /// The highest committed end that is stored with a batch.
+    pub committed: Offset,
 }
 
 #[derive(Debug)]
@@ -43,6 +45,9 @@ pub(crate) struct LocalReplica {
     pub table: ProducerTable,
     /// The total size of the batches that were handed to the journal.
     pub bytes: u64,
+    /// The highest committed end that the primary has named. A follower hears it only with the next
+    /// batch. No recovery may end the segment below it (invariant R1).
+    pub committed: Offset,
     /// How far records must be written before they count as stored, by the topic's ack mode.
     record_durability: Durability,
     /// The primary that gets `Opened` when the header becomes durable.
@@ -67,6 +72,7 @@ impl From<RestoredReplica> for LocalReplica {
             start_table: restored.start_table,
             table: restored.table,
             bytes: restored.bytes,
+            committed: restored.committed,
             ..LocalReplica::empty(&restored.spec)
         }
     }
@@ -81,6 +87,7 @@ impl LocalReplica {
             start_table: TableSnapshot::default(),
             table: ProducerTable::default(),
             bytes: 0,
+            committed: Offset(0),
             record_durability: spec.config.ack.into(),
             waiting_primary: None,
             write_starts: WriteStarts::default(),
@@ -159,7 +166,7 @@ impl LocalReplica {
                     chunk.split_to(from); // The replica has these batches already.
                     self.count_batches(&chunk.payload);
                     writes.push(Write::Records {
-                        epoch,
+                        committed: self.committed,
                         base: from,
                         next: to,
                         payload: chunk.payload,

@@ -137,15 +137,16 @@ impl Segment {
                 start,
                 base,
                 next,
+                committed,
                 seal,
                 table,
-                ..
             } => {
                 let request = WriteRequest {
                     seal,
                     ..WriteRequest::records(epoch, start, base..next)
                 };
                 let replica = role.replica_mut()?;
+                replica.committed = replica.committed.max(committed);
                 replica.write(from, request, table, frame.payload, cx);
             }
             Peer::SubscribeSeal { watcher } => {

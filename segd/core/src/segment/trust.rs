@@ -6,6 +6,7 @@
 use super::Segment;
 use crate::io::Effect;
 use crate::node::context::Context;
+use seam_wire::Offset;
 use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::meta::{SegmentState, SegmentView};
 use seam_wire::report::Report;
@@ -45,11 +46,13 @@ impl Segment {
     /// in the chain. Logs and reports that once. A view that fits ends the dispute, unless it is
     /// `Reclaimed`.
     pub(super) fn disputes(&mut self, view: &SegmentView, cx: &mut Context<'_>) -> bool {
-        let segment = cx.segment;
+        let (segment, shortened) = (cx.segment, self.committed_beyond(view));
         let why = if view.state == SegmentState::Reclaimed && cx.copies.disputed.contains(&segment)
         {
             return true;
-        } else if self.is_other_segment(view) && cx.copies.closed(segment).is_none() {
+        } else if (self.is_other_segment(view) || shortened.is_some())
+            && cx.copies.closed(segment).is_none()
+        {
             self.on_unlisted(cx);
             self.role
                 .replica_mut()
@@ -70,12 +73,29 @@ impl Segment {
             return false;
         };
         if cx.copies.disputed.insert(segment) {
-            let detail = format!("{why}; the node keeps it. Was metad restored from a backup?");
+            let detail = format!("{why}; the node keeps it. Was a disk or metad rolled back?");
             let error = WireError::refused(ErrorCode::Internal, detail);
             cx.out.push(Effect::Note { segment, error });
-            cx.report(Report::Disputed { segment });
+            cx.report(match shortened {
+                Some(committed) => Report::Shortened { segment, committed },
+                None => Report::Disputed { segment },
+            });
         }
         true
+    }
+
+    /// Returns the committed end that the replica knows, if `view` seals the segment below it
+    /// without an accepted loss.
+    fn committed_beyond(&self, view: &SegmentView) -> Option<Offset> {
+        let (replica, SegmentState::Sealed { start, end, .. }) =
+            (self.role.replica()?, &view.state)
+        else {
+            return None;
+        };
+        let is_same = replica.range == view.spec.range && replica.state.start() == Some(*start);
+        let decided = replica.state.decision().map_or(*start, |own| own.end);
+        let committed = replica.committed.max(decided);
+        (is_same && committed > *end && !view.lost()).then_some(committed)
     }
 
     /// Returns whether the replica cannot be of the segment in `view` (invariant H7).

@@ -120,6 +120,7 @@ pub fn on_disk(end: Offset, next: Option<SegmentId>) -> RestoredReplica {
         },
         start_table: Default::default(),
         table: ProducerTable::default(),
+        committed: START,
         bytes: 0,
     }
 }

@@ -53,7 +53,7 @@ fn a_node_keeps_and_reports_a_decided_segment_that_metad_wants_back() {
 fn a_replica_is_not_taken_for_another_segment_with_its_id() {
     let mut other_range = old(AS_FOLLOWER, open(START));
     other_range.spec.range = RangeId(9);
-    let other_end = old(AS_FOLLOWER, sealed(START, START, NEW));
+    let other_end = old(AS_FOLLOWER, sealed(START, END.plus(1), NEW));
     for view in [other_range, other_end, old(AS_FOLLOWER, open(END))] {
         let mut rig = Rig::new(vec![on_disk(END, Some(NEW))]);
         assert_eq!(

@@ -348,7 +348,7 @@ impl Copies {
                 state.heard[usize::from(n)] = Some(CopyState::Absent);
             }
             Some(CopyOrder::DeleteDiscarded { .. }) => panic!("H6: the segment is not discarded"),
-            None => {}
+            Some(CopyOrder::Verify(_)) | None => {}
         }
         Some(())
     }

@@ -139,6 +139,7 @@ impl World {
                 self.check_delete_order(node, segment);
                 self.reach_moment(node, Moment::DeleteOrdered);
             }
+            CopyOrder::Verify(_) => {}
             CopyOrder::DeleteDiscarded { segment } => {
                 let is_gone =
                     segment < self.meta.next_segment() && self.meta.segment(segment).is_none();

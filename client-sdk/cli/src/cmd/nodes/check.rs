@@ -118,6 +118,7 @@ fn unknown(error: anyhow::Error) -> Result<NodeCheck> {
             reasons: vec![error.to_string()],
             unprotected: Vec::new(),
             reserved_ms: None,
+            verifying: false,
         }),
         _ => Err(error),
     }

@@ -110,7 +110,7 @@ pub(super) fn state_text(node: &NodeInfo) -> String {
     parts.extend((node.leaving && node.state != "leaving").then_some("leaving"));
     parts.extend(node.reserved.map(|purpose| match purpose {
         CheckFor::Stop => "reserved for stop",
-        CheckFor::Wipe => "reserved for wipe",
+        CheckFor::Wipe | CheckFor::QuickWipe => "reserved for wipe",
     }));
     parts.join(", ")
 }

@@ -81,6 +81,11 @@ impl Survey<'_> {
             findings.push(cause.map_or(Finding::Missing, |(_, cause)| *cause));
             let lacking = holders().filter(|copy| !copy.condition.is_good());
             findings.extend(lacking.map(|copy| Finding::LackingOn(copy.node)));
+            findings.extend(
+                holders()
+                    .any(NodeCopy::keeps_failing)
+                    .then_some(Finding::Failing),
+            );
         } else if self.holders.len() > self.wanted || holders().any(|copy| copy.standing.leaving) {
             findings.push(Finding::Moving);
         }
@@ -106,6 +111,9 @@ impl Survey<'_> {
                 continue;
             }
             found.findings.push(Finding::ToFill(copy.node));
+            if disputed || copy.keeps_failing() || self.is_unreadable() {
+                found.findings.push(Finding::Hopeless(copy.node));
+            }
             found.review(self.cx.now, self.patience_ends_at(copy));
             // Only a committed digest may condemn a closed copy.
             let outvoted =

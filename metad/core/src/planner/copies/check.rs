@@ -36,9 +36,9 @@ impl Survey<'_> {
 }
 
 impl Planner {
-    /// Checks whether the cluster can do without `node` now. Reserves nothing. Answers `Unknown`
-    /// while the leader awaits or counts copies, or another node is late or suspect. A topic with a
-    /// single copy on the node forbids a wipe, but not a stop.
+    /// Checks whether the cluster can do without `node` now, by the inventories alone. Answers
+    /// `Unknown` while the leader awaits or counts copies, or another node is late or suspect. A
+    /// topic with a single copy on the node forbids a wipe, but not a stop.
     pub fn check_node(&self, now: Tick, meta: &Meta, node: NodeId, purpose: CheckFor) -> NodeCheck {
         let cx = Context { now, meta };
         let unprotected = unprotected_on(meta, node);
@@ -54,6 +54,7 @@ impl Planner {
             reasons,
             unprotected,
             reserved_ms: None,
+            verifying: false,
         }
     }
 
@@ -82,7 +83,9 @@ impl Planner {
         let mut reasons = Vec::new();
         let (finding, harm) = match purpose {
             CheckFor::Stop => (Finding::ForbidsStop(node), "be unreadable"),
-            CheckFor::Wipe => (Finding::ForbidsWipe(node), "keep too few copies"),
+            CheckFor::Wipe | CheckFor::QuickWipe => {
+                (Finding::ForbidsWipe(node), "keep too few copies")
+            }
         };
         let sealed = self.copies.ledger.total(finding).count;
         if sealed > 0 {
@@ -109,7 +112,7 @@ impl Planner {
                 )
             }));
         }
-        if purpose == CheckFor::Wipe && !unprotected.is_empty() {
+        if purpose != CheckFor::Stop && !unprotected.is_empty() {
             let why = "topics with a single copy would lose records: give them more with \
                        `seam topic alter --replicas`, or move them with `seam nodes remove`";
             reasons.push(why.to_owned());
@@ -140,7 +143,7 @@ impl Planner {
         let left = replicas.iter().filter(stays).count();
         let loses_quorum = own.is_good() && left < segment.quorum().open();
         let loses_data =
-            purpose == CheckFor::Wipe && own != Missing && left < (replicas.len() - 1).max(1);
+            purpose != CheckFor::Stop && own != Missing && left < (replicas.len() - 1).max(1);
         loses_quorum || loses_data
     }
 }

@@ -25,7 +25,13 @@ impl Planner {
         let unknown = || invalid(Refusal::UnknownNode(node));
         let incarnation = cx.meta.incarnation(node).ok_or_else(unknown)?;
         self.count_copies(cx);
-        let check = self.check_node(cx.now, cx.meta, node, purpose);
+        let mut check = self.check_node(cx.now, cx.meta, node, purpose);
+        if (purpose, check.answer) == (CheckFor::Wipe, CheckAnswer::Yes)
+            && let Some(progress) = self.verify_for(cx, node)
+        {
+            (check.answer, check.verifying) = (CheckAnswer::Unknown, true);
+            check.reasons.push(progress);
+        }
         if !reserve || check.answer != CheckAnswer::Yes {
             self.reply(reply, Answer::Checked(check));
             return Ok(());
@@ -65,6 +71,7 @@ impl Planner {
             reasons: Vec::new(),
             unprotected: super::check::unprotected_on(cx.meta, node),
             reserved_ms: Some(self.timing.repair.reservation_ms),
+            verifying: false,
         })
     }
 

@@ -53,6 +53,7 @@ impl Planner {
             disputed: sum(Finding::Disputed).count,
             unreadable: sum(Finding::Unreadable).count,
             blocked: sum(Finding::Blocked).count,
+            failing: sum(Finding::Failing).count,
             moving: sum(Finding::Moving).count,
             open_under_replicated: heads.filter(|id| self.lacks_replica(cx, *id)).count() as u64,
             bytes_left: to_fill
@@ -66,7 +67,9 @@ impl Planner {
         let is_stuck = ranges.iter().any(|id| self.stuck(now, meta, *id).is_some());
         health.state = if !self.leads || self.copies.is_counting() {
             HealthState::Unknown
-        } else if is_stuck || health.unreadable + health.disputed + health.blocked > 0 {
+        } else if is_stuck
+            || health.unreadable + health.disputed + health.blocked + health.failing > 0
+        {
             HealthState::NeedsOperator
         } else if health.under_replicated + health.open_under_replicated > 0 {
             HealthState::Healing
@@ -81,12 +84,16 @@ impl Planner {
     fn seconds_left(&self, cx: Context<'_>, sum: impl Fn(Finding) -> Amount) -> Option<u64> {
         let (mut slowest, mut joint_rate) = (0, 0u64);
         for (&node, standing) in &self.copies.standings {
+            if sum(Finding::Hopeless(node)).count > 0 {
+                return None;
+            }
             if let Some(rate) = self.fill_rate(cx.now, node) {
                 slowest = slowest.max(sum(Finding::ToFill(node)).bytes.div_ceil(rate));
                 joint_rate = joint_rate.saturating_add(if standing.leaving { 0 } else { rate });
             }
         }
-        let can_copy = joint_rate > 0 && sum(Finding::Blocked).count == 0;
+        let can_copy =
+            joint_rate > 0 && sum(Finding::Blocked).count + sum(Finding::Unreadable).count == 0;
         let shared = can_copy.then(|| sum(Finding::Unplaced).bytes.div_ceil(joint_rate))?;
         Some(slowest.saturating_add(shared)).filter(|seconds| *seconds > 0)
     }
@@ -142,7 +149,10 @@ impl Planner {
         let describe = |&node: &NodeId| {
             let held = meta.holdings.by_node.get(node);
             let left = self.copies.ledger.total(Finding::ToFill(node));
-            let rate = self.fill_rate(now, node).filter(|_| left.count > 0);
+            let hopeless = self.copies.ledger.total(Finding::Hopeless(node)).count;
+            let rate = self
+                .fill_rate(now, node)
+                .filter(|_| left.count > 0 && hopeless == 0);
             let copies = NodeCopies {
                 held: held.count,
                 held_bytes: held.bytes,

@@ -24,8 +24,7 @@ impl Planner {
     /// up earlier. Only counts the segments that holders are still searching, and those that follow
     /// once the list has reached `MAX_HOLES` holes.
     ///
-    /// Fails if the range is unknown or has no head, and while the leader awaits a node's list of
-    /// copies.
+    /// Fails if the range is unknown or has no head, and while the leader awaits or counts copies.
     pub fn sealed_loss(
         &self,
         now: Tick,
@@ -91,14 +90,13 @@ impl Planner {
             .meta
             .record(find_heads(cx.meta, topic, Some(index))?[0])
             .range;
-        if self.copies.awaits_inventory() {
-            return Err(unavailable("a node is still listing its copies: try again"));
+        if self.copies.is_counting() {
+            return Err(unavailable("the leader is counting copies: try again"));
         }
         let (mut loss, mut changes) = (SealedLoss::default(), Vec::new());
         let (mut absent, mut code, mut hole_count) = (BTreeSet::new(), Fnv::default(), 0);
-        let first = cx.meta.ranges[&range].first;
-        let chain = std::iter::successors(first, |id| cx.meta.record(*id).next_in_chain());
-        for survey in chain.filter_map(|id| self.survey(cx, id)) {
+        let lacking = self.copies.ledger.without_good_copy(range);
+        for survey in lacking.filter_map(|id| self.survey(cx, id)) {
             let Some((holes, digest)) = survey.holes() else {
                 loss.searching += u64::from(survey.good() == 0 && survey.has_records());
                 continue;

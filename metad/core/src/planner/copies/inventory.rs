@@ -47,10 +47,20 @@ pub(in crate::planner) struct NodeInventory {
     pub copies: CopyMap,
     /// The copies of segments that this cluster has deleted.
     pub discarded: BTreeSet<SegmentId>,
+    /// The copies of segments that are in no chain, and that nobody may delete.
+    pub orphans: BTreeSet<SegmentId>,
+    /// The node is reading copies on the leader's order.
+    pub verifying: bool,
+    /// The followers of this node's heads that lack committed records.
+    pub lagging: BTreeSet<(SegmentId, NodeId)>,
+    /// The processes that do not answer this node.
+    pub silent_peers: BTreeMap<NodeId, Incarnation>,
     /// The fills that the leader ordered on this session, and that have not ended.
     pub ordered: BTreeMap<SegmentId, FillOrder>,
     /// `None` while the node has no fills.
     pub progress: Option<FillProgress>,
+    /// When a fill last failed that had failed several times before.
+    pub failing_at: Option<Tick>,
     /// The node's own limit on the rate of its fills.
     pub repair_bytes_per_s: u64,
     /// The total size of the node's data disk.
@@ -83,6 +93,14 @@ impl Planner {
         known.complete |= inventory.complete;
         known.repair_bytes_per_s = inventory.repair_bytes_per_s;
         known.disk_bytes = inventory.disk_bytes;
+        known.verifying = inventory.verifying;
+        known.lagging = BTreeSet::from_iter(inventory.lagging);
+        let mut silent = BTreeMap::from_iter(inventory.silent_peers);
+        silent.retain(|peer, _| cx.meta.nodes.contains_key(peer));
+        if known.silent_peers != silent {
+            known.silent_peers = silent;
+            self.update_suspects(cx);
+        }
         self.count_copies(cx);
         let orders = self.orders_for(cx, node, &BTreeSet::from_iter(inventory.filling));
         self.reply(reply, Answer::Orders(orders));
@@ -94,9 +112,16 @@ impl Planner {
             copies,
             filling,
             failed,
+            lagging,
             ..
         } = &page.inventory;
-        if copies.len().max(filling.len()).max(failed.len()) > MAX_INVENTORY_COPIES {
+        if copies
+            .len()
+            .max(filling.len())
+            .max(failed.len())
+            .max(lagging.len())
+            > MAX_INVENTORY_COPIES
+        {
             return Err(invalid(format!(
                 "a heartbeat may list at most {MAX_INVENTORY_COPIES} copies"
             )));
@@ -175,7 +200,8 @@ impl Planner {
         self.index_copy(cx, node, id);
     }
 
-    /// Updates the indexes of spares, discarded copies and failures after a segment has changed.
+    /// Updates the indexes of spares, orphans, discarded copies and failures after a segment has
+    /// changed.
     pub(super) fn index_copies(&mut self, cx: Context<'_>, id: SegmentId) {
         for &node in cx.meta.nodes.keys() {
             self.index_copy(cx, node, id);
@@ -199,6 +225,11 @@ impl Planner {
             inventory.discarded.insert(id);
         } else {
             inventory.discarded.remove(&id);
+        }
+        if exists && cx.meta.is_orphan(id) {
+            inventory.orphans.insert(id);
+        } else {
+            inventory.orphans.remove(&id);
         }
         if sealed.is_some_and(|segment| !segment.holders().contains(&node)) {
             self.copies.spares.entry((id, node)).or_insert(cx.now);

@@ -22,6 +22,10 @@ pub(super) enum Finding {
     Unreadable,
     /// The segment needs another holder and cannot get one.
     Blocked,
+    /// The segment is under-replicated, and a holder's fills keep failing.
+    Failing,
+    /// This holder's fill cannot be expected to succeed, so no estimate of its time is true.
+    Hopeless(NodeId),
     /// The segment has all its copies, and one holder is to be dropped.
     Moving,
     /// A copy has no present node yet. The finding appears once for each such copy.
@@ -120,6 +124,14 @@ impl Ledger {
     pub fn queue(&self, task: Task) -> impl Iterator<Item = SegmentId> {
         let all = (task, 0, SegmentId(0))..=(task, u8::MAX, SegmentId(u64::MAX));
         self.tasks.range(all).map(|(_, _, id)| *id)
+    }
+
+    /// Iterates over the segments of a range that have no good copy, oldest first.
+    pub fn without_good_copy(&self, range: RangeId) -> impl Iterator<Item = SegmentId> {
+        self.segments.iter().filter_map(move |(id, found)| {
+            let has_none = || found.rank == 0 || found.findings.contains(&Finding::Unreadable);
+            (found.range == range && has_none()).then_some(*id)
+        })
     }
 
     /// Sums a finding over the cluster.

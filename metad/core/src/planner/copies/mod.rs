@@ -27,6 +27,7 @@ mod spread;
 mod standing;
 mod survey;
 mod unsealed;
+mod verify;
 
 pub use inventory::InventoryPage;
 pub use settings::RepairSettings;
@@ -74,6 +75,8 @@ pub(super) struct Copies {
     /// loss that may recur.
     rerolled: BTreeMap<RangeId, (SegmentId, Tick)>,
     rebalancing: Rebalancing,
+    /// The readings that checks have started, by the node that is to be wiped.
+    verifications: BTreeMap<NodeId, verify::Verification>,
     /// Number of fills that succeeded since the shell last asked.
     fills_done: u64,
     /// Number of fills that failed since the shell last asked.

@@ -18,6 +18,8 @@ use std::collections::BTreeSet;
 const MIN_QUEUED_FILLS: usize = 4;
 /// One answer orders at most this many deletions of each kind.
 const MAX_DELETIONS: usize = 256;
+/// So many failures in a row need an operator. With the default backoff they take 15 seconds.
+const PERSISTENT_FAILURES: u32 = 6;
 
 /// What a fill was ordered with.
 #[derive(Clone, Debug)]
@@ -55,6 +57,11 @@ pub(in crate::planner) struct FillFailure {
 }
 
 impl FillFailure {
+    /// Returns whether the fills keep failing, for another reason than unreadable offsets.
+    pub fn persists(&self) -> bool {
+        self.count >= PERSISTENT_FAILURES && self.failing_since.is_some()
+    }
+
     fn is_current(&self, segment: &SegmentRecord) -> bool {
         !self.order.outdated && self.order.holders_version == segment.holders_version
     }
@@ -96,6 +103,7 @@ impl Planner {
         if !self.copies.awaits_inventory() {
             orders.extend(self.due_deletions(cx, node));
             orders.extend(self.due_fills(cx, node, filling));
+            orders.extend(self.due_verification(cx, node));
         }
         for order in &orders {
             match *order {
@@ -106,6 +114,7 @@ impl Planner {
                     };
                     self.inventory_mut(node).ordered.insert(segment, order);
                 }
+                CopyOrder::Verify(_) => {}
                 // From now on the copy may vanish at any time. A node that keeps it lists it again.
                 CopyOrder::DeleteSpare { segment, .. } | CopyOrder::DeleteDiscarded { segment } => {
                     self.note_copy(cx, node, segment, CopyState::Absent);
@@ -189,6 +198,10 @@ impl Planner {
             order,
             report,
         };
+        // Without a good copy, any other node would fail too.
+        if failure.persists() && self.survey(cx, id).is_some_and(|survey| survey.good() > 0) {
+            self.inventory_mut(node).failing_at = Some(cx.now);
+        }
         self.copies.failures.insert((id, node), failure);
         self.copies.fills_failed += 1;
         self.copies.dirty.insert(id);

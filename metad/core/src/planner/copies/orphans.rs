@@ -1,14 +1,40 @@
 //! Lists the orphans: copies of segments that the metadata neither has nor lets a node delete, such
 //! as those created after the backup from which the cluster was founded again.
 
+use crate::state::losses::Shortening;
 use crate::{Meta, Planner};
 use seam_wire::admin::NodeOrphans;
 use seam_wire::meta::NodeView;
+use std::collections::BTreeSet;
 
 /// The most ids that the answer names for one node.
 const MAX_LISTED: usize = 10_000;
 
 impl Planner {
+    /// Describes the orphans and the shortened segments that no operator has acknowledged.
+    pub fn losses(&self, meta: &Meta) -> Vec<String> {
+        let (shortened, new_from) = meta.unacknowledged_losses();
+        let mut losses = Vec::from_iter(shortened.iter().map(|(id, lost)| {
+        let Shortening { topic, range, offsets, node } = lost;
+        format!(
+            "{topic} range {range}: acknowledged records from offset {} to at least {} are gone \
+                 and their offsets are used again, because disks lost synced writes; {node} keeps \
+                 what it had in segments/{}.kept",
+            offsets.start, offsets.end, id.0
+        )
+    }));
+        let listed = self.copies.inventories.values();
+        let orphans = BTreeSet::from_iter(listed.flat_map(|node| node.orphans.range(new_from..)));
+        losses.extend((!orphans.is_empty()).then(|| {
+            format!(
+                "{} of the segments on the nodes belong to no topic, so any records in them are \
+                 unreadable; `seam nodes orphans` lists them",
+                orphans.len()
+            )
+        }));
+        losses
+    }
+
     /// Returns for each node the number of its orphans and the lowest `MAX_LISTED` of their ids. A
     /// node that has not listed all its copies has no number and no ids.
     pub fn orphans(&self, meta: &Meta) -> Vec<NodeOrphans> {

@@ -7,13 +7,17 @@ use crate::planner::{Context, Planner};
 use seam_wire::NodeId;
 use std::collections::BTreeMap;
 
+/// A node whose fills kept failing is the last choice for this long, or until its next session.
+const SHUN_MS: u64 = 24 * 3_600_000;
+
 struct Disk<'a> {
     zone: &'a str,
     /// The size of the sealed segments that the node should have.
     held_bytes: u64,
     /// The size of the disk. 0 unless the node works and has listed its copies.
     disk_bytes: u64,
-    /// The node is draining or low on space, so it gets a copy only if no other node can.
+    /// The node is draining, is low on space or has lately kept failing to fill, so it gets a copy
+    /// only if no other node can.
     last_choice: bool,
 }
 
@@ -30,11 +34,13 @@ impl Planner {
                 .heartbeat
                 .map_or(0, |beat| beat.free_bytes);
             let is_low = free_bytes < self.timing.repair.low_free_bytes.min(disk_bytes / 10);
+            let failing_at = self.present_inventory(id).and_then(|i| i.failing_at);
+            let fails = failing_at.is_some_and(|at| cx.now < at.after_ms(SHUN_MS));
             let disk = Disk {
                 zone: &node.view.zone,
                 held_bytes: cx.meta.holdings.by_node.get(id).bytes,
                 disk_bytes,
-                last_choice: node.draining || is_low,
+                last_choice: node.draining || fails || is_low,
             };
             (id, disk)
         });

@@ -36,6 +36,11 @@ impl NodeCopy<'_> {
         self.condition == Confirmed && self.standing.is_dependable()
     }
 
+    /// Returns whether the node is present, and its fills of the segment fail again and again.
+    pub(super) fn keeps_failing(&self) -> bool {
+        self.standing.is_present() && self.failure.is_some_and(FillFailure::persists)
+    }
+
     /// Returns whether the node is present and may have some of the records.
     pub(super) fn is_source(&self) -> bool {
         self.state != CopyState::Absent || self.condition == CatchingUp

@@ -27,10 +27,13 @@ impl Planner {
             .get(&id)
             .map_or(cx.now, |t| t.planned_at);
         let is_young = cx.now < planned_at.after_ms(self.timing.repair.catch_up_ms);
+        let primary = self.present_inventory(cx.meta.record(id).primary());
+        let lags = |node| primary.is_some_and(|listed| listed.lagging.contains(&(id, node)));
         let condition = |node| match self.present_inventory(node) {
             None if self.standing(node).is_unknown() => Unknown,
             None => Away,
             Some(inventory) => match inventory.copies.get(id) {
+                CopyState::Open if lags(node) => Lagging,
                 CopyState::Open | CopyState::Closed(_) => Confirmed,
                 CopyState::Damaged => Damaged,
                 CopyState::Absent if is_young && id >= inventory.first_new_segment => CatchingUp,

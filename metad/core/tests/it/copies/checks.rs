@@ -27,7 +27,7 @@ fn answers(Fleet { rig, .. }: &Fleet, node: u32) -> [CheckAnswer; 2] {
 #[test]
 fn of_two_operators_who_reserve_holders_of_one_segment_only_one_hears_yes() {
     let mut fleet = Fleet::new(3, 3, 2);
-    let replies = [1, 2].map(|node| fleet.rig.admin(reserve(node, Wipe)));
+    let replies = [1, 2].map(|node| fleet.rig.admin(reserve(node, QuickWipe)));
     fleet.rig.settle();
     let [first, second] = replies.map(|reply| fleet.rig.answer(reply));
     assert!(matches!(first, Answer::Checked(check) if check.answer == Yes));

@@ -46,6 +46,10 @@ pub struct Disk {
     pub salvages: u64,
     /// Number of fills that the node was ever ordered to make.
     pub ordered: usize,
+    /// The copies with damage that the node finds only by reading them.
+    pub rotten: Vec<SegmentId>,
+    /// What the node reports about its followers and peers.
+    pub links: Inventory,
     /// The session, its next page, and what its pages have listed.
     told: (SessionId, u64, BTreeMap<SegmentId, CopyState>),
 }
@@ -340,6 +344,7 @@ impl Fleet {
             failed,
             repair_bytes_per_s: 1000,
             disk_bytes: 1 << 41,
+            ..disk.links.clone()
         };
         let (incarnation, reply) = (Incarnation(self.rig.running[&node]), self.rig.reply());
         let page = InventoryPage {
@@ -361,6 +366,11 @@ impl Fleet {
             CopyOrder::Fill(fill) => {
                 self.disk(node).fills.push(fill);
                 self.disk(node).ordered += 1;
+            }
+            CopyOrder::Verify(ids) => {
+                let disk = self.disk(node);
+                let found = disk.rotten.extract_if(.., |id| ids.contains(id));
+                disk.copies.extend(found.map(|id| (id, CopyState::Damaged)));
             }
             CopyOrder::DeleteSpare { segment, .. } => {
                 self.disk(node).copies.remove(&segment);

@@ -37,7 +37,7 @@ fn the_spare_is_taken_back_when_a_witness_loses_its_disk() {
 #[test]
 fn a_spare_stays_while_a_holder_is_reserved() {
     let mut fleet = with_spare();
-    let (node, purpose) = (NodeId(1), CheckFor::Wipe);
+    let (node, purpose) = (NodeId(1), CheckFor::QuickWipe);
     fleet.rig.call(AdminChange::DrainNode { node, drain: true });
     fleet.run(1000);
     fleet.rig.call(AdminChange::CheckNode {

@@ -25,6 +25,8 @@ const MAX_BACKOFF: u32 = 3;
 pub(super) struct Followers {
     progress: BTreeMap<NodeId, FollowerProgress>,
     pub cache: BatchCache,
+    /// The committed end at the previous check for lag. Each follower should have reached it.
+    due: Offset,
 }
 
 impl Followers {
@@ -33,6 +35,7 @@ impl Followers {
         Followers {
             progress: progress.collect(),
             cache: BatchCache::default(),
+            due: Offset(0),
         }
     }
 
@@ -127,7 +130,9 @@ impl BatchCache {
 impl Writer {
     /// Returns a replicator for each follower, or none if the segment has not begun.
     fn replicators(&mut self) -> impl Iterator<Item = Replicator<'_>> {
-        let Followers { progress, cache } = &mut self.followers;
+        let Followers {
+            progress, cache, ..
+        } = &mut self.followers;
         progress.iter_mut().filter_map(|(&node, follower)| {
             Some(Replicator {
                 node,
@@ -181,6 +186,29 @@ impl Writer {
             replicator.on_confirmed(end, cx);
         }
         cx.settle_later();
+    }
+
+    /// Notes the followers that lack what was committed at the previous check, so that metad does
+    /// not count their replicas. Schedules another check if one lacks records committed since.
+    pub(super) fn check_for_lag(&mut self, cx: &mut Context<'_>) {
+        let Some((start, committed)) = self.primary.start().zip(self.primary.committed()) else {
+            return;
+        };
+        let due = std::mem::replace(&mut self.followers.due, committed);
+        for node in self.followers.nodes() {
+            let held = self
+                .primary
+                .quorum()
+                .held_by(node)
+                .unwrap_or(start)
+                .max(start);
+            if held < due {
+                cx.copies.lagging.insert((cx.segment, node), due);
+            }
+            if held.max(due) < committed {
+                cx.set_timer(Timer::Stall, cx.settings.stall_patience_us);
+            }
+        }
     }
 
     /// Empties the batch cache. Followers that are behind are then served from disk.

@@ -99,6 +99,7 @@ impl Writer {
         let Some(committed) = self.primary.committed().filter(|_| self.is_writing()) else {
             return;
         };
+        self.replica.committed = committed;
         let (start, decision) = (self.primary.start(), self.primary.decision());
         let mut visible = committed;
         if traps::active(Trap::PastCommitted) {
@@ -132,6 +133,7 @@ impl Writer {
     /// a commit. While the old segment is undecided, the report names that one, which is the cause.
     /// Schedules the next check while anything waits and the primary is not closed.
     pub(super) fn check_for_stall(&mut self, cx: &mut Context<'_>) {
+        self.check_for_lag(cx);
         let waiting =
             self.window.has_unacked() || matches!(self.primary.phase(), Phase::Switched(_));
         let before = self.committed_at_last_check.take();

@@ -1,0 +1,97 @@
+//! Has the other holders read their copies before the leader lets a node be wiped. An inventory
+//! shows only the damage that its node has noticed.
+//!
+//! The reading starts with the first question, and serves one yes. It ends early if nobody asks any
+//! more. A new session or leader starts it again.
+
+use crate::planner::{Context, Planner, SessionId};
+use seam_wire::copies::{CopyOrder, CopyState};
+use seam_wire::{NodeId, SegmentId, Tick};
+use std::collections::BTreeMap;
+
+/// A verification outlives the last question by this time, plus the time that it had run by then.
+/// So a long one survives the repair of what it found, and a short one does not go stale.
+const LINGER_MS: u64 = 5_000;
+/// The leader looks at no more than this many segments for one order.
+const ORDER_SEGMENTS: usize = 4096;
+/// An order takes no further segment once it has this size.
+const ORDER_BYTES: u64 = 256 << 20;
+
+/// The reading for the wipe of one node.
+#[derive(Clone, Debug)]
+pub(super) struct Verification {
+    began_at: Tick,
+    expires_at: Tick,
+    /// The segments from this id on are younger than the first question, and need no reading.
+    end: SegmentId,
+    /// For each session, the id below which it has got all its orders.
+    ordered_below: BTreeMap<SessionId, SegmentId>,
+    /// The size of the sealed copies in all orders so far.
+    ordered_bytes: u64,
+}
+
+impl Planner {
+    /// Starts or continues the reading for a wipe of `node`, and describes its progress. Returns
+    /// `None` once when all is read; the inventories then show what was found.
+    pub(super) fn verify_for(&mut self, cx: Context<'_>, node: NodeId) -> Option<String> {
+        let known = self.copies.verifications.remove(&node);
+        let mut run = known
+            .filter(|run| cx.now < run.expires_at)
+            .unwrap_or(Verification {
+                began_at: cx.now,
+                expires_at: cx.now,
+                end: cx.meta.next_segment(),
+                ordered_below: BTreeMap::new(),
+                ordered_bytes: 0,
+            });
+        let mut others = cx.meta.nodes().filter(|other| other.id != node);
+        let reader = others.find(|other| {
+            self.present_inventory(other.id).is_some_and(|listed| {
+                listed.verifying || run.ordered_below.get(&listed.session) != Some(&run.end)
+            })
+        })?;
+        let (name, mib) = (&reader.name, run.ordered_bytes >> 20);
+        run.expires_at = cx
+            .now
+            .after_ms(LINGER_MS)
+            .after_us(cx.now.since(run.began_at));
+        self.copies.verifications.insert(node, run);
+        Some(format!(
+            "the other holders, such as {name}, read their copies ({mib} MiB so far)"
+        ))
+    }
+
+    /// Returns the next copies for `reader` to read, if it has listed all its copies and finished
+    /// the last order.
+    pub(super) fn due_verification(
+        &mut self,
+        cx: Context<'_>,
+        reader: NodeId,
+    ) -> Option<CopyOrder> {
+        let runs = &mut self.copies.verifications;
+        runs.retain(|_, run| cx.now < run.expires_at);
+        let listed = self.copies.inventories.get_mut(&reader)?;
+        if listed.verifying || !listed.complete {
+            return None;
+        }
+        let (wiped, run) = runs.iter_mut().find(|(wiped, run)| {
+            **wiped != reader && run.ordered_below.get(&listed.session) != Some(&run.end)
+        })?;
+        let below = run.ordered_below.entry(listed.session).or_default();
+        let from = std::mem::replace(below, run.end);
+        let (mut ids, mut bytes) = (Vec::new(), 0);
+        for (seen, (&id, segment)) in cx.meta.segments.range(from..run.end).enumerate() {
+            if seen == ORDER_SEGMENTS || bytes >= ORDER_BYTES {
+                *below = id;
+                break;
+            }
+            if segment.holders().contains(wiped) && listed.copies.get(id) != CopyState::Absent {
+                ids.push(id);
+                bytes = segment.bytes.saturating_add(bytes);
+            }
+        }
+        run.ordered_bytes = run.ordered_bytes.saturating_add(bytes);
+        listed.verifying = !ids.is_empty();
+        listed.verifying.then_some(CopyOrder::Verify(ids))
+    }
+}

@@ -1,0 +1,100 @@
+//! Reads one segment file in small steps, compares it with the digest that it should have, and
+//! records any damage. For a replica without a footer, it reads what was written when it began.
+
+use super::contents::STEP_BYTES;
+use super::file_reader::{FileReader, ReadError};
+use super::folder::file_name;
+use super::scan::Scan;
+use super::{SegmentLog, footer};
+use seam_wire::copies::Digest;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep_until};
+
+/// A step counts as at least this much, because small files cost seeks.
+pub const MIN_STEP_BYTES: u64 = STEP_BYTES / 16;
+
+pub struct CopyCheck {
+    log: Arc<SegmentLog>,
+    /// The running scan, with the generation and the digest of its file.
+    scan: Option<(Scan, u32, Digest)>,
+    /// The scan has reached the end, or there is nothing to read.
+    finished: bool,
+}
+
+impl CopyCheck {
+    pub fn new(log: Arc<SegmentLog>) -> CopyCheck {
+        CopyCheck {
+            log,
+            scan: None,
+            finished: false,
+        }
+    }
+
+    /// Takes all steps, at no more than `bytes_per_s`. Fails like [`Self::step`].
+    pub async fn run(mut self, bytes_per_s: u64) -> anyhow::Result<()> {
+        while !self.is_finished() {
+            let began = Instant::now();
+            let (bytes, rest) = seam_work::blocking(move || (self.step(), self)).await?;
+            self = rest;
+            let cost_us = bytes?.max(MIN_STEP_BYTES) * 1_000_000 / bytes_per_s.max(1);
+            sleep_until(began + Duration::from_micros(cost_us)).await;
+        }
+        Ok(())
+    }
+
+    /// Returns whether the check has ended, or the copy is deleted or known to be damaged.
+    pub fn is_finished(&self) -> bool {
+        self.finished || self.log.is_deleted() || self.log.copy().is_some_and(|copy| copy.damaged)
+    }
+
+    /// Reads the next piece of the copy, and returns its size. Fails only for an error that is not
+    /// damage. Blocks.
+    pub fn step(&mut self) -> Result<u64, ReadError> {
+        if self.scan.is_none() {
+            self.scan = self.begin()?;
+        }
+        let (log, Some((scan, generation, digest))) = (&self.log, &mut self.scan) else {
+            self.finished = true;
+            return Ok(0);
+        };
+        let before = scan.position;
+        self.finished = log
+            .unless_damaged(*generation, scan.step())?
+            .unwrap_or(true);
+        if self.finished && scan.contents.digest != *digest {
+            log.note_damage(*generation, &ReadError::Mismatch(log.id));
+        }
+        Ok(scan.position - before)
+    }
+
+    /// Checks the footer, if there is one, and starts the scan. `None` if the file is lost or
+    /// nothing was written to it.
+    fn begin(&self) -> Result<Option<(Scan, u32, Digest)>, ReadError> {
+        let log = &self.log;
+        log.summary()?;
+        let state = log.state.lock();
+        let (generation, closed, data_end) = (state.generation, state.closed, state.file_bytes);
+        let start = state.start.unwrap_or_default();
+        let offsets = start..state.contents.end.unwrap_or(start);
+        let digest = closed.map_or(state.contents.digest, |(copy, _)| copy.digest);
+        drop(state);
+        if data_end == 0 {
+            return Ok(None);
+        }
+        // The writer's handle would hide that somebody has deleted the file.
+        let file = log
+            .folder
+            .disk
+            .open(&file_name(log.id))
+            .map_err(ReadError::io(log.id));
+        let Some(file) = log.unless_damaged(generation, file)? else {
+            return Ok(None);
+        };
+        if let Some((_, layout)) = closed {
+            log.unless_damaged(generation, footer::check_pieces(log.id, &file, layout))?;
+        }
+        let reader = FileReader::new(log.id, file, 0, data_end);
+        Ok(Some((Scan::new(reader, offsets), generation, digest)))
+    }
+}
