@@ -30,6 +30,8 @@ mod restore;
 mod room;
 mod scan;
 mod scrub;
+#[cfg(test)]
+mod start_cost;
 
 pub use checkpoint::Checkpoint;
 pub use copy_check::CopyCheck;

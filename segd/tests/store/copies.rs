@@ -378,3 +378,28 @@ fn an_install_that_stops_between_its_two_renames_loses_no_records() {
     assert!(!rig.scrub().damaged && path("7.kept").exists());
     rig.stop();
 }
+
+#[test]
+fn the_scrub_keeps_its_period_and_finds_rot_in_an_open_replica() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut rig, _) = open(dir.path());
+    rig.replicate(110);
+    assert!(!rig.scrub().damaged);
+    // At one byte a second, the second pass would begin after a day.
+    let limits = SegdLimits {
+        scrub_period_ms: 200,
+        scrub_bytes_per_s: 1,
+        ..limits()
+    };
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    runtime.spawn(segd::store::scrub(Arc::clone(&rig.store), limits));
+    for _pass in 0..2 {
+        wait_until(|| fs::remove_file(dir.path().join("scrub-position")).is_ok());
+    }
+    change(&dir.path().join("segments/7.log"), |bytes| {
+        bytes[50_000] ^= 1
+    });
+    wait_until(|| rig.copy().damaged);
+    drop(runtime);
+    rig.stop();
+}

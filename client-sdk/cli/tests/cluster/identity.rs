@@ -1,5 +1,5 @@
 //! Nodes meet a metad that has lost its history, and come back with a damaged journal.
-//! No record is lost.
+//! No record is lost. Where disks do lose some, the cluster says so.
 
 use crate::rig::{Cluster, SMALL, until};
 use std::fs;
@@ -65,4 +65,69 @@ async fn a_damaged_journal_is_given_up_once_the_other_nodes_can_do_without_it() 
     await_log(&cluster, "segd-2", "giving up the journal");
     cluster.feed("produce events", "c\n");
     assert_eq!(cluster.seam("consume events --from earliest"), "a\nb\nc\n");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_third_node_raises_the_alarm_after_two_disks_went_back_unseen() {
+    let cluster = Cluster::up(SMALL);
+    cluster.seam("topic create events");
+    let producer = cluster
+        .client()
+        .producer("events")
+        .build()
+        .await
+        .expect("a producer");
+    let write = async || drop(crate::rig::send(&producer, 1).await);
+    write().await;
+    // Without metad, no heartbeat tells how far the journals get.
+    cluster.kill("metad");
+    let images = ["segd-1", "segd-2"].map(|node| {
+        let paths = [cluster.lab.data_dir(node), cluster.scratch().join(node)];
+        cluster.pause(node);
+        assert!(
+            Command::new("cp")
+                .arg("-a")
+                .args(&paths)
+                .status()
+                .expect("cp runs")
+                .success()
+        );
+        cluster.resume(node);
+        paths
+    });
+    cluster.kill("segd-2"); // Each ack now needs segd-3.
+    for _ in 0..3 {
+        write().await;
+    }
+    cluster.kill("segd");
+    for [data, image] in images {
+        fs::remove_dir_all(&data)
+            .and_then(|()| fs::rename(image, data))
+            .expect("restored");
+    }
+    for name in ["metad", "segd-1", "segd-2"] {
+        cluster.restart(name).await;
+    }
+    cluster.feed("produce events", "takes a used offset\n");
+    cluster.restart("segd-3").await;
+    cluster
+        .await_health("the alarm", |now| !now.losses.is_empty())
+        .await;
+    cluster
+        .answers(
+            "status --check",
+            11,
+            &["events range 0: acknowledged records", "1.kept"],
+        )
+        .await;
+    cluster.seam("nodes orphans --acknowledge");
+    cluster.audit().await;
+    cluster.answers("status --wait 60s", 0, &[]).await;
+    assert!(
+        cluster
+            .lab
+            .data_dir("segd-3")
+            .join("segments/1.kept")
+            .exists()
+    );
 }

@@ -31,5 +31,6 @@ mod scale;
 mod sealed_loss;
 mod shell;
 mod soft_mark;
+mod starts;
 mod strangers;
 mod traces;

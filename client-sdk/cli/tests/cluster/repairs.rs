@@ -180,3 +180,31 @@ async fn a_single_copy_is_called_unprotected_and_its_loss_needs_an_operator() {
         .answers("status --check", 12, &["unknown: metad-1 (no answer)"])
         .await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_wipe_check_finds_damage_that_no_node_has_noticed() {
+    let blind = "--set segd.limits.scrub_period_ms=0 --set segd.limits.folder_check_ms=3600000";
+    let cluster = Cluster::up(&format!("{SMALL} {blind}"));
+    let (topic, records) = cluster.with_sealed(TopicConfig::default(), 3).await;
+    let first_file = |node| {
+        cluster
+            .lab
+            .segment_files(node)
+            .expect("listed")
+            .remove(0)
+            .path
+    };
+    let rotten = fs::File::options().write(true).open(first_file("segd-2"));
+    rotten
+        .and_then(|file| file.write_all_at(b"rot", 30_000))
+        .expect("written");
+    fs::remove_file(first_file("segd-3")).expect("removed");
+
+    cluster
+        .answers("nodes check segd-1 --for wipe --wait 60s", 0, &["yes: "])
+        .await;
+    assert_eq!(cluster.metric("segd", "damage_found", ""), 2.0);
+    cluster.seam("dev replace-disk segd-1");
+    cluster.audit().await;
+    assert_eq!(read_all(&topic).await, records);
+}

@@ -59,3 +59,29 @@ fn an_open_segment_lacks_copies_only_when_all_its_nodes_are_dead() {
     let (from, end) = (Offset(2), None);
     assert_eq!((error.code, seconds), (ErrorCode::NoCopy { from, end }, 3));
 }
+
+#[test]
+fn the_wait_for_a_copy_starts_again_when_a_recovery_ends() {
+    let mut chains = chains([segment(1, None, open(0))]);
+    apply(
+        &mut chains,
+        [10, 11, 12].map(|id| node(id, NodeState::Dead)),
+    );
+    let mut tail = TailRelay::new(RANGE, Offset(2), None, 0, RelaySettings::default());
+    step(&mut tail, 0, Input::ChainChanged, &chains);
+    apply(
+        &mut chains,
+        [segment(1, None, sealed(0, 9, 2)), node(11, NodeState::Live)],
+    );
+    let effects = step(&mut tail, 4_000_000, Input::ChainChanged, &chains);
+    assert!(
+        matches!(
+            effects.last(),
+            Some(Effect::Open {
+                node: NodeId(11),
+                ..
+            })
+        ),
+        "{effects:?}"
+    );
+}

@@ -277,3 +277,21 @@ fn a_holder_that_was_no_replica_deletes_and_confirms() {
         "a fill that ends late is undone"
     );
 }
+
+#[test]
+fn a_copy_with_a_wrong_digest_serves_nobody_until_it_is_replaced() {
+    let serves = |out: Effects| {
+        out.position(|it| matches!(it, Effect::Publish { serves: true, .. }))
+            .is_some()
+    };
+    let (mut rig, mut filled) = (with_copy(SOUND), SOUND);
+    assert!(serves(rig.see([held_by([1, 2, 3], 1)])));
+    let out = rig.input(Input::WrongDigest {
+        segment: OLD,
+        found: Digest(9),
+    });
+    assert!(matches!(out.0[..], [Effect::Publish { serves: false, .. }]));
+    assert!(!serves(rig.see([held_by([1, 2, 4], 2)])));
+    filled.closed.as_mut().unwrap().digest = Digest(10);
+    assert!(serves(rig.input(changed(filled))));
+}

@@ -58,3 +58,15 @@ fn a_failed_read_is_repeated_only_after_a_pause() {
     assert_eq!(rig.input(failure).pick(read), []);
     assert_ne!(rig.wait_seconds(2).pick(read), []);
 }
+
+#[test]
+fn a_follower_that_lacks_committed_records_for_seconds_lags_until_it_has_them() {
+    let mut rig = with_a_silent_follower(2, |_| ());
+    rig.wait_seconds(1);
+    assert_eq!(rig.node.lagging_followers(), []);
+    rig.wait_seconds(4);
+    rig.receive(3, OLD, stored(1));
+    assert_eq!(rig.node.lagging_followers(), [(OLD, NodeId(3))]);
+    rig.receive(3, OLD, stored(2));
+    assert_eq!(rig.node.lagging_followers(), []);
+}

@@ -63,3 +63,37 @@ fn a_replica_is_not_taken_for_another_segment_with_its_id() {
         assert_eq!(rig.node.copy_state(OLD), CopyState::Damaged);
     }
 }
+
+#[test]
+fn a_replica_raises_the_alarm_if_its_segment_ends_below_committed_records() {
+    let (segment, committed) = (OLD, START.plus(2));
+    for (end, is_short) in [(committed, false), (START.plus(1), true)] {
+        let mut replica = on_disk(END, None);
+        replica.committed = committed;
+        let mut rig = Rig::new(vec![replica]);
+        let reports = rig
+            .see([old(AS_FOLLOWER, sealed(START, end, NEW))])
+            .reports();
+        assert_eq!(
+            reports,
+            Vec::from_iter(is_short.then_some(Report::Shortened { segment, committed }))
+        );
+        assert_eq!(rig.node.disputes(OLD), is_short);
+    }
+}
+
+#[test]
+fn a_primary_raises_that_alarm_for_its_last_acknowledged_record() {
+    let mut rig = Rig::writing(|_| ());
+    rig.append(0, 100);
+    rig.sync();
+    rig.receive(1, OLD, stored(1));
+    let out = rig.see([old(AS_PRIMARY, sealed(Offset(0), Offset(0), NEW))]);
+    assert_eq!(
+        out.reports(),
+        [Report::Shortened {
+            segment: OLD,
+            committed: Offset(1)
+        }]
+    );
+}

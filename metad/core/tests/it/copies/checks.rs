@@ -2,10 +2,10 @@
 
 use super::fleet::*;
 use metad_core::Answer;
-use seam_wire::NodeId;
 use seam_wire::admin::AdminChange;
 use seam_wire::health::CheckAnswer::{self, *};
 use seam_wire::health::CheckFor::{self, *};
+use seam_wire::{Incarnation, NodeId};
 
 fn reserve(node: u32, purpose: CheckFor) -> AdminChange {
     AdminChange::CheckNode {
@@ -111,4 +111,71 @@ fn the_node_of_a_ready_successor_with_a_single_copy_may_not_be_wiped() {
     let node = fleet.rig.primary(2);
     assert_ne!(node, fleet.rig.primary(1));
     assert_eq!(answers(&fleet, node), [Yes, No]);
+}
+
+/// Asks for a wipe of node 1 until the answer is known.
+fn verified_answer(fleet: &mut Fleet) -> CheckAnswer {
+    let (node, purpose, reserve) = (NodeId(1), Wipe, false);
+    for _ in 0..10 {
+        match fleet.rig.call(AdminChange::CheckNode {
+            node,
+            purpose,
+            reserve,
+        }) {
+            Answer::Checked(check) if !check.verifying => return check.answer,
+            _ => fleet.step(),
+        }
+    }
+    Unknown
+}
+
+#[test]
+fn each_yes_to_a_wipe_needs_a_fresh_reading_of_the_other_copies() {
+    for is_sealed in [true, false] {
+        let mut fleet = Fleet::new(3, 3, 2);
+        assert_eq!(verified_answer(&mut fleet), Yes);
+        fleet.disk(2).links.verifying = true;
+        assert_eq!(verified_answer(&mut fleet), Unknown);
+        fleet.disk(2).links.verifying = false;
+        fleet.run(10_000); // Nobody asks, so that reading lapses.
+
+        let id = if is_sealed {
+            FIRST
+        } else {
+            fleet.rig.head().unwrap()
+        };
+        fleet.disk(3).rotten.push(id);
+        fleet.disk(3).fills_hang = true;
+        assert_eq!(answers(&fleet, 1), [Yes, Yes], "nobody has noticed");
+        assert_eq!(verified_answer(&mut fleet), No);
+    }
+}
+
+#[test]
+fn a_lagging_replica_does_not_count() {
+    let mut fleet = Fleet::new(3, 3, 0);
+    fleet.disk(1).links.lagging = vec![(FIRST, NodeId(3))];
+    fleet.step();
+    assert_eq!(fleet.health().open_under_replicated, 1);
+    assert_eq!(
+        [2, 3].map(|node| answers(&fleet, node)),
+        [[No, No], [Yes, Yes]]
+    );
+}
+
+#[test]
+fn a_primary_loses_its_head_at_once_when_a_second_follower_falls_silent() {
+    let mut fleet = Fleet::new(3, 3, 0);
+    for (follower, suspects) in [(2, vec![]), (3, vec![NodeId(1)])] {
+        for (node, peer) in [(1, follower), (follower, 1)] {
+            fleet
+                .disk(node)
+                .links
+                .silent_peers
+                .push((NodeId(peer), Incarnation(1)));
+        }
+        fleet.step();
+        assert_eq!(fleet.rig.planner.suspects(), suspects);
+        assert_eq!(fleet.rig.view(1).recovery.is_some(), follower == 3);
+    }
 }

@@ -54,6 +54,7 @@ fn the_list_waits_for_every_holder_and_spares_what_one_of_them_has() {
     assert!(fleet.loss().segments.is_empty() && fleet.loss().searching > 0);
     fleet.disk(2).fills_hang = false;
     fleet.run(3000);
+    assert_eq!(fleet.health().seconds_left, None);
     let loss = fleet.loss();
     for (request, why) in [
         (accept(loss.code, &[]), "--also-absent segd-3"),
@@ -127,4 +128,50 @@ fn a_holder_that_has_registered_but_not_listed_its_copies_saves_the_records() {
     let answer = fleet.rig.call(accept(loss.code, &loss.absent));
     fleet.assert_refused(answer, "segd-3 has not listed");
     fleet.until(10_000, |fleet| fleet.copies(FIRST) == [1, 2, 3]);
+}
+
+#[test]
+fn a_node_that_joins_after_the_list_was_made_stops_the_loss() {
+    let mut fleet = Fleet::with_absent_copies(1);
+    fleet.run(6000);
+    let loss = fleet.loss();
+    let reply = fleet.rig.admin(accept(loss.code, &loss.absent));
+    fleet.start_beside(4, 1);
+    fleet.rig.settle();
+    fleet.assert_refused(fleet.rig.answer(reply), "segd-4");
+}
+
+#[test]
+fn orphans_and_shortened_segments_are_shown_until_an_operator_acknowledges_them() {
+    use seam_wire::report::Report;
+    let mut fleet = Fleet::new(3, 3, 1);
+    let losses = |fleet: &Fleet| fleet.rig.planner.losses(&fleet.rig.meta);
+    let end = fleet.rig.view(1).state.decision().unwrap().end;
+    for (committed, expected) in [(end, 0), (end.plus(1), 1)] {
+        fleet.rig.is_handled(
+            2,
+            Report::Shortened {
+                segment: FIRST,
+                committed,
+            },
+        );
+        assert_eq!(losses(&fleet).len(), expected);
+    }
+    fleet
+        .rig
+        .commit(None, metad_core::Command::BeginTerm { tag: 1 });
+    let newer = fleet.rig.meta.next_segment();
+    fleet
+        .rig
+        .meta
+        .found_again(seam_wire::identity::Lineage { number: 1, tag: 1 })
+        .unwrap();
+    fleet.rig.new_leader();
+    fleet.disk(1).copies.insert(newer, GOOD);
+    fleet.rig.restart(1);
+    fleet.rig.settle();
+    fleet.exchange(1);
+    assert!(losses(&fleet)[1].starts_with("1 of the segments"));
+    fleet.rig.call(AdminChange::AcknowledgeLosses);
+    assert!(losses(&fleet).is_empty() && fleet.rig.meta.is_orphan(newer));
 }

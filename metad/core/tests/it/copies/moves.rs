@@ -136,3 +136,13 @@ fn an_idle_head_moves_once_to_a_zone_that_has_returned() {
     fleet.run(REROLL_MS + 3000);
     assert_eq!(fleet.rig.head(), head);
 }
+
+#[test]
+fn rebalancing_leaves_a_node_alone_whose_fills_kept_failing() {
+    let mut fleet = Fleet::new(3, 3, 8);
+    fleet.start_blank(4);
+    fleet.disk(4).fills_fail = true;
+    fleet.run(PATIENCE_MS + 10_000);
+    assert!(fleet.disk(4).ordered > 0);
+    assert_eq!((fleet.held_by(4), fleet.health().moving), (0, 0));
+}

@@ -123,6 +123,11 @@ fn failing_fills_back_off_and_then_another_node_takes_over() {
     fleet.disk(1).copies.remove(&FIRST);
     fleet.run(PATIENCE_MS);
     assert_eq!((fleet.disk(1).ordered, fleet.held_by(4)), (6, 0));
+    let health = fleet.health();
+    assert_eq!(
+        (health.state, health.failing, health.seconds_left),
+        (seam_wire::health::HealthState::NeedsOperator, 1, None)
+    );
     fleet.heal(4000);
     assert_eq!(fleet.rig.view(1).holders, [2, 3, 4].map(NodeId));
 }
