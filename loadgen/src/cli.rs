@@ -14,7 +14,8 @@ Start a local cluster with `seam dev up`. It writes ./.seam/client.toml, the def
 
 A run deletes the topics that it created, unless --keep-topics is given.
 
-Exit status: 0 if all claims hold, 1 if one fails or is inconclusive, 2 if the run was not possible.
+Exit status: 0 if all claims hold, 1 if one fails, 2 if the run was not possible, and 3 if none
+fails but the machine was too busy, or the run too short, to judge.
 ";
 
 /// Puts load on a Seamlog cluster, measures it, and checks every record.
@@ -54,6 +55,9 @@ pub struct ClusterArgs {
         default_value = "./.seam/client.toml"
     )]
     pub config: PathBuf,
+    /// How long to wait for a router at the start [default: 4s].
+    #[arg(long, value_name = "TIME", value_parser = lab::reach::parse_wait)]
+    pub wait: Option<std::time::Duration>,
     /// Also write the report to this file. Its keys are stable: `loadgen/tests/contract.json` and
     /// `contract_verify.json` list them.
     #[arg(long, value_name = "FILE")]
@@ -135,7 +139,7 @@ pub struct LoadArgs {
     /// The seed of all random choices: arrivals, placebo windows and the bootstrap.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
-    /// Do not fail if the generator itself was late for more than 1 % of the records.
+    /// Judge the run even if the generator itself was late for more than 1 % of the records.
     #[arg(long)]
     pub allow_late: bool,
 }
@@ -155,6 +159,10 @@ impl LoadArgs {
         }
     }
 }
+
+#[cfg(test)]
+#[path = "../../deploy/quoted_commands.rs"]
+mod quoted_commands;
 
 #[cfg(test)]
 mod tests {

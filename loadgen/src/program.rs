@@ -2,38 +2,49 @@
 //! cleans up, and writes the report.
 
 use crate::cli::{Cli, ClusterArgs};
-use crate::commands::{bench, repair, replay, roll, soak};
+use crate::commands::{CommandError, bench, repair, replay, roll, soak};
 use crate::report::contract::{Environment, RunReport};
 use crate::report::{self, roll_table, verify_table};
 use crate::verify::{self, FaultTarget, faults::open_lab};
-use crate::{cluster::ClusterTarget, environment, html, progress};
+use crate::{cluster::ClusterTarget, environment, html, target::TargetError};
 use anyhow::{Context, Result, anyhow};
 use clap::Parser;
+use lab::{activity, reach::Tier};
 use seamlog::telemetry;
 use std::path::{Path, PathBuf};
 use std::{fs, process::ExitCode};
 use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::{filter::Targets, fmt, prelude::*};
 
-/// Runs the program. Returns 0 if all claims hold, 1 if not (0 with `--no-fail`), and 2 if the run
-/// was not possible or was interrupted.
+/// Runs the program. Returns the [`report::claim::exit_status`], or 0 with `--no-fail`, and 2 if
+/// the run was not possible or was interrupted.
 pub fn main() -> ExitCode {
-    match run(Cli::parse()) {
-        Ok(true) => ExitCode::SUCCESS,
-        Ok(false) => ExitCode::from(1),
+    let result = run(Cli::parse());
+    activity::clear();
+    match result {
+        Ok(status) => ExitCode::from(status),
         Err(error) => {
             // Some errors already quote their cause.
             let mut causes: Vec<String> = error.chain().map(ToString::to_string).collect();
             causes.dedup_by(|cause, outer| outer.contains(&*cause));
-            eprintln!("loadgen: {}", causes.join(": "));
+            let mut text = causes.join(": ");
+            if matches!(error.downcast_ref(), Some(CommandError::Target(_)))
+                || error.is::<TargetError>()
+            {
+                text += "; see `seam status`";
+            } else if !text.contains('`') && text != "interrupted" {
+                let command = std::env::args().nth(1).unwrap_or_default();
+                text += &format!("; see `loadgen {command} --help`");
+            }
+            eprintln!("loadgen: {text}");
             ExitCode::from(2)
         }
     }
 }
 
-/// Returns whether the command passed.
-fn run(cli: Cli) -> Result<bool> {
-    progress::enable();
+/// Returns the exit status.
+fn run(cli: Cli) -> Result<u8> {
+    activity::enable();
     let runtime = tokio::runtime::Runtime::new().context("starting the runtime")?;
     let result = runtime.block_on(async {
         let traces = start_logs()?;
@@ -63,11 +74,11 @@ fn start_logs() -> Result<Option<telemetry::TelemetryGuard>> {
     Ok(None)
 }
 
-async fn dispatch(cli: Cli) -> Result<bool> {
+async fn dispatch(cli: Cli) -> Result<u8> {
     let (args, report) = match &cli {
         Cli::Roll(args) => {
             ensure_writable(&args.html)?;
-            let (cluster, machine) = Connection::open(&args.cluster)?;
+            let (cluster, machine) = Connection::open(&args.cluster).await?;
             let work = roll::run(&cluster.target, args, cluster.rtt_file.as_deref(), machine);
             let report = cluster.run(work, roll_table::render).await?;
             if let Some(path) = &args.html {
@@ -78,12 +89,12 @@ async fn dispatch(cli: Cli) -> Result<bool> {
             (&args.cluster, report)
         }
         Cli::Bench(args) => {
-            let (cluster, machine) = Connection::open(&args.cluster)?;
+            let (cluster, machine) = Connection::open(&args.cluster).await?;
             let work = bench::run(&cluster.target, args, machine);
             (&args.cluster, cluster.run(work, bench::render).await?)
         }
         Cli::Repair(args) => {
-            let (cluster, machine) = Connection::open(&args.cluster)?;
+            let (cluster, machine) = Connection::open(&args.cluster).await?;
             let lab = open_lab(cluster.dir.as_deref(), &[])?;
             let work = repair::run(&cluster.target, args, lab, machine);
             (
@@ -92,14 +103,14 @@ async fn dispatch(cli: Cli) -> Result<bool> {
             )
         }
         Cli::Replay(args) => {
-            let (mut cluster, machine) = Connection::open(&args.cluster)?;
+            let (mut cluster, machine) = Connection::open(&args.cluster).await?;
             cluster.keep_topics |= args.topic.is_some();
             let work = replay::run(&cluster.target, args, machine);
             (&args.cluster, cluster.run(work, replay::render).await?)
         }
         Cli::Verify(args) => {
             ensure_writable(&args.history)?;
-            let (cluster, machine) = Connection::open(&args.cluster)?;
+            let (cluster, machine) = Connection::open(&args.cluster).await?;
             let settings = args.settings();
             let faults = match &settings.faults[..] {
                 [] => None,
@@ -114,7 +125,7 @@ async fn dispatch(cli: Cli) -> Result<bool> {
             (&args.cluster, report)
         }
         Cli::Soak(args) => {
-            let (cluster, machine) = Connection::open(&args.verify.cluster)?;
+            let (cluster, machine) = Connection::open(&args.verify.cluster).await?;
             let work = soak::run(&cluster.target, args, cluster.dir.as_deref(), machine);
             let report = cluster.run(work, |_| String::new()).await?;
             (&args.verify.cluster, report)
@@ -123,10 +134,14 @@ async fn dispatch(cli: Cli) -> Result<bool> {
             let json = fs::read_to_string(report).context(format!("cannot read {report:?}"))?;
             let invalid = format!("{report:?} is not a report of this version of loadgen");
             let report = serde_json::from_str(&json).context(invalid)?;
-            return write(html, &html::render(&report)).map(|()| true);
+            return write(html, &html::render(&report)).map(|()| 0);
         }
     };
-    Ok(args.no_fail || report.all_hold())
+    let status = report::claim::exit_status(&report.claims);
+    if status == report::claim::UNDECIDED {
+        eprintln!("loadgen: no verdict; run it again on a quiet machine, or as the claims say");
+    }
+    Ok(if args.no_fail { 0 } else { status })
 }
 
 /// A client of the cluster, and what to do when the command ends.
@@ -145,7 +160,7 @@ struct Connection {
 impl Connection {
     /// Creates the client and describes the machine. If the cluster runs in its own network
     /// namespace, this restarts the program in there.
-    fn open(args: &ClusterArgs) -> Result<(Connection, Environment)> {
+    async fn open(args: &ClusterArgs) -> Result<(Connection, Environment)> {
         ensure_writable(&args.json)?;
         let path = args.config.display();
         let remedy = format!("reading {path}; start a local cluster with `seam dev up`");
@@ -155,9 +170,13 @@ impl Connection {
         let (dir, rtt_file) = dev.map_or((None, None), |dev| (dev.dir, dev.metad_rtt_file));
         let config_dir = args.config.with_file_name(".");
         let data_dir = args.data_dir.as_ref().or(dir.as_ref());
+        let client = seamlog::Client::connect(config)?;
+        Tier::Router.reach(&client, args.wait).await?;
+        activity::set("timing the disk's syncs");
         let machine = environment::survey(data_dir.unwrap_or(&config_dir), args.allow_tmpfs)?;
+        activity::set("waiting for the cluster to prepare the topics");
         let connection = Connection {
-            target: ClusterTarget::new(seamlog::Client::connect(config)?, args.producer),
+            target: ClusterTarget::new(client, args.producer),
             dir,
             rtt_file,
             keep_topics: args.keep_topics,
@@ -184,8 +203,10 @@ impl Connection {
             let topics = self.target.created_topics().join(", ");
             println!("Kept as evidence: topic {topics}");
         } else if !self.keep_topics {
+            activity::set("waiting for metad to delete the topics");
             self.target.delete_created_topics().await;
         }
+        activity::clear();
         let report = result?;
         print!("{}", render(&report));
         if let Some(path) = &self.json {

@@ -1,6 +1,8 @@
 //! The top level of the command line: the subcommands, the global flags and their help.
 
-use crate::cmd::{completion, consume, group, metad, nodes, produce, range, roll, status, topic};
+use crate::cmd::{
+    completion, consume, group, metad, nodes, observe, produce, range, roll, status, topic,
+};
 use crate::dev;
 use clap::{Args, Parser, Subcommand};
 use std::path::PathBuf;
@@ -66,6 +68,10 @@ pub enum CliCommand {
     Nodes(nodes::Nodes),
     /// Show the health of metad, the routers and the nodes, and which segments lack copies.
     Status(status::Status),
+    /// Show rates, lag, rolls, repairs and disks, live.
+    Top(observe::Top),
+    /// Print or serve the metrics of topics and consumer groups, for Prometheus.
+    Metrics(observe::Metrics),
     /// List, add or remove the members of metad.
     #[command(subcommand)]
     Metad(metad::MetadCommand),
@@ -80,6 +86,10 @@ pub enum CliCommand {
     #[command(hide = true)]
     DevExec(dev::ExecArgs),
 }
+
+#[cfg(test)]
+#[path = "../../../deploy/quoted_commands.rs"]
+mod quoted_commands;
 
 #[cfg(test)]
 mod tests {

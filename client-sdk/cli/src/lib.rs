@@ -10,6 +10,7 @@ mod consent;
 mod dev;
 mod exit;
 mod interrupt;
+mod narrator;
 mod output;
 mod session;
 mod timestamp;
@@ -72,6 +73,8 @@ async fn run(cli: Cli) -> Result<()> {
     let global = &cli.global;
     match cli.command {
         CliCommand::Status(status) => status.run(global, &mut out).await,
+        CliCommand::Top(top) => top.run(global, &mut out).await,
+        CliCommand::Metrics(metrics) => metrics.run(global, &mut out).await,
         CliCommand::Completion(completion) => completion.run(&mut out),
         CliCommand::Topic(topic) => topic.run(global, &mut out).await,
         CliCommand::Produce(produce) => produce.run(global, &mut out).await,

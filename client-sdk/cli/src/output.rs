@@ -78,17 +78,9 @@ impl Out {
         headings: &[&str],
         rows: impl IntoIterator<Item: AsRef<[String]>>,
     ) -> Result<()> {
-        let mut table = vec![Vec::from_iter(headings.iter().map(ToString::to_string))];
-        table.extend(rows.into_iter().map(|row| row.as_ref().to_vec()));
-        let mut widths = vec![0; headings.len()];
-        for (column, cell) in table.iter().flat_map(|row| row.iter().enumerate()) {
-            widths[column] = cell.chars().count().max(widths[column]);
-        }
-        let pad = |(cell, &width)| format!("{cell:<width$}  ");
-        for row in &table {
-            self.line(String::from_iter(row.iter().zip(&widths).map(pad)).trim_end())?;
-        }
-        Ok(())
+        columns(headings, rows)
+            .iter()
+            .try_for_each(|line| self.line(line))
     }
 
     pub fn flush(&mut self) -> Result<()> {
@@ -107,6 +99,21 @@ fn checked(written: io::Result<()>) -> Result<()> {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Err(StdoutClosed.into()),
         other => other.context("cannot write to standard output"),
     }
+}
+
+/// Returns the lines that [`Out::table`] writes.
+pub fn columns(headings: &[&str], rows: impl IntoIterator<Item: AsRef<[String]>>) -> Vec<String> {
+    let mut table = vec![Vec::from_iter(headings.iter().map(ToString::to_string))];
+    table.extend(rows.into_iter().map(|row| row.as_ref().to_vec()));
+    let mut widths = vec![0; headings.len()];
+    for (column, cell) in table.iter().flat_map(|row| row.iter().enumerate()) {
+        widths[column] = cell.chars().count().max(widths[column]);
+    }
+    let pad = |(cell, &width)| format!("{cell:<width$}  ");
+    let lines = table
+        .iter()
+        .map(|row| String::from_iter(row.iter().zip(&widths).map(pad)));
+    lines.map(|line| line.trim_end().to_owned()).collect()
 }
 
 /// Formats an optional table cell, with `-` for `None`.

@@ -29,7 +29,11 @@ struct Rig {
 impl Rig {
     /// A machine with an open stream and `batches` batches of 2 records in flight.
     fn with_in_flight(batches: u64) -> Rig {
-        let machine = RangeProducer::new(ProducerId(7), ProducerSettings::default());
+        Rig::with_settings(batches, ProducerSettings::default())
+    }
+
+    fn with_settings(batches: u64, settings: ProducerSettings) -> Rig {
+        let machine = RangeProducer::new(ProducerId(7), settings);
         let mut rig = Rig {
             machine,
             stream: ProduceStreamId(0),
@@ -183,4 +187,31 @@ fn a_run_of_refusals_causes_one_backoff() {
     rig.input(resume_at, Input::Tick);
     let in_order = Vec::from_iter((0..8).map(|n| (7, 0, n * 2)));
     assert_eq!(rig.take_sent(), in_order);
+}
+
+#[test]
+fn a_producer_that_stops_on_failure_sends_nothing_past_a_hole() {
+    let settings = ProducerSettings {
+        stop_on_failure: true,
+        ..ProducerSettings::default()
+    };
+    let mut rig = Rig::with_settings(3, settings);
+    rig.take_sent();
+    rig.fail(1, ErrorCode::BatchTooLarge);
+    rig.ack(0);
+    rig.fail(2, ErrorCode::OutOfSequence);
+    rig.submit();
+    assert_eq!(rig.take_sent(), []);
+    let outcomes = Vec::from_iter(
+        rig.done
+            .iter()
+            .map(|(batch, result)| (*batch, result.is_ok())),
+    );
+    assert_eq!(outcomes, [(1, false), (0, true), (2, false), (3, false)]);
+
+    let mut rig = Rig::with_settings(1, settings);
+    rig.take_sent();
+    rig.input(DEADLINE, Input::Tick);
+    rig.submit();
+    assert_eq!((rig.take_sent().len(), rig.done.len()), (0, 2));
 }

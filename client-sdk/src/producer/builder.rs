@@ -13,7 +13,7 @@ use std::time::Duration;
 /// The upper bound for `max_in_flight`: the number of a producer's batches that segd remembers.
 pub const MAX_IN_FLIGHT: usize = REMEMBERED_BATCHES;
 
-const MAX_DEADLINE: Duration = Duration::from_secs(24 * 60 * 60);
+const MAX_DEADLINE: Duration = Duration::from_secs(3_650 * 86_400);
 
 /// Configures a [`Producer`].
 ///
@@ -39,6 +39,7 @@ pub struct ProducerBuilder {
     pub(super) linger: Duration,
     pub(super) max_batch_bytes: usize,
     pub(super) max_in_flight: usize,
+    pub(super) stop_on_failure: bool,
     pub(super) max_buffer_bytes: usize,
     pub(super) compression: Compression,
     pub(super) deadline: Duration,
@@ -61,6 +62,7 @@ impl ProducerBuilder {
             linger: Duration::from_millis(1),
             max_batch_bytes: 1 << 20,
             max_in_flight: 8,
+            stop_on_failure: false,
             max_buffer_bytes: 64 << 20,
             compression: Compression::None,
             deadline: Duration::from_secs(30),
@@ -106,6 +108,13 @@ impl ProducerBuilder {
         self
     }
 
+    /// With `true`, a queued record that fails makes all later records of its range fail too, so
+    /// the range never holds a record without those before it. Default: `false`.
+    pub fn stop_on_failure(mut self, stop: bool) -> Self {
+        self.stop_on_failure = stop;
+        self
+    }
+
     /// Sets the compression of batches. Default: none.
     pub fn compression(mut self, compression: Compression) -> Self {
         self.compression = compression;
@@ -113,7 +122,7 @@ impl ProducerBuilder {
     }
 
     /// Sets the longest time from accepting a record to its outcome, retries included: above the
-    /// linger time and at most 24 hours, default 30 s. Before that, `send` may wait equally long
+    /// linger time and at most ten years, default 30 s. Before that, `send` may wait equally long
     /// for room in the buffer.
     pub fn deadline(mut self, deadline: Duration) -> Self {
         self.deadline = deadline;

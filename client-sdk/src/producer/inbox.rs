@@ -12,6 +12,8 @@ pub(super) struct SendQueue {
     pub records: Accumulator<OutcomeReceiver>,
     /// The queue accepts no more records. The task ends once all records have their outcome.
     pub closed: bool,
+    /// The latest failure of the range's task since its last ack.
+    pub trouble: Option<String>,
 }
 
 /// What the application and one range's task share.
@@ -29,6 +31,7 @@ impl RangeInbox {
             queue: Mutex::new(SendQueue {
                 records: Accumulator::new(settings),
                 closed: false,
+                trouble: None,
             }),
             wake: Arc::default(),
             completed_below: watch::Sender::new(0),

@@ -123,6 +123,7 @@ impl Producer {
         };
         let sending = ProducerSettings {
             max_in_flight: settings.max_in_flight,
+            stop_on_failure: settings.stop_on_failure,
             ..ProducerSettings::default()
         };
         let shared = Arc::new(ProducerShared {
@@ -152,6 +153,23 @@ impl Producer {
     /// Fails if the record is too large, the buffer stays full for the whole deadline, or the
     /// producer is closed.
     pub async fn send(&self, record: Record) -> Result<SendHandle, SendError> {
+        self.queue(None, record).await
+    }
+
+    /// Like [`Producer::send`], but writes to the range with index `range`, whatever the key and
+    /// the settings say. Also fails if the topic has no such range.
+    pub async fn send_to(&self, range: u32, record: Record) -> Result<SendHandle, SendError> {
+        if range >= self.ranges() {
+            let detail = format!(
+                "the topic has the ranges 0 to {}, not {range}",
+                self.ranges() - 1
+            );
+            return Err(SendError::refused(ErrorCode::UnknownRange, detail));
+        }
+        self.queue(Some(range as usize), record).await
+    }
+
+    async fn queue(&self, range: Option<usize>, record: Record) -> Result<SendHandle, SendError> {
         let mut room = self.try_reserve(&record);
         if room.is_none() {
             let waiting = self.shared.buffer.acquire_many(self.permits(&record));
@@ -159,7 +177,7 @@ impl Producer {
             room = waited.ok().and_then(Result::ok);
         }
         let (sender, outcome) = oneshot::channel();
-        self.push(room, record, OutcomeReceiver::Handle(sender))?;
+        self.push(range, room, record, OutcomeReceiver::Handle(sender))?;
         Ok(SendHandle(outcome))
     }
 
@@ -169,6 +187,7 @@ impl Producer {
     pub fn submit(&self, record: Record) -> SendHandle {
         let (sender, outcome) = oneshot::channel();
         let pushed = self.push(
+            None,
             self.try_reserve(&record),
             record,
             OutcomeReceiver::Handle(sender),
@@ -188,7 +207,7 @@ impl Producer {
             return Err(SendError::refused(ErrorCode::InvalidArgument, detail));
         }
         let waiter = OutcomeReceiver::Callback { token, due };
-        self.push(self.try_reserve(&record), record, waiter)
+        self.push(None, self.try_reserve(&record), record, waiter)
     }
 
     /// Sends the open batches now, and waits until every record queued so far has its outcome.
@@ -220,6 +239,15 @@ impl Producer {
         self.shared.settings.max_buffer_bytes - self.shared.buffer.available_permits()
     }
 
+    /// Returns the latest failure that the producer has met in a range since that range's last ack.
+    /// It tells people why records wait. `None` if there is none.
+    pub fn trouble(&self) -> Option<String> {
+        self.shared
+            .inboxes
+            .iter()
+            .find_map(|inbox| inbox.queue.lock().trouble.clone())
+    }
+
     /// Returns how many permits of the buffer `record` takes.
     fn permits(&self, record: &Record) -> u32 {
         let bytes = cost_of(record).min(self.shared.settings.max_buffer_bytes);
@@ -231,10 +259,11 @@ impl Producer {
         self.shared.buffer.try_acquire_many(permits).ok()
     }
 
-    /// Queues `record` in its range's inbox. `room` is its reservation, or `None` if the buffer is
-    /// full.
+    /// Queues `record` for `range`, or the usual range with `None`. `room` is its reservation, or
+    /// `None` if the buffer is full.
     fn push(
         &self,
+        range: Option<usize>,
         room: Option<SemaphorePermit<'_>>,
         mut record: Record,
         waiter: OutcomeReceiver,
@@ -246,7 +275,7 @@ impl Producer {
             return Err(SendError::retry(ErrorCode::Overloaded, detail));
         };
         record.timestamp_ms.get_or_insert_with(timestamp_ms);
-        let inbox = &self.shared.inboxes[self.choose_range(&record)];
+        let inbox = &self.shared.inboxes[range.unwrap_or_else(|| self.choose_range(&record))];
         let mut queue = inbox.queue.lock();
         if queue.closed {
             let detail = "the producer is closed";

@@ -114,7 +114,10 @@ impl ProducerLoop {
         loop {
             let inbox = &self.shared.inboxes[self.range as usize];
             let (mut queue, machine) = (inbox.queue.lock(), &self.runner.machine);
-            if let Some(expired) = queue.records.take_expired(now) {
+            // With `stop_on_failure` the machine must see each failure, so it expires all batches.
+            if !self.shared.settings.stop_on_failure
+                && let Some(expired) = queue.records.take_expired(now)
+            {
                 drop(queue);
                 let detail = "the record expired behind older batches; the cluster is slow or down";
                 let error = SendError::retry(ErrorCode::DeadlineExceeded, detail);
@@ -128,6 +131,7 @@ impl ProducerLoop {
                 self.step(Input::Batch(batch));
             } else {
                 let oldest = machine.first_order().unwrap_or(queue.records.first_order());
+                queue.trouble.clone_from(&machine.last_failure);
                 let is_done = queue.closed && queue.records.is_empty() && machine.is_idle();
                 self.runner.alarm.ring_by(queue.records.next_deadline());
                 drop(queue);

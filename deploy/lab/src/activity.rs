@@ -2,16 +2,18 @@
 //! that on standard error if it lasts. The thread also speaks while the command blocks.
 
 use std::io::{IsTerminal, Write, stderr};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 /// How long a wait goes unmentioned. With [`TICK`] it stays below a second.
-pub const QUIET: Duration = Duration::from_millis(600);
+pub const QUIET: Duration = Duration::from_millis(500);
 /// How often a wait is looked at.
-pub const TICK: Duration = Duration::from_millis(100);
+pub const TICK: Duration = Duration::from_millis(250);
 
 static STARTED: OnceLock<Instant> = OnceLock::new();
 static CURRENT: Mutex<Option<Activity>> = Mutex::new(None);
+/// Wakes the thread, which sleeps while there is no activity.
+static BEGUN: Condvar = Condvar::new();
 
 struct Activity {
     text: String,
@@ -37,6 +39,7 @@ pub fn enable() {
     }
     std::thread::spawn(|| {
         loop {
+            drop(BEGUN.wait_while(current(), |activity| activity.is_none()));
             std::thread::sleep(TICK);
             if let Some(activity) = &mut *current()
                 && activity.due <= Instant::now()
@@ -70,6 +73,7 @@ pub fn set(text: impl Into<String>) {
             .iter()
             .fold(since + QUIET, |due, old| due.min(old.due));
         *current = Some(Activity { text, since, due });
+        BEGUN.notify_one();
     }
 }
 
@@ -78,6 +82,7 @@ pub fn repeat(text: impl Into<String>) {
     let (text, since) = (text.into(), Instant::now());
     let due = since + pause_after(Duration::ZERO);
     *current() = Some(Activity { text, since, due });
+    BEGUN.notify_one();
 }
 
 /// Ends the present activity.

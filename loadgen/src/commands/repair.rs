@@ -118,9 +118,12 @@ pub async fn run(
     report.claims = figures.claims();
     if args.pairs > 0 {
         topic.report_generator(&mut report.environment);
+        let on_time = JudgedClaim::generator_on_time(&report.environment, args.load.allow_late);
+        let busy = || (!on_time.holds).then(|| "the load was late".to_owned());
+        report.claims = Vec::from_iter(report.claims.into_iter().map(|it| it.excused_by(busy())));
         report.claims.extend([
             JudgedClaim::verified("verified", topic.integrity(), topic.errors.count),
-            JudgedClaim::generator_on_time(&report.environment, args.load.allow_late),
+            on_time,
         ]);
     }
     let audit = victim.lab.audit(&victim.admin, PATIENCE).await;

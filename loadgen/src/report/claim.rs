@@ -63,6 +63,7 @@ impl JudgedClaim {
     }
 
     /// Claims that at most 1 % of the records were submitted late. Always holds with `allow_late`.
+    /// Lateness says nothing about the cluster, so it is inconclusive.
     pub fn generator_on_time(environment: &Environment, allow_late: bool) -> Self {
         let share = environment.generator_late_share;
         let evidence = format!(
@@ -74,6 +75,7 @@ impl JudgedClaim {
         );
         let holds = allow_late || share <= LATE_SHARE_MAX;
         JudgedClaim::new("generator_on_time", holds, evidence)
+            .excused_by(Some("the load was late".into()))
     }
 
     /// Makes a claim that holds inconclusive, if there is a `reason` why it could not have failed.
@@ -86,8 +88,8 @@ impl JudgedClaim {
     }
 
     /// Makes a failed claim inconclusive, if there is a `sign` that the machine was busy.
-    pub(super) fn excused_by(mut self, sign: Option<String>) -> Self {
-        if let Some(sign) = sign.filter(|_| !self.holds) {
+    pub(crate) fn excused_by(mut self, sign: Option<String>) -> Self {
+        if let Some(sign) = sign.filter(|_| !self.holds && !self.inconclusive) {
             self.inconclusive = true;
             self.evidence = format!("machine busy: {sign}; {}", self.evidence);
         }
@@ -102,6 +104,17 @@ impl JudgedClaim {
             (false, false) => "FAILS",
         }
     }
+}
+
+/// The exit status of a run in which no claim fails, but some are inconclusive.
+pub const UNDECIDED: u8 = 3;
+
+/// Returns 0 if all claims hold, 1 if one fails, and otherwise [`UNDECIDED`].
+pub fn exit_status(claims: &[JudgedClaim]) -> u8 {
+    let open = claims.iter().filter(|claim| !claim.holds);
+    open.map(|claim| if claim.inconclusive { UNDECIDED } else { 1 })
+        .min()
+        .unwrap_or(0)
 }
 
 /// Formats the claims for the terminal: a heading, one line for each, and the [`tally`].
@@ -125,5 +138,22 @@ pub fn tally(claims: &[JudgedClaim]) -> String {
         (0, _) => format!("{open} of {all} claims are inconclusive, none fails"),
         (failed, 0) => format!("{failed} of {all} claims fail"),
         (failed, _) => format!("{failed} of {all} claims fail, {open} are inconclusive"),
+    }
+}
+
+#[test]
+fn a_busy_machine_has_its_own_exit_status_and_hides_no_failure() {
+    for (generator_late_share, errors, status) in
+        [(0.0, 0, 0), (0.5, 0, 3), (0.5, 1, 1), (0.0, 1, 1)]
+    {
+        let machine = Environment {
+            generator_late_share,
+            ..Environment::default()
+        };
+        let claims = [
+            JudgedClaim::generator_on_time(&machine, false),
+            JudgedClaim::no_errors(errors),
+        ];
+        assert_eq!(exit_status(&claims), status);
     }
 }

@@ -4,13 +4,14 @@ use super::position::{POSITION_HELP, parse_position};
 use super::record_view::print;
 use crate::args::Global;
 use crate::cmd::consume_group;
+use crate::narrator::{Awaited, Flow, narrate};
 use crate::output::Out;
 use crate::session;
 use crate::units::parse_duration;
 use anyhow::{Result, ensure};
 use clap::Args;
 use futures::FutureExt;
-use seamlog::ReadFrom;
+use seamlog::{Client, ReadFrom};
 
 /// Print a topic's records, one per line.
 #[derive(Clone, Debug, Args)]
@@ -55,12 +56,34 @@ impl Consume {
     /// Prints records until `--count`, an error or, without `--follow`, the end of the topic. Fails
     /// if both `--group` and `--range` are given.
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
+        let conflict = "a group assigns the ranges itself: leave out --range or --group";
+        ensure!(self.range.is_none() || self.group.is_none(), conflict);
+        let client = session::connect(global).await?;
+        let (lines, mut dial) = (out.lines(), client.connect_router().boxed_local());
+        let look = || {
+            // The call is ready at once while a router answers the connection's pings.
+            let dialed = (&mut dial).now_or_never();
+            if dialed.is_some() {
+                dial = client.connect_router().boxed_local();
+            }
+            let awaited = match (dialed, self.follow) {
+                (Some(Ok(())), true) => Awaited::Source("new records"),
+                (Some(Ok(())), false) if self.group.is_some() => {
+                    Awaited::Cluster("the group to hand out records".into())
+                }
+                (Some(Ok(())), false) => Awaited::Cluster("the nodes to send records".into()),
+                _ => Awaited::Cluster("a router".into()),
+            };
+            (lines.get(), awaited)
+        };
+        narrate(Flow::ToStdout, self.read(&client, out), look).await
+    }
+
+    async fn read(&self, client: &Client, out: &mut Out) -> Result<()> {
         if let Some(group) = &self.group {
-            let conflict = "a group assigns the ranges itself: leave out --range or --group";
-            ensure!(self.range.is_none(), conflict);
-            return consume_group::run(&session::connect(global).await?, group, &self, out).await;
+            return consume_group::run(client, group, self, out).await;
         }
-        let builder = session::connect(global).await?.consumer(&self.topic);
+        let builder = client.consumer(&self.topic);
         let mut builder = builder.from(self.from).follow(self.follow);
         if let Some(range) = self.range {
             builder = builder.range(range);

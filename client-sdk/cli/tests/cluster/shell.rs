@@ -6,8 +6,8 @@ use lab::ProcessState;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::io::{self, BufRead, BufReader, Write};
+use std::ops::Range;
 use std::process::{ChildStdin, Stdio};
-use std::{ops::Range, time::Duration};
 
 /// Returns one line of about 200 bytes for each number.
 fn lines(numbers: Range<usize>) -> String {
@@ -42,7 +42,10 @@ fn records_come_back_in_order_over_rolls_crashes_and_restarts() {
     let sealed = || replicas(&cluster, "events", &["sealed"]).len();
     for part in 0..6 {
         let input = lines(part * 500..(part + 1) * 500);
-        let summary = cluster.feed("produce events --key k --header a=b --json", &input);
+        let summary = cluster.feed(
+            "produce events --key k --header a=b --json --input lines",
+            &input,
+        );
         let summary: Value = serde_json::from_str(&summary).expect("JSON");
         assert!(summary["records"] == 500 && summary["failed"] == 0);
         until("a roll", || sealed() > part);
@@ -129,7 +132,7 @@ fn commands_handle_closed_pipes_long_lines_and_interrupts() {
 
 /// Starts `seam` with three pipes and writes `input`. Returns its standard input, which stays open
 /// as a terminal would.
-fn start_piped(cluster: &Cluster, line: &str, input: &[u8]) -> (Background, ChildStdin) {
+pub fn start_piped(cluster: &Cluster, line: &str, input: &[u8]) -> (Background, ChildStdin) {
     let mut command = cluster.command(line);
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = Background::start(command.stdin(Stdio::piped()));
@@ -138,13 +141,29 @@ fn start_piped(cluster: &Cluster, line: &str, input: &[u8]) -> (Background, Chil
     (child, stdin)
 }
 
+/// Returns a function that waits for the next line on standard error that has the given text.
+pub fn listen(child: &mut Background) -> impl FnMut(&str) + use<> {
+    let stderr = BufReader::new(child.0.stderr.take().expect("a pipe"));
+    let (sender, lines) = std::sync::mpsc::channel();
+    std::thread::spawn(move || {
+        stderr
+            .lines()
+            .map_while(Result::ok)
+            .for_each(|line| drop(sender.send(line)))
+    });
+    move |text| until(text, || lines.try_iter().any(|line| line.contains(text)))
+}
+
 fn a_reader_that_has_enough_ends_the_command_quietly(cluster: &Cluster) {
     cluster.seam("topic create events");
     cluster.feed("produce events", &lines(0..5_000));
     let (mut consumer, _stdin) = start_piped(cluster, "consume events --from earliest", b"");
     drop(consumer.0.stdout.take());
     let stderr = io::read_to_string(consumer.0.stderr.take().expect("a pipe")).expect("text");
-    assert_eq!((consumer.exit_code(), &*stderr), (Some(0), ""));
+    assert!(
+        consumer.exit_code() == Some(0) && !stderr.contains("seam:"),
+        "{stderr}"
+    );
 }
 
 fn a_line_that_is_too_long_is_named(cluster: &Cluster) {
@@ -181,6 +200,10 @@ fn an_interrupted_producer_finishes_and_says_so(cluster: &Cluster) {
 fn a_roll_is_awaited_and_explained(cluster: &Cluster) {
     let rolled = &cluster.json("roll typed")["rolled"][0];
     let explained = &cluster.json("roll explain typed")[0];
+    assert_contains(
+        &cluster.seam("roll explain typed"),
+        &["Legend", "stores the seal entry"],
+    );
     assert_eq!(rolled["offset"], 1);
     assert_eq!(rolled["segment"], explained["segment"]);
     assert_eq!(cluster.seam("consume typed --from -1"), "one\n");
@@ -194,22 +217,14 @@ fn a_producer_without_acks_ends_at_the_second_interrupt(cluster: &Cluster) {
         cluster.seam(&format!("dev pause segd-{follower}"));
     }
     let (mut producer, _stdin) = start_piped(cluster, "produce stuck", b"one\ntwo\n");
-    let mut stderr = BufReader::new(producer.0.stderr.take().expect("a pipe")).lines();
-    until("the handler for SIGTERM, which is installed last", || {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", producer.0.id()));
-        let status = status.unwrap_or_default();
-        let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:"));
-        let caught = caught.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-        caught.is_some_and(|mask| mask & (1 << 14) != 0)
-    });
-    // Nothing shows from outside when the producer has read its input.
-    std::thread::sleep(Duration::from_secs(2));
+    let mut says = listen(&mut producer);
+    says("waiting for 2 acks");
     for expected in [
         "waiting for 2 acks; again to quit",
         "2 records without an ack",
     ] {
         producer.signal(Signal::INT);
-        assert_contains(&stderr.next().expect("a line").expect("text"), &[expected]);
+        says(expected);
     }
     assert_eq!(producer.exit_code(), Some(130));
     cluster.seam("dev resume segd");

@@ -14,6 +14,8 @@ pub struct ProduceStreamId(pub u64);
 pub struct ProducerSettings {
     /// The most batches from the oldest without an outcome to the newest: 1 to 16.
     pub max_in_flight: usize,
+    /// After a failed batch, send no later one. The log then holds the batches without a hole.
+    pub stop_on_failure: bool,
     /// The first backoff before a refused batch is resent or a stream is reopened. It doubles up to
     /// `retry_max_us`. The first reopening after an ack does not wait.
     pub retry_min_us: u64,
@@ -38,6 +40,7 @@ impl Default for ProducerSettings {
     fn default() -> Self {
         ProducerSettings {
             max_in_flight: 8,
+            stop_on_failure: false,
             retry_min_us: 10_000,
             retry_max_us: 1_000_000,
             stall_us: 4_000_000,

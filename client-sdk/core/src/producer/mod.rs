@@ -45,6 +45,9 @@ pub struct RangeProducer<T> {
     has_sequence_gap: bool,
     /// segd has fenced `id`, so the next epoch starts under a new id.
     needs_new_id: bool,
+    /// With `stop_on_failure`: the number of the oldest batch that has failed. Otherwise
+    /// `u64::MAX`.
+    stopped_at: u64,
     /// The batches without an outcome, oldest first.
     queue: VecDeque<PendingBatch<T>>,
     /// Batches accepted minus outcomes reported. Only the invariant check reads it.
@@ -62,7 +65,7 @@ pub struct RangeProducer<T> {
     /// Since when routers answer that the topic or range is unknown. An opened stream clears it.
     unknown_since: Option<Tick>,
     /// The latest failure since the last ack, for the error text of an expired batch.
-    last_failure: Option<String>,
+    pub last_failure: Option<String>,
     /// The routers that the shell dials, for the same error text.
     pub router_names: String,
 }
@@ -105,6 +108,7 @@ impl<T> Machine for RangeProducer<T> {
     }
 
     fn settle(&mut self, now: Tick, _: &(), out: &mut Vec<Effect<T>>) {
+        self.fail_stopped(out);
         let has_in_flight = self.has_in_flight();
         match &mut self.link {
             _ if self.queue.is_empty() => self.renew_epoch(),
@@ -140,6 +144,7 @@ impl<T> RangeProducer<T> {
             next_sequence: 0,
             has_sequence_gap: false,
             needs_new_id: false,
+            stopped_at: u64::MAX,
             queue: VecDeque::new(),
             outcomes_owed: 0,
             link: Link::Idle,
@@ -212,8 +217,26 @@ impl<T> RangeProducer<T> {
                     });
                     open.next_seq += 1;
                 }
-                Err(error) => self.fail(index, WireError::from(error), out),
+                Err(error) => {
+                    self.fail(index, WireError::from(error), out);
+                    self.fail_stopped(out);
+                }
             }
+        }
+    }
+
+    /// Fails the batches after `stopped_at`. Those in flight await their answer first: by their
+    /// sequences, segd writes them only if it wrote the failed batch after all.
+    fn fail_stopped(&mut self, out: &mut Vec<Effect<T>>) {
+        let at = self.stopped_at;
+        let is_stopped = |batch: &PendingBatch<T>| batch.order > at && !batch.is_in_flight();
+        while let Some(index) = self.queue.iter().position(is_stopped) {
+            let detail = "an earlier record of this range has failed; build a new producer";
+            self.fail(
+                index,
+                WireError::refused(ErrorCode::OutOfSequence, detail),
+                out,
+            );
         }
     }
 
@@ -241,6 +264,9 @@ impl<T> RangeProducer<T> {
     fn complete(&mut self, at: usize, result: Result<Offset, SendError>, out: &mut Vec<Effect<T>>) {
         let batch = self.queue.remove(at).expect("the index is in the queue");
         self.has_sequence_gap |= result.is_err() && batch.base_sequence.is_some();
+        if result.is_err() && self.settings.stop_on_failure {
+            self.stopped_at = self.stopped_at.min(batch.order);
+        }
         self.outcomes_owed -= 1;
         out.push(Effect::Done {
             waiters: batch.waiters,

@@ -10,12 +10,13 @@ mod tally;
 
 use crate::args::Global;
 use crate::interrupt::Signals;
+use crate::narrator::{Awaited, Flow, narrate};
 use crate::output::Out;
 use crate::units::count;
 use crate::{session, units};
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use clap::Args;
-use seamlog::{Client, Compression};
+use seamlog::Compression;
 use std::pin::pin;
 use std::time::{Duration, Instant};
 use tally::SharedTally;
@@ -28,9 +29,17 @@ Examples:
   seq 100000 | seam produce events
   echo hello | seam produce events --key greeting --header lang=en
   echo user-7:hello | seam produce events --key-separator :
-  seam produce events --range 0 < access.log")]
+  seam produce events --range 0 < access.log
+  tail -F app.log | seam produce events --wait forever      outlast any outage
+  seam consume events --json | seam produce backup --json   copy a topic exactly
+
+During an outage each line waits for up to a minute, or for --wait. If a line fails, the command
+ends and names it. No later line is written to its range without it.")]
 pub struct Produce {
     topic: String,
+    /// What a line of input is [default: json with --json, otherwise lines].
+    #[arg(long, value_name = "FORMAT")]
+    input: Option<Input>,
     /// The key of every record; records with the same key keep their order.
     #[arg(long, value_name = "TEXT")]
     key: Option<String>,
@@ -49,7 +58,7 @@ pub struct Produce {
     trace_share: f64,
     /// The largest batch, 1KiB to 8MiB; routers may allow less. Each line must fit into one batch,
     /// and may take at most 1 MB (1000000 bytes) with its key and headers.
-    #[arg(long, value_name = "SIZE", value_parser = units::parse_bytes, default_value = "1MiB")]
+    #[arg(long, value_name = "SIZE", value_parser = units::parse_bytes, default_value = "1028KiB")]
     max_batch_bytes: u64,
     /// Compress batches with LZ4.
     #[arg(long)]
@@ -68,32 +77,40 @@ fn parse_header(text: &str) -> Result<(String, String)> {
     Ok((name.to_owned(), value.to_owned()))
 }
 
-/// How long the command tries to reach a router, which may be restarting.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-const RETRY_PAUSE: Duration = Duration::from_millis(200);
-
-async fn reach_router(client: &Client) -> Result<(), seamlog::Error> {
-    let until = Instant::now() + CONNECT_TIMEOUT;
-    loop {
-        match client.connect_router().await {
-            Err(error) if error.is_retryable() && Instant::now() < until => {
-                tokio::time::sleep(RETRY_PAUSE).await
-            }
-            done => return done,
-        }
-    }
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+enum Input {
+    /// A record's value.
+    Lines,
+    /// A whole record, as `seam consume --json` prints it.
+    Json,
 }
+
+/// How long a record waits for its ack without `--wait`.
+const DEFAULT_WAIT: Duration = Duration::from_secs(60);
+/// The most bytes of records without an ack. Growing batches may reserve twice as much.
+const BUFFER_BYTES: usize = 32 << 20;
 
 impl Produce {
     /// Writes the input and prints a summary. If a record fails or a signal arrives, it still
     /// prints the summary and then returns an error. Fails before reading if no router answers.
-    pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
-        let client = session::open(global)?;
-        // Report a wrong router address now, and not when the first record times out.
-        reach_router(&client).await?;
+    pub async fn run(mut self, global: &Global, out: &mut Out) -> Result<()> {
+        self.input = self.input.or(global.json.then_some(Input::Json));
+        ensure!(
+            self.input != Some(Input::Json) || self.key_separator.is_none(),
+            "records in JSON have their own keys: leave out --key-separator, or add --input lines"
+        );
+        let client = session::connect(global).await?;
+        let wait = global
+            .wait
+            .unwrap_or(DEFAULT_WAIT)
+            .max(Duration::from_secs(1));
         let max_batch_bytes = usize::try_from(self.max_batch_bytes).unwrap_or(usize::MAX);
         let builder = client.producer(&self.topic).trace_share(self.trace_share);
-        let mut builder = builder.max_batch_bytes(max_batch_bytes);
+        let mut builder = builder
+            .max_batch_bytes(max_batch_bytes)
+            .max_buffer_bytes(BUFFER_BYTES)
+            .deadline(wait)
+            .stop_on_failure(true);
         if self.lz4 {
             builder = builder.compression(Compression::Lz4);
         }
@@ -105,7 +122,23 @@ impl Produce {
         let mut signals = Signals::watch()?;
         let (began, tally) = (Instant::now(), SharedTally::default());
         let (stop, stopped) = oneshot::channel();
-        let mut writing = pin!(self.write(&producer, &tally, stopped));
+        let look = || {
+            let tally = tally.lock();
+            let awaited = match tally.in_flight() {
+                0 => Awaited::Source("lines on standard input"),
+                acks => {
+                    let why = producer.trouble().unwrap_or("no answer yet".into());
+                    Awaited::Cluster(format!(
+                        "{}, at most {}: {why}",
+                        count(acks, "ack"),
+                        units::span(wait)
+                    ))
+                }
+            };
+            (tally.records(), awaited)
+        };
+        let writing = self.write(&producer, &tally, stopped);
+        let mut writing = pin!(narrate(Flow::FromStdin, writing, look));
         let interrupted = tokio::select! {
             ended = &mut writing => ended?,
             signal = signals.next() => {

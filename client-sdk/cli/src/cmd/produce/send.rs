@@ -1,10 +1,12 @@
 //! Turns lines into records and sends them until the input ends, one fails or a signal arrives.
 
 use super::tally::SharedTally;
-use super::{Produce, lines};
+use super::{Input, Produce, lines::Lines};
+use crate::cmd::record_json::RecordJson;
 use crate::interrupt::Interrupted;
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Context, Result};
 use bytes::Bytes;
+use seam_wire::batch::MAX_RECORD_BYTES;
 use seamlog::{Producer, Record, SendHandle};
 use tokio::sync::{mpsc, oneshot};
 
@@ -42,20 +44,33 @@ impl Produce {
         tally: &SharedTally,
         handles: mpsc::Sender<(u64, SendHandle)>,
     ) {
-        let mut lines = lines::read();
+        // JSON takes up to six characters for a byte.
+        let factor = if self.input == Some(Input::Json) {
+            8
+        } else {
+            1
+        };
+        let mut lines = Lines::read(std::io::stdin(), factor * MAX_RECORD_BYTES);
         let mut number = 0;
         // The collector closes `handles` when a record fails.
         while let Ok(slot) = handles.reserve().await {
             let line = tokio::select! {
                 biased;
-                line = lines.recv() => line,
+                line = lines.next() => line.transpose(),
                 () = handles.closed() => None,
             };
             let Some(line) = line else { break };
             number += 1;
             let sent = async {
-                let line = line.map_err(|error| anyhow!("cannot read standard input: {error}"))?;
-                anyhow::Ok(producer.send(self.record(line)?).await?)
+                let (record, range) = self.record(line?)?;
+                // Keys must find their own range, because the source may have had another number of
+                // ranges.
+                anyhow::Ok(
+                    match range.filter(|_| record.key.is_none() && self.range.is_none()) {
+                        Some(range) => producer.send_to(range % producer.ranges(), record).await?,
+                        None => producer.send(record).await?,
+                    },
+                )
             };
             match sent.await {
                 Ok(handle) => {
@@ -63,9 +78,9 @@ impl Produce {
                     slot.send((number, handle));
                 }
                 Err(error) => {
-                    let (mut tally, failure) = (tally.lock(), format!("line {number}: {error}"));
+                    let mut tally = tally.lock();
                     tally.stopped_at = Some(number);
-                    tally.first_failure.get_or_insert(failure);
+                    tally.fail(number, format!("{error:#}"));
                     return;
                 }
             }
@@ -73,21 +88,30 @@ impl Produce {
         tally.lock().stopped_at = handles.is_closed().then_some(number);
     }
 
-    fn record(&self, line: Vec<u8>) -> Result<Record> {
-        let line = Bytes::from(line);
-        let record = match (&self.key_separator, &self.key) {
-            (Some(separator), _) => {
+    /// Returns the record of `line`, and the range that it was read from, if the line names one.
+    fn record(&self, line: Bytes) -> Result<(Record, Option<u32>)> {
+        let (range, mut record) = match &self.key_separator {
+            _ if self.input == Some(Input::Json) => {
+                let remedy = "not a record as JSON (--input lines takes any text)";
+                let json: RecordJson = serde_json::from_slice(&line).context(remedy)?;
+                (json.range, json.into())
+            }
+            Some(separator) => {
                 let mut parts = line.windows(separator.len());
                 let at = parts.position(|part| part == separator.as_bytes());
                 let at = at.with_context(|| format!("no key: the line lacks {separator:?}"))?;
-                Record::new(line.slice(at + separator.len()..)).key(line.slice(..at))
+                (
+                    None,
+                    Record::new(line.slice(at + separator.len()..)).key(line.slice(..at)),
+                )
             }
-            (None, Some(key)) => Record::new(line).key(Bytes::copy_from_slice(key.as_bytes())),
-            (None, None) => Record::new(line),
+            None => (None, Record::new(line)),
         };
-        Ok(self.headers.iter().fold(record, |record, (name, value)| {
-            record.header(name.clone(), value.clone())
-        }))
+        record.key = self.key.clone().map(Bytes::from).or(record.key);
+        for (name, value) in &self.headers {
+            record = record.header(name.clone(), value.clone());
+        }
+        Ok((record, range))
     }
 }
 
@@ -102,7 +126,7 @@ mod tests {
         let CliCommand::Produce(produce) = Cli::parse_from(line).command else {
             panic!("expected produce")
         };
-        let record = produce.record("user-7\thello\tyou".into()).expect("a key");
+        let (record, _) = produce.record("user-7\thello\tyou".into()).expect("a key");
         assert_eq!(record.key, Some("user-7".into()));
         assert_eq!(record.value, Some("hello\tyou".into()));
         let error = produce.record("hello".into()).expect_err("no key");

@@ -43,9 +43,9 @@ pub struct Tally {
     pub sent: u64,
     /// Number of accepted records that then failed.
     failed: u64,
-    /// The line number and the error of the first failure, as text. This may be a line that could
+    /// The line number and the error of the earliest failure. This may be a line that could
     /// not be read or sent, which `failed` does not count.
-    pub first_failure: Option<String>,
+    first_failure: Option<(u64, String)>,
     /// The last line that was processed, if a failure stopped the input early.
     pub stopped_at: Option<u64>,
 }
@@ -68,11 +68,13 @@ impl Tally {
                 self.failed += 1;
                 // The SDK rejects an oversized line before sending, so this error means that the
                 // router has a lower limit.
-                let mut failure = format!("line {line}: {error}");
+                let mut failure = error.to_string();
                 if error.code == ErrorCode::BatchTooLarge {
                     failure += "; give a smaller --max-batch-bytes, or split the line";
+                } else if error.code == ErrorCode::DeadlineExceeded {
+                    failure += "; to wait longer, add --wait 1h";
                 }
-                self.first_failure.get_or_insert(failure);
+                self.fail(line, failure);
                 return;
             }
         };
@@ -89,6 +91,17 @@ impl Tally {
         span.last_offset = span.last_offset.max(offset);
     }
 
+    /// Notes that `line` has failed for the reason `why`.
+    pub fn fail(&mut self, line: u64, why: String) {
+        if self
+            .first_failure
+            .as_ref()
+            .is_none_or(|(first, _)| line < *first)
+        {
+            self.first_failure = Some((line, why));
+        }
+    }
+
     /// Returns the number of acknowledged records.
     pub fn records(&self) -> u64 {
         self.ranges.values().map(|span| span.records).sum()
@@ -101,9 +114,12 @@ impl Tally {
 
     /// Returns the error message of the command, or `None` if no record failed.
     pub fn failure_text(&self) -> Option<String> {
-        let failure = self.first_failure.as_ref()?;
+        let (first, failure) = self.first_failure.as_ref()?;
         let (records, failed) = (count(self.records(), "record"), self.failed.max(1));
-        let mut text = format!("{records} written, {failed} failed: {failure}");
+        let mut text = format!("{records} written, {failed} failed: line {first}: {failure}");
+        if *first > 1 {
+            text += "; all lines before it are written";
+        }
         if let Some(line) = self.stopped_at {
             text += &format!("; stopped at line {line}: nothing after it was sent");
         }
@@ -118,7 +134,8 @@ impl Tally {
                 "topic": topic, "records": self.records(), "failed": self.failed,
                 "unknown": self.in_flight(), "stopped_at_line": self.stopped_at,
                 "seconds": took.as_secs_f64(), "ranges": Vec::from_iter(self.ranges.values()),
-                "error": self.first_failure,
+                "failed_line": self.first_failure.as_ref().map(|(line, _)| line),
+                "error": self.first_failure.as_ref().map(|(_, why)| why),
             }));
         }
         for (range, span) in &self.ranges {
@@ -177,7 +194,9 @@ mod tests {
     fn the_failure_says_where_the_input_stopped() {
         let mut tally = tally_of(&[Ok((0, 0))]);
         tally.stopped_at = Some(2);
-        tally.first_failure = Some("line 2: too long".to_owned());
+        for line in [3, 2, 4] {
+            tally.fail(line, "too long".to_owned());
+        }
         let text = tally.failure_text().expect("a failure");
         assert!(text.starts_with("1 record written, 1 failed: line 2"));
         assert!(text.ends_with("stopped at line 2: nothing after it was sent"));

@@ -1,0 +1,11 @@
+//! `seam top` and `seam metrics`. Both take samples of the cluster as an ordinary client, because
+//! only a client can read a group's commits.
+
+mod metrics;
+mod sample;
+mod screen;
+mod top;
+mod view;
+
+pub use metrics::Metrics;
+pub use top::Top;

@@ -1,0 +1,241 @@
+//! Asks a cluster about its copies, nodes, topics and groups. A figure that nobody gives is `None`,
+//! never 0.
+
+use crate::{args::Global, session};
+use anyhow::Result;
+use futures::{StreamExt, stream};
+use lab::reach::Tier;
+use seamlog::{Client, ClusterHealth, CopyHealth, GroupInfo, RangeInfo, TopicInfo};
+use serde::Serialize;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+/// The time limit of one query.
+const TIMEOUT_MS: u64 = 3_000;
+/// The most queries at a time.
+const PARALLEL: usize = 16;
+
+#[derive(Default, Serialize)]
+pub struct Sample {
+    pub unix_ms: i64,
+    pub health: ClusterHealth,
+    /// The users' topics, by name.
+    pub topics: Vec<TopicSample>,
+    /// One entry for each group and topic, with the unknown and the largest lags first.
+    pub groups: Vec<GroupSample>,
+    /// The first reason why figures are missing.
+    pub trouble: Option<String>,
+}
+
+#[derive(Default, Serialize)]
+pub struct TopicSample {
+    pub name: String,
+    pub ranges: u32,
+    /// The sum of the committed ends of all ranges.
+    pub end: Option<u64>,
+    /// Since the sample before.
+    pub records_per_s: Option<f64>,
+    pub sealed_bytes: u64,
+    /// Since the first sample. Lacks those whose segments were deleted between two samples.
+    pub rolls: u64,
+    /// When the newest retained segment was sealed.
+    pub rolled_unix_ms: Option<u64>,
+    pub copies: CopyHealth,
+}
+
+#[derive(Default, Serialize)]
+pub struct GroupSample {
+    pub group: String,
+    /// `None` if the group could not be read.
+    pub topic: Option<String>,
+    pub members: Option<u64>,
+    /// The offsets that the group has not committed, over all ranges.
+    pub lag: Option<u64>,
+}
+
+/// What a sample found of a range.
+struct RangeMark {
+    /// The committed end, and when the answer came.
+    end: Option<(u64, Instant)>,
+    /// The highest id of a sealed segment so far.
+    sealed: u64,
+    rolls: u64,
+}
+
+pub struct Sampler {
+    client: Client,
+    /// By range id, so that a topic that is made again starts afresh.
+    marks: BTreeMap<u64, RangeMark>,
+    /// When the last sample began.
+    began: Instant,
+}
+
+impl Sampler {
+    /// Waits until metad answers.
+    pub async fn connect(global: &Global) -> Result<Sampler> {
+        let mut config = session::open(global)?.config().clone();
+        config.request_timeout_ms = TIMEOUT_MS;
+        let client = Client::connect(config)?;
+        Tier::Metad.reach(&client, global.wait).await?;
+        lab::activity::set("asking for all topics and groups");
+        Ok(Sampler {
+            client,
+            marks: BTreeMap::new(),
+            began: Instant::now(),
+        })
+    }
+
+    /// Waits until `interval` after the last sample began, and at least as long as it took. A large
+    /// cluster thus gets queries for half of the time at most.
+    pub async fn rest(&self, interval: Duration) {
+        let took = self.began.elapsed();
+        tokio::time::sleep(interval.saturating_sub(took).max(took)).await;
+    }
+
+    /// Takes a sample, with one query for each range and one read of each group's log. Fails if
+    /// metad does not answer.
+    pub async fn take(&mut self) -> Result<Sample> {
+        self.began = Instant::now();
+        let (client, admin, groups) = (&self.client, self.client.admin(), &self.client.groups());
+        let (health, mut topics, names) =
+            tokio::try_join!(admin.health(), admin.list_topics(), groups.list())?;
+        topics.retain(|topic| !seamlog::is_internal(&topic.name));
+        let mut sample = Sample {
+            unix_ms: crate::timestamp::now_ms(),
+            health,
+            ..Sample::default()
+        };
+        // Without a router, each query would wait for its own timeout.
+        let routed = &client
+            .connect_router()
+            .await
+            .map_err(|error| error.to_string());
+
+        let ranges = topics
+            .iter()
+            .flat_map(|topic| topic.ranges.iter().map(|range| (&topic.name, range)));
+        let ask = async |topic: &str, range: &RangeInfo| {
+            routed.clone()?;
+            if let Some(why) = range.stuck.as_ref().or(range.unserved.as_ref()) {
+                return Err(format!("{topic}: {why}"));
+            }
+            let ends = client
+                .offsets(topic, range.index)
+                .await
+                .map_err(|error| error.to_string())?;
+            Ok((ends.latest.0, Instant::now()))
+        };
+        let asked = stream::iter(ranges).map(|(topic, range)| ask(topic, range));
+        let mut ends = asked
+            .buffered(PARALLEL)
+            .collect::<Vec<_>>()
+            .await
+            .into_iter();
+        let before = std::mem::take(&mut self.marks);
+        for topic in &topics {
+            let ends = ends.by_ref().map(|end| sample.note(end));
+            let topic = summarize(topic, ends, &before, &mut self.marks);
+            sample.topics.push(topic);
+        }
+
+        let asked = stream::iter(&names).map(async |name| {
+            routed.clone()?;
+            groups
+                .describe(name)
+                .await
+                .map_err(|error| error.to_string())
+        });
+        for (name, info) in names
+            .iter()
+            .zip(asked.buffered(PARALLEL).collect::<Vec<_>>().await)
+        {
+            match sample.note(info) {
+                Some(info) => sample.groups.extend(lags(&info)),
+                None => sample.groups.push(GroupSample {
+                    group: name.clone(),
+                    ..GroupSample::default()
+                }),
+            }
+        }
+        sample
+            .groups
+            .sort_by_key(|group| group.lag.map(std::cmp::Reverse));
+        Ok(sample)
+    }
+}
+
+impl Sample {
+    fn note<T>(&mut self, answer: Result<T, String>) -> Option<T> {
+        answer.map_err(|why| self.trouble.get_or_insert(why)).ok()
+    }
+}
+
+/// Sums up the ranges of `topic`. Takes one of `ends` for each, and enters it into `marks`.
+fn summarize(
+    topic: &TopicInfo,
+    ends: impl Iterator<Item = Option<(u64, Instant)>>,
+    before: &BTreeMap<u64, RangeMark>,
+    marks: &mut BTreeMap<u64, RangeMark>,
+) -> TopicSample {
+    let (mut rates, mut rolls) = (Vec::new(), 0);
+    for (range, end) in topic.ranges.iter().zip(ends) {
+        let old = before.get(&range.id);
+        let sealed = || {
+            range
+                .chain()
+                .filter_map(|segment| segment.end.and(Some(segment.id)))
+        };
+        let mark = RangeMark {
+            end,
+            sealed: sealed().chain(old.map(|old| old.sealed)).max().unwrap_or(0),
+            rolls: old.map_or(0, |old| {
+                old.rolls + sealed().filter(|id| *id > old.sealed).count() as u64
+            }),
+        };
+        rates.push(
+            old.and_then(|old| old.end)
+                .zip(end)
+                .map(|((from, then), (to, now))| {
+                    to.saturating_sub(from) as f64 / (now - then).as_secs_f64()
+                }),
+        );
+        rolls += mark.rolls;
+        marks.insert(range.id, mark);
+    }
+    let ranges = || topic.ranges.iter();
+    TopicSample {
+        name: topic.name.clone(),
+        ranges: topic.config.ranges,
+        end: ranges().map(|range| Some(marks[&range.id].end?.0)).sum(),
+        records_per_s: rates.into_iter().sum(),
+        sealed_bytes: ranges().map(|range| range.sealed_bytes).sum(),
+        rolls,
+        rolled_unix_ms: topic
+            .segments()
+            .map(|segment| segment.sealed_at_ms)
+            .max()
+            .filter(|ms| *ms > 0),
+        copies: topic.copies,
+    }
+}
+
+/// Returns the lag of `group` in each of its topics that still exists.
+fn lags(group: &GroupInfo) -> impl Iterator<Item = GroupSample> {
+    group.topics.iter().filter_map(|topic| {
+        let members = group
+            .members
+            .iter()
+            .filter(|member| member.topics.contains(&topic.topic));
+        let lag = topic
+            .ranges
+            .iter()
+            .filter_map(|range| range.lag)
+            .reduce(u64::saturating_add)?;
+        Some(GroupSample {
+            group: group.name.clone(),
+            topic: Some(topic.topic.clone()),
+            members: Some(members.count() as u64),
+            lag: Some(lag),
+        })
+    })
+}
