@@ -47,7 +47,9 @@ fn next_command(error: &anyhow::Error, typed: &ArgMatches) -> String {
     let code = error
         .chain()
         .find_map(|cause| match (cause.downcast_ref(), cause.downcast_ref()) {
-            (Some(ConsumeError::UnknownTopic { .. }), _) => Some(ErrorCode::UnknownTopic),
+            (Some(ConsumeError::UnknownTopic { .. } | ConsumeError::TopicDeleted { .. }), _) => {
+                Some(ErrorCode::UnknownTopic)
+            }
             (Some(ConsumeError::OffsetOutOfRange { .. }), _) => None,
             (Some(_), _) | (_, Some(GroupAdminError::Log { .. })) => Some(ErrorCode::Unavailable),
             (_, Some(GroupAdminError::Cluster(error))) => error.code(),

@@ -46,7 +46,9 @@ use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
 /// assert_eq!(handle.await?, Ack { range: 0, offset: Offset(3) });
 ///
 /// producer.submit(Record::new("e"));
+/// producer.send_to(0, Record::new("f")).await?;
 /// producer.flush().await?;
+/// assert_eq!(producer.trouble(), None);
 /// assert_eq!((producer.ranges(), producer.buffered_bytes()), (1, 0));
 /// producer.close().await?;
 /// # Ok(()) });

@@ -105,15 +105,27 @@ impl GroupCommand {
                 range,
                 force,
             } => {
+                let before = groups.describe(&group).await?.topics.into_iter();
+                let before = before
+                    .filter(|it| it.topic == topic)
+                    .flat_map(|it| it.ranges);
+                let before =
+                    BTreeMap::from_iter(before.filter_map(|it| Some((it.range, it.committed?))));
                 let moved = groups.reset(&group, &topic, ResetTo(to), &range, force);
                 let moved = BTreeMap::from_iter(moved.await?);
                 if out.is_json() {
-                    return out.json(&json!({"group": group, "topic": topic, "committed": moved}));
+                    return out.json(&json!({
+                        "group": group, "topic": topic, "committed": moved, "before": before,
+                    }));
                 }
-                let rows = moved
-                    .iter()
-                    .map(|(range, offset)| [range.to_string(), offset.to_string()]);
-                out.table(&["RANGE", "COMMITTED"], rows)
+                let rows = moved.iter().map(|(range, offset)| {
+                    [
+                        range.to_string(),
+                        offset.to_string(),
+                        or_dash(before.get(range)),
+                    ]
+                });
+                out.table(&["RANGE", "COMMITTED", "BEFORE"], rows)
             }
             GroupCommand::Delete { group, force, .. } => {
                 groups.delete(&group, force).await?;
