@@ -147,10 +147,10 @@ pub enum ConsumeError {
         from: Offset,
         start: Offset,
     },
-    /// An operator accepted the loss of the offsets `from..next`. Records at these offsets that
-    /// were read earlier are no longer in the log. The consumer reports this once and continues at
-    /// `next`.
-    #[error("range {range}: an operator accepted the loss of offsets {from} to {next}")]
+    /// The log skips the offsets `from..next`, because an operator accepted their loss or founded
+    /// the cluster again. Records at these offsets that were read earlier are no longer in the log.
+    /// The consumer reports this once and continues at `next`.
+    #[error("range {range}: any records at offsets {from} to {next} were lost with disks or metad")]
     Lost {
         range: u32,
         from: Offset,

@@ -218,6 +218,11 @@ impl Agent {
         self.answers.contains_key(&node)
     }
 
+    /// Returns true if `node` has answered `CannotAnswer`, and has not promised since.
+    pub fn is_unable(&self, node: NodeId) -> bool {
+        self.unable.contains(&node)
+    }
+
     /// Returns the number of replicas that have promised.
     pub fn promises(&self) -> usize {
         self.answers.len()

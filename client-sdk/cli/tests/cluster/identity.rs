@@ -77,8 +77,9 @@ async fn the_third_node_raises_the_alarm_after_two_disks_went_back_unseen() {
         .build()
         .await
         .expect("a producer");
-    let write = async || drop(crate::rig::send(&producer, 1).await);
-    write().await;
+    let write =
+        async |value: &'static str| crate::rig::send(&producer, seamlog::Record::new(value)).await;
+    write("kept").await;
     // Without metad, no heartbeat tells how far the journals get.
     cluster.kill("metad");
     let images = ["segd-1", "segd-2"].map(|node| {
@@ -95,10 +96,12 @@ async fn the_third_node_raises_the_alarm_after_two_disks_went_back_unseen() {
         cluster.resume(node);
         paths
     });
-    cluster.kill("segd-2"); // Each ack now needs segd-3.
-    for _ in 0..3 {
-        write().await;
-    }
+    write("lost").await;
+    write("tells of that ack").await;
+    let file = cluster.lab.data_dir("segd-3").join("segments/1.log");
+    until("the third replica", || {
+        String::from_utf8_lossy(&fs::read(&file).unwrap_or_default()).contains("that ack")
+    });
     cluster.kill("segd");
     for [data, image] in images {
         fs::remove_dir_all(&data)
@@ -123,11 +126,5 @@ async fn the_third_node_raises_the_alarm_after_two_disks_went_back_unseen() {
     cluster.seam("nodes orphans --acknowledge");
     cluster.audit().await;
     cluster.answers("status --wait 60s", 0, &[]).await;
-    assert!(
-        cluster
-            .lab
-            .data_dir("segd-3")
-            .join("segments/1.kept")
-            .exists()
-    );
+    assert!(file.with_extension("kept").exists());
 }

@@ -20,7 +20,7 @@ use seam_wire::msg::{Decision, Pace, Peer, ReplicaTail};
 use seam_wire::report::{AgentStats, Report};
 use seam_wire::table::TableSnapshot;
 use seam_wire::{Epoch, NodeId, Offset, Tick};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// One recovery, in one epoch, with this node as the agent.
 #[derive(Debug)]
@@ -33,6 +33,10 @@ pub(super) struct RecoveryRun {
     order: Recovery,
     /// The nodes that metad placed the segment on.
     replicas: Vec<NodeId>,
+    /// The promises that wait for those of the other live replicas, at most for the first round.
+    /// `None` after that, and unless the primary has restarted. Disks may then have gone back
+    /// unseen, and a replica outside the quorum may be the only one with all acknowledged records.
+    gathered: Option<BTreeMap<NodeId, ReplicaTail>>,
     /// A `RecoveryFetch` of this retry round has not brought new records yet.
     fetching: bool,
     /// The replicas for which a read of the local replica is running.
@@ -53,7 +57,10 @@ impl RecoveryRun {
         if order.loss_accepted {
             agent = agent.accepting_loss();
         }
+        let opener = cx.view().and_then(|view| view.primary_incarnation);
+        let restarted = opener.is_some_and(|run| !cx.metadata.is_current(spec.primary(), run));
         let run = RecoveryRun {
+            gathered: restarted.then(BTreeMap::new),
             agent,
             candidate_begun: false,
             order: order.clone(),
@@ -78,6 +85,7 @@ impl RecoveryRun {
     /// Starts a new round: repeats all unanswered requests, and stops waiting for silent replicas
     /// where the others suffice.
     pub fn retry(&mut self, local: Option<&LocalReplica>, cx: &mut Context<'_>) {
+        self.end_gathering(cx);
         let is_awaited = |node| self.agent.depends_on(node) && !cx.metadata.dead.contains(&node);
         if !self.replicas.iter().copied().any(is_awaited)
             && self.agent.give_up_on_silent().is_some()
@@ -106,8 +114,31 @@ impl RecoveryRun {
     /// Notes that the replica on `from` is fenced, and that its start, end and seal entry are
     /// `tail`. This may choose the end. Call [`RecoveryRun::advance`] next.
     pub fn on_promised(&mut self, from: NodeId, tail: ReplicaTail, cx: &mut Context<'_>) {
-        if self.agent.promised(from, tail).is_some() {
+        if let Some(gathered) = &mut self.gathered {
+            gathered.insert(from, tail);
+            self.end_gathering_if_complete(cx);
+        } else if self.agent.promised(from, tail).is_some() {
             self.measure_fencing(cx);
+        }
+    }
+
+    fn end_gathering_if_complete(&mut self, cx: &mut Context<'_>) {
+        let is_heard = |node: &NodeId| {
+            self.gathered.iter().any(|it| it.contains_key(node))
+                || self.agent.is_unable(*node)
+                || cx.metadata.dead.contains(node)
+        };
+        if self.replicas.iter().all(is_heard) {
+            self.end_gathering(cx);
+        }
+    }
+
+    /// Passes the gathered promises on, the longest replica first, so that it sets the end.
+    fn end_gathering(&mut self, cx: &mut Context<'_>) {
+        let mut promises = Vec::from_iter(self.gathered.take().into_iter().flatten());
+        promises.sort_by_key(|(_, tail)| std::cmp::Reverse((tail.seal, tail.durable_end)));
+        for (node, tail) in promises {
+            self.on_promised(node, tail, cx);
         }
     }
 
@@ -117,6 +148,7 @@ impl RecoveryRun {
         if self.agent.cannot_answer(from).is_some() {
             self.measure_fencing(cx);
         }
+        self.end_gathering_if_complete(cx);
         if !self.reported_undecidable
             && let Some(damaged) = self.agent.undecidable()
         {

@@ -58,3 +58,39 @@ fn an_early_begin_is_handled_when_the_segment_becomes_ready() {
     assert_eq!(answers, [Peer::Begun { start: END }]);
     assert_eq!(rig.primary(NEW).start(), Some(END));
 }
+
+/// Two disks that had gone back formed a quorum, although the third node had all records.
+#[test]
+fn after_a_restart_of_the_primary_the_longest_live_replica_sets_the_end() {
+    for third_answers in [true, false] {
+        let mut rig = Rig::new(vec![on_disk(START, None)]);
+        let primary = seam_wire::meta::NodeView {
+            id: NodeId(1),
+            name: String::new(),
+            addr: String::new(),
+            zone: String::new(),
+            incarnation: Incarnation(INCARNATION.0 + 1),
+            state: seam_wire::meta::NodeState::Live,
+        };
+        rig.update(false, vec![MetaItem::Node(primary)]);
+        rig.see([recovering(false)]);
+        let promised = |durable_end| Peer::Promised {
+            epoch: EPOCH,
+            tail: ReplicaTail {
+                start: Some(START),
+                durable_end,
+                seal: None,
+            },
+        };
+        assert_eq!(rig.receive(1, OLD, promised(START)).reports(), []);
+        if third_answers {
+            let sent = rig.receive(3, OLD, promised(END)).sent_to(3);
+            assert!(matches!(sent[..], [Peer::RecoveryFetch { .. }]));
+        } else {
+            assert!(matches!(
+                rig.wait_seconds(1).reports()[0],
+                Report::Recovered { end: START, .. }
+            ));
+        }
+    }
+}

@@ -97,6 +97,7 @@ fn print(survey: &Survey, out: &mut Out) -> Result<()> {
     ] {
         lines.extend((!names.is_empty()).then(|| format!("{label}: {}", spaced(names))));
     }
+    lines.extend(survey.losses.iter().map(|loss| format!("LOST: {loss}")));
     lines.extend(range_lines(&survey.ranges));
     lines.extend(nodes().filter_map(copies_view::node_activity));
     lines.extend(survey.copies.iter().flat_map(copies_view::remedies));

@@ -33,6 +33,8 @@ pub struct Survey {
     pub range_count: u64,
     /// The topics that ask for a single copy.
     pub unprotected: Vec<String>,
+    /// The losses of records that no operator has acknowledged, a sentence for each.
+    pub losses: Vec<String>,
     /// The nodes that are not dead and have not listed their copies to the leader.
     pub unknown_nodes: Vec<String>,
     /// The members and nodes whose wall clocks are more than a minute from the median.
@@ -81,6 +83,7 @@ impl Survey {
                 survey.ranges = health.ranges;
                 survey.range_count = health.range_count;
                 survey.unprotected = health.unprotected;
+                survey.losses = health.losses;
                 survey.unknown_nodes = health.unknown_nodes;
             }
             Err(error) => survey.unknown = Some(error.to_string()),
@@ -115,6 +118,10 @@ impl Survey {
             } else if node.state == "silent" {
                 found.push((HealthState::Healing, format!("{} (silent)", node.name)));
             }
+        }
+        if !self.losses.is_empty() {
+            let text = "records are LOST (to clear this: `seam nodes orphans --acknowledge`)";
+            found.push((HealthState::NeedsOperator, text.to_owned()));
         }
         if let stuck @ 1.. = self.ranges.iter().flat_map(|range| &range.stuck).count() {
             found.push((
