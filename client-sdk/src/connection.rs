@@ -17,14 +17,16 @@ use seam_wire::msg::{FromRouter, ToRouter};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 /// How often the client checks a connection for silence.
-const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// The longest keep-alive interval. Only unanswered pings reveal a router that was killed.
 const KEEP_ALIVE_MAX_MS: u64 = 500;
-/// The client closes a connection that has been silent for this long after a ping was due.
-const PING_TIMEOUT: Duration = Duration::from_secs(1);
+/// The client leaves a router that has owed it an answer for this long.
+const SILENCE_PATIENCE: Duration = Duration::from_millis(300);
+/// Replaces [`SILENCE_PATIENCE`] if the client knows no other router.
+const ONLY_ROUTER_PATIENCE: Duration = Duration::from_secs(1);
 
 /// Identifies a connection by the number of the dial that made it. Modulo the number of routers, it
 /// is the router's index in the settings.
@@ -205,8 +207,11 @@ impl RouterConnector {
             let error = match quic::connect(&self.endpoint, &addr, &name, limit).await {
                 Ok(quic) => {
                     let router = Arc::new(RouterConnection { quic, name, dial });
-                    let keep_alive = Duration::from_millis(self.config.quic.keep_alive_ms);
-                    tokio::spawn(close_when_silent(Arc::downgrade(&router), keep_alive));
+                    let patience = match self.config.routers.len() {
+                        1 => ONLY_ROUTER_PATIENCE,
+                        _ => SILENCE_PATIENCE,
+                    };
+                    tokio::spawn(close_when_silent(Arc::downgrade(&router), patience));
                     return Ok(self.current.lock().insert(router).clone());
                 }
                 Err(error) => error,
@@ -226,20 +231,16 @@ impl RouterConnector {
 }
 
 /// Closes the connection when pings go unanswered, long before QUIC's idle timeout would.
-async fn close_when_silent(router: Weak<RouterConnection>, keep_alive: Duration) {
-    let (mut last, mut since) = (0, Instant::now());
+async fn close_when_silent(router: Weak<RouterConnection>, patience: Duration) {
+    let mut watch = quic::SilenceWatch::default();
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         let router = router.upgrade();
         let Some(router) = router.filter(|it| it.quic.close_reason().is_none()) else {
             return;
         };
-        let received = router.quic.stats().udp_rx.datagrams;
-        if received != last {
-            (last, since) = (received, Instant::now());
-        } else if since.elapsed() >= keep_alive + PING_TIMEOUT {
-            let silence_ms = since.elapsed().as_millis();
-            tracing::warn!(router = %router.name, silence_ms, "leaving a silent router");
+        if watch.is_silent(&router.quic.stats(), patience) {
+            tracing::warn!(router = %router.name, "leaving a silent router");
             return quic::close(&router.quic, code::CANCELLED, "no answer to pings");
         }
     }

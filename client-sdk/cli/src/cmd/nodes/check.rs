@@ -14,13 +14,17 @@ use std::time::{Duration, Instant};
 
 /// The pause between two questions of `--wait`.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Without `--wait`, the command waits this long for a reading of copies that was interrupted.
+const READING_PATIENCE: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "\
 The exit status is 0 for yes, 11 for no, and 12 if the answer is not known yet.
 
 A yes holds for this moment. If others may take nodes down too, add --reserve: later checks then
-count your node as absent, until it has restarted or you run `seam nodes release`.
+count your node as absent, until it has restarted, you run `seam nodes release`, or 30 minutes pass.
+
+Before a yes to a wipe, the other nodes read their copies. That can take as long as a repair.
 
 Examples:
   seam nodes check segd-3 --for stop && systemctl restart segd
@@ -34,6 +38,10 @@ pub struct CheckArgs {
     /// node has restarted, is released, or after repair.reservation_ms (30 minutes by default).
     #[arg(long)]
     reserve: bool,
+    /// With --for wipe: do not have the other copies read first. The answer then misses damage that
+    /// no node has noticed yet.
+    #[arg(long)]
+    quick: bool,
     /// Ask again until the answer is yes, for up to this time, such as 10m.
     #[arg(long, value_name = "TIME", value_parser = lab::reach::parse_wait)]
     wait: Option<Duration>,
@@ -55,7 +63,15 @@ impl CheckArgs {
         let admin = session::open(global)?.admin();
         let (began, progress) = (Instant::now(), Progress::on_stderr());
         let mut check = self.ask(&admin).await.or_else(unknown)?;
-        while check.answer != CheckAnswer::Yes && began.elapsed() < self.wait.unwrap_or_default() {
+        let mut limit = self.wait.unwrap_or_default();
+        loop {
+            if check.verifying && self.wait.is_none() {
+                limit = began.elapsed() + READING_PATIENCE;
+            }
+            let is_final = check.answer == CheckAnswer::No && self.wait.is_none();
+            if check.answer == CheckAnswer::Yes || is_final || began.elapsed() >= limit {
+                break;
+            }
             progress.show(check.reasons.first().map_or("waiting", |reason| reason));
             tokio::time::sleep(POLL_INTERVAL).await;
             check = self.ask(&admin).await.or_else(unknown)?;
@@ -73,6 +89,7 @@ impl CheckArgs {
         let id = find(admin, &self.node).await?.id;
         let purpose = match self.action {
             NodeAction::Stop => CheckFor::Stop,
+            NodeAction::Wipe if self.quick => CheckFor::QuickWipe,
             NodeAction::Wipe => CheckFor::Wipe,
         };
         Ok(match self.reserve {

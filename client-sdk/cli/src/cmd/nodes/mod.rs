@@ -55,7 +55,11 @@ pub enum NodesCommand {
     /// List the segment files that nodes keep although no topic has them, as after `metad
     /// --found-again`.
     #[command(after_help = "Example:\n  seam nodes orphans --json")]
-    Orphans,
+    Orphans {
+        /// Clear what `seam status` calls LOST. Deletes nothing, and brings no record back.
+        #[arg(long)]
+        acknowledge: bool,
+    },
 }
 
 impl Nodes {
@@ -66,7 +70,9 @@ impl Nodes {
             Some(NodesCommand::Remove(remove)) => remove.run(global, out).await,
             Some(NodesCommand::Drain { node }) => drain::drain(node, global, out).await,
             Some(NodesCommand::Undrain { node }) => drain::undrain(node, global, out).await,
-            Some(NodesCommand::Orphans) => orphans::list(global, out).await,
+            Some(NodesCommand::Orphans { acknowledge }) => {
+                orphans::list(*acknowledge, global, out).await
+            }
             None => self.list(global, out).await,
         }
     }

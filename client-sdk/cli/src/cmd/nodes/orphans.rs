@@ -10,8 +10,12 @@ use seamlog::NodeOrphans;
 const SHOWN: usize = 10;
 
 /// Prints the number of such segments on each node, and their lowest ids. Deletes nothing.
-pub async fn list(global: &Global, out: &mut Out) -> Result<()> {
-    let nodes = session::admin(global).await?.list_orphans().await?;
+pub async fn list(acknowledge: bool, global: &Global, out: &mut Out) -> Result<()> {
+    let admin = session::admin(global).await?;
+    let nodes = admin.list_orphans().await?;
+    if acknowledge {
+        admin.acknowledge_losses().await?;
+    }
     if out.is_json() {
         return out.json(&nodes);
     }
