@@ -100,6 +100,10 @@ impl Admin for AdminService {
                     self.listed_segments,
                 ))
             }
+            AdminRequest::DescribeHeads(name) => {
+                let guard = self.lock_current().await?;
+                AdminMessage::pack(&topic_info(&guard, find_topic(&guard, &name)?, 0))
+            }
             AdminRequest::ListNodes => AdminMessage::pack(&node_infos(&self.lock_current().await?)),
             AdminRequest::Health => {
                 AdminMessage::pack(&cluster_health(&self.lock_current().await?))

@@ -167,6 +167,12 @@ impl Admin {
         self.read(&format!("describe topic {name:?}"), query).await
     }
 
+    /// Like [`Self::describe_topic`] without the sealed segments, which cost metad time.
+    pub(crate) async fn describe_heads(&self, name: &str) -> Result<TopicInfo, Error> {
+        let query = AdminRequest::DescribeHeads(name.into());
+        self.read(&format!("describe topic {name:?}"), query).await
+    }
+
     /// Returns all segd nodes sorted by id, including dead ones.
     ///
     /// ```

@@ -18,7 +18,7 @@ impl Diagnosis {
     pub fn refresh(&self, client: &Client, topic: &str, range: u32) {
         let (admin, topic, reason) = (client.admin(), topic.to_owned(), Arc::clone(&self.reason));
         tokio::spawn(async move {
-            let topic = admin.describe_topic(&topic).await.into_iter();
+            let topic = admin.describe_heads(&topic).await.into_iter();
             let found = topic.flat_map(|it| it.ranges).find(|it| it.index == range);
             *reason.lock() = found.and_then(|range| range.stuck.or(range.unserved));
         });

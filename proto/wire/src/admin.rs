@@ -22,6 +22,8 @@ pub enum AdminRequest {
     ListTopics,
     /// Asks for the topic with this name. Answered with [`TopicInfo`].
     DescribeTopic(String),
+    /// Like `DescribeTopic`, but lists no sealed segments, so its cost does not grow with them.
+    DescribeHeads(String),
     /// Answered with `Vec<NodeInfo>`.
     ListNodes,
     /// Answered with `Vec<NodeOrphans>`, one for each node.

@@ -75,7 +75,7 @@ impl Admin for MetadDouble {
                 let topic = self.topic(name);
                 rpc::AdminMessage::pack(&TopicInfo { config, ..topic })
             }
-            AdminRequest::DescribeTopic(name) => {
+            AdminRequest::DescribeTopic(name) | AdminRequest::DescribeHeads(name) => {
                 let mut topic = self.topic(name.clone());
                 if self.groups.log(&name).is_some() {
                     topic.config.ranges = 1;
