@@ -76,6 +76,14 @@ fn start_logs() -> Result<Option<telemetry::TelemetryGuard>> {
 
 async fn dispatch(cli: Cli) -> Result<u8> {
     let (args, report) = match &cli {
+        Cli::Roll(args) if let Some(topics) = args.topics => {
+            let (cluster, machine) = Connection::open(&args.cluster)?;
+            let work = roll::crowd::run(&cluster.target, args, topics, machine);
+            (
+                &args.cluster,
+                cluster.run(work, report::crowd::render).await?,
+            )
+        }
         Cli::Roll(args) => {
             ensure_writable(&args.html)?;
             let (cluster, machine) = Connection::open(&args.cluster).await?;

@@ -12,9 +12,11 @@ use metad_log::raft::Dialer;
 use seam_grpc::admin_server::Admin;
 use seam_grpc::{AdminMessage, StatusRequest, StatusResponse};
 use seam_transport::Role;
+use seam_transport::memory_limit::MemoryLimit;
 use seam_wire::admin::{AcceptedLoss, AdminChange, AdminRequest};
 use seam_wire::members::MemberAddr;
 use seam_wire::meta::TopicView;
+use seam_wire::{ErrorCode, WireError};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
@@ -26,6 +28,7 @@ pub struct AdminService {
     /// An answer about topics lists about this many segments at most.
     pub listed_segments: usize,
     pub log: Log,
+    pub memory: MemoryLimit,
     /// The members in the settings, including this one.
     pub members: Vec<MemberAddr>,
     /// Connects to another member.
@@ -46,6 +49,23 @@ impl AdminService {
         // These may be answered without a commit, which a deposed leader must not do.
         if let AdminChange::CheckNode { .. } | AdminChange::EndReservation { .. } = change {
             drop(self.lock_current().await?);
+        }
+        if let AdminChange::CreateTopic { name, .. } = &change
+            && self.memory.is_short()
+            && self
+                .lock_current()
+                .await?
+                .meta()
+                .topic_named(name)
+                .is_none()
+        {
+            let why = format!(
+                "{} has no memory for another topic; raise its limits.memory_bytes, or free some \
+                 with `seam topic delete`",
+                self.name
+            );
+            let error = WireError::refused(ErrorCode::InvalidArgument, why);
+            return Err(rejection(&self.engine, Answer::Failed(error)));
         }
         let request = change.clone();
         let answer = self.engine.ask(|reply| Input::Admin { request, reply });

@@ -108,7 +108,8 @@ pub struct TimingConfig {
     /// Milliseconds for a recovery agent to finish before the leader appoints another one. The time
     /// doubles with each appointment, up to a factor of 16.
     pub recovery_patience_ms: u64,
-    /// Milliseconds between the leader's periodic checks of all ranges, which also apply retention.
+    /// Milliseconds between the leader's periodic checks of ranges, which also apply retention.
+    /// Each covers the ranges that have changed, and 512 others in turn.
     pub sweep_ms: u64,
     /// Milliseconds between two commits of the cluster's uptime while no segment rolls. Retention
     /// ages count in uptime, so each change of leader can delay a deletion by this much.
@@ -145,6 +146,12 @@ impl Default for TimingConfig {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct LimitsConfig {
+    /// The memory that the member may use, in bytes; at least 64 MiB. Near the limit, the leader
+    /// refuses new topics. Existing topics go on rolling, so their segments can still exceed it.
+    pub memory_bytes: usize,
+    /// The most rolls that the leader prepares at once for the primaries of one node; at least 1.
+    /// Segments that wait for their turn go on taking appends.
+    pub rolls_per_node: usize,
     /// The member takes a snapshot when the log has grown by this many bytes since the last one.
     pub snapshot_log_bytes: u64,
     /// The member takes a snapshot when the log has grown by this many entries since the last one.
@@ -158,8 +165,6 @@ pub struct LimitsConfig {
     /// Maximum number of recent updates kept for watchers. A watcher that is further behind gets
     /// the whole state.
     pub watch_updates: usize,
-    /// Maximum total size, in bytes, of the recent updates kept for watchers.
-    pub watch_bytes: usize,
     /// Maximum number of watch streams that are open on this member at the same time. Further ones
     /// are refused.
     pub watchers: usize,
@@ -182,8 +187,9 @@ impl Default for LimitsConfig {
             snapshot_log_entries: log.snapshot_log_entries,
             keep_log_bytes: storage.keep_log_bytes,
             keep_log_entries: storage.keep_log_entries,
+            memory_bytes: 4 << 30,
+            rolls_per_node: PlannerTiming::default().rolls_per_node,
             watch_updates: 16_384,
-            watch_bytes: 32 << 20,
             watchers: 4096,
             listed_segments: 50_000,
             watch_idle_ms: 200,
@@ -209,6 +215,7 @@ impl MetadConfig {
             recovery_patience_ms: timing.recovery_patience_ms,
             sweep_ms: timing.sweep_ms,
             repair: self.repair,
+            rolls_per_node: self.limits.rolls_per_node,
             uptime_commit_ms: timing.uptime_commit_ms,
             propose_timeout_ms: timing.propose_timeout_ms,
             ..PlannerTiming::default()

@@ -15,6 +15,7 @@ use seam_grpc::admin_server::AdminServer;
 use seam_grpc::backups_server::BackupsServer;
 use seam_grpc::metadata_server::MetadataServer;
 use seam_transport::grpc::{ChannelError, GrpcError, GrpcServer, MAX_MESSAGE_BYTES, channel};
+use seam_transport::memory_limit::MemoryLimit;
 use seam_transport::metrics::{MetricsServer, Registry, serve_metrics};
 use seam_transport::{CertWatch, Role, TlsError, TlsMaterial};
 use seam_wire::members::MemberAddr;
@@ -142,13 +143,15 @@ impl Metad {
         let failures = server.failures();
 
         let limits = &config.limits;
-        let hub = Hub::new(limits.watch_updates, limits.watch_bytes);
+        let hub = Hub::new(limits.watch_updates, limits.memory_bytes / 128);
         let registry = Registry::new("seam_metad");
         let engine = Engine::new(config.planner_timing(), hub, &registry, release);
         let log = open_log(Box::new(Applier(engine.clone())), tls.clone()).await?;
         engine.attach(log.meta());
 
-        let routes = routes(config, &engine, &log, &tls);
+        let reaction = "this member refuses new topics while it leads";
+        let memory = MemoryLimit::start(limits.memory_bytes, reaction, &registry);
+        let routes = routes(config, &engine, &log, memory, &tls);
         let (stop_serving, stopped) = oneshot::channel::<()>();
         let serving = tokio::spawn(server.serve(routes, async move { drop(stopped.await) }));
         let mut tasks = JoinSet::new();
@@ -253,7 +256,13 @@ impl Metad {
     }
 }
 
-fn routes(config: &MetadConfig, engine: &Arc<Engine>, log: &Log, tls: &TlsMaterial) -> Routes {
+fn routes(
+    config: &MetadConfig,
+    engine: &Arc<Engine>,
+    log: &Log,
+    memory: MemoryLimit,
+    tls: &TlsMaterial,
+) -> Routes {
     let members = Vec::from_iter(config.log_settings().members.iter().map(MemberAddr::from));
     let nodes = NodesService {
         engine: engine.clone(),
@@ -261,6 +270,7 @@ fn routes(config: &MetadConfig, engine: &Arc<Engine>, log: &Log, tls: &TlsMateri
         watch_idle: Duration::from_millis(config.limits.watch_idle_ms),
     };
     let admin = AdminService {
+        memory,
         listed_segments: config.limits.listed_segments,
         engine: engine.clone(),
         name: config.name.clone(),

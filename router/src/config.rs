@@ -45,9 +45,9 @@ pub struct RouterLimits {
     pub max_uncompressed_bytes: usize,
     /// The most unanswered appends for one range, of all clients of this router together.
     pub range_inflight_batches: usize,
-    /// The most bytes of unanswered appends for one range. At most 1 GiB. A range without
-    /// unanswered appends takes one batch of any allowed size.
-    pub range_inflight_bytes: usize,
+    /// The memory that the router may use, in bytes; at least 64 MiB. Unanswered appends share a
+    /// quarter of it. Near the limit, the router drops what it has read ahead for slow readers.
+    pub memory_bytes: usize,
     /// How long an append waits for room in its range before the router refuses it as overloaded.
     /// Keep it below the 4 s after which the SDK leaves a silent router.
     pub room_wait_ms: u64,
@@ -68,8 +68,7 @@ pub struct RouterLimits {
     pub query_ms: u64,
     /// The most tails that the router serves at once. Further clients are sent to another router.
     pub tails: usize,
-    /// The most bytes that a node may send ahead of a tail's client, from 64 KiB to 1 GiB. Paused
-    /// clients hold at most `2 * tails * tail_window_bytes` of the router's memory.
+    /// The most bytes that a node may send ahead of a tail's client, from 64 KiB to 1 GiB.
     pub tail_window_bytes: u64,
     /// A tail leaves a replica that sends nothing for this long although records are due.
     pub tail_stall_ms: u64,
@@ -91,7 +90,7 @@ impl Default for RouterLimits {
             max_batch_bytes: MAX_BATCH_BYTES,
             max_uncompressed_bytes: MAX_UNCOMPRESSED_BYTES,
             range_inflight_batches: 16_384,
-            range_inflight_bytes: 64 << 20,
+            memory_bytes: 2 << 30,
             room_wait_ms: 3_000,
             append_deadline_ms: 60_000,
             client_acks: 65_536,
@@ -99,7 +98,7 @@ impl Default for RouterLimits {
             node_wait_ms: 2_000,
             ping_ms: 150,
             query_ms: 3_000,
-            tails: 4_096,
+            tails: 32_768,
             tail_window_bytes: 1 << 20,
             tail_stall_ms: 1_000,
             tail_silence_ms: 3_000,
@@ -124,9 +123,16 @@ impl RouterLimits {
     pub fn forwarder(&self) -> ForwarderSettings {
         ForwarderSettings {
             max_inflight_batches: self.range_inflight_batches,
-            max_inflight_bytes: self.range_inflight_bytes,
             ..ForwarderSettings::default()
         }
+    }
+
+    /// Returns how many bytes of unanswered appends one range may have while all ranges together
+    /// have `used`: as many as are still free, so that stuck ranges always leave room for the
+    /// others.
+    pub fn range_bytes(&self, used: usize) -> usize {
+        let free = (self.memory_bytes / 4).saturating_sub(used);
+        free.min(self.forwarder().max_inflight_bytes)
     }
 
     /// Returns the settings for one tail, a client's read stream. A `bounded` tail has an end, and
@@ -171,9 +177,9 @@ impl RouterConfig {
         };
         let positive = |name, value| check(name, value, 1..=1 << 40);
         let (batch, window) = (limits.max_batch_bytes as u64, limits.tail_window_bytes);
-        let (batches, bytes) = (limits.range_inflight_batches, limits.range_inflight_bytes);
+        let (batches, bytes) = (limits.range_inflight_batches, limits.memory_bytes);
         check("max_batch_bytes", batch, 1..=MAX_BATCH_BYTES as u64)?;
-        check("range_inflight_bytes", bytes as u64, 1..=1 << 30)?;
+        check("memory_bytes", bytes as u64, 64 << 20..=1 << 50)?;
         check("tail_window_bytes", window, 64 << 10..=1 << 30)?;
         positive("range_inflight_batches", batches as u64)?;
         positive("client_acks", limits.client_acks as u64)?;

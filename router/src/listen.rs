@@ -15,7 +15,8 @@ use std::time::Duration;
 const LAST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Serves each client connection in a task of its own. Closes the connections of other roles.
-pub async fn accept_loop(mut acceptor: Acceptor, router: Arc<Router>) {
+/// A client may have `max_streams` streams open.
+pub async fn accept_loop(mut acceptor: Acceptor, router: Arc<Router>, max_streams: u32) {
     while let Some(accepted) = acceptor.accept().await {
         let (connection, peer, router) = (accepted.connection, accepted.identity, router.clone());
         if peer.role != Role::Client {
@@ -26,9 +27,13 @@ pub async fn accept_loop(mut acceptor: Acceptor, router: Arc<Router>) {
             continue;
         }
         tokio::spawn(async move {
-            while let Ok((send, recv)) = connection.accept_bi().await {
-                let stream = serve_stream(router.clone(), peer.name.clone(), send, recv);
-                router.streams.spawn(stream);
+            let mut streams = quic::IncomingStreams::new(connection, max_streams);
+            while let Some((send, recv, open)) = streams.accept().await {
+                let (serving, peer) = (router.clone(), peer.name.clone());
+                router.streams.spawn(async move {
+                    serve_stream(serving, peer, send, recv).await;
+                    drop(open);
+                });
             }
         });
     }

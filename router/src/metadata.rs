@@ -56,14 +56,20 @@ impl MetadataCache {
         }
     }
 
-    /// Wakes the subscribers of the changed ranges, or all of them if a node changed. Forgets the
-    /// ranges that have no subscriber left.
+    /// Wakes the subscribers of the changed ranges, or all of them if a node changed. Forgets
+    /// those of these ranges that have no subscriber left.
     pub fn notify(&self, changes: &Changes) {
-        self.subscribers.lock().retain(|range, wake| {
-            if changes.nodes || changes.ranges.contains(range) {
-                wake.send_replace(());
+        let mut subscribers = self.subscribers.lock();
+        if changes.nodes {
+            return subscribers.retain(|_, wake| wake.send(()).is_ok());
+        }
+        for range in &changes.ranges {
+            if subscribers
+                .get(range)
+                .is_some_and(|wake| wake.send(()).is_err())
+            {
+                subscribers.remove(range);
             }
-            wake.receiver_count() > 0
-        });
+        }
     }
 }

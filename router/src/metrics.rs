@@ -41,6 +41,8 @@ seam_transport::metric_struct! {
         pub tails_failed: Counter,
         /// Tails that ended because retention had deleted their next offset.
         pub tails_trimmed: Counter,
+/// Times that the router, short of memory, dropped what it had read ahead for a slow tail.
+pub tail_buffers_dropped: Counter,
         /// Connections refused because the peer is not a client.
         pub not_authorized: Counter,
         /// Produce streams closed because the client did not read its answers.

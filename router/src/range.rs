@@ -19,6 +19,7 @@ use seam_wire::msg::{FromRouter, ToSegd};
 use seam_wire::{RangeId, SegmentId, TraceContext};
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
@@ -133,12 +134,16 @@ impl ActiveRange {
         }
         let core = &state.runner.machine;
         let (inflight, before) = (core.inflight_batches(), core.counters());
+        let bytes_before = core.inflight_bytes();
         state.runner.step(input, &self.router.metadata.read());
         while let Some(effect) = state.runner.next_effect() {
             self.carry_out(state, effect, trace);
         }
         let core = &state.runner.machine;
         self.router.metrics.add_forwarder(&before, &core.counters());
+        // The sum wraps around too, so a decrease subtracts.
+        let change = core.inflight_bytes().wrapping_sub(bytes_before);
+        self.router.inflight_bytes.fetch_add(change, Relaxed);
         if core.inflight_batches() < inflight {
             self.room.notify_waiters();
         }
@@ -231,7 +236,9 @@ impl ActiveRange {
     /// once if the core will refuse it for following a refused batch. Reserves no room.
     pub async fn wait_for_room(&self, append: &ClientAppend) {
         let must_wait = || {
-            let core = &self.state.lock().runner.machine;
+            let core = &mut self.state.lock().runner.machine;
+            let used = self.router.inflight_bytes.load(Relaxed);
+            core.limit_inflight_bytes(self.router.limits.range_bytes(used));
             !core.has_room(append.payload.len()) && !core.follows_refused(append)
         };
         if must_wait() {

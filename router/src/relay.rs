@@ -211,6 +211,29 @@ impl RelayLoop<'_> {
         None
     }
 
+    /// Writes a frame, and returns false if the client has left. If the client is slow while memory
+    /// is short, drops the streams from segd with all that they have buffered. The core opens new
+    /// ones once the client has taken the frame.
+    async fn write(&mut self, frame: &Frame<FromRouter>) -> bool {
+        let mut dropped = Vec::new();
+        let make_room = async {
+            tokio::time::sleep(SLOW_CLIENT).await;
+            self.router.memory.shortage().await;
+            self.router.metrics.tail_buffers_dropped.inc();
+            dropped.extend(std::mem::take(&mut self.readers).into_keys());
+            std::future::pending().await
+        };
+        let written = tokio::select! {
+        biased;
+        written = self.client.write(frame) => written.is_ok(),
+        never = make_room => never,
+        };
+        for stream in dropped {
+            self.step(Input::Broken { stream });
+        }
+        written
+    }
+
     /// Writes records to the client. Returns false if the client has left.
     async fn deliver(&mut self, next: Offset, payload: Bytes) -> bool {
         self.router.metrics.tail_bytes.inc_by(payload.len() as u64);
@@ -222,7 +245,7 @@ impl RelayLoop<'_> {
             .range(self.range)
             .payload(payload)
             .trace(span.as_ref().map(OpenSpan::context));
-        let written = self.client.write(&frame).await.is_ok();
+        let written = self.write(&frame).await;
         if let Some(span) = span {
             span.end();
         }

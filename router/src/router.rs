@@ -7,7 +7,9 @@ use crate::nodes::NodeConnections;
 use crate::ranges::ActiveRanges;
 use crate::topic_metrics::TopicLabels;
 use seam_transport::clock::Clock;
+use seam_transport::memory_limit::MemoryLimit;
 use seam_wire::{ErrorCode, WireError};
+use std::sync::atomic::AtomicUsize;
 use tokio::sync::Semaphore;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
@@ -16,6 +18,9 @@ pub struct Router {
     pub name: String,
     pub limits: RouterLimits,
     pub clock: Clock,
+    pub memory: MemoryLimit,
+    /// The bytes of the unanswered appends of all ranges.
+    pub inflight_bytes: AtomicUsize,
     pub metadata: MetadataCache,
     /// The ranges that clients produce to.
     pub ranges: ActiveRanges,

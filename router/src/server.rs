@@ -8,6 +8,7 @@ use crate::range::RangeStatus;
 use crate::router::Router;
 use crate::topic_metrics::TopicLabels;
 use seam_transport::clock::Clock;
+use seam_transport::memory_limit::MemoryLimit;
 use seam_transport::meta_client::MetaClient;
 use seam_transport::metrics::{MetricsServer, Registry, serve_metrics};
 use seam_transport::quic::{self, Acceptor};
@@ -77,10 +78,13 @@ impl Server {
         let endpoint = quic::endpoint(config.listen, &tls, quic)?;
         let tail_quic = quic.with_independent_streams(limits.tail_window_bytes);
         let registry = Registry::new("router");
+        let reaction = "this router reads nothing ahead for slow readers";
         let router = Arc::new(Router {
             name: config.name.clone(),
             limits: limits.clone(),
             clock: Clock::new(),
+            memory: MemoryLimit::start(limits.memory_bytes, reaction, &registry),
+            inflight_bytes: Default::default(),
             metadata: Default::default(),
             ranges: Default::default(),
             nodes: NodeConnections::new(quic::client_endpoint(&tls, quic)?, &config),
@@ -107,7 +111,7 @@ impl Server {
 
         let mut tasks = JoinSet::new();
         tasks.spawn(apply_updates(router.clone(), updates));
-        tasks.spawn(accept_loop(acceptor, router.clone()));
+        tasks.spawn(accept_loop(acceptor, router.clone(), quic.max_bidi_streams));
         let (swept, idle) = (router.clone(), Duration::from_millis(limits.range_idle_ms));
         tasks.spawn(async move { swept.ranges.sweep(idle).await });
         tracing::info!(listen = %endpoint.local_addr()?, metrics = %metrics.local_addr(), "ready");

@@ -79,7 +79,7 @@ async fn read_answers(
     let (opened_at, roll_trace) = (Instant::now(), router.metadata.read().roll_trace(segment));
     let (send, mut reader) = router.nodes.open(primary.node).await?;
     let frames = limits.range_inflight_batches + 2;
-    let bytes = limits.range_inflight_bytes.max(limits.max_batch_bytes);
+    let bytes = limits.range_bytes(0).max(limits.max_batch_bytes);
     let bytes = u32::try_from(bytes + frames * FRAME_OVERHEAD_BYTES).unwrap_or(u32::MAX);
     let sender = spawn_writer_with(send, WriterLimits { frames, bytes });
     let request = primary.frame(ToSegd::AppendOpen);

@@ -4,6 +4,7 @@ use seam_transport::grpc::GrpcConfig;
 use seam_transport::meta_client::MetaMember;
 use seam_transport::quic::QuicConfig;
 use seam_transport::tls::TlsPaths;
+use segd_core::node::NodeSettings;
 use serde::Deserialize;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -65,7 +66,16 @@ pub struct SegdLimits {
     /// Milliseconds that a clean stop may take after SIGTERM. Then the process exits anyway, which
     /// counts as a crash.
     pub stop_ms: u64,
-    /// How many bytes of each open segment's newest records stay in memory for readers. Records
+    /// The memory that the node may use, in bytes; at least 64 MiB. A quarter caches records. The
+    /// node first frees those of the segments that were not written or read for the longest time.
+    pub memory_bytes: usize,
+    /// The node frees the cache of a segment that was not written or read for this many
+    /// milliseconds.
+    pub cache_idle_ms: u64,
+    /// A node that writes many segments rolls some of them early, to leave about this many
+    /// milliseconds between two rolls. With 0, every segment fills up to its hard cap.
+    pub roll_spacing_ms: u64,
+    /// The most bytes of one segment's newest records that stay in the cache for readers. Records
     /// that are not yet in the segment file stay even beyond this.
     pub cache_bytes: usize,
     /// The most bytes of records in one message to a reader. A larger batch is still sent whole.
@@ -129,6 +139,9 @@ impl Default for SegdLimits {
             history_sync_ms: 5000,
             journal_retry_ms: 2000,
             stop_ms: 20_000,
+            memory_bytes: 2 << 30,
+            cache_idle_ms: 10_000,
+            roll_spacing_ms: 25,
             cache_bytes: 8 << 20,
             tail_chunk_bytes: 256 << 10,
             sync_bytes: 16 << 20,
@@ -149,6 +162,21 @@ impl Default for SegdLimits {
             inventory_copies: seam_wire::copies::MAX_INVENTORY_COPIES,
             reach_wait_ms: 5_000,
             heartbeat_ms: 200,
+        }
+    }
+}
+
+impl SegdLimits {
+    /// Returns the settings of the core, with its shares of `memory_bytes`.
+    pub fn core(&self) -> NodeSettings {
+        let defaults = NodeSettings::default();
+        NodeSettings {
+            roll_spacing_us: self.roll_spacing_ms.saturating_mul(1000),
+            recent_bytes: self.memory_bytes / 32,
+            // More could overflow the queues to other nodes.
+            sent_bytes: defaults.sent_bytes.min(self.memory_bytes / 16),
+            held_bytes: self.memory_bytes / 16,
+            ..defaults
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Outgoing connections to other nodes: one for each node, kept open, with one stream for each
-//! segment.
+//! Outgoing connections to other nodes: one for each node, kept open, with a few streams that
+//! the segments share. A segment always uses the same stream, so its messages stay in order.
 //!
 //! A message that cannot be sent at once is dropped. The core repeats important messages, and gets
 //! `PeerUp` when a connection is back.
@@ -12,23 +12,19 @@ use seam_wire::meta::NodeView;
 use seam_wire::msg::Peer;
 use seam_wire::{NodeId, SegmentId};
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::task::JoinHandle;
 
-/// A stream is closed after this time without a message. The next message opens a new one.
-const IDLE: Duration = Duration::from_secs(20);
+/// The number of streams to each node. With several, a roll rarely waits behind another segment's
+/// records.
+const STREAMS: u64 = 16;
 /// The pause before dialing again.
 const RETRY: Duration = Duration::from_millis(100);
+/// The core's windows normally keep the queues far below this.
 const LIMITS: WriterLimits = WriterLimits {
-    frames: 8192,
-    bytes: 32 << 20,
+    frames: 65_536,
+    bytes: 64 << 20,
 };
-
-struct PeerStream {
-    sender: FrameSender<Peer>,
-    /// When a message was last offered to the stream, even if it was dropped.
-    last_used: Instant,
-}
 
 /// The outgoing connection to one node.
 struct PeerLink {
@@ -36,7 +32,8 @@ struct PeerLink {
     peer: NodeView,
     /// `None` while the node is not connected.
     connection: Option<Connection>,
-    streams: BTreeMap<SegmentId, PeerStream>,
+    /// The open streams, by segment id modulo [`STREAMS`].
+    streams: BTreeMap<u64, FrameSender<Peer>>,
     /// The task that dials the node, and dials again after each loss.
     dialer: JoinHandle<()>,
 }
@@ -98,47 +95,29 @@ impl PeerLinks {
     pub fn send(&mut self, to: NodeId, frame: Frame<Peer>) -> bool {
         let link = self.links.get_mut(&to);
         let stream = link.and_then(|link| link.stream(frame.segment));
-        stream.is_some_and(|stream| {
-            stream.last_used = Instant::now();
-            stream.sender.try_send(frame).is_ok()
-        })
+        stream.is_some_and(|stream| stream.try_send(frame).is_ok())
     }
 
     /// Returns the address and incarnation of a node that was dialed.
     pub fn peer(&self, node: NodeId) -> Option<NodeView> {
         Some(self.links.get(&node)?.peer.clone())
     }
-
-    /// Closes the streams of a deleted segment.
-    pub fn forget(&mut self, segment: SegmentId) {
-        for link in self.links.values_mut() {
-            link.streams.remove(&segment);
-        }
-    }
-
-    /// Drops the streams that are broken or have been unused for `IDLE`.
-    pub fn close_idle_streams(&mut self) {
-        for PeerLink { streams, .. } in self.links.values_mut() {
-            streams.retain(|_, open| open.last_used.elapsed() < IDLE && !open.sender.is_closed());
-        }
-    }
 }
 
 impl PeerLink {
     /// Returns the segment's stream, opening one if needed; `None` if opening would have to wait.
-    fn stream(&mut self, segment: SegmentId) -> Option<&mut PeerStream> {
-        let existing = self.streams.get(&segment);
-        if existing.is_none_or(|stream| stream.sender.is_closed()) {
+    fn stream(&mut self, segment: SegmentId) -> Option<&FrameSender<Peer>> {
+        let number = segment.0 % STREAMS;
+        if self.streams.get(&number).is_none_or(FrameSender::is_closed) {
             let opening = std::pin::pin!(self.connection.as_ref()?.open_uni());
             let mut context = std::task::Context::from_waker(std::task::Waker::noop());
             let std::task::Poll::Ready(Ok(stream)) = opening.poll(&mut context) else {
                 return None;
             };
-            let (sender, last_used) = (spawn_writer_with(stream, LIMITS), Instant::now());
             self.streams
-                .insert(segment, PeerStream { sender, last_used });
+                .insert(number, spawn_writer_with(stream, LIMITS));
         }
-        self.streams.get_mut(&segment)
+        self.streams.get(&number)
     }
 }
 

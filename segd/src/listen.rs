@@ -12,6 +12,7 @@ use crate::node_loop::Inbox;
 use crate::store::Store;
 use crate::tails;
 use seam_transport::Role;
+use seam_transport::memory_limit::MemoryLimit;
 use seam_transport::quic::{self, Accepted, Acceptor, RecvStream, SendStream, code};
 use seam_transport::stream::{FrameReader, FrameWriter, StreamError};
 use seam_wire::NodeId;
@@ -32,6 +33,9 @@ pub struct StreamContext {
     pub fills: Arc<Fills>,
     pub counters: Arc<NodeMetrics>,
     pub limits: SegdLimits,
+    pub memory: MemoryLimit,
+    /// The most streams that a router may have open on one connection.
+    pub max_streams: u32,
     pub health: Arc<NodeHealth>,
     pub meta_backup: Arc<MetaBackup>,
     /// The id for the next append stream.
@@ -50,8 +54,13 @@ async fn serve_connection(accepted: Accepted, shared: StreamContext) {
     let refuse = |why| quic::close(&connection, code::NOT_AUTHORIZED, why);
     match (identity.role, node_of(&identity)) {
         (Role::Router, _) => {
-            while let Ok((send, recv)) = connection.accept_bi().await {
-                tokio::spawn(router_stream(send, recv, shared.clone()));
+            let mut streams = quic::IncomingStreams::new(connection.clone(), shared.max_streams);
+            while let Some((send, recv, open)) = streams.accept().await {
+                let shared = shared.clone();
+                tokio::spawn(async move {
+                    router_stream(send, recv, shared).await;
+                    drop(open);
+                });
             }
         }
         (Role::Segd, Some(node)) => {

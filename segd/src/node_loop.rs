@@ -35,7 +35,7 @@ const BURST: usize = 256;
 const IDLE_POLL_US: u64 = 500_000;
 /// How often the loop checks whether a disk that fell behind has caught up.
 const BEHIND_POLL_US: u64 = 5_000;
-/// The shortest interval at which the loop publishes its load and closes idle peer streams.
+/// The shortest interval at which the loop publishes its load.
 const UPKEEP_US: u64 = 200_000;
 
 /// A message from another task to the node loop.
@@ -131,7 +131,6 @@ impl NodeLoop {
                 upkeep_due = Tick(now.0 + UPKEEP_US);
                 *self.health.lagging.lock() = self.runner.machine.lagging_followers();
                 *self.health.load.lock() = self.runner.machine.load(now);
-                self.links.close_idle_streams();
             }
             // While the disk is behind, peers and routers wait. This bounds the node's memory.
             let behind = self.store.is_behind();
@@ -329,7 +328,6 @@ impl NodeLoop {
                 .publish(segment, |published| published.switching = true),
             Effect::LogStart { range, start } => self.store.raise_log_start(range, start),
             Effect::Forget { segment, log_start } => {
-                self.links.forget(segment);
                 self.store.forget(segment, log_start);
                 self.counters.segments_gone.inc();
                 let trimmed = u64::from(log_start.is_some());

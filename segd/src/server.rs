@@ -18,6 +18,7 @@ use crate::traces::NodeTraces;
 use anyhow::Context;
 use seam_transport::Role;
 use seam_transport::clock::Clock;
+use seam_transport::memory_limit::MemoryLimit;
 use seam_transport::meta_client::MetaClient;
 use seam_transport::metrics::{MetricsServer, Registry, serve_health};
 use seam_transport::quic::{self, Acceptor};
@@ -60,7 +61,8 @@ impl Server {
     /// tasks. Waits for metad only if the journal is damaged. Fails if the settings are invalid or
     /// do not match the certificate.
     pub async fn start(config: SegdConfig) -> anyhow::Result<Server> {
-        Server::start_with(config, NodeSettings::default()).await
+        let settings = config.limits.core();
+        Server::start_with(config, settings).await
     }
 
     /// Like [`Server::start`], with other timeouts and buffer sizes for the core.
@@ -151,7 +153,12 @@ impl Server {
         let stop = CancellationToken::new();
         let meta_backup = MetaBackup::new(metad.client.clone(), store.home(), &registry);
         let backups = Arc::clone(&meta_backup).keep_fresh(config.limits.meta_backup_ms);
+        let reaction = "this node caches no records";
+        let memory = MemoryLimit::start(config.limits.memory_bytes, reaction, &registry);
+        let trim = Arc::clone(&store).keep_cache_trimmed(config.limits.clone(), memory.clone());
         let shared = StreamContext {
+            memory,
+            max_streams: config.quic.max_bidi_streams,
             fills: Arc::clone(&fills),
             meta_backup,
             health: Arc::clone(&metad.health),
@@ -171,6 +178,7 @@ impl Server {
         tasks.spawn(Arc::clone(&fills).run_verifications());
         tasks.spawn(fills.run());
         tasks.spawn(backups);
+        tasks.spawn(trim);
         tasks.spawn(accept_loop(acceptor, shared));
         tasks.spawn(Arc::clone(&metad).watch());
         tasks.spawn(Arc::clone(&metad).keep_history_stored());

@@ -19,10 +19,12 @@ use tokio::sync::watch;
 
 /// How long a query for the committed end waits for a switch to be decided.
 const SWITCH_TIMEOUT: Duration = Duration::from_millis(100);
-/// The size of one tail's send queue.
+/// The most bytes of records in one message while the node is short of memory.
+const SMALL_CHUNK_BYTES: usize = 16 << 10;
+/// The size of one tail's send queue, which a paused reader keeps full.
 const REPLIES: WriterLimits = WriterLimits {
     frames: 256,
-    bytes: 4 << 20,
+    bytes: 256 << 10,
 };
 
 /// What a router asks to read.
@@ -220,7 +222,10 @@ async fn read(
     end: Offset,
     shared: &StreamContext,
 ) -> Result<(Offset, Bytes), ReadError> {
-    let max_bytes = shared.limits.tail_chunk_bytes as usize;
+    let mut max_bytes = shared.limits.tail_chunk_bytes as usize;
+    if shared.memory.is_short() {
+        max_bytes = max_bytes.min(SMALL_CHUNK_BYTES);
+    }
     let (_, next, payload) = if log.is_cached(from) {
         log.read(from, Some(end), max_bytes)?
     } else {

@@ -1,6 +1,7 @@
 //! `loadgen roll`: tests whether clients notice a roll. At each metadata round trip it loads three
 //! topics in turns, one for each [`Mode`], and then judges the claims on the result.
 
+pub mod crowd;
 mod plan;
 
 pub use plan::RollArgs;

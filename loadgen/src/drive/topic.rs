@@ -37,7 +37,7 @@ pub struct LoadedTopic<T: Target> {
     /// One for each consumer.
     tails: Vec<TailRecorder>,
     /// The acked records of all blocks.
-    acked: Vec<SeenRecord>,
+    pub acked: Vec<SeenRecord>,
     /// The generator's lateness over all open loops.
     lateness: Lateness,
     /// The priority of the generator's thread in the latest open loop.
@@ -65,6 +65,18 @@ impl<T: Target> LoadedTopic<T> {
             tails.push(TailRecorder::start(clock, consumer));
         }
         Ok(LoadedTopic {
+            tails,
+            ..LoadedTopic::without_consumers(producers, clock, load)
+        })
+    }
+
+    /// Shares the load among `producers`, at least one, which may write to different topics.
+    pub fn without_consumers(
+        producers: Vec<T::Producer>,
+        clock: RunClock,
+        load: &LoadArgs,
+    ) -> Self {
+        LoadedTopic {
             clock,
             generator: Arc::new(Mutex::new(Generator {
                 clock,
@@ -72,13 +84,13 @@ impl<T: Target> LoadedTopic<T> {
                 producers,
                 made: 0,
             })),
-            tails,
+            tails: Vec::new(),
             acked: Vec::new(),
             lateness: Lateness::default(),
             priority: Priority::default(),
             end: 0,
             errors: ErrorLog::default(),
-        })
+        }
     }
 
     /// Runs one block of load on a schedule that does not wait for acks, on a thread with raised

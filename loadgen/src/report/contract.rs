@@ -29,6 +29,9 @@ pub struct RunReport {
     pub bench: Option<Bench>,
     #[serde(skip_serializing_if = "Option::is_none", skip_deserializing)]
     pub repair: Option<RepairFigures>,
+    /// Set by `roll --topics`, which leaves `runs` empty.
+    #[serde(skip_serializing_if = "Option::is_none", skip_deserializing)]
+    pub crowd: Option<super::crowd::CrowdFigures>,
     #[serde(skip_serializing_if = "Option::is_none", skip_deserializing)]
     pub replay: Option<ReplayFigures>,
     #[serde(skip_serializing_if = "Option::is_none", skip_deserializing)]

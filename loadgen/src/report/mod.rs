@@ -2,6 +2,7 @@
 
 pub mod claim;
 pub mod contract;
+pub mod crowd;
 pub mod repair;
 pub mod roll;
 pub mod roll_claims;

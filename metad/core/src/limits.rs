@@ -14,7 +14,7 @@ pub struct MetaLimits {
     /// Maximum number of a primary's candidates, including those whose files are still being
     /// deleted. At this limit, `Prepare` is refused.
     pub unreclaimed: u32,
-    /// Number of recent roll records kept for each range.
+    /// Number of recent roll records kept for each range, in a cluster with few ranges.
     pub history: u32,
 }
 
@@ -58,8 +58,10 @@ pub struct PlannerTiming {
     pub recovery_patience_ms: u64,
     /// Maximum number of concurrent recoveries. Those whose agent has run out of time do not count.
     pub recoveries: u32,
+    /// Maximum number of rolls that the leader prepares at once for one node's primaries.
+    pub rolls_per_node: usize,
     pub repair: RepairSettings,
-    /// The interval at which the leader rechecks every range and applies retention.
+    /// The interval at which the leader rechecks ranges and applies their retention.
     pub sweep_ms: u64,
     /// The leader commits the cluster's uptime when the committed one is this far behind.
     pub uptime_commit_ms: u64,
@@ -80,6 +82,7 @@ impl Default for PlannerTiming {
             ready_timeout_ms: 2000,
             recovery_patience_ms: 3000,
             recoveries: 16,
+            rolls_per_node: 16,
             repair: RepairSettings::default(),
             sweep_ms: 1000,
             uptime_commit_ms: 60_000,

@@ -75,3 +75,23 @@ async fn a_finished_producer_gets_its_last_answers() {
     assert_eq!(producer.expect_ack().await, (0, 0));
     assert_eq!(producer.reader.read::<FromRouter>().await, Ok(None));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stuck_range_takes_only_half_of_the_memory_for_appends() {
+    let world =
+        World::start(|limits| (limits.memory_bytes, limits.room_wait_ms) = (64 << 20, 50)).await;
+    world.node.withhold_acks(true);
+    let mut producer = world.producer().await;
+    for seq in 0..10 {
+        producer.append(seq, batch(1, 900_000, Some(seq))).await;
+    }
+    assert_eq!(
+        producer.expect_append_error(9).await.code,
+        ErrorCode::Overloaded
+    );
+    world.node.withhold_acks(false);
+    for _ in 0..9 {
+        producer.expect_ack().await;
+    }
+    assert_eq!(producer.commit(10, batch(1, 900_000, Some(9))).await, 9);
+}

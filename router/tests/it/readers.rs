@@ -58,3 +58,21 @@ async fn more_tails_than_allowed_are_sent_elsewhere() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_router_short_of_memory_drops_what_it_read_ahead_and_the_reader_misses_nothing() {
+    let _ballast = std::hint::black_box(vec![1u8; 64 << 20]);
+    let world = World::start(|limits| limits.memory_bytes = 64 << 20).await;
+    let narrow = QuicConfig::default().with_independent_streams(64 << 10);
+    let connection = world.dial(Role::Client, &narrow).await;
+    let tail = TestStream::tail(&connection, TailFrom::Earliest, true).await;
+    let (mut slow, mut producer) = (tail.expect_start(0).await, world.producer().await);
+    for seq in 0..4 {
+        producer.commit(seq, batch(1, 500_000, None)).await;
+    }
+    wait_for("the drop", async || {
+        world.metric("tail_buffers_dropped").await > 0
+    })
+    .await;
+    slow.expect_records(0..4).await;
+}

@@ -20,6 +20,7 @@ mod marks;
 pub mod node;
 pub mod primary;
 pub mod quorum;
+mod rate;
 pub mod recovery;
 pub mod replica;
 mod segment;

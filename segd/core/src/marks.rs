@@ -3,12 +3,16 @@
 //!
 //! `soft mark = hard cap - max(hard cap / 10, rate × roll latency × 3)`. The roll latency is the
 //! time from an announcement to a ready candidate. Each primary passes it on to its successor.
+//!
+//! Segments that fill together would also roll together. On a node with many of them, each moves
+//! its switch and its soft mark ahead by another amount: see [`Marks::spread_over`].
 
-use seam_wire::Tick;
+use crate::rate::Rate;
 use seam_wire::meta::RollReason;
 use seam_wire::msg::Pace;
 use seam_wire::report::{Announcement, MarkBasis, RollCause};
 use seam_wire::topic::{Anticipation, TopicConfig};
+use seam_wire::{SegmentId, Tick, mix::SplitMix64};
 
 /// A roll is announced this many roll latencies before the hard cap is expected.
 const SAFETY: u64 = 3;
@@ -16,79 +20,8 @@ const SAFETY: u64 = 3;
 const UNMEASURED_LATENCY_US: u64 = 500_000;
 /// The soft mark is at least `hard cap / FLOOR_DIVISOR` below the hard cap.
 const FLOOR_DIVISOR: u64 = 10;
-/// Rates are averaged over windows of this length.
-const WINDOW_US: u64 = 100_000;
-/// After this many windows, an old average no longer matters. Bounds the work after a long pause.
-const FORGOTTEN_WINDOWS: u64 = 64;
-/// The ceiling leaves room for this much time of appends past the hard cap, at the current rate.
-const OVERRUN_US: u64 = 10_000_000;
-
-/// An estimate of bytes or records per second. It is the higher of a quick and a slow moving
-/// average, so it follows a rise at once and a fall slowly.
-#[derive(Clone, Copy, Debug)]
-struct Rate {
-    window_start: Tick,
-    /// The amount added since `window_start`.
-    in_window: u64,
-    /// Jumps to a higher window's rate, and falls halfway to a lower one; after a pause of several
-    /// windows, all the way.
-    quick_per_s: u64,
-    /// Moves an eighth of the way to each window's rate.
-    slow_per_s: u64,
-}
-
-impl Rate {
-    fn seeded(now: Tick, per_s: u64) -> Self {
-        Rate {
-            window_start: now,
-            in_window: 0,
-            quick_per_s: per_s,
-            slow_per_s: per_s,
-        }
-    }
-
-    fn add(&mut self, now: Tick, amount: u64) {
-        self.roll_window(now);
-        self.in_window += amount;
-    }
-
-    /// If a full window has passed, folds its amount into the averages and starts a new window.
-    fn roll_window(&mut self, now: Tick) {
-        let elapsed = now.since(self.window_start);
-        let windows = elapsed / WINDOW_US;
-        if windows == 0 {
-            return;
-        }
-        let per_s = self.in_window.saturating_mul(1_000_000) / elapsed;
-        let settled = if windows == 1 {
-            (self.quick_per_s + per_s) / 2
-        } else {
-            per_s
-        };
-        self.quick_per_s = settled.max(per_s);
-        for _ in 0..windows.min(FORGOTTEN_WINDOWS) {
-            self.slow_per_s = (self.slow_per_s * 7 + per_s) / 8;
-        }
-        self.window_start = now;
-        self.in_window = 0;
-    }
-
-    fn per_s(&self) -> u64 {
-        self.quick_per_s.max(self.slow_per_s)
-    }
-
-    /// Returns the rate including the time that has passed since the last append.
-    fn per_s_at(mut self, now: Tick) -> u64 {
-        self.roll_window(now);
-        self.per_s()
-    }
-
-    /// Returns the amount that is expected to arrive within `duration_us`.
-    fn amount_in(&self, duration_us: u64) -> u64 {
-        let amount = u128::from(self.per_s()) * u128::from(duration_us) / 1_000_000;
-        u64::try_from(amount).unwrap_or(u64::MAX)
-    }
-}
+/// No segment grows beyond this, which is twice the largest hard cap. It bounds the file's index.
+const CEILING_BYTES: u64 = 128 << 30;
 
 /// How full a segment is in one unit: bytes or records.
 #[derive(Clone, Debug)]
@@ -121,8 +54,8 @@ pub enum RollUrgency {
     NotDue,
     /// The segment has reached a soft mark: ask metad for a candidate.
     Announce,
-    /// The segment is too old, or a roll was requested: switch, preferably to a candidate that is
-    /// open on all its replicas.
+    /// The segment is too old, its turn among many rolls has come, or a roll was requested: switch,
+    /// preferably to a candidate that is open on all its replicas.
     Switch,
     /// The segment has reached a hard cap: switch to any ready candidate.
     HardCap,
@@ -144,6 +77,10 @@ pub struct Marks {
     opened: Tick,
     /// The estimated time from an announcement to a ready candidate, or 0 if never measured.
     roll_latency_us: u64,
+    /// The time over which the node spreads its rolls; 0 while it has few.
+    spread_us: u64,
+    /// This segment's place in that time, from 0 for its end to `u16::MAX` for its start.
+    place: u16,
     /// Why metad has requested a roll, if it has. Setting this makes the switch due.
     pub requested: Option<RollReason>,
 }
@@ -162,6 +99,8 @@ impl Marks {
             anticipation: config.anticipation,
             opened: now,
             roll_latency_us: pace.roll_latency_us,
+            spread_us: 0,
+            place: 0,
             requested: None,
         }
     }
@@ -190,6 +129,45 @@ impl Marks {
         self.roll_latency_us = decayed.max(sample_us).max(1);
     }
 
+    /// Returns whether the segment is on its way to a roll: it is a quarter full, or it ages.
+    pub fn is_filling(&self) -> bool {
+        self.ages()
+            || [&self.bytes, &self.records]
+                .iter()
+                .any(|it| it.used >= it.hard_cap.div_ceil(4))
+    }
+
+    /// Moves the switch to a point that `segment` picks in the last `spread_us` before the hard cap
+    /// or the age limit, but not into the segment's first half. The spread never shrinks, or the
+    /// last rolls of a crowd would bunch up. Does nothing without anticipation.
+    pub fn spread_over(&mut self, spread_us: u64, segment: SegmentId) {
+        if spread_us > self.spread_us && self.anticipation != Anticipation::Off {
+            self.spread_us = spread_us;
+            self.place = SplitMix64(segment.0).next_u64() as u16;
+        }
+    }
+
+    /// Returns this segment's point in the last `room` below `limit`.
+    fn place_below(&self, limit: u64, room: u64) -> u64 {
+        limit - ((u128::from(room.min(limit / 2)) * u128::from(self.place)) >> u16::BITS) as u64
+    }
+
+    /// Returns the fill at which the switch is due.
+    fn switch_mark(&self, fill: &Fill) -> u64 {
+        match self.spread_us {
+            0 => fill.hard_cap,
+            spread_us => self.place_below(fill.hard_cap, fill.rate.amount_in(spread_us)),
+        }
+    }
+
+    fn is_past_switch_mark(&self, fill: &Fill) -> bool {
+        fill.used >= self.switch_mark(fill)
+    }
+
+    fn switch_age_us(&self) -> u64 {
+        self.place_below(self.max_age_us, self.spread_us)
+    }
+
     /// Returns how long before the hard cap a roll should be announced.
     fn lead_us(&self) -> u64 {
         match self.roll_latency_us {
@@ -202,7 +180,9 @@ impl Marks {
         match self.anticipation {
             Anticipation::AtOpen => 0,
             Anticipation::Off => fill.hard_cap,
-            Anticipation::Soft => ahead_of(fill.hard_cap, fill.rate.amount_in(self.lead_us())),
+            Anticipation::Soft => {
+                ahead_of(self.switch_mark(fill), fill.rate.amount_in(self.lead_us()))
+            }
         }
     }
 
@@ -210,7 +190,9 @@ impl Marks {
     fn soft_age_us(&self) -> u64 {
         match self.anticipation {
             Anticipation::Off => self.max_age_us,
-            Anticipation::AtOpen | Anticipation::Soft => ahead_of(self.max_age_us, self.lead_us()),
+            Anticipation::AtOpen | Anticipation::Soft => {
+                ahead_of(self.switch_age_us(), self.lead_us())
+            }
         }
     }
 
@@ -224,15 +206,14 @@ impl Marks {
         fill.used >= self.soft_mark(fill)
     }
 
-    /// The ceiling is twice the hard cap, and in bytes at least [`OVERRUN_US`] of appends past it.
-    /// Without anticipation, it is the hard cap itself.
+    /// The ceiling is [`CEILING_BYTES`], so appends go on however long metad is away (invariant
+    /// R12). Without anticipation, it is the hard cap.
     fn is_at_ceiling(&self) -> bool {
         let (bytes, records) = (&self.bytes, &self.records);
         if self.anticipation == Anticipation::Off {
             return bytes.is_full() || records.is_full();
         }
-        let allowed_overrun = bytes.rate.amount_in(OVERRUN_US).max(bytes.hard_cap);
-        self.over_hard_bytes() >= allowed_overrun || records.used / 2 >= records.hard_cap
+        bytes.used >= CEILING_BYTES
     }
 
     /// Returns true if an age limit applies. An empty segment never rolls because of its age.
@@ -247,7 +228,11 @@ impl Marks {
             RollUrgency::Ceiling
         } else if self.bytes.is_full() || self.records.is_full() {
             RollUrgency::HardCap
-        } else if self.requested.is_some() || has_age(self.max_age_us) {
+        } else if self.requested.is_some()
+            || has_age(self.switch_age_us())
+            || self.is_past_switch_mark(&self.bytes)
+            || self.is_past_switch_mark(&self.records)
+        {
             RollUrgency::Switch
         } else if self.is_past_soft_mark(&self.bytes)
             || self.is_past_soft_mark(&self.records)
@@ -262,7 +247,7 @@ impl Marks {
     /// Returns the next time after `now` at which age alone may raise the urgency. `None` if the
     /// segment is empty, has no age limit, or has reached it.
     pub fn next_age_deadline(&self, now: Tick) -> Option<Tick> {
-        let ages_us = [ahead_of(self.max_age_us, self.lead_us()), self.max_age_us];
+        let ages_us = [self.soft_age_us(), self.switch_age_us()];
         let deadlines = ages_us.map(|age_us| self.opened.after_us(age_us));
         deadlines.into_iter().find(|at| self.ages() && *at > now)
     }
@@ -289,7 +274,7 @@ impl Marks {
     /// Returns why the switch is due: the first that applies of bytes, records, age and a request.
     /// `Age` if none applies.
     pub fn switch_cause(&self, now: Tick) -> RollCause {
-        self.cause(now, Fill::is_full)
+        self.cause(now, |fill| self.is_past_switch_mark(fill))
     }
 
     fn cause(&self, now: Tick, reached: impl Fn(&Fill) -> bool) -> RollCause {
@@ -324,7 +309,7 @@ impl Marks {
         Announcement {
             cause,
             basis,
-            hard: fill.hard_cap,
+            hard: self.switch_mark(fill),
             mark,
             fill: fill.used,
             lead,
@@ -344,6 +329,7 @@ fn ahead_of(limit: u64, lead: u64) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::rate::WINDOW_US;
 
     fn config(anticipation: Anticipation) -> TopicConfig {
         TopicConfig {
@@ -379,7 +365,7 @@ mod tests {
         assert_eq!(off.urgency(Tick(1)), RollUrgency::Ceiling);
         at_open.appended(Tick(1), 1_000_000, 1);
         assert_eq!(at_open.urgency(Tick(1)), RollUrgency::HardCap);
-        at_open.appended(Tick(1), 1_000_000, 1);
+        at_open.appended(Tick(1), CEILING_BYTES, 1);
         assert_eq!(at_open.urgency(Tick(1)), RollUrgency::Ceiling);
     }
 

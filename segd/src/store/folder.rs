@@ -66,6 +66,7 @@ pub fn is_shortage(error: &io::Error) -> bool {
 
 pub struct Folder {
     pub disk: Arc<dyn Disk>,
+    pub cache_use: super::cache::CacheUse,
     /// For messages only.
     path: PathBuf,
     /// Is called after a copy was closed, replaced or found damaged.
@@ -76,6 +77,7 @@ impl Folder {
     pub fn new(disk: Arc<dyn Disk>, path: PathBuf) -> Arc<Folder> {
         let listener = OnceLock::new();
         Arc::new(Folder {
+            cache_use: Default::default(),
             disk,
             path,
             listener,

@@ -64,6 +64,8 @@ pub(super) struct LogState {
     pub cache: VecDeque<Batches>,
     /// The total size of the batches in `cache`.
     pub cache_bytes: usize,
+    /// When the segment was last written or read. `None` if its cache was freed since.
+    pub used_at: Option<Instant>,
     /// The file, while it is open for writing.
     pub file: Option<Arc<dyn DiskFile>>,
     /// The directory was synced after the file's creation, so the name survives a power cut.
@@ -128,6 +130,7 @@ impl SegmentLog {
             let (Some((base, next)), None) = (envelope.records, state.closed) else {
                 continue;
             };
+            self.note_use(&mut state, envelope.body.len());
             state.cache_bytes += envelope.body.len();
             state.cache.push_back((base, next, envelope.body.clone()));
         }
@@ -269,7 +272,7 @@ impl LogState {
     }
 
     /// Drops the oldest batches until the cache fits `limit` bytes, but none that the file lacks.
-    fn evict(&mut self, limit: usize) {
+    pub fn evict(&mut self, limit: usize) {
         while self.cache_bytes > limit
             && let Some((_, next, batch)) = self.cache.front()
             && Some(*next) <= self.contents.end

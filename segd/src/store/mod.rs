@@ -8,6 +8,7 @@
 //! The file of a sealed segment gets a `footer` and is a closed copy from then on. A repair builds
 //! one in a `part`. Damage that a `read` or the `scrub` finds costs that one copy.
 
+mod cache;
 mod checkpoint;
 mod clean_stop;
 mod closing;
@@ -59,10 +60,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
-/// The disk is behind when more than this waits for the journal, or four times this for segment
-/// files.
-const BEHIND_BYTES: usize = 64 << 20;
-
 /// The replicas that the store found on disk at the start.
 #[derive(Default)]
 pub struct StoredReplicas {
@@ -90,6 +87,9 @@ pub struct Store {
     parts: Mutex<parts::Parts>,
     /// The size limit of each segment's cache.
     cache_bytes: usize,
+    /// The disk is behind when more than this waits for the journal, or four times this for segment
+    /// files.
+    behind_bytes: usize,
 }
 
 impl Store {
@@ -143,6 +143,7 @@ impl Store {
             folder,
             parts,
             cache_bytes: limits.cache_bytes,
+            behind_bytes: (limits.memory_bytes / 32).min(64 << 20),
         };
         Ok((Arc::new(store), stored))
     }
@@ -225,7 +226,8 @@ impl Store {
     /// Returns whether so much data waits for the disk that the node should stop reading the
     /// network.
     pub fn is_behind(&self) -> bool {
-        self.journal.queued_bytes() > BEHIND_BYTES || self.unwritten_bytes() > 4 * BEHIND_BYTES
+        self.journal.queued_bytes() > self.behind_bytes
+            || self.unwritten_bytes() > 4 * self.behind_bytes
     }
 
     /// Returns the bytes that wait to be written to segment files.

@@ -55,9 +55,12 @@ impl SegmentLog {
         until: Option<Offset>,
         max_bytes: usize,
     ) -> Result<Option<Batches>, ReadError> {
-        if let Some(found) = self.state.lock().cached(from, until, max_bytes) {
+        let mut state = self.state.lock();
+        self.note_use(&mut state, 0);
+        if let Some(found) = state.cached(from, until, max_bytes) {
             return Ok(Some(found));
         }
+        drop(state);
         let found = match self.open()? {
             Some(open) => self.read_file(&open, from, until, max_bytes)?,
             None => None,
@@ -144,6 +147,7 @@ impl SegmentLog {
             state = self.state.lock();
             if state.generation == open.generation {
                 state.contents.index = index.unwrap_or_default();
+                self.note_use(&mut state, 0);
             }
         }
         let is_current = state.generation == open.generation;

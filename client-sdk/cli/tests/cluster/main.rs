@@ -16,6 +16,7 @@ mod groups;
 mod identity;
 mod links_and_disks;
 mod loss;
+mod many_ranges;
 mod members;
 mod metad_paused;
 mod moves;

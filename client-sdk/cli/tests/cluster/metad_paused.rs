@@ -7,7 +7,7 @@ use seamlog::{Anticipation, SegmentInfo, TopicConfig};
 use std::time::{Duration, Instant};
 
 const RATE_PER_S: u64 = 256;
-/// Four seconds of the full rate. The ceiling is at least twice as high.
+/// Four seconds of the full rate.
 const SEGMENT_RECORDS: u64 = 4 * RATE_PER_S;
 /// The rate while metad is being paused or resumed. A segment then takes two minutes to fill,
 /// longer than either step may take.
@@ -40,8 +40,7 @@ async fn metad_paused() {
     assert_eq!(switched(), 2.0, "there was only one successor");
     let without_metad = load.acked() - before;
 
-    // metad returns. The slow rate keeps the head below its ceiling during the election. The head
-    // is past its cap, so it rolls as soon as it can.
+    // metad returns. The head is past its cap, so it rolls as soon as it can.
     load.set_rate(SLOW_PER_S);
     cluster.resume("metad");
     await_ready_successor(&topic, 4).await;

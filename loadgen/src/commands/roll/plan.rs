@@ -25,6 +25,7 @@ felt if the two cannot be told apart.
 Examples:
   loadgen roll --json roll.json --html roll.html
   loadgen roll --rtt-ms 0,60 --rolls 30 --reactive-rolls 15 --no-rolls-s 2 --block-s 14
+  loadgen roll --topics 1000 --rate 1000
   loadgen roll --rtt-ms as-is --anticipation at-open --placement sticky";
 
 #[derive(clap::Args)]
@@ -39,6 +40,16 @@ pub struct RollArgs {
     /// `as-is` measures any cluster as it is.
     #[arg(long, value_name = "MS,MS,…", default_value = "0,20,60")]
     pub rtt_ms: RoundTrips,
+    /// Instead, load this many topics whose segments all fill at the same moment, and compare their
+    /// acks with those of as many topics that never roll. They share --rate.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=100_000))]
+    #[arg(conflicts_with_all = ["html", "rtt_ms", "segment_bytes", "rolls", "reactive_rolls"])]
+    #[arg(conflicts_with_all = ["no_rolls_s", "block_s", "warm_up_s", "producers", "consumers"])]
+    pub topics: Option<u64>,
+    /// With --topics: the time in which a segment fills. The load lasts five times as long.
+    #[arg(long, value_name = "S", default_value_t = 20, requires = "topics")]
+    #[arg(value_parser = clap::value_parser!(u64).range(2..=3600))]
+    pub segment_s: u64,
     /// Records a second, over all producers.
     #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u64).range(1..))]
     pub rate: u64,

@@ -9,8 +9,8 @@ use std::ops::Range;
 
 impl Planner {
     /// Answers the callers that wait for proposal `token`, which is `None` for another process's
-    /// command. Updates the timers unless the command was refused. Marks the command's range for
-    /// reconciling, or all ranges if it has no single one.
+    /// command. Updates the timers unless the command was refused. Marks the ranges that it may
+    /// affect for reconciling.
     pub(super) fn on_applied(
         &mut self,
         cx: Context<'_>,
@@ -22,10 +22,18 @@ impl Planner {
         if outcome.refusal().is_none() {
             self.note_effect(cx, command, outcome, proposed_at);
         }
-        match command.range(cx.meta) {
-            Some(range) => self.dirty.extend([range]),
-            None => self.dirty.extend(cx.meta.ranges.keys()),
-        }
+        let ranges = match command {
+            Command::CreateTopic { id: topic, .. } | Command::AlterTopic { topic, .. } => cx
+                .meta
+                .topic(*topic)
+                .map_or(Vec::new(), |topic| topic.ranges),
+            Command::RegisterNode(_) | Command::SetNodeState { .. } | Command::Depart { .. } => {
+                return self.dirty.extend(cx.meta.ranges.keys());
+            }
+            _ => Vec::from_iter(command.range(cx.meta)),
+        };
+        self.dirty.extend(&ranges);
+        self.changed.extend(ranges);
     }
 
     /// Updates the planner after a successful command. `proposed_at` is `None` if this leader was
@@ -61,6 +69,7 @@ impl Planner {
             (&Command::MarkReady { segment, .. }, _) => {
                 if let Some(prior) = cx.meta.record(segment).prior {
                     self.trace_step(cx, prior, "metad.ready", in_log);
+                    self.end_turn(prior);
                 }
                 let times = self.times_of(now, segment);
                 if times.ready_us == 0 {
@@ -86,6 +95,7 @@ impl Planner {
                 self.successor_requests.remove(&segment);
                 self.candidate_times.remove(&segment);
                 self.end_recovery(segment);
+                self.end_turn(segment);
                 let duration = proposed_at.map(|at| (next, now.since(at)));
                 self.commit_durations_us.extend(duration);
             }

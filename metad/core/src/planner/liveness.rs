@@ -151,7 +151,7 @@ impl Planner {
     }
 
     /// Answers a heartbeat, and records it if the node is alive and registered in that incarnation.
-    /// Marks all ranges for reconciling if the node was unreachable or reports a failed disk.
+    /// Marks all ranges for reconciling if the node was unreachable or its disk has just failed.
     pub(super) fn on_heartbeat(&mut self, cx: Context<'_>, beat: Heartbeat, reply: ReplyId) {
         let known = cx.meta.check_alive(beat.node, beat.incarnation).is_ok()
             && self.journals.note(cx.meta, &beat);
@@ -159,7 +159,12 @@ impl Planner {
         if !known {
             return;
         }
-        if !self.is_reachable(cx, beat.node) || beat.disk_failed {
+        let has_changed = if beat.disk_failed {
+            !self.health(cx, beat.node).disk_failed()
+        } else {
+            !self.is_reachable(cx, beat.node)
+        };
+        if has_changed {
             self.dirty.extend(cx.meta.ranges.keys());
         }
         let health = self.liveness.nodes.entry(beat.node).or_default();

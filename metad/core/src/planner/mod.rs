@@ -4,7 +4,7 @@
 //! from [`Meta`] and from the nodes, which repeat every report until it is answered.
 //!
 //! An input only marks ranges as dirty. The planner then compares each dirty range with the state
-//! that the range should have, and proposes the next missing step. A periodic sweep marks all
+//! that the range should have, and proposes the next missing step. Periodic sweeps go round all
 //! ranges, so a lost event delays a roll but never blocks it.
 
 mod admin;
@@ -23,6 +23,7 @@ mod registration;
 mod reports;
 mod retention;
 mod suspects;
+mod turns;
 mod uptime;
 
 pub use copies::{InventoryPage, RepairSettings};
@@ -37,6 +38,9 @@ use range::{CandidateTimes, SuccessorRequest};
 use recovery::{AgentTimes, Detection};
 use seam_wire::{Machine, NodeId, RangeId, SegmentId, Tick};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// A sweep looks at this many ranges in turn, beside those that have changed since the last one.
+const RANGES_PER_SWEEP: usize = 512;
 
 /// Counts of the leader's unfinished work.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -101,14 +105,19 @@ pub struct Planner {
     /// `CommitRoll` commands of agents that finished before their candidate was ready, by
     /// candidate. Each is proposed as soon as its candidate is ready.
     deferred_commits: BTreeMap<SegmentId, Command>,
-    /// Ranges whose recovery waits because too many other recoveries are running. All of them
-    /// become dirty when any recovery ends.
+    /// Ranges whose recovery waits because too many other recoveries are running.
     paced: BTreeSet<RangeId>,
+    /// The rolls that are being prepared, and those that wait for that.
+    turns: turns::Turns,
+    /// The ranges for which a command was applied or proposed since the last sweep.
+    changed: BTreeSet<RangeId>,
+    /// The range at which the next sweep continues the round.
+    sweep_from: RangeId,
     /// Ranges that the next `settle` reconciles.
     dirty: BTreeSet<RangeId>,
     /// Timers that each mark a range as dirty at the given time.
     wakeups: BTreeSet<(Tick, RangeId)>,
-    /// When the planner next reconciles all ranges and applies retention.
+    /// When the planner sweeps next.
     next_sweep: Tick,
 }
 
@@ -189,7 +198,7 @@ impl Machine for Planner {
             self.wakeups.pop_first();
             self.dirty.insert(range);
         }
-        while let Some(range) = self.dirty.pop_first() {
+        while let Some(range) = self.dirty.pop_first().or_else(|| self.next_in_turn(now)) {
             self.reconcile(cx, range);
         }
         out.append(&mut self.out);
@@ -245,14 +254,22 @@ impl Planner {
         };
     }
 
-    /// Does the periodic work: marks all ranges as dirty, trims, and proposes waiting measurements.
+    /// Does the periodic work: marks ranges as dirty, trims them, and proposes waiting
+    /// measurements.
     fn sweep(&mut self, cx: Context<'_>) {
         self.next_sweep = cx.now.after_ms(self.timing.sweep_ms);
         self.commit_uptime(cx);
-        self.forget_finished_segments(cx.meta);
+        self.expire_turns(cx.now);
         self.commit_journal_ends(cx);
-        self.dirty.extend(cx.meta.ranges.keys());
-        for range in cx.meta.ranges.keys() {
+        let mut ranges = std::mem::take(&mut self.changed);
+        let mut round = cx.meta.ranges.range(self.sweep_from..).map(|(id, _)| *id);
+        ranges.extend(round.by_ref().take(RANGES_PER_SWEEP));
+        self.sweep_from = round.next().unwrap_or_default();
+        if self.sweep_from == RangeId::default() {
+            self.forget_finished_segments(cx.meta);
+        }
+        self.dirty.extend(&ranges);
+        for range in &ranges {
             if let Some(trim) = self.due_trim(cx, *range) {
                 self.propose(cx, trim);
             }

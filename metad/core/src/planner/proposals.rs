@@ -150,6 +150,7 @@ impl Planner {
         if self.proposals.contains(&subject) {
             return;
         }
+        self.changed.extend(command.range(cx.meta));
         self.proposals.last_token += 1;
         let token = ProposalId(self.proposals.last_token);
         let proposal = Proposal {

@@ -49,6 +49,8 @@ pub(super) enum Provision {
     Exists,
     /// The command that creates one is in flight.
     Proposed,
+    /// The leader will create one when the roll has its turn.
+    Queued,
     /// None can be created now, for the given reason.
     Blocked(String),
 }
@@ -69,7 +71,7 @@ impl Planner {
         } else {
             self.renew_unsealed(cx, id);
             // One request is enough: it stays in the segment's view until the segment is sealed.
-            if head.roll_requested == 0 && self.should_move(cx, head) {
+            if head.roll_requested == 0 && self.should_move(cx, head) && self.take_turn(cx, id) {
                 let lost = head.replicas.iter().any(|node| self.is_lost(cx, *node));
                 let reason = if lost {
                     RollReason::ReplicaLost
@@ -130,6 +132,10 @@ impl Planner {
                 Ok(replicas) => replicas,
                 Err(error) => return Provision::Blocked(error.to_string()),
             };
+        // Further attempts have their own backoff, and would keep others from their first.
+        if attempt == 1 && !self.take_turn(cx, id) {
+            return Provision::Queued;
+        }
         let command = Command::Prepare {
             prior: id,
             attempt,

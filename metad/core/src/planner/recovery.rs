@@ -77,7 +77,7 @@ impl Planner {
                 return Provision::Exists;
             }
         }
-        if self.count_other_recoveries(cx.now, id) >= self.timing.recoveries as usize {
+        if !self.may_start_recovery(cx.now, Some(id)) {
             self.paced.insert(segment.range);
             return Provision::Blocked("too many other recoveries are running".to_owned());
         }
@@ -192,15 +192,12 @@ impl Planner {
         self.stalled_at.remove(&id);
     }
 
-    /// Forgets the recovery of segment `id`. If it had an agent, the ranges that waited for their
-    /// turn are reconciled again.
+    /// Forgets the recovery of segment `id`.
     pub(super) fn end_recovery(&mut self, id: SegmentId) {
         self.stalled_at.remove(&id);
         self.detections.remove(&id);
         self.damaged_replicas.remove(&id);
-        if self.recoveries.remove(&id).is_some() {
-            self.dirty.append(&mut self.paced);
-        }
+        self.recoveries.remove(&id);
     }
 
     /// Records why the segment needs a recovery, unless a cause is recorded already.
@@ -265,11 +262,16 @@ impl Planner {
         result
     }
 
-    /// Counts the recoveries of other segments that are proposed or within their deadline.
-    fn count_other_recoveries(&self, now: Tick, except: SegmentId) -> usize {
-        let others = self.recoveries.iter().filter(|(id, _)| **id != except);
+    /// Returns whether few enough recoveries are proposed or within their deadline. That of
+    /// `except` does not count.
+    pub(super) fn may_start_recovery(&self, now: Tick, except: Option<SegmentId>) -> bool {
+        let others = self
+            .recoveries
+            .iter()
+            .filter(|(id, _)| Some(**id) != except);
         let is_appointment = |command: &&Command| matches!(command, Command::Recover(_));
         others.filter(|(_, times)| now < times.deadline).count()
             + self.proposals.commands().filter(is_appointment).count()
+            < self.timing.recoveries as usize
     }
 }

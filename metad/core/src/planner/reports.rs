@@ -27,7 +27,7 @@ impl ReportAction {
     /// Returns the verdict for a report that asked for a successor or an agent for segment `id`.
     fn of(provision: Provision, id: SegmentId) -> ReportAction {
         match provision {
-            Provision::Exists => ReportAction::Done,
+            Provision::Exists | Provision::Queued => ReportAction::Done,
             Provision::Proposed => ReportAction::Join(Subject::CandidateAfter(id)),
             Provision::Blocked(why) => ReportAction::Retry(why),
         }

@@ -8,6 +8,10 @@ use seam_wire::meta::{BeginRight, RollReason};
 use seam_wire::report::GateStats;
 use seam_wire::{Epoch, Offset, SegmentId, TraceContext};
 
+/// All ranges together keep about this many roll records, and each at least [`MIN_ROLL_RECORDS`].
+const CLUSTER_ROLL_RECORDS: usize = 1 << 17;
+const MIN_ROLL_RECORDS: usize = 8;
+
 impl Meta {
     /// Checks that the segment is its range's head, and returns its start offset.
     pub(super) fn check_is_head(&self, id: SegmentId) -> Result<Offset, Refusal> {
@@ -64,7 +68,8 @@ impl Meta {
         };
         self.seal(roll);
         self.make_head(next, end);
-        let limit = self.limits.history as usize;
+        let share = (CLUSTER_ROLL_RECORDS / self.ranges.len()).max(MIN_ROLL_RECORDS);
+        let limit = share.min(self.limits.history as usize);
         self.range_mut(record.range).history.push(record, limit);
         Ok(Outcome::Done)
     }

@@ -8,6 +8,7 @@ mod copies;
 mod disks;
 mod histories;
 mod liveness;
+mod many;
 mod one_of_three;
 mod planner;
 mod recovery;

@@ -16,6 +16,11 @@ pub(super) struct RefusedBatch {
 }
 
 impl RangeForwarder {
+    /// Changes the limit on the bytes in flight. Batches that were admitted stay.
+    pub fn limit_inflight_bytes(&mut self, bytes: usize) {
+        self.settings.max_inflight_bytes = bytes;
+    }
+
     /// Returns true if a batch of `bytes` bytes fits within the in-flight limits of batches and
     /// bytes. Always true while nothing is in flight.
     pub fn has_room(&self, bytes: usize) -> bool {

@@ -58,6 +58,7 @@ impl RangeForwarder {
             FromSegd::Moved {
                 next,
                 accepted_through,
+                primary,
                 ..
             } => {
                 let accepted = |(seq, _): &(u64, _)| Some(*seq) <= accepted_through;
@@ -70,6 +71,8 @@ impl RangeForwarder {
                 self.counters.moved += 1;
                 self.counters.warm_moves += u64::from(self.usable_stream(next).is_some());
                 self.moved_to.insert(segment, next);
+                let named = primary.map(|node| (next, node));
+                self.named_primary = self.named_primary.max(named);
                 // Avoid a tight loop if the old segment looks like the head again.
                 self.delay_reopen(cx.now, segment);
                 self.follow_head(cx);

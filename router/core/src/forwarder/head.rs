@@ -37,7 +37,8 @@ impl RangeForwarder {
             needed.into_iter().for_each(|id| self.open_stream(cx, id));
         }
         self.retries.retain(|id, _| {
-            chains.segment(*id).is_some() && chains.decision(*id).is_none() && !chains.unusable(*id)
+            let is_known = chains.segment(*id).is_some() || self.head == Some(*id);
+            is_known && chains.decision(*id).is_none() && !chains.unusable(*id)
         });
     }
 

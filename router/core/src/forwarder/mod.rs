@@ -21,7 +21,7 @@ use crate::Chains;
 use admit::RefusedBatch;
 use inflight::{BatchId, Inflight};
 use seam_wire::traps::{self, Trap};
-use seam_wire::{Certainty, ErrorCode, Machine, RangeId, SegmentId, Tick, WireError};
+use seam_wire::{Certainty, ErrorCode, Machine, NodeId, RangeId, SegmentId, Tick, WireError};
 use std::collections::BTreeMap;
 use stream::{ReopenBackoff, Upstream};
 
@@ -40,6 +40,9 @@ pub struct RangeForwarder {
     next_up: u64,
     /// Maps an old segment to the successor that `Moved` named, until metad records that roll.
     moved_to: BTreeMap<SegmentId, SegmentId>,
+    /// The newest successor that a `Moved` named, with its primary. Appends can thus follow a roll
+    /// that metad has not told this router about (invariant R12).
+    named_primary: Option<(SegmentId, NodeId)>,
     /// The backoff of each segment whose last upstream failed or moved, until it acks or is sealed.
     retries: BTreeMap<SegmentId, ReopenBackoff>,
     /// The earliest end of a backoff that keeps a needed upstream from opening; `None` if none
@@ -113,6 +116,7 @@ impl RangeForwarder {
             streams: BTreeMap::new(),
             next_up: 0,
             moved_to: BTreeMap::new(),
+            named_primary: None,
             retries: BTreeMap::new(),
             reopen_at: None,
             refused: BTreeMap::new(),

@@ -64,10 +64,11 @@ impl RangeForwarder {
         if streams.any(|stream| stream.segment == segment && !stream.moved()) {
             return;
         }
+        let named = self.named_primary.filter(|(id, _)| *id == segment);
         let until = self.retries.get(&segment).map(|retry| retry.until);
         if let Some(until) = until.filter(|until| *until > cx.now) {
             self.reopen_at = Some(self.reopen_at.map_or(until, |at| at.min(until)));
-        } else if let Some(node) = cx.chains.primary(segment) {
+        } else if let Some(node) = cx.chains.primary(segment).or(named.map(|(_, node)| node)) {
             let up = UpstreamId(self.next_up);
             self.next_up += 1;
             self.streams.entry(up).or_default().segment = segment;

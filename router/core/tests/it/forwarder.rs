@@ -100,6 +100,18 @@ fn a_planned_move_goes_on_at_once() {
     assert_eq!((count.resends, count.failed), (0, 0));
 }
 
+/// Appends waited until the router's watch had reconnected to metad.
+#[test]
+fn appends_follow_a_roll_that_metad_has_not_told_the_router_about() {
+    let mut world = World::with_appends(&[0, 0]);
+    world.prepare();
+    world.serve(OLD);
+    world.switch();
+    world.hear_moved(OLD);
+    assert_eq!(world.ups[&NEW].to.len(), 1);
+    world.finish();
+}
+
 #[test]
 fn a_break_after_the_move_resends_only_idempotent_batches() {
     let mut world = World::with_appends(&[0, 2]);

@@ -360,7 +360,7 @@ impl World {
                     next: SegmentId(next),
                     start: Offset(seg.start + seg.entries.len() as u64),
                     accepted_through: stream.accepted_through.filter(|_| !seg.dead),
-                    primary: None,
+                    primary: (!seg.dead).then_some(seam_wire::NodeId(next as u32 * 10)),
                 });
             }
         }

@@ -32,6 +32,12 @@ pub(super) struct SharedQueues {
     pub reports: Reports,
     /// The open append streams of routers.
     pub streams: BTreeMap<StreamId, StreamProgress>,
+    /// The keys of `streams`, by segment.
+    pub streams_by_segment: BTreeSet<(SegmentId, StreamId)>,
+    /// What all segments use, as of the start of the running handler.
+    pub usage: super::usage::Usage,
+    /// The bytes that this node's primaries have appended.
+    pub written: crate::rate::Rate,
     /// Messages from this node to itself, oldest first. `settle` delivers them.
     pub loopback: VecDeque<PeerFrame>,
     /// The segments whose primary has to check for commits, rolls and unsent records in `settle`.

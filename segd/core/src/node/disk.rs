@@ -50,6 +50,8 @@ pub(super) struct DiskQueue {
     writes: VecDeque<(Token, SegmentId, PendingWrite)>,
     /// The running reads, each with the segment that asked for it.
     pub reads: BTreeMap<Token, (SegmentId, ReadPurpose)>,
+    /// The reads for followers that have not started yet, oldest first.
+    pub catch_ups: VecDeque<(SegmentId, Offset, NodeId)>,
 }
 
 impl DiskQueue {
@@ -114,6 +116,15 @@ impl Context<'_> {
             return true;
         }
         false
+    }
+
+    /// Like [`Context::read`], for a follower that is behind. The read waits for its turn, because
+    /// a node that returns may be behind in thousands of segments.
+    pub fn read_for_follower(&mut self, from: Offset, follower: NodeId) {
+        self.queues
+            .disk
+            .catch_ups
+            .push_back((self.segment, from, follower));
     }
 
     /// Reads one chunk of this segment, starting at `from`. `Segment::on_read` gets the result.

@@ -14,6 +14,7 @@ mod settings;
 mod streams;
 pub(crate) mod timers;
 mod trace;
+pub(crate) mod usage;
 mod views;
 
 pub use crate::segment::RestoredReplica;
@@ -31,6 +32,10 @@ use seam_wire::msg::Peer;
 use seam_wire::{Incarnation, Machine, NodeId, SegmentId, Tick};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
+use usage::Usage;
+
+/// Reads for followers wait while this many reads run.
+const MAX_READS: usize = 16;
 
 /// The effects that the shell has to carry out, in order.
 pub type Outbox = Vec<Effect>;
@@ -51,8 +56,8 @@ pub struct Node {
     settings: NodeSettings,
     /// The segments of which this node holds a replica or runs the recovery.
     segments: BTreeMap<SegmentId, Segment>,
-    /// The keys of `segments` whose primary is this node. Saves a scan of all sealed segments.
-    primaries: BTreeSet<SegmentId>,
+    /// The keys of `segments` whose primary is this node, each after the segment that it follows.
+    primaries: BTreeSet<(Option<SegmentId>, SegmentId)>,
     /// The closed and damaged copies. A closed one has no entry in `segments`.
     copies: copies::Copies,
     /// The node's copy of metad's views.
@@ -92,6 +97,13 @@ impl Machine for Node {
                 self.route_frame(frame, out);
             } else if let Some(id) = self.queues.unsettled.pop_first() {
                 self.visit_writer(id, out, Writer::settle);
+            } else if self.queues.disk.reads.len() < MAX_READS
+                && self.queues.usage.sent_bytes < self.settings.sent_bytes
+                && let Some((id, from, follower)) = self.queues.disk.catch_ups.pop_front()
+            {
+                self.visit_writer(id, out, |_, cx| {
+                    cx.read(from, disk::ReadPurpose::CatchUp(follower))
+                });
             } else {
                 return;
             }
@@ -115,7 +127,7 @@ impl Node {
         restored: Vec<RestoredReplica>,
     ) -> Self {
         let restore = |replica: RestoredReplica| (replica.spec.id, Segment::restored(replica));
-        Node {
+        let mut node = Node {
             id,
             incarnation,
             settings,
@@ -127,7 +139,17 @@ impl Node {
             queues: SharedQueues::default(),
             journal_failed: false,
             now: Tick::default(),
+        };
+        node.queues.usage = node.count_usage();
+        node
+    }
+
+    fn count_usage(&self) -> Usage {
+        let mut sum = Usage::default();
+        for segment in self.segments.values() {
+            sum.replace(Usage::default(), segment.usage());
         }
+        sum
     }
 
     /// Calls `handler` with segment `id` and its context, and discards the result. An id that is
@@ -155,15 +177,16 @@ impl Node {
             Entry::Vacant(entry) => entry.insert_entry(Segment::default()),
         };
         let segment = entry.get_mut();
-        let was_primary = segment.role.writer().is_some();
+        let (was_primary, usage) = (segment.role.writer().map(Writer::prior), segment.usage());
         let state = segment.replica_state();
         handler(segment, &mut cx);
         if segment.replica_state() != state {
             segment.list_copy(&mut cx);
         }
-        match (was_primary, segment.role.writer().is_some()) {
-            (false, true) => _ = self.primaries.insert(id),
-            (true, false) => _ = self.primaries.remove(&id),
+        self.queues.usage.replace(usage, segment.usage());
+        match (was_primary, segment.role.writer().map(Writer::prior)) {
+            (None, Some(prior)) => _ = self.primaries.insert((prior, id)),
+            (Some(prior), None) => _ = self.primaries.remove(&(prior, id)),
             _ => {}
         }
         if segment.is_empty() {
@@ -183,9 +206,9 @@ impl Node {
         });
     }
 
-    /// Calls `handler` for each segment whose primary is this node, in id order.
+    /// Calls `handler` for each segment whose primary is this node.
     fn visit_writers(&mut self, out: &mut Outbox, handler: impl Fn(&mut Writer, &mut Context<'_>)) {
-        for id in self.primaries.clone() {
+        for (_, id) in self.primaries.clone() {
             self.visit_writer(id, out, &handler);
         }
     }
@@ -240,6 +263,9 @@ impl Node {
             }
             Input::StreamClosed { stream } => {
                 if let Some(open) = self.queues.streams.remove(&stream) {
+                    self.queues
+                        .streams_by_segment
+                        .remove(&(open.segment, stream));
                     self.visit_writer(open.segment, out, |writer, _| writer.forget_stream(stream));
                 }
             }
@@ -312,14 +338,13 @@ impl Node {
     /// Panics if the node's state breaks an invariant. The simulator calls this after every input.
     pub fn assert_invariants(&self) {
         self.segments.values().for_each(Segment::assert_invariants);
+        assert_eq!(self.queues.usage, self.count_usage());
     }
 
     pub fn load(&self, now: Tick) -> Load {
-        let writers = self.segments.values().filter_map(|s| s.role.writer());
-        let undecided = self.replicas().filter(|r| r.decision().is_none());
         Load {
-            write_bytes_per_s: writers.map(|writer| writer.append_bytes_per_s(now)).sum(),
-            open_segments: u32::try_from(undecided.count()).unwrap_or(u32::MAX),
+            write_bytes_per_s: self.queues.written.per_s_at(now),
+            open_segments: u32::try_from(self.queues.usage.undecided).unwrap_or(u32::MAX),
         }
     }
 

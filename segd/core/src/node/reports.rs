@@ -3,6 +3,7 @@
 
 use super::context::Context;
 use super::timers::Timer;
+use super::usage::shared_interval_us;
 use crate::io::{Effect, ReportId};
 use seam_wire::SegmentId;
 use seam_wire::report::Report;
@@ -103,7 +104,12 @@ impl Context<'_> {
             let kind = ReportKind::of(&self.queues.reports.unanswered[&id]);
             self.withdraw_report(self.segment, kind);
         } else {
-            self.set_timer(Timer::Report(id), self.settings.report_later_us);
+            let waiting = self.queues.reports.unanswered.len();
+            let later_us = shared_interval_us(self.settings.report_later_us, waiting);
+            self.set_timer(
+                Timer::Report(id),
+                later_us.min(self.settings.report_retry_us),
+            );
         }
     }
 }

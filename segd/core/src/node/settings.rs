@@ -36,14 +36,19 @@ pub struct NodeSettings {
     pub catch_up_us: u64,
     /// The node refuses to delete a spare copy if the order answers a heartbeat of this age.
     pub delete_order_us: u64,
-    /// The most bytes of batches that a primary caches for its followers, per segment. Older
-    /// batches are read back from disk.
+    /// The time that a node with many filling segments tries to leave between two of its rolls.
+    pub roll_spacing_us: u64,
+    /// The bytes of batches that all primaries together cache for their followers. Older batches
+    /// are read back from the store.
     pub recent_bytes: usize,
+    /// The unconfirmed bytes that all primaries together send to followers. Each may always send
+    /// one message.
+    pub sent_bytes: usize,
     /// The primary stops sending a segment's records to a follower once this many bytes are
     /// unconfirmed. For a silent follower, the limit is `chunk_bytes`.
     pub follower_window_bytes: usize,
-    /// The most bytes of appends that a segment holds back before it begins or at its ceiling.
-    /// Further appends get `Overloaded`.
+    /// The bytes of appends that all segments together hold back, before they begin or at their
+    /// ceiling. Each may always hold one. Further appends get `Overloaded`.
     pub held_bytes: usize,
     /// The most bytes of written but uncommitted appends per segment. Further ones get
     /// `Overloaded`.
@@ -68,9 +73,11 @@ impl Default for NodeSettings {
             measures_delay_us: 500_000,
             catch_up_us: 5_000_000,
             delete_order_us: 2_000_000,
-            recent_bytes: 16 << 20,
+            roll_spacing_us: 25_000,
+            recent_bytes: 64 << 20,
+            sent_bytes: 128 << 20,
             follower_window_bytes: 8 << 20,
-            held_bytes: 64 << 20,
+            held_bytes: 128 << 20,
             unacked_bytes: 64 << 20,
             chunk_bytes: 256 << 10,
         }

@@ -34,6 +34,9 @@ impl Context<'_> {
             moved: moved.is_some(),
         };
         self.queues.streams.insert(stream, open);
+        self.queues
+            .streams_by_segment
+            .insert((self.segment, stream));
         self.reply(stream, FromSegd::AppendOpened, None);
         if let Some(decision) = moved {
             self.reply_moved(stream, decision, None);
@@ -50,37 +53,48 @@ impl Context<'_> {
 
     /// Sends `Moved` on each stream of this segment that has not had it yet.
     pub fn move_streams(&mut self, decision: Decision) {
-        let mut moving = Vec::new();
-        for (&stream, open) in self.own_streams().filter(|(_, open)| !open.moved) {
-            open.moved = true;
-            moving.push((stream, open.accepted_through));
-        }
-        for (stream, accepted_through) in moving {
-            self.reply_moved(stream, decision, accepted_through);
+        for stream in self.own_streams() {
+            if let Some(open) = self
+                .queues
+                .streams
+                .get_mut(&stream)
+                .filter(|open| !open.moved)
+            {
+                open.moved = true;
+                let accepted_through = open.accepted_through;
+                self.reply_moved(stream, decision, accepted_through);
+            }
         }
     }
 
     /// Like [`Context::move_streams`], but makes routers resend every append. This is for a
     /// candidate that was not chosen, and so never acknowledged anything.
     pub fn move_streams_unanswered(&mut self, decision: Decision) {
-        for (_, open) in self.own_streams() {
-            open.accepted_through = None;
+        for stream in self.own_streams() {
+            let open = self.queues.streams.entry(stream);
+            open.and_modify(|open| open.accepted_through = None);
         }
         self.move_streams(decision);
     }
 
     /// Closes all streams of this segment. Routers then resend unanswered appends to the head.
     pub fn close_streams(&mut self) {
-        let streams: Vec<_> = self.own_streams().map(|(stream, _)| *stream).collect();
-        for stream in streams {
+        for stream in self.own_streams() {
+            self.queues
+                .streams_by_segment
+                .remove(&(self.segment, stream));
             self.queues.streams.remove(&stream);
             self.out.push(Effect::CloseStream { stream });
         }
     }
 
-    fn own_streams(&mut self) -> impl Iterator<Item = (&StreamId, &mut StreamProgress)> {
-        let (segment, streams) = (self.segment, self.queues.streams.iter_mut());
-        streams.filter(move |(_, open)| open.segment == segment)
+    fn own_streams(&self) -> Vec<StreamId> {
+        let own = (self.segment, StreamId(0))..=(self.segment, StreamId(u64::MAX));
+        self.queues
+            .streams_by_segment
+            .range(own)
+            .map(|(_, stream)| *stream)
+            .collect()
     }
 
     fn reply_moved(&mut self, stream: StreamId, to: Decision, accepted_through: Option<u64>) {

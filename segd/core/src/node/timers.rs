@@ -104,6 +104,18 @@ impl Context<'_> {
         }
     }
 
+    /// Starts a timer of this segment, unless it is set to fire sooner.
+    pub fn timer_within(&mut self, timer: Timer, delay_us: u64) {
+        let set = self
+            .queues
+            .timers
+            .deadlines
+            .get(&TimerKey::new(self.segment, timer));
+        if set.is_none_or(|at| *at > self.now.after_us(delay_us)) {
+            self.set_timer(timer, delay_us);
+        }
+    }
+
     pub fn cancel_timer(&mut self, timer: Timer) {
         self.queues.timers.cancel(self.segment, timer);
     }

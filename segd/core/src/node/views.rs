@@ -92,9 +92,8 @@ impl Node {
 
     /// Tells the candidates whose primary is this node that the segment before them is sealed.
     fn notify_candidates_of(&mut self, sealed: SegmentId, out: &mut Outbox) {
-        let follows = |id: &SegmentId| self.metadata.prior_id(*id) == Some(sealed);
-        let candidates: Vec<_> = self.primaries.iter().copied().filter(follows).collect();
-        for id in candidates {
+        let following = (Some(sealed), SegmentId(0))..=(Some(sealed), SegmentId(u64::MAX));
+        for (_, id) in Vec::from_iter(self.primaries.range(following).copied()) {
             self.visit_writer(id, out, Writer::on_prior_sealed);
         }
     }

@@ -29,6 +29,7 @@ use crate::io::{Effect, StreamId};
 use crate::node::context::Context;
 use crate::node::disk::{PendingWrite, ReadPurpose};
 use crate::node::timers::Timer;
+use crate::node::usage::Usage;
 use crate::replica::{Replica, WriteRequest};
 use crate::traps::{self, Trap};
 use agent::RecoveryRun;
@@ -114,6 +115,17 @@ impl Segment {
     /// Returns true if the node has neither a replica nor a recovery of this segment.
     pub fn is_empty(&self) -> bool {
         self.role.replica().is_none() && self.recovery.is_none()
+    }
+
+    /// Returns this segment's part of what the node uses.
+    pub fn usage(&self) -> Usage {
+        let replica = self.role.replica();
+        Usage {
+            undecided: replica
+                .is_some_and(|it| it.state.decision().is_none())
+                .into(),
+            ..self.role.writer().map(Writer::usage).unwrap_or_default()
+        }
     }
 
     /// Passes a message to the replica, the primary or the recovery, by its kind and epoch.
@@ -249,7 +261,7 @@ impl Segment {
             Timer::Ping => writer?.ping_candidates(cx),
             Timer::Begin => writer?.repeat_begin(cx),
             Timer::Subscribe => writer?.subscribe_to_seal(cx),
-            Timer::Resend(follower) => writer?.replicator(follower)?.check_progress(cx),
+            Timer::Resend(follower) => writer?.check_follower(follower, cx)?,
             Timer::Roll => cx.settle_later(),
             Timer::Recovery => self.recovery.as_mut()?.retry(self.role.replica(), cx),
             Timer::Retire => {

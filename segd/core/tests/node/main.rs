@@ -8,6 +8,7 @@ mod fill;
 mod fill_pace;
 mod followers;
 mod loss;
+mod many;
 mod recovery;
 mod rig;
 mod seal;

@@ -198,12 +198,21 @@ impl Rig {
         let mut settings = NodeSettings::default();
         tune(&mut settings);
         let mut rig = Rig::start(settings, Some(SegmentId(0)), Vec::new());
-        rig.see([old(AS_PRIMARY, SegmentState::Planned)]);
-        rig.receive(1, OLD, Peer::Opened);
-        rig.receive(3, OLD, Peer::Opened);
-        rig.see([old(AS_PRIMARY, open(Offset(0)))]);
-        rig.open_stream(1);
+        rig.start_head(old(AS_PRIMARY, SegmentState::Planned));
         rig
+    }
+
+    /// Begins the `planned` first segment of a range, with an append stream of the segment's
+    /// number.
+    pub fn start_head(&mut self, planned: SegmentView) {
+        let (segment, mut head) = (planned.spec.id, planned.clone());
+        self.see([planned]);
+        self.receive(1, segment, Peer::Opened);
+        self.receive(3, segment, Peer::Opened);
+        (head.state, head.primary_incarnation) = (open(Offset(0)), Some(INCARNATION));
+        self.see([head]);
+        let stream = StreamId(segment.0);
+        self.input(Input::StreamOpen { stream, segment });
     }
 
     /// Advances the clock by a microsecond and steps the node. Panics if an invariant breaks.
@@ -261,11 +270,13 @@ impl Rig {
 
     /// Lets fake time pass, with a tick every 100 ms. Does not sync.
     pub fn wait_seconds(&mut self, seconds: u64) -> Effects {
-        let tick = |_| {
-            self.now = self.now.after_us(100_000);
-            self.input(Input::Tick).0
-        };
-        Effects((0..seconds * 10).flat_map(tick).collect())
+        Effects((0..seconds * 10).flat_map(|_| self.tick().0).collect())
+    }
+
+    /// Lets 100 ms pass.
+    pub fn tick(&mut self) -> Effects {
+        self.now = self.now.after_us(100_000);
+        self.input(Input::Tick)
     }
 
     /// Opens the append stream `id` to [`OLD`], and discards the effects.

@@ -125,7 +125,14 @@ fn a_switched_primary_acks_the_records_that_a_recovery_kept() {
 /// then waited for acks that never came.
 #[test]
 fn moved_does_not_count_held_appends_as_accepted() {
-    let mut rig = Rig::writing(|settings| settings.held_bytes = 2500);
+    let settings = NodeSettings {
+        held_bytes: 3500,
+        ..NodeSettings::default()
+    };
+    let mut rig = Rig::start(settings, Some(SegmentId(0)), Vec::new());
+    let mut reactive = old(AS_PRIMARY, SegmentState::Planned);
+    reactive.spec.config.anticipation = seam_wire::topic::Anticipation::Off;
+    rig.start_head(reactive);
     // Fill the segment to its ceiling. Two appends are then held, and the third is refused.
     let first_held = (0..1000).find(|seq| rig.append(*seq, 1000).writes(OLD).is_empty());
     let first_held = first_held.unwrap();
@@ -140,7 +147,7 @@ fn moved_does_not_count_held_appends_as_accepted() {
         next: NEW,
         start: Offset(first_held),
         accepted_through: Some(first_held - 1),
-        primary: None,
+        primary: Some(NodeId(4)),
     };
     assert_eq!(prepare_successor(&mut rig).replies(), [&moved]);
 }

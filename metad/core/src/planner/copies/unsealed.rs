@@ -70,6 +70,7 @@ impl Planner {
         }
         if head.roll_requested == 0
             && let Some(reason) = self.reason_to_renew(cx, id)
+            && self.take_turn(cx, id)
         {
             self.propose(cx, roll_request(cx.meta, id, reason));
         }

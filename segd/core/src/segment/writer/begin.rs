@@ -270,8 +270,13 @@ impl Writer {
             cx.send_about(prior.spec.id, node, Peer::SubscribeSeal { watcher });
         }
         // Before the segment begins, no append waits for the gate.
-        let slowdown = if begun { 1 } else { 8 };
-        cx.set_timer(Timer::Subscribe, slowdown * cx.settings.ask_retry_us);
+        let retry_us = cx.settings.ask_retry_us;
+        let delay_us = if begun {
+            retry_us
+        } else {
+            cx.unhurried_us(8 * retry_us)
+        };
+        cx.set_timer(Timer::Subscribe, delay_us);
         self.try_to_begin(cx);
     }
 

@@ -7,7 +7,6 @@
 use super::Writer;
 use crate::io::Counter;
 use crate::node::context::Context;
-use crate::node::disk::ReadPurpose;
 use crate::node::timers::Timer;
 use crate::primary::Primary;
 use crate::segment::Chunk;
@@ -37,6 +36,16 @@ impl Followers {
             cache: BatchCache::default(),
             due: Offset(0),
         }
+    }
+
+    /// Returns the unconfirmed bytes of all followers that make progress. The probes to a dead node
+    /// must not shrink the windows of the others.
+    pub fn sent_bytes(&self) -> usize {
+        let answering = self
+            .progress
+            .values()
+            .filter(|it| it.backoff == 0 && it.next_to_send.is_some());
+        answering.map(|it| it.in_flight_bytes).sum()
     }
 
     pub fn nodes(&self) -> impl Iterator<Item = NodeId> {
@@ -75,7 +84,7 @@ pub(super) struct BatchCache {
     /// One batch in each chunk, in offset order and without holes.
     batches: VecDeque<Chunk>,
     /// The total size of `batches`.
-    bytes: usize,
+    pub bytes: usize,
     /// The traces of sampled, uncommitted appends, by the end offset of their batch.
     traces: BTreeMap<Offset, TraceContext>,
 }
@@ -181,7 +190,7 @@ impl Writer {
         let slowest = self.followers.nodes().map(stored_by).min();
         let unneeded = slowest.unwrap_or(self.primary.assigned());
         let cache = &mut self.followers.cache;
-        cache.evict(unneeded, cx.settings.recent_bytes);
+        cache.evict(unneeded, cx.recent_limit());
         if let Some(mut replicator) = self.replicator(node) {
             replicator.on_confirmed(end, cx);
         }
@@ -211,6 +220,17 @@ impl Writer {
         }
     }
 
+    /// Checks the progress of the follower on `node`. Frees the cache if that node is silent and
+    /// dead, or an idle segment would keep it for as long as the node is away.
+    pub fn check_follower(&mut self, node: NodeId, cx: &mut Context<'_>) -> Option<()> {
+        let mut replicator = self.replicator(node)?;
+        replicator.check_progress(cx);
+        if replicator.follower.backoff == MAX_BACKOFF && cx.metadata.dead.contains(&node) {
+            self.drop_cached_batches();
+        }
+        Some(())
+    }
+
     /// Empties the batch cache. Followers that are behind are then served from disk.
     pub fn drop_cached_batches(&mut self) {
         self.followers.cache.evict(self.primary.assigned(), 0);
@@ -236,7 +256,7 @@ impl Replicator<'_> {
         let chunk_bytes = cx.settings.chunk_bytes as usize;
         // Probe a silent follower with one chunk, or each resend would read a window from disk.
         let window_bytes = match self.follower.backoff {
-            0 => cx.settings.follower_window_bytes,
+            0 => cx.window_limit(),
             _ => chunk_bytes,
         };
         while let Some(from) = self.follower.next_to_send
@@ -258,7 +278,7 @@ impl Replicator<'_> {
                 Some(chunk) => self.send_records(chunk, cx),
                 None if records_left => {
                     self.follower.reading = true;
-                    cx.read(from, ReadPurpose::CatchUp(self.node));
+                    cx.read_for_follower(from, self.node);
                 }
                 // The segment is empty, but the follower needs its start.
                 None => self.send_records(Chunk::empty_at(from), cx),
@@ -348,7 +368,7 @@ impl Replicator<'_> {
     /// Resends if the follower is behind and has confirmed nothing new since the last check.
     /// Schedules the next check, with backoff, as long as the follower is behind. Does nothing if
     /// the follower is fenced or the primary closed.
-    pub fn check_progress(&mut self, cx: &mut Context<'_>) {
+    fn check_progress(&mut self, cx: &mut Context<'_>) {
         let end = self.primary.quorum().held_by(self.node).unwrap_or_default();
         let sealed = self.primary.quorum().seal_held_by(self.node);
         let lacks_seal = self.primary.seal().is_some() && !sealed;
@@ -357,8 +377,15 @@ impl Replicator<'_> {
             return;
         }
         if self.follower.last_checked == Some((end, sealed)) {
+            // A probe costs a read. A dead node gets none, unless a commit needs that node.
+            let is_futile = self.follower.backoff == MAX_BACKOFF
+                && cx.metadata.dead.contains(&self.node)
+                && self.primary.committed() == Some(self.primary.assigned())
+                && !lacks_seal;
             self.follower.backoff = (self.follower.backoff + 1).min(MAX_BACKOFF);
-            self.resend_unconfirmed(cx);
+            if !is_futile {
+                self.resend_unconfirmed(cx);
+            }
         } else {
             self.follower.backoff = 0;
         }

@@ -18,12 +18,13 @@ use crate::io::Effect;
 use crate::marks::Marks;
 use crate::node::context::Context;
 use crate::node::timers::Timer;
+use crate::node::usage::Usage;
 use crate::primary::{Phase, Primary};
 use crate::traps::{self, Trap};
 use seam_wire::meta::{SegmentSpec, SegmentView};
 use seam_wire::msg::{Decision, Pace};
 use seam_wire::report::Report;
-use seam_wire::{Offset, Tick};
+use seam_wire::{Offset, SegmentId};
 
 /// A segment whose primary is this process.
 #[derive(Debug)]
@@ -223,11 +224,26 @@ impl Writer {
         (replicated || self.primary.is_closed()) && !self.window.has_unacked()
     }
 
-    /// Returns the recent append rate, or 0 if the segment takes no appends now.
-    pub fn append_bytes_per_s(&self, now: Tick) -> u64 {
-        match self.primary.phase() {
-            Phase::Open => self.marks.pace(now).rate_bytes_per_s,
-            _ => 0,
+    /// Returns the segment that this one follows; `None` for the first of a range.
+    pub fn prior(&self) -> Option<SegmentId> {
+        self.spec.prior
+    }
+
+    /// Returns what the primary uses, apart from its replica.
+    pub(super) fn usage(&self) -> Usage {
+        let phase = self.primary.phase();
+        let is_head = phase == Phase::Open;
+        Usage {
+            undecided: 0,
+            filling: (is_head && self.marks.is_filling()).into(),
+            rolling: (phase == Phase::Ready || (is_head && self.roll.is_announced())).into(),
+            recent_bytes: self.followers.cache.bytes,
+            sent_bytes: if self.is_writing() {
+                self.followers.sent_bytes()
+            } else {
+                0
+            },
+            held_bytes: self.window.held_bytes,
         }
     }
 

@@ -18,13 +18,11 @@ use crate::traps::{self, Trap};
 use seam_wire::meta::{BeginRight, RollReason, SegmentSpec, SegmentState, SegmentView};
 use seam_wire::msg::{Decision, Peer};
 use seam_wire::report::{Report, RollStats};
-use seam_wire::{SegmentId, Tick};
+use seam_wire::{Offset, SegmentId, Tick};
 use std::collections::BTreeMap;
 
 /// A candidate that leaves this many pings in a row unanswered is not chosen until it answers.
 const MAX_UNANSWERED_PINGS: u32 = 3;
-/// The shortest interval at which a due switch is tried again by the timer.
-const MIN_SWITCH_RETRY_US: u64 = 1000;
 
 /// The progress of the roll that ends a segment. A time is `None` until its event happens.
 #[derive(Debug, Default)]
@@ -35,6 +33,10 @@ pub(crate) struct OutgoingRoll {
     tables_sent: BTreeMap<SegmentId, ProducerTable>,
     /// The number of pings sent to each candidate since its last answer.
     unanswered_pings: BTreeMap<SegmentId, u32>,
+    /// The segment's end at the latest ping.
+    end_at_ping: Offset,
+    /// The segment is idle, so its next ping comes later than usual.
+    pings_slowed: bool,
     /// The highest value of the view's `roll_requested` counter that was acted on.
     requests_seen: u32,
     /// When the first `SoftMark` report was made.
@@ -55,6 +57,10 @@ pub(crate) struct OutgoingRoll {
 }
 
 impl OutgoingRoll {
+    pub fn is_announced(&self) -> bool {
+        self.first_announced_at.is_some()
+    }
+
     /// Notes that the primary of `candidate` answered a ping, so the candidate may be chosen.
     pub fn on_pong(&mut self, candidate: SegmentId, cx: &mut Context<'_>) {
         self.unanswered_pings.remove(&candidate);
@@ -88,10 +94,14 @@ impl Writer {
         if self.primary.phase() != Phase::Open {
             return;
         }
+        self.marks.spread_over(cx.roll_spread_us(), cx.segment);
         if let Some(at) = self.marks.next_age_deadline(cx.now) {
-            cx.ensure_timer(Timer::Roll, at.since(cx.now));
+            cx.timer_within(Timer::Roll, at.since(cx.now));
         }
         let urgency = self.marks.urgency(cx.now);
+        if self.roll.pings_slowed && self.roll.end_at_ping != self.primary.assigned() {
+            self.ping_candidates(cx);
+        }
         if urgency == RollUrgency::NotDue {
             return;
         }
@@ -116,10 +126,11 @@ impl Writer {
 
     /// Asks metad for a candidate, at most once in each retry interval.
     fn announce(&mut self, cx: &mut Context<'_>) {
-        let (roll, now, retry_us) = (&mut self.roll, cx.now, cx.settings.announce_retry_us);
+        let retry_us = cx.unhurried_us(cx.settings.announce_retry_us);
+        let (roll, now) = (&mut self.roll, cx.now);
         let elapsed_us = roll.last_announced_at.map_or(retry_us, |at| now.since(at));
         if elapsed_us < retry_us {
-            return cx.ensure_timer(Timer::Roll, retry_us - elapsed_us);
+            return cx.timer_within(Timer::Roll, retry_us - elapsed_us);
         }
         roll.last_announced_at = Some(now);
         if roll.first_announced_at.is_none() {
@@ -127,7 +138,7 @@ impl Writer {
             roll.stats.soft_mark_bytes = self.marks.soft_bytes();
             roll.stats.announced = Some(self.marks.announcement(now));
         }
-        cx.ensure_timer(Timer::Roll, retry_us);
+        cx.timer_within(Timer::Roll, retry_us);
         cx.report(Report::SoftMark {
             segment: cx.segment,
             bytes: self.marks.bytes(),
@@ -194,6 +205,17 @@ impl Writer {
         if roll.handoff.chosen().is_some() || self.primary.is_closed() {
             return;
         }
+        // An idle segment may stand between its soft mark and its hard cap for months.
+        let (end, usual_us) = (self.primary.assigned(), cx.settings.ping_interval_us);
+        let is_idle = std::mem::replace(&mut roll.end_at_ping, end) == end
+            && roll.due_at.is_none()
+            && roll.unanswered_pings.is_empty();
+        let interval_us = if is_idle {
+            cx.unhurried_us(usual_us)
+        } else {
+            usual_us
+        };
+        roll.pings_slowed = interval_us > usual_us;
         let nonce = cx.segment.0; // The node routes the `Pong` by this number.
         for (id, candidate) in roll.handoff.ready().collect::<Vec<_>>() {
             let unanswered = roll.unanswered_pings.entry(id).or_default();
@@ -205,7 +227,7 @@ impl Writer {
                 roll.handoff.answers(id, false);
             }
             cx.send_about(id, candidate.primary, Peer::Ping { nonce });
-            cx.set_timer(Timer::Ping, cx.settings.ping_interval_us);
+            cx.set_timer(Timer::Ping, interval_us);
             cx.settle_later();
         }
     }
@@ -219,7 +241,10 @@ impl Writer {
         if let Some(next) = best.filter(|_| self.primary.may_switch()) {
             self.switch(next, cx);
         } else if !at_hard_cap {
-            cx.ensure_timer(Timer::Roll, patience_us.max(MIN_SWITCH_RETRY_US));
+            // Whatever else lets the switch happen, settles this segment again.
+            if patience_us > 0 {
+                cx.timer_within(Timer::Roll, patience_us);
+            }
         } else if !self.roll.stats.not_ready {
             self.roll.stats.not_ready = true;
             cx.count(Counter::SwitchedNotReady);

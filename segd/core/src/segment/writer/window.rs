@@ -56,7 +56,7 @@ pub(super) struct AppendWindow {
     /// overfull and has no successor yet.
     held: VecDeque<PendingAppend>,
     /// The total batch size of `held`.
-    held_bytes: usize,
+    pub held_bytes: usize,
     /// The written but uncommitted appends in offset order, each with its batch size in bytes.
     unacked: VecDeque<(PendingAck, usize)>,
     /// The total batch size of `unacked`.
@@ -68,8 +68,8 @@ pub(super) struct AppendWindow {
 impl AppendWindow {
     /// Queues an append that cannot get offsets yet, or answers `Overloaded` if the queue is full.
     pub fn hold(&mut self, append: PendingAppend, cx: &mut Context<'_>) {
-        let (segment, limit, seq) = (cx.segment, cx.settings.held_bytes, append.seq);
-        if self.held_bytes + append.batch.len() > limit {
+        let (segment, limit, seq) = (cx.segment, cx.held_limit(), append.seq);
+        if self.has_held() && self.held_bytes + append.batch.len() > limit {
             // No `accept_through` here: `Moved` would then cover the held appends before this one.
             let detail = format!("{segment} cannot hold back more than {limit} bytes of appends");
             let error = WireError::retry(ErrorCode::Overloaded, detail);

@@ -1,0 +1,62 @@
+//! Bounds how many rolls the leader prepares at once for the primaries of one node.
+//!
+//! A segment has its turn from the first command of its roll until a candidate is ready. The others
+//! wait, and go on taking appends. Segments whose primary has asked go first, oldest first, so
+//! neither a drain nor a topic that rolls very often delays the rest.
+
+use super::{Context, Planner};
+use seam_wire::{NodeId, RangeId, SegmentId, Tick};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The rolls of one node's primaries, by old segment.
+#[derive(Debug, Default)]
+pub(super) struct NodeTurns {
+    /// When each turn began.
+    running: BTreeMap<SegmentId, Tick>,
+    /// The flag is set if the primary has not asked for the roll.
+    waiting: BTreeSet<(bool, SegmentId, RangeId)>,
+}
+
+pub(super) type Turns = BTreeMap<NodeId, NodeTurns>;
+
+impl Planner {
+    /// Returns whether segment `id` may roll now. If not, [`Self::next_in_turn`] names it later.
+    pub(super) fn take_turn(&mut self, cx: Context<'_>, id: SegmentId) -> bool {
+        let segment = cx.meta.record(id);
+        let turns = self.turns.entry(segment.primary()).or_default();
+        if turns.running.contains_key(&id) || turns.running.len() < self.timing.rolls_per_node {
+            turns.running.entry(id).or_insert(cx.now);
+            return true;
+        }
+        let unasked = !self.successor_requests.contains_key(&id);
+        turns.waiting.insert((unasked, id, segment.range));
+        false
+    }
+
+    /// Ends the turn of segment `id`, if it has one.
+    pub(super) fn end_turn(&mut self, id: SegmentId) {
+        for turns in self.turns.values_mut() {
+            turns.running.remove(&id);
+        }
+    }
+
+    /// Ends the turns that have lasted `ready_timeout_ms`, so that stuck rolls block no others.
+    pub(super) fn expire_turns(&mut self, now: Tick) {
+        self.turns.retain(|_, turns| {
+            turns
+                .running
+                .retain(|_, since| now < since.after_ms(self.timing.ready_timeout_ms));
+            !turns.running.is_empty() || !turns.waiting.is_empty()
+        });
+    }
+
+    /// Removes and returns a range whose roll or recovery has waited, and may start now.
+    pub(super) fn next_in_turn(&mut self, now: Tick) -> Option<RangeId> {
+        if !self.paced.is_empty() && self.may_start_recovery(now, None) {
+            return self.paced.pop_first();
+        }
+        let nodes = self.turns.values_mut();
+        let mut free = nodes.filter(|turns| turns.running.len() < self.timing.rolls_per_node);
+        free.find_map(|turns| Some(turns.waiting.pop_first()?.2))
+    }
+}

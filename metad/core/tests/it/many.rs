@@ -1,0 +1,63 @@
+//! Tests the planner with many ranges.
+
+use crate::common::*;
+use crate::rig::*;
+use metad_core::PlannerTiming;
+use seam_wire::NodeId;
+use seam_wire::admin::AdminChange;
+
+/// Returns a cluster with 24 ranges, which prepares two rolls at once for each of its `nodes`.
+fn crowded(nodes: u32) -> Rig {
+    let timing = PlannerTiming {
+        rolls_per_node: 2,
+        ..PlannerTiming::default()
+    };
+    let mut rig = Rig::with_timing(nodes, timing);
+    rig.create_and_open(config_with(|config| config.ranges = 24));
+    rig.opens_hang = true;
+    rig
+}
+
+#[test]
+fn rolls_take_turns_and_none_is_forgotten() {
+    let mut rig = crowded(3);
+    for head in 1..=24 {
+        assert!(rig.is_handled(rig.primary(head), soft_mark_report(head, 1)));
+    }
+    assert_eq!(rig.meta.counters().open, 3 * 2);
+    rig.opens_hang = false;
+    rig.run_until(900, |rig| {
+        (1..=24).all(|head| rig.ready_successor(head).is_some())
+    });
+}
+
+#[test]
+fn a_drain_takes_turns_too() {
+    let (mut rig, node) = (crowded(4), NodeId(1));
+    rig.call(AdminChange::DrainNode { node, drain: true });
+    let asked = |rig: &Rig| {
+        (1..=24)
+            .filter(|head| rig.view(*head).roll_requested > 0)
+            .count()
+    };
+    let moving = (1..=24)
+        .filter(|head| rig.view(*head).holders.contains(&node))
+        .count();
+    assert!(asked(&rig) <= 4 * 2 && moving > 4 * 2);
+    rig.opens_hang = false;
+    rig.run_until(900, |rig| asked(rig) == moving);
+}
+
+#[test]
+fn rolls_that_are_stuck_give_up_their_turns() {
+    let mut rig = crowded(3);
+    for head in 1..=24 {
+        rig.soft_mark(head, 1);
+    }
+    let is_prepared = |rig: &Rig, head| {
+        rig.segments()
+            .iter()
+            .any(|view| view.spec.prior == Some(seam_wire::SegmentId(head)))
+    };
+    rig.run_until(15_000, |rig| (1..=24).all(|head| is_prepared(rig, head)));
+}
