@@ -55,11 +55,12 @@ async fn idle_ranges_give_their_memory_back() {
         }
         let mut turns = ranges.iter().cycle();
         for _ in 0..total_mb / 5 {
-            let sends = turns
-                .by_ref()
-                .take(100)
-                .map(|(producer, range)| producer.submit_to(*range, Record::new(value.clone())));
-            for ack in Vec::from_iter(sends) {
+            let mut acks = Vec::new();
+            for (producer, range) in turns.by_ref().take(100) {
+                let sent = producer.send_to(*range, Record::new(value.clone()));
+                acks.push(sent.await.expect("queued"));
+            }
+            for ack in acks {
                 soon("an ack", ack).await.expect("acked");
             }
         }
