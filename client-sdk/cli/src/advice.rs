@@ -50,7 +50,7 @@ fn next_command(error: &anyhow::Error, typed: &ArgMatches) -> String {
             (Some(ConsumeError::UnknownTopic { .. } | ConsumeError::TopicDeleted { .. }), _) => {
                 Some(ErrorCode::UnknownTopic)
             }
-            (Some(ConsumeError::OffsetOutOfRange { .. }), _) => None,
+            (Some(ConsumeError::OffsetOutOfRange { .. }), _) => Some(ErrorCode::InvalidArgument),
             (Some(_), _) | (_, Some(GroupAdminError::Log { .. })) => Some(ErrorCode::Unavailable),
             (_, Some(GroupAdminError::Cluster(error))) => error.code(),
             _ => cause.downcast_ref().and_then(seamlog::Error::code),

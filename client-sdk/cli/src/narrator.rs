@@ -79,11 +79,19 @@ pub async fn narrate<T>(
         Flow::FromStdin => ("written", stdin().is_terminal()),
         Flow::ToStdout => ("read", stdout().is_terminal()),
     };
+    let mut pause = TICK;
     loop {
-        if let Ok(result) = tokio::time::timeout(TICK, &mut work).await {
+        if let Ok(result) = tokio::time::timeout(pause, &mut work).await {
             return result;
         }
         let (records, awaited) = look();
+        // Many readers may follow quiet topics on one machine, so they wake rarely.
+        let is_following = matches!((&flow, &awaited), (Flow::ToStdout, Awaited::Source(_)));
+        pause = if is_following && began.elapsed() > 2 * QUIET {
+            pause_after(Duration::ZERO)
+        } else {
+            TICK
+        };
         if let Some(line) = narrator.step(began.elapsed(), records, awaited) {
             activity::say(&line);
         }

@@ -44,14 +44,15 @@ impl Lab {
         self.create_network(&topology)
     }
 
-    /// Fails if a process is alive. Disks do not count, because they survive `kill all`.
+    /// Fails if a service is alive. Disks and the relay do not count: they outlive a crash.
     fn ensure_stopped(&self) -> Result<()> {
         for process in self.processes()? {
             let (dir, name, state) = (self.root.display(), &process.name, process.state()?);
             ensure!(
-                process.role == LabRole::Baddisk || !state.is_alive(),
+                matches!(process.role, LabRole::Baddisk | LabRole::Relay) || !state.is_alive(),
                 "a cluster runs in {dir} ({name} is {state}): use it, change its size with \
-                 `seam dev scale`, stop it with `seam dev down`, or use another --dir"
+                 `seam dev scale`, start what has crashed with `seam dev restart NAME`, stop it \
+                 with `seam dev down`, or use another --dir"
             );
         }
         Ok(())
@@ -66,6 +67,9 @@ impl Lab {
         let _lock = self.lock()?;
         self.ensure_stopped()?;
         let (topology, processes) = (self.topology()?, self.processes()?);
+        for relay in processes.iter().filter(|it| it.role == LabRole::Relay) {
+            relay.stop()?;
+        }
         if topology.netns.is_none() {
             for addr in topology.addresses() {
                 ports::ensure_free(addr)?;

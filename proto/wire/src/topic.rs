@@ -93,7 +93,10 @@ choice! {
 /// Why a topic's name or settings are refused.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum TopicConfigError {
-    #[error("topic name {0:?} is not 1 to 128 of the characters a-z A-Z 0-9 . _ -")]
+    #[error(
+        "topic name {0:?} is not 1 to 128 of the characters a-z A-Z 0-9 . _ -, \
+         or begins with . or -"
+    )]
     Name(String),
     #[error(
         "cannot use {0:?}: topics that begin with {INTERNAL_PREFIX:?} belong to Seamlog itself"
@@ -174,10 +177,11 @@ pub fn validate_user_name(name: &str) -> Result<(), TopicConfigError> {
     }
 }
 
-/// Checks a topic's name: 1 to 128 of `a-z A-Z 0-9 . _ -`.
+/// Checks a topic's name: 1 to 128 of `a-z A-Z 0-9 . _ -`. It must not begin with `.` or `-`, which
+/// mean something else in paths and on command lines.
 pub fn validate_name(name: &str) -> Result<(), TopicConfigError> {
     let good = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
-    if (1..=128).contains(&name.len()) && name.chars().all(good) {
+    if (1..=128).contains(&name.len()) && name.chars().all(good) && !name.starts_with(['.', '-']) {
         Ok(())
     } else {
         Err(TopicConfigError::Name(name.to_owned()))

@@ -21,7 +21,8 @@ Examples:
   seam topic create logs --retention-bytes 10GiB --retention-age 7d
   seam topic create slow --anticipation off       prepare no segment ahead, for comparison")]
     Create {
-        /// The name: 1 to 128 of the characters a-z A-Z 0-9 . _ -, not beginning with `seam.`
+        /// The name: 1 to 128 of the characters a-z A-Z 0-9 . _ -, not beginning with `.`, `-` or
+        /// `seam.`
         topic: String,
         #[command(flatten)]
         settings: CreateFlags,

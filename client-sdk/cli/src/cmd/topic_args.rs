@@ -58,7 +58,12 @@ fn flag(setting: &'static TopicSetting) -> Arg {
             return arg.value_name("MODE").value_parser(parser.map(Value::from));
         }
     };
+    let arg = arg.allow_negative_numbers(true);
     arg.value_name(placeholder).value_parser(move |text: &str| {
+        ensure!(
+            !(text.starts_with('-') && setting.zero_is_unlimited()),
+            "write 0 for no limit"
+        );
         let value = Value::from(parse(text)?);
         // A number that overflows the field's type is a usage error.
         TopicConfig::deserialize(json!({ setting.name: value }))?;
@@ -124,6 +129,7 @@ mod tests {
             ("--ack-quorum 4", "larger than the number of replicas"),
             ("--ranges 0", "ranges must be 1 to 256, not 0"),
             ("--segment-bytes 1KiB", "must be 16KiB to 64GiB, not 1KiB"),
+            ("--retention-age -1", "write 0 for no limit"),
             ("--replicas 300", "'300' for '--replicas"),
             ("--placement random", "balanced, round-robin, sticky"),
         ] {

@@ -64,7 +64,7 @@ async fn dial(
             match error.downcast::<rustls::Error>() {
                 Ok(_) => NoConnection::Untrusted(why),
                 // The peer died during the handshake.
-                Err(_) => NoConnection::Unreachable(why),
+                Err(error) => unreachable(error),
             }
         })
     };

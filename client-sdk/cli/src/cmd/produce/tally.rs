@@ -126,8 +126,8 @@ impl Tally {
         Some(text)
     }
 
-    /// Prints one line for each range with acks. As JSON it prints all counts, with `topic` and
-    /// with `took`, the duration of the whole write.
+    /// Prints one line for each range with acks, or one for all if they are many. As JSON it prints
+    /// all counts, with `topic` and with `took`, the duration of the whole write.
     pub fn show(&self, topic: &str, took: Duration, out: &mut Out) -> Result<()> {
         if out.is_json() {
             return out.json(&serde_json::json!({
@@ -137,6 +137,9 @@ impl Tally {
                 "failed_line": self.first_failure.as_ref().map(|(line, _)| line),
                 "error": self.first_failure.as_ref().map(|(_, why)| why),
             }));
+        }
+        if let ranges @ 9.. = self.ranges.len() {
+            return out.line(format!("{} records to {ranges} ranges", self.records()));
         }
         for (range, span) in &self.ranges {
             let records = count(span.records, "record");
