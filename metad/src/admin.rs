@@ -51,7 +51,7 @@ impl AdminService {
             drop(self.lock_current().await?);
         }
         if let AdminChange::CreateTopic { name, .. } = &change
-            && self.memory.is_short()
+            && (self.memory.is_short() || self.log.is_disk_full())
             && self
                 .lock_current()
                 .await?
@@ -59,6 +59,11 @@ impl AdminService {
                 .topic_named(name)
                 .is_none()
         {
+            // The state must not outgrow the room that is reserved for its snapshot.
+            if !self.memory.is_short() {
+                let why = format!("disk full on {}: free space there first", self.name);
+                return Err(Status::failed_precondition(why));
+            }
             let why = format!(
                 "{} has no memory for another topic; raise its limits.memory_bytes, or free some \
                  with `seam topic delete`",
@@ -175,9 +180,9 @@ impl Admin for AdminService {
             node_clocks: self.engine.node_clocks.list(),
             version,
             log_bytes: log.log_bytes,
-            disk_free_bytes: None,
-            disk_full: false,
-            disk_full_in_s: None,
+            disk_free_bytes: self.log.disk().map(|(free, _)| free),
+            disk_full: self.log.is_disk_full(),
+            disk_full_in_s: self.log.disk().and_then(|(_, disk)| disk.full_in_s),
             candidates_made: counters.made,
             candidates_used: counters.used,
             candidates_reclaimed: counters.reclaimed,

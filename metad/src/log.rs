@@ -42,6 +42,20 @@ impl Log {
         Ok(Log::Raft(raft))
     }
 
+    /// Returns the free bytes and the condition of the embedded log's disk, once they are known.
+    pub fn disk(&self) -> Option<(u64, seam_wire::space::DiskSpace)> {
+        match self {
+            Log::Raft(log) => log.disk(),
+            Log::External(_) => None,
+        }
+    }
+
+    /// Returns whether the embedded log lives on its reserve.
+    pub fn is_disk_full(&self) -> bool {
+        self.disk()
+            .is_some_and(|(_, disk)| disk.level == seam_wire::space::SpaceLevel::Full)
+    }
+
     /// Returns the log through the interface that all kinds of log share.
     pub fn meta(&self) -> Arc<dyn MetaLog> {
         match self {

@@ -41,6 +41,10 @@ seam_transport::metric_struct! {
         pub log_bytes: Gauge,
         /// Size of the newest snapshot
         pub snapshot_bytes: Gauge,
+        /// Free space on the disk of the embedded log; 0 with etcd
+        pub disk_free_bytes: Gauge,
+        /// 2 while that disk is full and the member lives on its reserve, otherwise 0
+        pub disk_level: Gauge,
         /// Commands applied since the cluster was created
         pub version: Gauge,
         /// Segments that ever became a head, including the first of each range
@@ -88,6 +92,9 @@ pub fn register(registry: &Registry, engine: Arc<Engine>, log: Log) {
         let apply_lag = status.last_index.saturating_sub(status.applied_index);
         set(&metrics.raft_term, status.term);
         set(&metrics.apply_lag_entries, apply_lag);
+        let (free_bytes, disk) = log.disk().unwrap_or_default();
+        set(&metrics.disk_free_bytes, free_bytes);
+        set(&metrics.disk_level, disk.level as u8);
         set(&metrics.log_bytes, status.log_bytes);
         set(&metrics.snapshot_bytes, status.snapshot_bytes);
         for (gauge, (_, micros)) in round_trips.iter().zip(log.round_trips_us()) {

@@ -4,9 +4,9 @@
 use crate::engine::Engine;
 use crate::metrics::GaugeGuard;
 use crate::nodes::check_identity;
-use crate::status::{not_leader, rejection};
+use crate::status::{bad_request, not_leader, rejection};
 use metad_core::{Answer, Heartbeat, Input, SessionId};
-use seam_grpc::{HeartbeatRequest, HeartbeatResponse};
+use seam_grpc::{FullDisk, HeartbeatRequest, HeartbeatResponse};
 use seam_transport::Identity;
 use seam_wire::{Incarnation, NodeId};
 use std::sync::Arc;
@@ -63,7 +63,13 @@ async fn answer_heartbeat(
     beat: HeartbeatRequest,
 ) -> Result<HeartbeatResponse, Status> {
     check_identity(engine, identity, NodeId(beat.node_id))?;
+    let space = match &beat.space[..] {
+        [] => Default::default(),
+        bytes => seam_wire::codec::decode(bytes)
+            .map_err(|why| bad_request(engine, format!("bad report of disk space: {why}")))?,
+    };
     let heartbeat = Heartbeat {
+        space,
         node: NodeId(beat.node_id),
         incarnation: Incarnation(beat.incarnation),
         free_bytes: beat.free_bytes,
@@ -80,7 +86,7 @@ async fn answer_heartbeat(
             known: true,
             cluster_unix_ms: time.unix_ms,
             time_agreed: time.agreed,
-            full_disks: Vec::new(),
+            full_disks: full_disks(engine),
             orders: crate::copies::exchange(engine, session, number, &beat).await?,
         }),
         Answer::Heartbeat { known } => Ok(HeartbeatResponse {
@@ -89,4 +95,14 @@ async fn answer_heartbeat(
         }),
         answer => Err(rejection(engine, answer)),
     }
+}
+
+fn full_disks(engine: &Engine) -> Vec<FullDisk> {
+    let guard = engine.lock();
+    let full = guard
+        .planner()
+        .full_disks(guard.now, guard.meta())
+        .into_iter();
+    full.map(|(NodeId(node_id), largest)| FullDisk { node_id, largest })
+        .collect()
 }

@@ -55,6 +55,19 @@ pub struct SegdLimits {
     /// The size of each journal file, in bytes: a multiple of 4096, from 21 MiB to 1 GiB. A new
     /// node needs free space for three such files.
     pub journal_file_bytes: u64,
+    /// The most journal files; fewer if they would take more than an eighth of the disk, but never
+    /// fewer than 3. Writers slow down while more than half of them hold unsynced records.
+    pub journal_files: usize,
+    /// The most segment files that stay open between writes. The node opens others for each write.
+    pub open_files: usize,
+    /// With less free space than this, and less than a tenth of the disk, the node gets new
+    /// segments only if no other node can take them.
+    pub disk_low_bytes: u64,
+    /// With less free space than this, and less than a twentieth of the disk, the node takes no
+    /// appends.
+    pub disk_full_bytes: u64,
+    /// The forecast of a full disk uses the average rate of this many milliseconds.
+    pub disk_trend_ms: u64,
     /// The number of received messages that may wait for processing; 0 counts as 1. When the queue
     /// is full, the node stops reading from routers and other nodes.
     pub input_queue: usize,
@@ -86,7 +99,7 @@ pub struct SegdLimits {
     /// A segment file is also synced once its oldest unsynced write is this many milliseconds old.
     pub sync_age_ms: u64,
     /// The shortest time between two syncs of segment files, in milliseconds. The pause keeps these
-    /// syncs from delaying the journal's.
+    /// syncs from delaying the journal's. It does not apply once the journal is a quarter full.
     pub sync_pause_ms: u64,
     /// How long records gather before the node writes them to their segment files, in
     /// milliseconds. Acknowledgements and readers never wait for this.
@@ -134,6 +147,11 @@ impl Default for SegdLimits {
     fn default() -> Self {
         SegdLimits {
             journal_file_bytes: 64 << 20,
+            journal_files: 16,
+            open_files: 256,
+            disk_low_bytes: 4 << 30,
+            disk_full_bytes: 256 << 20,
+            disk_trend_ms: 900_000,
             meta_backup_ms: 10_000,
             input_queue: 8192,
             history_sync_ms: 5000,

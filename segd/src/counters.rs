@@ -57,6 +57,8 @@ seam_transport::metric_struct! {
         pub resends: Counter,
         /// Appends refused: a queue was full
         pub overloaded: Counter,
+        /// Appends refused: too few of the replicas have room
+        pub appends_disk_full: Counter,
         /// Bytes that fills wrote to this node's copies
         pub fill_bytes: Counter,
         /// Bytes sent to the fills of other nodes
@@ -89,6 +91,7 @@ impl NodeMetrics {
             io::Counter::GateElsewhere => &self.gate_elsewhere,
             io::Counter::Resends => &self.resends,
             io::Counter::Overloaded => &self.overloaded,
+            io::Counter::DiskFull => &self.appends_disk_full,
             io::Counter::RecoveryStarted => &self.recovery_started,
             io::Counter::RecoveryDone => &self.recovery_done,
         };

@@ -21,6 +21,7 @@ pub struct NodeHealth {
     pub silent_peers: Mutex<crate::silent_peers::SilentPeers>,
     /// Set when a disk write or sync has failed. Only a restart clears it.
     pub disk_failed: AtomicBool,
+    pub space: Mutex<crate::space::SpaceNews>,
     /// The journal's unfinished writes. Set when the node loop starts.
     pub writes: OnceLock<Arc<Completions>>,
     /// Since when the node loop takes no traffic because the disk is behind, if it is.

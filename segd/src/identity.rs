@@ -41,7 +41,7 @@ impl Identity {
     /// Reads the file in `dir`. `None` if it is missing, unreadable or damaged. Fails if permission
     /// is denied, or if the file is intact but does not decode.
     pub fn read(dir: &dyn Disk) -> anyhow::Result<Option<Identity>> {
-        let bytes = match whole::read(dir, NAME) {
+        let bytes = match whole::read_padded(dir, NAME) {
             Ok(Some(bytes)) => bytes,
             Ok(None) => return Ok(None),
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
@@ -65,7 +65,7 @@ impl Identity {
     /// Durably replaces the file in `dir`.
     pub fn write(&self, dir: &dyn Disk) -> io::Result<()> {
         let body = codec::store(self);
-        whole::replace(dir, NAME, &[&checksum(&body), &body])
+        whole::replace_padded(dir, NAME, &[&checksum(&body), &body[..]].concat())
     }
 
     /// Chooses a higher incarnation and adds it to `vouches_for`. It follows the clock only so that

@@ -25,6 +25,7 @@ pub mod reach;
 mod registration;
 pub mod server;
 pub mod silent_peers;
+mod space;
 pub mod status;
 pub mod store;
 pub mod tails;

@@ -67,6 +67,8 @@ impl MetadLink {
                     Ok(answer) if !answer.known => return Ok(()),
                     Ok(answer) => {
                         self.health.clock.set(&answer, session.round_trip());
+                        self.health.space.lock().full_disks =
+                            Some((answer.full_disks, Instant::now()));
                         answer.orders
                     }
                     Err(why) => break why,
@@ -98,6 +100,7 @@ impl MetadLink {
 
     fn heartbeat(&self, round_trip: Duration) -> HeartbeatRequest {
         let load = *self.health.load.lock();
+        let space = self.health.space.lock().report;
         HeartbeatRequest {
             unix_ms: seam_transport::clock::unix_ms(),
             disk_wait_ms: self.health.disk_wait().as_millis() as u64,
@@ -105,7 +108,7 @@ impl MetadLink {
             node_id: self.config.id,
             incarnation: self.incarnation.0,
             free_bytes: self.home.free_bytes().unwrap_or(0),
-            space: Default::default(),
+            space: seam_wire::codec::encode(&space).into(),
             write_bytes_per_s: load.write_bytes_per_s,
             open_segments: load.open_segments,
             journal_end: self.registration.journal_end(),

@@ -35,8 +35,8 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
 
 /// The advice that is logged when the journal fails.
-const REMEDY: &str = "This node acknowledges nothing until it is restarted. Free space on the disk \
-    of data_dir or repair the disk; if its content is lost, restart with an empty data_dir";
+const REMEDY: &str = "This node acknowledges nothing until it is restarted. Repair the disk \
+    of data_dir; if its content is lost, restart with an empty data_dir";
 
 /// A running node.
 pub struct Server {
@@ -117,6 +117,13 @@ impl Server {
         let events = inbox.internal.clone();
         store.on_copy_changed(move |segment| drop(events.send(NodeEvent::CopyChanged(segment))));
         let scrub = crate::store::scrub(Arc::clone(&store), config.limits.clone());
+        let space = crate::space::watch(
+            Arc::clone(&store),
+            Arc::clone(&health),
+            inbox.clone(),
+            config.limits.clone(),
+            registry.clone(),
+        );
         let handshake_timeout = config.quic.handshake_timeout();
         let fills = Fills::new(&config, &endpoint, &store, &inbox, &counters);
         let metad = Arc::new(MetadLink {
@@ -176,6 +183,7 @@ impl Server {
         let mut tasks = JoinSet::new();
         tasks.spawn(scrub);
         tasks.spawn(Arc::clone(&fills).run_verifications());
+        tasks.spawn(space);
         tasks.spawn(fills.run());
         tasks.spawn(backups);
         tasks.spawn(trim);

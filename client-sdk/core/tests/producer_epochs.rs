@@ -215,3 +215,16 @@ fn a_producer_that_stops_on_failure_sends_nothing_past_a_hole() {
     rig.submit();
     assert_eq!((rig.take_sent().len(), rig.done.len()), (0, 2));
 }
+
+#[test]
+fn a_full_disk_is_tried_for_five_seconds() {
+    let mut rig = Rig::with_in_flight(1);
+    for seq in 0..=5 {
+        assert!(!rig.machine.is_idle());
+        let (now, stream) = (NOW.after_ms(seq * 1000), rig.stream);
+        rig.input(now, Input::Tick);
+        let error = WireError::retry(ErrorCode::DiskFull, "on purpose");
+        rig.input(now, Input::Failed { stream, seq, error });
+    }
+    assert!(rig.machine.is_idle());
+}

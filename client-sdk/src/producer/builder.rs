@@ -43,6 +43,7 @@ pub struct ProducerBuilder {
     pub(super) max_buffer_bytes: usize,
     pub(super) compression: Compression,
     pub(super) deadline: Duration,
+    pub(super) disk_full_wait: Duration,
     pub(super) on_complete: Option<Arc<dyn Fn(Completion) + Send + Sync>>,
     pub(super) trace_share: f64,
 }
@@ -66,6 +67,7 @@ impl ProducerBuilder {
             max_buffer_bytes: 64 << 20,
             compression: Compression::None,
             deadline: Duration::from_secs(30),
+            disk_full_wait: Duration::from_secs(5),
             on_complete: None,
             trace_share: 0.0,
         }
@@ -126,6 +128,13 @@ impl ProducerBuilder {
     /// for room in the buffer.
     pub fn deadline(mut self, deadline: Duration) -> Self {
         self.deadline = deadline;
+        self
+    }
+
+    /// Sets how long a range is tried again while its disks are full, within the deadline. Its
+    /// records then fail with `DiskFull` until there is room again. Default: 5 s.
+    pub fn disk_full_wait(mut self, wait: Duration) -> Self {
+        self.disk_full_wait = wait;
         self
     }
 

@@ -126,6 +126,7 @@ impl Producer {
         let sending = ProducerSettings {
             max_in_flight: settings.max_in_flight,
             stop_on_failure: settings.stop_on_failure,
+            disk_full_patience_us: micros(settings.disk_full_wait),
             ..ProducerSettings::default()
         };
         let shared = Arc::new(ProducerShared {

@@ -5,6 +5,7 @@
 //! replicas, so a request may allow other nodes as followers. They catch up when they return.
 
 use seam_wire::NodeId;
+use seam_wire::space::SpaceLevel;
 use seam_wire::topic::{Placement, TopicConfig};
 use std::cmp::Reverse;
 use thiserror::Error;
@@ -35,6 +36,7 @@ pub struct NodeLoad {
     /// Free disk space. `None` until the node's first heartbeat to this leader. An unknown disk
     /// does not count as full.
     pub free_bytes: Option<u64>,
+    pub space: SpaceLevel,
     /// The node's recent write rate, or 0 without a heartbeat. It decides between nodes with
     /// equally many segments.
     pub write_bytes_per_s: u64,
@@ -91,8 +93,8 @@ impl<'a> PlacementRequest<'a> {
 pub struct TooFewNodes(String);
 
 /// Returns distinct nodes for all replicas, primary first. Fails if fewer than `min_usable` nodes
-/// are usable, or if there are fewer nodes than replicas. Round-robin, and the primary
-/// that sticky keeps, ignore full disks.
+/// are usable, or if there are fewer nodes than replicas. Every policy takes nodes with a low or
+/// full disk last.
 pub fn place(
     nodes: &[NodeLoad],
     request: &PlacementRequest<'_>,
@@ -113,13 +115,15 @@ pub fn place(
         )));
     }
     let mut chosen = usable.clone();
+    let best_space = usable.iter().map(|node| node.space).min();
     let old_primary = request.prior.first().copied();
     let is_suspect = |node: &&NodeLoad| request.suspects.contains(&node.id);
     let is_avoided = |node: &&NodeLoad| request.avoid.contains(&node.id) || is_suspect(node);
     match request.config.placement {
         Placement::Balanced => chosen.clear(),
         // Sticking to an avoided node would let one hanging disk block the roll forever.
-        Placement::Sticky => chosen.retain(|n| Some(n.id) == old_primary && !is_avoided(n)),
+        Placement::Sticky => chosen
+            .retain(|n| Some(n.id) == old_primary && !is_avoided(n) && Some(n.space) == best_space),
         Placement::RoundRobin => {
             // The nodes after the old primary come first.
             chosen.sort_by_key(|node| (Some(node.id) <= old_primary, node.id));
@@ -129,8 +133,15 @@ pub fn place(
                 let unchosen = in_turn
                     .iter()
                     .filter(|n| chosen.iter().all(|c| c.id != n.id));
-                let next =
-                    unchosen.min_by_key(|n| (is_suspect(n), is_avoided(n), in_zone_of(n, &chosen)));
+                let next = unchosen.min_by_key(|n| {
+                    (
+                        n.space == SpaceLevel::Full,
+                        is_suspect(n),
+                        is_avoided(n),
+                        n.space,
+                        in_zone_of(n, &chosen),
+                    )
+                });
                 chosen.extend(next);
             }
         }
@@ -161,14 +172,16 @@ fn best_node<'a>(
     let room = request.config.segment_bytes.saturating_mul(2);
     let unchosen = pool.iter().filter(|n| chosen.iter().all(|c| c.id != n.id));
     unchosen.copied().min_by_key(|node| {
-        let full = node.free_bytes.is_some_and(|free| free < room);
+        let tight = node.free_bytes.is_some_and(|free| free < room);
         let failed = node.fitness == Fitness::DiskFailed;
         let suspect = request.suspects.contains(&node.id);
         let drawbacks = (
             failed,
-            full,
+            node.space == SpaceLevel::Full,
             suspect,
             request.avoid.contains(&node.id),
+            node.space,
+            tight,
             node.fitness,
         );
         let same_zone = in_zone_of(node, chosen);

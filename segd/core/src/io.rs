@@ -3,6 +3,7 @@
 //! The shell carries out effects in order, and keeps journal writes in order across calls. It need
 //! not delay replies: the node itself holds a reply back until the write it depends on completes.
 
+pub use crate::node::room::DiskRoom;
 use bytes::Bytes;
 use seam_wire::batch::BatchHeader;
 use seam_wire::copies::{CopyOrder, CopyState, Digest};
@@ -84,6 +85,8 @@ pub enum Input {
     /// The journal, or another write to the disk, has failed. The node closes its append streams
     /// and ignores all further inputs.
     JournalFailed,
+    /// The disk of this or another node has become full, or has room again.
+    DiskRoom(DiskRoom),
     /// The result of [`Effect::Read`]: the batches with the offsets `base..next`, back to back.
     /// `next == base` if the store could not read any.
     ReadDone {
@@ -288,6 +291,8 @@ pub enum Counter {
     Resends,
     /// An append was refused because too many bytes were held back or unacknowledged.
     Overloaded,
+    /// An append was refused because too few replicas have room.
+    DiskFull,
     /// This node started a recovery as its agent.
     RecoveryStarted,
     /// This node's recovery found a safe end and reported it.

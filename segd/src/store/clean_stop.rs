@@ -3,6 +3,7 @@
 //! A topic with `ack = replicated` acknowledges before the sync, so after a crash its replicas may
 //! lack acknowledged records and must not take part in recoveries. A clean stop syncs everything
 //! and then writes this file. The file lists the replicas that were already in doubt.
+//! While the node runs the file has no content, but keeps its sector for a stop on a full disk.
 
 use seam_journal::{Disk, whole};
 use seam_wire::{SegmentId, codec};
@@ -39,24 +40,26 @@ pub fn read(home: &dyn Disk) -> LastStop {
 }
 
 fn try_read(home: &dyn Disk) -> anyhow::Result<LastStop> {
-    let Some(bytes) = whole::read(home, NAME)? else {
+    let Some(bytes) = whole::read_padded(home, NAME)?.filter(|bytes| !bytes.is_empty()) else {
         return Ok(LastStop::Unclean);
     };
     let unknown = codec::load(&bytes)?;
     Ok(LastStop::Clean { unknown })
 }
 
-/// Durably removes the marker, if there is one. Call this before acknowledging anything.
+/// Durably empties the marker. Call this before acknowledging anything.
 pub fn clear(home: &dyn Disk) -> io::Result<()> {
-    if whole::remove(home, NAME)? {
-        home.sync_dir()?;
+    match whole::replace_padded(home, NAME, &[]) {
+        Err(error) if seam_journal::is_full(&error) => {
+            whole::remove(home, NAME).and_then(|_| home.sync_dir())
+        }
+        cleared => cleared,
     }
-    Ok(())
 }
 
 /// Durably writes the marker with the replicas in doubt. Call this after all data is synced.
 pub fn write(home: &dyn Disk, unknown: &BTreeSet<SegmentId>) -> io::Result<()> {
-    whole::replace(home, NAME, &[&codec::store(unknown)])
+    whole::replace_padded(home, NAME, &codec::store(unknown))
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@
 
 use super::contents::Contents;
 use super::file_reader::{FileReader, ReadError};
-use super::folder::{FileKind, file_name};
+use super::folder::{FileKind, file_name, may_pass};
 use super::footer::{self, SealedSegment, Summary, Tag};
 use super::log::{LogState, SegmentLog};
 use super::scan::Scan;
@@ -16,7 +16,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// The wait after the process lacked memory or a file descriptor.
+/// The wait after the process lacked memory, a file descriptor or disk space.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 type TaggedFile = (Arc<dyn DiskFile>, Tag);
@@ -47,7 +47,7 @@ impl Closing {
 
     /// Does a small part of the work, and returns whether none is left. The last step writes the
     /// footer, syncs and tells the core. Returns true without closing if the replica is damaged,
-    /// deleted or closed already. Fails if a write or sync fails.
+    /// deleted or closed already. Waits if the disk is full, and fails on other write errors.
     pub fn step(&mut self) -> io::Result<bool> {
         let log = Arc::clone(&self.log);
         if log.is_deleted() || log.copy().is_some() {
@@ -60,8 +60,7 @@ impl Closing {
             Ok(None) => return Ok(true),
             Err(error) => {
                 tracing::warn!(%error, "cannot close a copy yet; retrying");
-                self.since = Instant::now() + RETRY_AFTER;
-                return Ok(false);
+                return Ok(self.retry_later());
             }
         };
         let (contents, data_end, table) = match self.scan.take() {
@@ -72,20 +71,25 @@ impl Closing {
             ),
             None => {
                 let state = log.state.lock();
-                (state.contents.clone(), state.file_bytes, self.table.take())
+                (state.contents.clone(), state.file_bytes, self.table.clone())
             }
         };
-        let summary = footer::write(
-            &*file,
-            tag,
-            self.sealed.clone(),
-            (&contents, data_end),
-            table,
-        )?;
+        let data = (&contents, data_end);
+        let summary = match footer::write(&*file, tag, self.sealed.clone(), data, table) {
+            // The next footer follows what was written of this one.
+            Err(error) if may_pass(&error) => return Ok(self.retry_later()),
+            written => written?,
+        };
         log.sync_name()?;
         log.set_closed(&summary);
         log.folder.notify(log.id);
         Ok(true)
+    }
+
+    /// Delays the next step. Returns false, as a step does that leaves work.
+    pub fn retry_later(&mut self) -> bool {
+        self.since = Instant::now() + RETRY_AFTER;
+        false
     }
 
     /// Returns the file and its tag, or `None` after a step of a scan that is not finished.
@@ -124,6 +128,7 @@ impl SegmentLog {
         let closed = LogState {
             closed: Some((summary.copy(), summary.layout)),
             range: Some(summary.spec.range),
+            topic: Some(summary.spec.topic),
             start: Some(summary.start),
             file_bytes: summary.layout.data_end,
             contents: Contents {

@@ -7,7 +7,9 @@ use seam_journal::{Disk, DiskFile, whole};
 use seam_wire::SegmentId;
 use std::io;
 use std::path::PathBuf;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
+use tokio::sync::watch;
 
 /// The files that one segment can have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,6 +66,16 @@ pub fn is_shortage(error: &io::Error) -> bool {
         || matches!(error.raw_os_error(), Some(ENFILE | EMFILE))
 }
 
+/// Returns whether a write failed for lack of space, memory or descriptors, and can be repeated.
+pub fn may_pass(error: &io::Error) -> bool {
+    seam_journal::is_full(error) || is_shortage(error)
+}
+
+/// Wraps the error of a sync, so that [`may_pass`] rejects it: a failed sync may have dropped data.
+pub fn lasting(error: io::Error) -> io::Error {
+    io::Error::other(error)
+}
+
 pub struct Folder {
     pub disk: Arc<dyn Disk>,
     pub cache_use: super::cache::CacheUse,
@@ -71,6 +83,10 @@ pub struct Folder {
     path: PathBuf,
     /// Is called after a copy was closed, replaced or found damaged.
     pub listener: OnceLock<Box<dyn Fn(SegmentId) + Send + Sync>>,
+    /// How often the file writer has synced the folder for new files. One sync covers all so far.
+    pub name_syncs: AtomicU64,
+    /// True while writes to segment files wait for room.
+    pub out_of_space: watch::Sender<bool>,
 }
 
 impl Folder {
@@ -81,7 +97,14 @@ impl Folder {
             disk,
             path,
             listener,
+            name_syncs: AtomicU64::new(0),
+            out_of_space: watch::Sender::new(false),
         })
+    }
+
+    pub fn set_out_of_space(&self, is_out: bool) {
+        self.out_of_space
+            .send_if_modified(|was| std::mem::replace(was, is_out) != is_out);
     }
 
     /// Returns the path of a file, for messages.
@@ -121,7 +144,7 @@ impl Folder {
     /// Durably marks a segment's file as damaged.
     pub fn write_marker(&self, segment: SegmentId) -> io::Result<()> {
         self.open_or_create(FileKind::Damaged, segment)?;
-        self.disk.sync_dir()
+        self.disk.sync_dir().map_err(lasting)
     }
 
     /// Logs an error. Neither marks the file nor calls the listener.

@@ -15,6 +15,7 @@
 
 use super::contents::{Contents, Index, write_envelopes};
 use super::file_reader::{FileReader, ReadError};
+use super::folder::lasting;
 use crate::entry::{self, Content, EntryError};
 use bytes::Bytes;
 use seam_journal::DiskFile;
@@ -117,9 +118,9 @@ pub fn write(
     let trailer = entry::footer(segment, [summary_at.to_le_bytes(), tag].concat());
     let trailer_at = summary_at + stored.size() as u64;
     write_envelopes(file, &[index, table, stored], index_at)?;
-    file.sync_data()?;
+    file.sync_data().map_err(lasting)?;
     write_envelopes(file, &[trailer], trailer_at)?;
-    file.sync_data()?;
+    file.sync_data().map_err(lasting)?;
     Ok(summary)
 }
 

@@ -3,20 +3,20 @@
 
 use super::contents::{Contents, write_envelopes};
 use super::file_reader::ReadError;
-use super::folder::{FileKind, Folder, file_name};
+use super::folder::{FileKind, Folder, file_name, is_shortage, lasting};
 use super::footer::Layout;
 use crate::entry::RawEnvelope;
 use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
 use seam_journal::DiskFile;
 use seam_wire::msg::Decision;
-use seam_wire::{Offset, RangeId, SegmentId, TraceContext};
+use seam_wire::{Offset, RangeId, SegmentId, TopicId, TraceContext};
 use segd_core::io::{ClosedCopy, StoredCopy};
 use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Instant;
+
 use tokio::sync::watch;
 
 /// What the core has published about a segment for its readers.
@@ -68,8 +68,9 @@ pub(super) struct LogState {
     pub used_at: Option<Instant>,
     /// The file, while it is open for writing.
     pub file: Option<Arc<dyn DiskFile>>,
-    /// The directory was synced after the file's creation, so the name survives a power cut.
-    pub is_name_durable: bool,
+    /// [`Folder::name_syncs`] when this process created the file. Its name is durable after the
+    /// next.
+    pub named_at: Option<u64>,
     /// The byte position after the last envelope written to the file.
     pub file_bytes: u64,
     /// The byte position after the last envelope given to the journal. The file will grow to here.
@@ -79,14 +80,13 @@ pub(super) struct LogState {
     /// The segment's range and first offset, once they are known.
     pub range: Option<RangeId>,
     pub start: Option<Offset>,
+    pub topic: Option<TopicId>,
     /// What the footer says, if the file has one.
     pub closed: Option<(ClosedCopy, Layout)>,
     /// A part of the file, or all of it, is unreadable. Also set while a filled copy is installed.
     pub damaged: bool,
     /// Counts the filled copies that have replaced the file.
     pub generation: u32,
-    /// When this process first published the segment's decision.
-    pub decided_at: Option<Instant>,
 }
 
 impl SegmentLog {
@@ -112,14 +112,9 @@ impl SegmentLog {
         !self.delivered.load(Ordering::Relaxed) && !self.delivered.swap(true, Ordering::Relaxed)
     }
 
-    /// Changes what readers may see, and wakes them. The first decision starts the wait of
-    /// [`Self::free_decided`].
+    /// Changes what readers may see, and wakes them.
     pub fn publish(&self, change: impl FnOnce(&mut Published)) {
         self.published.send_modify(change);
-        if self.published.borrow().decision.is_some() {
-            let mut state = self.state.lock();
-            state.decided_at.get_or_insert_with(Instant::now);
-        }
     }
 
     /// Caches the batches among `envelopes`. Then shrinks the cache towards `cache_bytes`, dropping
@@ -209,52 +204,52 @@ impl SegmentLog {
         drop(state);
         let file = match file {
             Some(file) => return Ok(Some(file)),
-            None if is_new => Some(self.folder.open_or_create(FileKind::Log, self.id)?),
-            None => {
-                let file = self
-                    .folder
-                    .disk
-                    .open(&file_name(self.id))
-                    .map_err(ReadError::io(self.id));
-                self.unless_damaged(generation, file)
-                    .map_err(io::Error::other)?
+            None if is_new => {
+                self.state.lock().named_at = Some(self.folder.name_syncs.load(Ordering::Relaxed));
+                Some(self.folder.open_or_create(FileKind::Log, self.id)?)
             }
+            None => match self.folder.disk.open(&file_name(self.id)) {
+                Err(error) if is_shortage(&error) => return Err(error),
+                file => self
+                    .unless_damaged(generation, file.map_err(ReadError::io(self.id)))
+                    .map_err(io::Error::other)?,
+            },
         };
         self.state.lock().file.clone_from(&file);
         Ok(file)
     }
 
-    /// Makes the file's content and its name durable. Does nothing unless the file is open for
-    /// writing.
+    /// Gives up the descriptor for writing. The next write or sync opens the file again.
+    pub(super) fn drop_file(&self) {
+        let _closed_after_unlock = self.state.lock().file.take();
+    }
+
+    /// Lets the disk begin to store the whole file, if it can be opened. A sync must follow.
+    pub(super) fn start_write_out(&self) {
+        if let Ok(file) = self.folder.disk.open(&file_name(self.id)) {
+            let end = self.state.lock().file_bytes;
+            file.start_write_out(0..end);
+        }
+    }
+
+    /// Makes the file's content and its name durable, or the damage marker if the file is lost.
     pub(super) fn sync(&self) -> io::Result<()> {
-        let file = self.state.lock().file.clone();
-        file.map_or(Ok(()), |file| {
-            file.sync_data().and_then(|()| self.sync_name())
-        })
+        let Some(file) = self.file()? else {
+            return self.folder.write_marker(self.id);
+        };
+        file.sync_data()
+            .and_then(|()| self.sync_name())
+            .map_err(lasting)
     }
 
     /// Makes the file's name durable. On some file systems, syncing the file does not.
     pub(super) fn sync_name(&self) -> io::Result<()> {
-        if !self.state.lock().is_name_durable {
+        let syncs = &self.folder.name_syncs;
+        if self.state.lock().named_at == Some(syncs.load(Ordering::Relaxed)) {
             self.folder.disk.sync_dir()?;
-            self.state.lock().is_name_durable = true;
+            syncs.fetch_add(1, Ordering::Relaxed);
         }
         Ok(())
-    }
-
-    /// Drops the cache and closes the file if the segment was decided at least `after` ago. Batches
-    /// that the file lacks stay cached and keep it open. Returns true if the time has passed and
-    /// the file is closed. The caller must have synced the file.
-    pub fn free_decided(&self, after: std::time::Duration) -> bool {
-        let mut state = self.state.lock();
-        if state.decided_at.is_none_or(|at| at.elapsed() < after) {
-            return false;
-        }
-        state.evict(0);
-        if state.cache.is_empty() {
-            state.file = None;
-        }
-        state.file.is_none()
     }
 
     /// Returns whether the cache reaches back to `from`, so that a read needs no disk. Does not

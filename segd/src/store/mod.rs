@@ -33,6 +33,8 @@ mod scan;
 mod scrub;
 #[cfg(test)]
 mod start_cost;
+#[cfg(test)]
+mod tests;
 
 pub use checkpoint::Checkpoint;
 pub use copy_check::CopyCheck;
@@ -99,21 +101,33 @@ impl Store {
         data_dir: &Path,
         limits: &SegdLimits,
     ) -> anyhow::Result<(Arc<Store>, StoredReplicas)> {
-        let mut config = JournalConfig::new(data_dir.join("journal"));
         // Take the lock first. Restoring rewrites data, which would damage a running node's
         // files.
-        let disk = open_dir(&config.dir)?;
+        let disk = open_dir(&data_dir.join("journal"))?;
         let home = open_shared_dir(data_dir)?;
         let path = data_dir.join("segments");
         let folder = Folder::new(open_shared_dir(&path)?, path);
+        Store::open_on(home, disk, folder, limits)
+    }
+
+    /// Like [`Store::open`], with the data directory `home` and the journal's directory `disk`.
+    fn open_on(
+        home: Arc<dyn Disk>,
+        disk: Arc<dyn Disk>,
+        folder: Arc<Folder>,
+        limits: &SegdLimits,
+    ) -> anyhow::Result<(Arc<Store>, StoredReplicas)> {
         let found = Checkpoint::read(&*folder.disk)?;
         let last_stop = clean_stop::read(&*home);
         let mut restored = restore::read_files(&folder)?;
+        let mut config = JournalConfig::new("journal");
         config.file_bytes = limits.journal_file_bytes;
+        config.max_files = room::max_files(&config, &*disk, limits.journal_files)?;
+        config.keep_files = config.max_files;
         // The core cannot take a write back, so the node loop applies the backpressure
         // (`is_behind`).
         config.queue_bytes = usize::MAX;
-        #[cfg(feature = "simulated")]
+        #[cfg(any(test, feature = "simulated"))]
         // Simulated disks live in memory, so their files are smaller than the largest legal batch.
         (config.max_entry_bytes = limits.journal_file_bytes as usize / 2);
         room::check(&config, &*disk)?;
@@ -177,7 +191,8 @@ impl Store {
         for write in writes {
             let mut encoded = entry::encode(segment, write);
             if let Write::Header { spec } = write {
-                log.state.lock().range = Some(spec.range);
+                let mut state = log.state.lock();
+                (state.range, state.topic) = (Some(spec.range), Some(spec.topic));
                 encoded = encoded.into_iter().map(entry::with_tag).collect();
             } else if let Write::Start { start, .. } = write {
                 log.state.lock().start = Some(*start);

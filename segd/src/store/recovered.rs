@@ -46,8 +46,7 @@ pub struct RecoveredSegment {
     promised: Epoch,
     /// The final end and successor, if the replica had stored them.
     decision: Option<Decision>,
-    /// `None` if only the journal has data of the segment.
-    pub file: Option<Arc<dyn DiskFile>>,
+
     /// The length of the file's prefix of valid envelopes.
     valid_bytes: u64,
     /// The batches in that prefix.
@@ -80,7 +79,7 @@ impl RecoveredSegment {
         let mut items = FileReader::new(segment, Arc::clone(&file), 0, reserved_end);
         let mut found = RecoveredSegment {
             reserved_end,
-            file: Some(file),
+
             ..RecoveredSegment::default()
         };
         found.error = loop {
@@ -175,7 +174,7 @@ impl RecoveredSegment {
             self.reserved_end = self.gapless_end;
         }
         let mut state = log.state.lock();
-        state.is_name_durable = self.valid_bytes > 0; // The restore has synced the directory.
+        state.topic = self.spec.as_ref().map(|spec| spec.topic);
         (state.file_bytes, state.reserved_end) = (self.valid_bytes, self.reserved_end);
         (state.range, state.start) = (self.spec.as_ref().map(|spec| spec.range), self.start);
         state.contents = std::mem::take(&mut self.contents);

@@ -239,9 +239,10 @@ impl Restore {
         }
         for (segment, mut found) in std::mem::take(&mut self.segments) {
             let log = self.log(segment);
-            if let Some(file) = found.file.take() {
-                found
-                    .rewrite_overlap(&*file)
+            // The file was synced before the journal released any entry that it has.
+            if found.overlap_start.is_some() {
+                let file = folder.disk.open(&file_name(segment));
+                file.and_then(|file| found.rewrite_overlap(&*file))
                     .with_context(|| cannot_write(FileKind::Log, segment))?;
             }
             found.restore_log(log);
@@ -322,8 +323,8 @@ mod tests {
             let found = &restored.segments[&SEGMENT];
             assert_eq!(found.overlap_start, Some(written.len() as u64 / 2));
             assert!(found.missing.is_empty());
-            let file = found.file.as_deref().expect("a file");
-            found.rewrite_overlap(file).expect("rewritten");
+            let file = dir.disk.open("3.log").expect("a file");
+            found.rewrite_overlap(&*file).expect("rewritten");
             disk.power_cut();
             assert_eq!(disk.contents("3.log"), Some(written), "seed {seed}");
         }

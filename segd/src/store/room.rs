@@ -1,8 +1,11 @@
-//! Checks at the start that the disk has room for the journal. Otherwise the node would register,
-//! be given segments, and fail at once.
+//! The room on the disk: what the journal needs and may take, and what fills the rest.
 
+use super::Store;
 use seam_journal::{Disk, JournalConfig};
+use seam_wire::{SegmentId, TopicId};
+use std::collections::BTreeMap;
 use std::io;
+use tokio::sync::watch;
 
 /// The disk cannot hold the journal's first files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -22,8 +25,46 @@ pub struct NoRoom {
     file_bytes: u64,
 }
 
-/// Fails with [`NoRoom`] unless the active file and the spares exist or fit. A journal that has
-/// them all starts even on a full disk, so that retention can free space.
+impl Store {
+    /// Returns the free bytes that the disk will have after the queued writes, and its size.
+    /// Blocks.
+    pub fn disk_bytes(&self) -> io::Result<(u64, u64)> {
+        let (disk, queued) = (&self.folder.disk, self.unwritten_bytes() as u64);
+        Ok((
+            disk.free_bytes()?.saturating_sub(queued),
+            disk.total_bytes()?,
+        ))
+    }
+
+    /// Returns a receiver that says whether writes to segment files wait for room.
+    pub fn out_of_space(&self) -> watch::Receiver<bool> {
+        self.folder.out_of_space.subscribe()
+    }
+
+    /// Returns the size of each topic's files, largest first. Visits all segments.
+    pub fn topic_bytes(&self) -> Vec<(TopicId, u64)> {
+        let mut sizes = BTreeMap::new();
+        for log in self.logs_from(SegmentId(0)) {
+            let state = log.state.lock();
+            if let Some(topic) = state.topic {
+                *sizes.entry(topic).or_default() += state.file_bytes;
+            }
+        }
+        let mut sizes: Vec<(TopicId, u64)> = sizes.into_iter().collect();
+        sizes.sort_by_key(|(_, bytes)| std::cmp::Reverse(*bytes));
+        sizes
+    }
+}
+
+/// Returns how many files the journal may have: `wanted`, or what fits in an eighth of its disk,
+/// but always the active file and the spares.
+pub fn max_files(config: &JournalConfig, dir: &dyn Disk, wanted: usize) -> io::Result<usize> {
+    let fitting = dir.total_bytes()? / 8 / config.file_bytes.max(1);
+    Ok((fitting.min(wanted as u64) as usize).max(config.spare_files + 1))
+}
+
+/// Fails with [`NoRoom`] if a new journal's active file and spares do not fit. A journal that has a
+/// file starts even on a full disk, so that deletions can free space.
 pub fn check(config: &JournalConfig, dir: &dyn Disk) -> anyhow::Result<()> {
     Ok(check_sizes(config, &lengths(dir)?, dir.free_bytes()?)?)
 }
@@ -33,10 +74,10 @@ fn check_sizes(config: &JournalConfig, lengths: &[u64], free_bytes: u64) -> Resu
     let whole = lengths.iter().filter(|bytes| **bytes >= file_bytes).count() as u64;
     // The journal deletes files whose creation was interrupted.
     let unfinished: u64 = lengths.iter().filter(|bytes| **bytes < file_bytes).sum();
-    let files = (config.spare_files as u64 + 1).saturating_sub(whole);
+    let files = config.spare_files as u64 + 1;
     let missing_bytes = files.saturating_mul(file_bytes);
     let free_bytes = free_bytes.saturating_add(unfinished);
-    if missing_bytes > free_bytes {
+    if whole == 0 && missing_bytes > free_bytes {
         return Err(NoRoom {
             free_bytes,
             missing_bytes,
@@ -77,11 +118,8 @@ mod tests {
         }
         // Complete files need no room, and an unfinished file gives its room back.
         assert_eq!(check_sizes(&config, &[FILE, FILE], FILE), Ok(()));
-        assert_eq!(
-            check_sizes(&config, &[FILE, FILE, FILE / 2], FILE / 2),
-            Ok(())
-        );
-        assert_eq!(check_sizes(&config, &[FILE; 3], 0), Ok(()));
+        assert_eq!(check_sizes(&config, &[FILE / 2], FILE * 5 / 2), Ok(()));
+        assert_eq!(check_sizes(&config, &[FILE], 0), Ok(()));
     }
 
     /// No real disk has room for files of an exbibyte.

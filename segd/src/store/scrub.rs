@@ -92,7 +92,10 @@ async fn store_position(store: &Store, next: SegmentId) {
 
 impl Store {
     /// Returns the logs from `first` on, in id order, without keeping the node loop out of the map.
-    fn logs_from(&self, first: SegmentId) -> impl Iterator<Item = Arc<SegmentLog>> + Send {
+    pub(super) fn logs_from(
+        &self,
+        first: SegmentId,
+    ) -> impl Iterator<Item = Arc<SegmentLog>> + Send {
         let mut from = Some(first);
         std::iter::from_fn(move || {
             let log = Arc::clone(self.segments.read().range(from?..).next()?.1);

@@ -51,7 +51,7 @@ fn a_full_disk_is_left_and_taken_back_into_use() {
     let flags = format!("{HEAVY} --segment-bytes 16MiB --min-rolls 2 --pause-s {pause_s}");
     verify(&cluster, faults, &flags);
     let logs = cluster.seam("dev logs segd -n 100000");
-    assert!(logs.contains("No space left on device"), "no disk was full");
+    assert!(logs.contains("disk full"), "no disk was full");
 }
 
 #[test]

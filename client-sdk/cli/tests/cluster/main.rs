@@ -7,6 +7,7 @@
 
 mod bad_input;
 mod certificates;
+mod disk_space;
 mod docs;
 #[path = "../../../../metad/etcd/tests/conformance/etcd_server.rs"]
 mod etcd_server;

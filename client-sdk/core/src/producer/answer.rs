@@ -29,6 +29,7 @@ impl<T> RangeProducer<T> {
             Ok(base_offset) => {
                 self.failures = 0;
                 self.stalls = 0;
+                self.disk_full = None;
                 self.last_failure = None;
                 self.complete(index, Ok(base_offset), out);
             }
@@ -37,6 +38,7 @@ impl<T> RangeProducer<T> {
     }
 
     fn on_error(&mut self, now: Tick, index: usize, error: WireError, out: &mut Vec<Effect<T>>) {
+        let gives_up = error.code == ErrorCode::DiskFull && self.note_disk_full(now);
         let mut older = self.queue.iter().take(index);
         let older_is_pending = older.any(|batch| batch.base_sequence.is_some());
         let batch = &mut self.queue[index];
@@ -58,9 +60,21 @@ impl<T> RangeProducer<T> {
                     batch.base_sequence = None;
                 }
             }
-            _ if error.retryable => self.pause_sending(now),
+            _ if error.retryable && !gives_up => self.pause_sending(now),
             _ => self.fail(index, error, out),
         }
+    }
+
+    /// Returns whether disks have been full for too long. After a silence that no backoff explains,
+    /// the wait begins anew.
+    fn note_disk_full(&mut self, now: Tick) -> bool {
+        let recent = |(_, last): &(Tick, Tick)| now.since(*last) <= self.settings.stall_us;
+        let since = self
+            .disk_full
+            .filter(recent)
+            .map_or(now, |(first, _)| first);
+        self.disk_full = Some((since, now));
+        now.since(since) >= self.settings.disk_full_patience_us
     }
 
     /// Starts a backoff, unless one runs: the refusals behind the first one count as one failure.

@@ -27,6 +27,8 @@ pub struct ProducerSettings {
     pub open_us: u64,
     /// How long to retry while routers do not know the topic or range. Their metadata may lag.
     pub unknown_patience_us: u64,
+    /// How long to retry while disks are full. metad may be moving the range to other nodes.
+    pub disk_full_patience_us: u64,
 }
 
 impl ProducerSettings {
@@ -46,6 +48,7 @@ impl Default for ProducerSettings {
             stall_us: 4_000_000,
             open_us: 10_000_000,
             unknown_patience_us: 2_000_000,
+            disk_full_patience_us: 5_000_000,
         }
     }
 }

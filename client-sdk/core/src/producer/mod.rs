@@ -64,6 +64,8 @@ pub struct RangeProducer<T> {
     pub stalls_total: u64,
     /// Since when routers answer that the topic or range is unknown. An opened stream clears it.
     unknown_since: Option<Tick>,
+    /// The times of the first and the latest `DiskFull` in a row. An ack clears them.
+    disk_full: Option<(Tick, Tick)>,
     /// The latest failure since the last ack, for the error text of an expired batch.
     pub last_failure: Option<String>,
     /// The routers that the shell dials, for the same error text.
@@ -153,6 +155,7 @@ impl<T> RangeProducer<T> {
             stalls: 0,
             stalls_total: 0,
             unknown_since: None,
+            disk_full: None,
             last_failure: None,
             router_names: "a router".to_owned(),
         }

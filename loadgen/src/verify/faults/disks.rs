@@ -55,12 +55,12 @@ impl Attempt<'_> {
     }
 
     /// Applies `fault` to the primary's disk for `--pause-s`, and heals it. Restarts the node after
-    /// a full or failing disk, which takes it out of service.
+    /// a failing disk, which takes it out of service.
     pub(super) async fn bad_disk(&mut self, fault: DiskFault) -> Result<()> {
         let primary = &self.aim_at_head().await?[0];
         self.hit(primary, |lab| lab.break_disk(primary, fault))?;
         self.hold(Lab::heal).await?;
-        if !matches!(fault, DiskFault::Slow(_)) {
+        if !matches!(fault, DiskFault::Slow(_) | DiskFault::Full { .. }) {
             self.lab.restart(primary).await?;
         }
         Ok(())

@@ -30,6 +30,7 @@ impl Planner {
                 if cx.meta.topic_named(&name).is_some() {
                     return Err(WireError::from(&Refusal::TopicExists { name }));
                 }
+                self.check_room_for_topic(cx, &config)?;
                 Command::CreateTopic {
                     id: self.unused_topic_id(cx.meta),
                     placements: self.place_topic(cx, &config).map_err(unavailable)?,

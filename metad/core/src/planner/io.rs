@@ -29,6 +29,7 @@ pub struct Heartbeat {
     pub incarnation: Incarnation,
     /// Free space on the node's disk.
     pub free_bytes: u64,
+    pub space: seam_wire::space::SpaceReport,
     /// The node's recent write rate.
     pub write_bytes_per_s: u64,
     /// The node's disk is out of service. The leader recovers or moves the node's heads and gives

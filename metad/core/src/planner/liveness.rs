@@ -151,7 +151,8 @@ impl Planner {
     }
 
     /// Answers a heartbeat, and records it if the node is alive and registered in that incarnation.
-    /// Marks all ranges for reconciling if the node was unreachable or its disk has just failed.
+    /// Marks all ranges for reconciling if the node was unreachable, or its disk has just failed or
+    /// has another level of free space.
     pub(super) fn on_heartbeat(&mut self, cx: Context<'_>, beat: Heartbeat, reply: ReplyId) {
         let known = cx.meta.check_alive(beat.node, beat.incarnation).is_ok()
             && self.journals.note(cx.meta, &beat);
@@ -164,7 +165,7 @@ impl Planner {
         } else {
             !self.is_reachable(cx, beat.node)
         };
-        if has_changed {
+        if has_changed || beat.space.disk.level != self.space_level(cx, beat.node) {
             self.dirty.extend(cx.meta.ranges.keys());
         }
         let health = self.liveness.nodes.entry(beat.node).or_default();

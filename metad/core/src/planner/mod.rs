@@ -22,6 +22,7 @@ mod recovery;
 mod registration;
 mod reports;
 mod retention;
+mod space;
 mod suspects;
 mod turns;
 mod uptime;

@@ -19,6 +19,8 @@ pub struct NodeReport {
     pub replicas: u32,
     /// Free disk space. `None` if this member has received no heartbeat from the node.
     pub free_bytes: Option<u64>,
+    /// What the latest heartbeat said about the room on the disk.
+    pub space: seam_wire::space::SpaceReport,
     /// The node's write rate, or 0 without a heartbeat.
     pub write_bytes_per_s: u64,
     /// The latest heartbeat reported a failed disk. False without a heartbeat.
@@ -44,6 +46,7 @@ impl Planner {
                 free_bytes: health.heartbeat.map(|beat| beat.free_bytes),
                 write_bytes_per_s: health.heartbeat.map_or(0, |beat| beat.write_bytes_per_s),
                 disk_failed: health.disk_failed(),
+                space: health.heartbeat.map(|beat| beat.space).unwrap_or_default(),
                 heartbeat_age_ms: health.heartbeat.map(|_| now.since(health.last_seen) / 1000),
                 silent: meta.is_alive(id) && self.is_silent(cx, id),
             }
@@ -136,7 +139,7 @@ impl Planner {
         (0..config.ranges as usize).map(place_range).collect()
     }
 
-    fn fitness(&self, cx: Context<'_>, id: NodeId) -> Fitness {
+    pub(super) fn fitness(&self, cx: Context<'_>, id: NodeId) -> Fitness {
         let health = self.health(cx, id);
         match cx.meta.node(id).map(|node| node.state) {
             _ if health.disk_failed() => Fitness::DiskFailed,
@@ -156,6 +159,7 @@ impl Planner {
             zone: node.view.zone,
             fitness: self.fitness(cx, node.view.id),
             free_bytes: node.free_bytes,
+            space: node.space.disk.level,
             write_bytes_per_s: node.write_bytes_per_s,
             primaries: node.primaries,
             replicas: node.replicas,

@@ -79,6 +79,8 @@ impl Planner {
                     RollReason::Drain
                 };
                 self.propose(cx, roll_request(cx.meta, id, reason));
+            } else if head.roll_requested == 0 && self.has_more_room_elsewhere(cx, head) {
+                self.propose(cx, roll_request(cx.meta, id, RollReason::DiskSpace));
             }
             self.ensure_successor_if_requested(cx, id);
         }

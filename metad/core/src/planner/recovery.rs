@@ -129,8 +129,8 @@ impl Planner {
     }
 
     /// Picks one of `nodes`. Above all it avoids damaged replicas, which have nothing to copy from;
-    /// then suspect nodes; then the agent that just failed; then the primary, where the fault most
-    /// likely is.
+    /// then suspect nodes; then full disks; then the agent that just failed; then the primary,
+    /// where the fault most likely is.
     fn choose_agent(
         &self,
         cx: Context<'_>,
@@ -147,6 +147,7 @@ impl Planner {
             (
                 is_damaged,
                 self.suspects().contains(&node),
+                self.space_level(cx, node),
                 Some(node) == previous,
                 node == segment.primary(),
             )

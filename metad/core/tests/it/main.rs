@@ -16,4 +16,5 @@ mod registration;
 mod replay;
 mod retention;
 mod rig;
+mod space;
 mod trim;

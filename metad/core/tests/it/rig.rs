@@ -74,6 +74,8 @@ pub struct Rig {
     pub sessions: BTreeMap<u32, SessionId>,
     /// The nodes whose heartbeats report a failed disk.
     pub failed_disks: BTreeSet<u32>,
+    /// What the heartbeats say about the room on each disk.
+    pub space: BTreeMap<u32, seam_wire::space::SpaceReport>,
     /// The journal end that each node's heartbeats report; 0 if it has no entry.
     pub journal_ends: BTreeMap<u32, u64>,
     /// Since when the disk of each of these nodes hangs.
@@ -214,6 +216,7 @@ impl Rig {
             node: NodeId(node),
             incarnation: Incarnation(self.running.get(&node).copied().unwrap_or(0)),
             free_bytes: 1 << 40,
+            space: self.space.get(&node).copied().unwrap_or_default(),
             write_bytes_per_s: 0,
             disk_wait_ms: self
                 .hanging_disks

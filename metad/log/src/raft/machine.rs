@@ -33,8 +33,35 @@ impl AppliedProgress {
         self.snapshot_bytes.store(bytes, Ordering::Relaxed);
     }
 
-    /// Makes `snapshot` durable, unless a newer one was installed while it was being built.
+    /// Holds room for the next snapshot, as far as the disk has any. Blocks.
+    pub fn keep_reserve(&self) {
+        // A snapshot that is being written may need the room right now.
+        if let Some(_idle) = self.newest.try_lock()
+            && let Err(error) = self
+                .file
+                .reserve(self.snapshot_bytes.load(Ordering::Relaxed))
+        {
+            tracing::debug!(%error, "cannot reserve room for the next snapshot");
+        }
+    }
+
+    /// Like [`Self::try_save`], but waits while the disk is full. An error would stop the member.
     async fn save(self: Arc<Self>, snapshot: Snapshot) -> io::Result<()> {
+        let mut warned = false;
+        loop {
+            match self.clone().try_save(snapshot.clone()).await {
+                Err(error) if seam_journal::is_full(&error) => {}
+                saved => return saved,
+            }
+            if !std::mem::replace(&mut warned, true) {
+                tracing::warn!("disk full: a snapshot waits for room; free space");
+            }
+            tokio::time::sleep(super::space::CHECK_EVERY).await;
+        }
+    }
+
+    /// Makes `snapshot` durable, unless a newer one was installed while it was being built.
+    async fn try_save(self: Arc<Self>, snapshot: Snapshot) -> io::Result<()> {
         let saving = seam_work::blocking(move || {
             let mut newest = self.newest.lock();
             if newest.as_ref().and_then(|old| old.meta.last_log_id) <= snapshot.meta.last_log_id {

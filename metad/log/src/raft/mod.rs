@@ -11,7 +11,7 @@
 //! | `greeting`, `greeter` | which folder is behind each address |
 //! | `roster`, `membership` | adding, replacing and removing members |
 //! | `bootstrap`, `found_again` | the first start, restarts, and the start after a disaster |
-//! | `upkeep` | background tasks |
+//! | `upkeep`, `space` | background tasks; a full disk |
 
 mod bootstrap;
 mod found_again;
@@ -31,6 +31,7 @@ mod route;
 mod service;
 mod settings;
 mod snapshot;
+mod space;
 mod store;
 mod stored;
 #[cfg(test)]
@@ -101,6 +102,7 @@ pub struct RaftLog {
     store: LogStore,
     peers: Arc<Peers>,
     progress: Arc<AppliedProgress>,
+    disk: space::Reading,
     /// The log's last index at startup, or 0. `caught_up` waits until it is applied or
     /// truncated.
     startup_index: u64,
@@ -165,7 +167,11 @@ impl RaftLog {
             return Err(StartError::HalfFounded);
         }
         let id = file.id;
-        let peers = Peers::new(settings.clone(), FolderIdentity::new(file, home), dial);
+        let peers = Peers::new(
+            settings.clone(),
+            FolderIdentity::new(file, home.clone()),
+            dial,
+        );
         let (startup_index, was_leader) = (store.last_index(), store.was_led_by(id));
         let network = network::Network(peers.clone());
         let raft = Raft::new(id, config, network, store.clone(), machine).await;
@@ -186,7 +192,18 @@ impl RaftLog {
         let keep_bytes = settings.storage.keep_log_bytes;
         tasks.spawn(snapshot_by_bytes(raft.clone(), store.clone()));
         tasks.spawn(purge_by_bytes(raft.clone(), store.clone(), keep_bytes));
+        let disk = space::Reading::default();
+        let watch = space::SpaceWatch {
+            raft: raft.clone(),
+            store: store.clone(),
+            progress: progress.clone(),
+            home,
+            journal_file_bytes: settings.storage.journal_file_bytes,
+            reading: disk.clone(),
+        };
+        tasks.spawn(watch.run());
         Ok(Arc::new(RaftLog {
+            disk,
             in_flight: Semaphore::new(settings.limits.proposals),
             settings,
             raft,
@@ -198,6 +215,11 @@ impl RaftLog {
             stopping: AtomicBool::new(false),
             tasks: parking_lot::Mutex::new(tasks),
         }))
+    }
+
+    /// Returns the free bytes and the condition of this member's disk, once they are known.
+    pub fn disk(&self) -> Option<(u64, seam_wire::space::DiskSpace)> {
+        *self.disk.lock()
     }
 
     /// Returns the gRPC service that the other members call.

@@ -10,6 +10,11 @@ use std::io;
 use std::sync::Arc;
 
 const NAME: &str = "snapshot";
+/// A file of zeroes, which gives way to a snapshot that finds the disk full.
+const RESERVE: &str = "reserve";
+/// The reserve exceeds the last snapshot by a quarter and by this much, because the state grows.
+const RESERVE_EXTRA_BYTES: u64 = 1 << 20;
+const RESERVE_STEP_BYTES: usize = 64 << 10;
 const MAGIC: &[u8; 8] = b"SEAMSNP1";
 /// The magic, the length of the metadata, and the length of the state. Little-endian.
 const HEADER_BYTES: usize = 8 + 4 + 8;
@@ -38,7 +43,27 @@ impl SnapshotFile {
         head.extend_from_slice(&meta);
         let checksum = crc32c::crc32c_append(crc32c::crc32c(&head), data);
 
-        whole::replace(&*self.home, NAME, &[&head, data, &checksum.to_le_bytes()])
+        let replace = || whole::replace(&*self.home, NAME, &[&head, data, &checksum.to_le_bytes()]);
+        match replace() {
+            Err(error) if seam_journal::is_full(&error) => {
+                whole::remove(&*self.home, RESERVE)?;
+                self.home.sync_dir().and_then(|()| replace())
+            }
+            done => done,
+        }
+    }
+
+    /// Lets the reserve grow until it can take the successor of a snapshot of `bytes`. Blocks.
+    pub fn reserve(&self, bytes: u64) -> io::Result<()> {
+        let file = self
+            .home
+            .open(RESERVE)
+            .or_else(|_| self.home.create(RESERVE))?;
+        let wanted = bytes + bytes / 4 + RESERVE_EXTRA_BYTES;
+        for at in (file.bytes()?..wanted).step_by(RESERVE_STEP_BYTES) {
+            file.write_all_at(&mut [io::IoSlice::new(&vec![0; RESERVE_STEP_BYTES])], at)?;
+        }
+        Ok(())
     }
 
     /// Returns the snapshot's metadata and state, or `None` if there is no file. A damaged file is
@@ -101,6 +126,19 @@ mod tests {
         file.write(&meta(5), b"five").unwrap();
         file.write(&meta(9), b"").unwrap();
         assert_eq!(file.read().unwrap().unwrap(), (meta(9), Bytes::new()));
+    }
+
+    #[test]
+    fn snapshots_take_turns_with_the_reserve_on_a_full_disk() {
+        let home = Arc::new(SimDisk::new(1));
+        let file = SnapshotFile::new(home.clone());
+        file.reserve(0).unwrap();
+        for index in 1..9 {
+            home.leave_free(0);
+            file.write(&meta(index), &vec![7; 300_000]).unwrap();
+            assert!(file.reserve(300_000).is_err(), "it gets only what is free");
+        }
+        assert_eq!(file.read().unwrap().unwrap().0, meta(8));
     }
 
     #[test]

@@ -81,6 +81,10 @@ impl LogStore {
         })
     }
 
+    pub fn usage(&self) -> seam_journal::JournalUsage {
+        self.journal.usage()
+    }
+
     /// Locks the in-memory log for reading.
     pub fn image(&self) -> RwLockReadGuard<'_, LogImage> {
         self.image.read()

@@ -13,6 +13,8 @@ pub(crate) struct Metadata {
     pub incarnations: BTreeMap<NodeId, Incarnation>,
     /// The nodes that metad has marked dead.
     pub dead: BTreeSet<NodeId>,
+    /// Which disks are full. This comes with heartbeats, not with the watch.
+    pub room: super::room::DiskRoom,
     /// The topics that metad has shown as deleted since this process started.
     pub deleted_topics: BTreeSet<TopicId>,
 }

@@ -10,6 +10,7 @@ mod copies;
 pub(crate) mod disk;
 mod metadata;
 pub(crate) mod reports;
+pub(crate) mod room;
 mod settings;
 mod streams;
 pub(crate) mod timers;
@@ -316,6 +317,7 @@ impl Node {
                 self.visit(segment, out, Segment::on_view);
             }
             Input::Delete { order, age_us } => self.on_delete_order(&order, age_us, out),
+            Input::DiskRoom(room) => self.on_disk_room(room, out),
             Input::Tick => {}
         }
     }

@@ -141,6 +141,9 @@ impl LocalReplica {
         if !self.header_durable {
             return; // The primary sends again after `Opened`.
         }
+        if cx.lacks_room_for(sender, epoch) && request.next > self.state.written_end().max(start) {
+            return;
+        }
         if !chunk.is_consistent() {
             let detail = format!("{sender} sent batches that do not match the message's offsets");
             let error = WireError::refused(ErrorCode::BadBatch, detail);

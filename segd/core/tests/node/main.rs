@@ -11,6 +11,7 @@ mod loss;
 mod many;
 mod recovery;
 mod rig;
+mod room;
 mod seal;
 mod trust;
 mod views;

@@ -11,6 +11,7 @@ use crate::output::Out;
 use crate::{session, units};
 use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
+use seamlog::SpaceLevel;
 use seamlog::{Admin, CheckFor, NodeInfo};
 use std::time::Duration;
 
@@ -113,6 +114,11 @@ async fn find(admin: &Admin, name: &str) -> Result<NodeInfo> {
 pub(super) fn state_text(node: &NodeInfo) -> String {
     let mut parts = vec![node.state.as_str()];
     parts.extend(node.disk_failed.then_some("disk failed"));
+    parts.extend(match node.space.level {
+        SpaceLevel::Ok => None,
+        SpaceLevel::Low => Some("disk low"),
+        SpaceLevel::Full => Some("disk full"),
+    });
     parts.extend((node.leaving && node.state != "leaving").then_some("leaving"));
     parts.extend(node.reserved.map(|purpose| match purpose {
         CheckFor::Stop => "reserved for stop",

@@ -2,6 +2,7 @@
 
 mod clocks;
 mod members;
+mod space;
 mod survey;
 
 use super::copies_view;
@@ -98,6 +99,7 @@ fn print(survey: &Survey, out: &mut Out) -> Result<()> {
         lines.extend((!names.is_empty()).then(|| format!("{label}: {}", spaced(names))));
     }
     lines.extend(survey.losses.iter().map(|loss| format!("LOST: {loss}")));
+    lines.extend(space::lines(&survey.disks));
     lines.extend(range_lines(&survey.ranges));
     lines.extend(nodes().filter_map(copies_view::node_activity));
     lines.extend(survey.copies.iter().flat_map(copies_view::remedies));

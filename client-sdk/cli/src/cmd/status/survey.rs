@@ -2,6 +2,7 @@
 //! that is down neither hides nor delays the others.
 
 use super::clocks::{WrongClock, wrong_clocks};
+use super::space::{DiskWarning, disk_warnings};
 use crate::units::count;
 use anyhow::Result;
 use futures::future::{join, join_all, join3};
@@ -39,6 +40,8 @@ pub struct Survey {
     pub unknown_nodes: Vec<String>,
     /// The members and nodes whose wall clocks are more than a minute from the median.
     pub wrong_clocks: Vec<WrongClock>,
+    /// The disks that are low or full, or fill within three days. Only full ones change `state`.
+    pub disks: Vec<DiskWarning>,
     /// The error, if metad's leader did not answer.
     pub unknown: Option<String>,
 }
@@ -88,6 +91,7 @@ impl Survey {
             }
             Err(error) => survey.unknown = Some(error.to_string()),
         }
+        survey.disks = disk_warnings(answers.iter().flatten(), survey.nodes.iter().flatten());
         survey.state = survey.judge();
         survey.healthy = survey.state == HealthState::Healthy;
         Ok(survey)
@@ -122,6 +126,12 @@ impl Survey {
         if !self.losses.is_empty() {
             let text = "records are LOST (to clear this: `seam nodes orphans --acknowledge`)";
             found.push((HealthState::NeedsOperator, text.to_owned()));
+        }
+        for disk in self.disks.iter().filter(|disk| disk.is_full()) {
+            found.push((
+                HealthState::NeedsOperator,
+                format!("{} (disk full)", disk.name),
+            ));
         }
         if let stuck @ 1.. = self.ranges.iter().flat_map(|range| &range.stuck).count() {
             found.push((

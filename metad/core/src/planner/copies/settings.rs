@@ -42,9 +42,6 @@ pub struct RepairSettings {
     pub rebalance_ms: u64,
     /// A copy moves only from a disk that is this many percent fuller than its new disk will be.
     pub rebalance_percent: u32,
-    /// A node with fewer free bytes than this, and less than a tenth of its disk free, is the last
-    /// choice for repairs and receives no copies from rebalancing.
-    pub low_free_bytes: u64,
 }
 
 impl Default for RepairSettings {
@@ -64,7 +61,6 @@ impl Default for RepairSettings {
             reservation_ms: 30 * MINUTE_MS,
             rebalance_ms: 10 * MINUTE_MS,
             rebalance_percent: 5,
-            low_free_bytes: 64 << 30,
         }
     }
 }

@@ -5,6 +5,7 @@
 
 use crate::planner::{Context, Planner};
 use seam_wire::NodeId;
+use seam_wire::space::SpaceLevel;
 use std::collections::BTreeMap;
 
 /// A node whose fills kept failing is the last choice for this long, or until its next session.
@@ -29,13 +30,10 @@ impl Planner {
     pub(super) fn spread<'a>(&self, cx: Context<'a>) -> Spread<'a> {
         let disks = cx.meta.nodes.iter().map(|(&id, node)| {
             let disk_bytes = self.present_inventory(id).map_or(0, |i| i.disk_bytes);
-            let free_bytes = self
-                .health(cx, id)
-                .heartbeat
-                .map_or(0, |beat| beat.free_bytes);
-            let is_low = free_bytes < self.timing.repair.low_free_bytes.min(disk_bytes / 10);
+
             let failing_at = self.present_inventory(id).and_then(|i| i.failing_at);
             let fails = failing_at.is_some_and(|at| cx.now < at.after_ms(SHUN_MS));
+            let is_low = self.space_level(cx, id) != SpaceLevel::Ok;
             let disk = Disk {
                 zone: &node.view.zone,
                 held_bytes: cx.meta.holdings.by_node.get(id).bytes,

@@ -64,6 +64,13 @@ impl Writer {
         let (stream, seq, limit) = (append.stream, append.seq, cx.settings.unacked_bytes);
         cx.accept_through(stream, seq);
         let verdict = claim(&append.header).map(|claim| self.replica.table.judge(&claim));
+        // A batch behind a refused one is out of sequence, but the full disk is the cause.
+        if !matches!(verdict, Some(Verdict::Duplicate { .. }))
+            && let Some(error) = cx.disk_full_error(&self.spec)
+        {
+            cx.count(Counter::DiskFull);
+            return cx.reply(stream, FromSegd::AppendError { seq, error }, None);
+        }
         let error = match verdict {
             _ if self.window.unacked_bytes + append.batch.len() > limit => {
                 cx.count(Counter::Overloaded);

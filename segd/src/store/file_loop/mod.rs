@@ -2,16 +2,20 @@
 //!
 //! An entry goes into a file only once it is durable in the journal, so a restart can tell damage
 //! from a torn write (`restore`). To keep the journal's latency steady, the loop writes in small
-//! steps, and syncs and closes files one at a time, with pauses.
+//! steps, and syncs (`syncing`) and closes files with pauses. A write that finds no room waits
+//! (`postponed`).
 //!
 //! To close a replica is to append the footer to its complete file. To release entries is to let
 //! the journal drop them.
+
+mod postponed;
+mod syncing;
 
 use super::checkpoint::Checkpoint;
 use super::closing::Closing;
 use super::contents::STEP_BYTES;
 use super::file_writer::{FileTask, FileWrite};
-use super::folder::{FileKind, Folder};
+use super::folder::{FileKind, Folder, is_shortage, may_pass};
 use super::log::SegmentLog;
 use crate::config::SegdLimits;
 use seam_journal::{Journal, Lsn};
@@ -24,43 +28,31 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, TryRecvError};
 use std::time::{Duration, Instant};
 
-/// How long a decided segment that is not closed keeps its newest records in memory.
-const FREE_AFTER: Duration = Duration::from_secs(5);
-/// How often the loop looks for such segments.
-const FREE_EVERY: Duration = Duration::from_secs(1);
-
-/// The unsynced writes of one segment file.
-struct UnsyncedWrites {
-    /// The journal entry of the oldest one. The journal must keep it and all later entries.
-    first_lsn: Lsn,
-    /// When the oldest one was written.
-    since: Instant,
-    /// The total size of their envelopes.
-    bytes: u64,
-}
+/// How often the loop repeats failed deletions.
+const DELETE_EVERY: Duration = Duration::from_secs(1);
 
 pub struct FileLoop {
     queue: Receiver<FileTask>,
     /// The bytes of envelopes that wait to be written; shared with the handle.
     queued: Arc<AtomicUsize>,
-    /// A task taken from the queue that has to wait for the journal or for the next turn.
-    next: Option<FileTask>,
+    /// Tasks taken from the queue. The first has to wait for the journal or for the next turn.
+    taken: VecDeque<FileTask>,
     folder: Arc<Folder>,
     limits: SegdLimits,
     /// The loop asks it what is durable, releases its entries, and fails it if a file fails.
     journal: Journal,
-    /// The files with unsynced writes.
-    dirty: BTreeMap<SegmentId, UnsyncedWrites>,
-    /// The logs whose files this thread keeps open.
-    logs: BTreeMap<SegmentId, Arc<SegmentLog>>,
+    unsynced: syncing::Unsynced,
+    postponed: postponed::Postponed,
     /// The replicas to close. One that needs another step goes to the back.
     closings: VecDeque<Box<Closing>>,
     /// The segments whose file could not be deleted. The loop keeps trying.
     undeleted: Vec<SegmentId>,
     /// A file was deleted since the last release.
     has_deleted: bool,
-    /// The last journal entry that was applied to the files, synced or not; 0 before the first.
+    /// The last journal entry that was applied to the files or postponed; 0 before the first.
     done_through: Lsn,
+    /// The last entry that the start found in the journal.
+    replayed_through: Lsn,
     /// What the last release stored. `opened_below` also covers the writes since.
     checkpoint: Checkpoint,
     /// The loop has had [`FileTask::Begin`].
@@ -69,8 +61,8 @@ pub struct FileLoop {
     sync_at: Instant,
     /// The earliest time for the next step of a closing.
     close_at: Instant,
-    /// When the loop next frees the caches of decided segments and retries failed deletions.
-    free_at: Instant,
+    /// When the loop next repeats failed deletions.
+    delete_at: Instant,
     /// The journal or a segment file has failed. The loop discards all tasks and releases nothing.
     failed: bool,
 }
@@ -100,7 +92,7 @@ impl Work for FileLoop {
             self.write(log, writes);
         }
         let queued = self.queued.fetch_sub(bytes, Ordering::Relaxed) - bytes;
-        let has_more = bytes >= STEP_BYTES as usize || other.is_some();
+        let mut has_more = bytes >= STEP_BYTES as usize || other.is_some();
         match other {
             Some(FileTask::Stop) => return self.finish(),
             Some(task) if !self.failed => self.take(task),
@@ -109,12 +101,13 @@ impl Work for FileLoop {
         if self.closing_due().is_some_and(|due| due <= Instant::now()) {
             self.close_one();
         }
-        self.sync_one_if_due();
-        self.free_decided();
+        has_more |= self.retry_postponed();
+        has_more |= self.sync_if_due(has_more);
+        self.retry_deletions();
         if has_more {
             return Next::Again;
         }
-        let is_idle = queued == 0 && self.next.is_none();
+        let is_idle = queued == 0 && self.taken.is_empty();
         let pause_ms = if is_idle {
             self.limits.sync_pause_ms
         } else {
@@ -138,12 +131,13 @@ impl FileLoop {
         FileLoop {
             queue,
             queued,
-            next: None,
+            taken: VecDeque::new(),
             folder,
             limits,
+            replayed_through: journal.synced_through(),
             journal,
-            dirty: BTreeMap::new(),
-            logs: BTreeMap::new(),
+            unsynced: Default::default(),
+            postponed: Default::default(),
             closings: VecDeque::new(),
             undeleted: Vec::new(),
             has_deleted: false,
@@ -152,14 +146,18 @@ impl FileLoop {
             may_release: false,
             sync_at: now,
             close_at: now,
-            free_at: now,
+            delete_at: now,
             failed: false,
         }
     }
 
     /// Returns the next task, unless its journal entry may still become durable.
     fn next_task(&mut self, durable: Lsn) -> Option<FileTask> {
-        let task = match self.next.take().map_or_else(|| self.queue.try_recv(), Ok) {
+        let task = match self
+            .taken
+            .pop_front()
+            .map_or_else(|| self.queue.try_recv(), Ok)
+        {
             Ok(task) => task,
             Err(TryRecvError::Disconnected) => FileTask::Stop,
             Err(TryRecvError::Empty) => return None,
@@ -168,7 +166,7 @@ impl FileLoop {
             && *lsn > durable
             && !self.failed
         {
-            self.next = Some(task);
+            self.taken.push_front(task);
             return None;
         }
         Some(task)
@@ -193,11 +191,8 @@ impl FileLoop {
                 self.closings.pop_back();
             }
         }
-        while !self.failed
-            && let Some((&segment, _)) = self.dirty.first_key_value()
-        {
-            self.sync(segment);
-        }
+        // Postponed writes stay in the journal for the next start.
+        while self.sync_oldest(self.done_through) {}
         self.release();
         Next::End
     }
@@ -210,28 +205,42 @@ impl FileLoop {
             return; // The next start finds the entries in the journal, or does not need them.
         }
         self.undeleted.retain(|other| *other != segment);
+        let written = if self.postponed.has(segment) {
+            0
+        } else {
+            self.write_now(&log, &writes)
+        };
+        if written < writes.len() {
+            self.postponed.add(log, writes.into_iter().skip(written));
+        }
+    }
+
+    /// Returns how many of `writes` it wrote. Fails the loop unless the others can be repeated.
+    fn write_now(&mut self, log: &Arc<SegmentLog>, writes: &[FileWrite]) -> usize {
+        let mut written = 0;
         for run in writes.chunk_by(|a, b| a.position + a.envelope.size() as u64 == b.position) {
             let envelopes = Vec::from_iter(run.iter().map(|write| write.envelope.clone()));
             if let Err(error) =
                 log.write_behind(&envelopes, run[0].position, self.limits.cache_bytes)
             {
-                return self.fail("write", self.path(segment), &error);
+                if may_pass(&error) {
+                    self.pause_writes(log.id, &error);
+                } else {
+                    self.fail("write", self.path(log.id), &error);
+                }
+                break;
             }
+            written += run.len();
         }
-        let fresh = UnsyncedWrites {
-            first_lsn: writes[0].lsn,
-            since: Instant::now(),
-            bytes: 0,
-        };
-        let bytes: usize = writes.iter().map(|write| write.envelope.size()).sum();
-        self.dirty.entry(segment).or_insert(fresh).bytes += bytes as u64;
-        self.logs.entry(segment).or_insert(log);
+        self.unsynced.note(log, &writes[..written], &self.limits);
+        written
     }
 
     fn take(&mut self, task: FileTask) {
         match task {
             FileTask::Begin => {
                 self.may_release = true;
+                self.done_through = self.done_through.max(self.replayed_through);
                 self.store_checkpoint();
             }
             FileTask::Close(closing) => self.closings.push_back(closing),
@@ -249,21 +258,26 @@ impl FileLoop {
                 let _ = done.send(outcome);
             }
             FileTask::Forget { lsn, segment } => {
-                self.let_go(segment);
-                if let Err(error) = self.folder.remove_copy(segment) {
-                    tracing::error!(%error, file = self.path(segment), "cannot delete a file");
-                    self.undeleted.push(segment);
-                }
-                (self.done_through, self.has_deleted) = (lsn, true);
+                self.delete(segment);
+                self.done_through = lsn;
             }
             FileTask::Write(..) | FileTask::Stop => unreachable!("`turn` handles these"),
         }
     }
 
+    fn delete(&mut self, segment: SegmentId) {
+        self.let_go(segment);
+        self.has_deleted = true;
+        if let Err(error) = self.folder.remove_copy(segment) {
+            tracing::error!(%error, file = self.path(segment), "cannot delete a file");
+            self.undeleted.push(segment);
+        }
+    }
+
     /// Forgets a file that needs nothing from the journal any more.
     fn let_go(&mut self, segment: SegmentId) {
-        self.dirty.remove(&segment);
-        self.logs.remove(&segment);
+        self.unsynced.remove(segment);
+        self.postponed.remove(segment);
         self.undeleted.retain(|other| *other != segment);
     }
 
@@ -280,7 +294,11 @@ impl FileLoop {
             return true;
         };
         let (segment, began) = (closing.log.id, Instant::now());
-        let outcome = closing.step();
+        let outcome = if self.postponed.has(segment) {
+            Ok(closing.retry_later())
+        } else {
+            closing.step()
+        };
         // However many segments roll together, closing takes at most half of the disk's time.
         self.close_at = Instant::now() + began.elapsed();
         match outcome {
@@ -297,29 +315,6 @@ impl FileLoop {
         true
     }
 
-    fn sync_one_if_due(&mut self) {
-        if self.failed || Instant::now() < self.sync_at {
-            return;
-        }
-        let age = Duration::from_millis(self.limits.sync_age_ms);
-        let due = |dirty: &UnsyncedWrites| {
-            dirty.bytes >= self.limits.sync_bytes || dirty.since.elapsed() >= age
-        };
-        let due = self.dirty.iter().filter(|(_, dirty)| due(dirty));
-        if let Some((&segment, _)) = due.min_by_key(|(_, dirty)| dirty.first_lsn) {
-            self.sync(segment);
-        }
-        self.release();
-        self.sync_at = Instant::now() + Duration::from_millis(self.limits.sync_pause_ms);
-    }
-
-    fn sync(&mut self, segment: SegmentId) {
-        self.dirty.remove(&segment);
-        if let Some(Err(error)) = self.logs.get(&segment).map(|log| log.sync()) {
-            self.fail("sync", self.path(segment), &error);
-        }
-    }
-
     /// Makes deletions durable, and releases the journal entries before the oldest unsynced write.
     fn release(&mut self) {
         if !self.failed
@@ -328,8 +323,12 @@ impl FileLoop {
         {
             self.fail("sync", "the folder segments".to_owned(), &error);
         }
-        let oldest_dirty = self.dirty.values().map(|dirty| dirty.first_lsn).min();
-        let needed = oldest_dirty.unwrap_or(self.done_through.next());
+        let oldest = self
+            .unsynced
+            .first_lsn()
+            .into_iter()
+            .chain(self.postponed.first_lsn());
+        let needed = oldest.min().unwrap_or(self.done_through.next());
         if self.may_release && !self.failed && needed.0 > self.checkpoint.journal_from {
             self.checkpoint.journal_from = needed.0;
             self.store_checkpoint();
@@ -339,22 +338,19 @@ impl FileLoop {
     fn store_checkpoint(&mut self) {
         match self.checkpoint.write(&*self.folder.disk) {
             Ok(()) => self.journal.release(Lsn(self.checkpoint.journal_from)),
+            // The next release tries again.
+            Err(error) if is_shortage(&error) => self.checkpoint.journal_from -= 1,
             Err(error) => self.fail("write", "segments/checkpoint".to_owned(), &error),
         }
     }
 
-    /// Frees the caches and file descriptors of segments that are decided and synced, and retries
-    /// failed deletions.
-    fn free_decided(&mut self) {
-        if Instant::now() < self.free_at {
+    fn retry_deletions(&mut self) {
+        if Instant::now() < self.delete_at {
             return;
         }
-        self.free_at = Instant::now() + FREE_EVERY;
+        self.delete_at = Instant::now() + DELETE_EVERY;
         self.has_deleted |= !self.undeleted.is_empty();
         self.undeleted
             .retain(|segment| self.folder.remove_copy(*segment).is_err());
-        let dirty = &self.dirty;
-        self.logs
-            .retain(|segment, log| dirty.contains_key(segment) || !log.free_decided(FREE_AFTER));
     }
 }

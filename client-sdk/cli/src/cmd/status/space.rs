@@ -1,0 +1,103 @@
+//! Finds the disks of members and nodes that are low or full, or fill within three days.
+
+use crate::units::{bytes_rough, span};
+use seam_wire::space::{WARN_WITHIN_S, largest_text};
+use seamlog::{NodeInfo, SpaceLevel, Status, TopicBytes};
+use serde::Serialize;
+use std::time::Duration;
+
+const REMEDY: &str = "to make room: remove other files, add a node, or run `seam topic alter NAME \
+                      --retention-bytes SIZE` or `seam topic delete NAME`; nothing needs a restart";
+
+#[derive(Debug, Serialize)]
+pub struct DiskWarning {
+    /// The name of the member or node.
+    pub name: String,
+    level: SpaceLevel,
+    free_bytes: u64,
+    /// Seconds until the disk is full at the present rate; `None` beyond three days.
+    full_in_s: Option<u64>,
+    /// Empty for a member.
+    largest_topics: Vec<TopicBytes>,
+}
+
+/// Returns the warnings for the `members`, and for those `nodes` that are not dead.
+pub fn disk_warnings<'a>(
+    members: impl IntoIterator<Item = &'a Status>,
+    nodes: impl IntoIterator<Item = &'a NodeInfo>,
+) -> Vec<DiskWarning> {
+    let is_soon = |seconds: &u64| *seconds <= WARN_WITHIN_S;
+    let members = members.into_iter().map(|member| DiskWarning {
+        name: member.name.clone(),
+        level: if member.disk_full {
+            SpaceLevel::Full
+        } else {
+            SpaceLevel::Ok
+        },
+        free_bytes: member.disk_free_bytes(),
+        full_in_s: member.disk_full_in_s.filter(is_soon),
+        largest_topics: Vec::new(),
+    });
+    let nodes = nodes.into_iter().filter(|node| node.state != "dead");
+    let nodes = nodes.map(|node| DiskWarning {
+        name: node.name.clone(),
+        level: node.space.level,
+        free_bytes: node.free_bytes,
+        full_in_s: node.space.full_in_s.filter(is_soon),
+        largest_topics: node.largest_topics.clone(),
+    });
+    members
+        .chain(nodes)
+        .filter(|disk| disk.level != SpaceLevel::Ok || disk.full_in_s.is_some())
+        .collect()
+}
+
+/// Returns a line for each warning, and then the remedy.
+pub fn lines(disks: &[DiskWarning]) -> impl Iterator<Item = String> {
+    let remedy = disks.first().map(|_| REMEDY.to_owned());
+    disks.iter().map(DiskWarning::line).chain(remedy)
+}
+
+impl DiskWarning {
+    pub fn is_full(&self) -> bool {
+        self.level == SpaceLevel::Full
+    }
+
+    fn line(&self) -> String {
+        let state = match self.level {
+            SpaceLevel::Ok => "filling",
+            SpaceLevel::Low => "low",
+            SpaceLevel::Full => "full",
+        };
+        let mut line = format!(
+            "{}: disk {state}, {} free",
+            self.name,
+            bytes_rough(self.free_bytes)
+        );
+        if let Some(left) = self.full_in_s.map(Duration::from_secs) {
+            line += &format!(", enough for {} at the present rate", span(left));
+        }
+        line + &largest_text(&self.largest_topics)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_disk_that_fills_within_three_days_is_named_with_its_largest_topics() {
+        let nodes = [600, WARN_WITHIN_S + 1].map(|seconds| {
+            let mut node = NodeInfo::default();
+            node.space.full_in_s = Some(seconds);
+            node.largest_topics.push(TopicBytes {
+                topic: "big".into(),
+                bytes: 1,
+            });
+            node
+        });
+        let lines = Vec::from_iter(lines(&disk_warnings([], &nodes)));
+        assert!(lines[0].contains("10 min at the present rate (largest topics: big 1"));
+        assert_eq!(lines[1..], [REMEDY]);
+    }
+}

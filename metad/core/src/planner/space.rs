@@ -1,0 +1,102 @@
+//! Keeps segments away from disks that are low or full (ADR 30). Each node judges its own disk.
+//!
+//! A full node still counts as usable, so that rolls and recoveries go on when all nodes are full.
+
+use super::{Context, Planner};
+use crate::Meta;
+use crate::placement::Fitness;
+use crate::state::records::SegmentRecord;
+use seam_wire::space::{SpaceLevel, TopicBytes, largest_text};
+use seam_wire::topic::TopicConfig;
+use seam_wire::{ErrorCode, NodeId, Tick, WireError};
+
+impl Planner {
+    /// Returns the level in the node's latest heartbeat; `Ok` before the first.
+    pub(super) fn space_level(&self, cx: Context<'_>, id: NodeId) -> SpaceLevel {
+        let beat = self.health(cx, id).heartbeat;
+        beat.map_or(SpaceLevel::Ok, |beat| beat.space.disk.level)
+    }
+
+    /// Returns the largest topics that the node has reported, with their names.
+    pub fn largest_topics(&self, now: Tick, meta: &Meta, id: NodeId) -> Vec<TopicBytes> {
+        let beat = self.health(Context { now, meta }, id).heartbeat;
+        let largest = beat
+            .into_iter()
+            .flat_map(|beat| beat.space.largest)
+            .flatten();
+        let named = |(topic, bytes)| {
+            Some(TopicBytes {
+                topic: meta.topic(topic)?.name,
+                bytes,
+            })
+        };
+        largest.filter_map(named).collect()
+    }
+
+    /// Returns the reachable nodes whose disk is full, each with a remark on its largest topics.
+    pub fn full_disks(&self, now: Tick, meta: &Meta) -> Vec<(NodeId, String)> {
+        let cx = Context { now, meta };
+        let is_full = |id: &&NodeId| {
+            self.space_level(cx, **id) == SpaceLevel::Full && self.is_reachable(cx, **id)
+        };
+        let describe = |id: &NodeId| (*id, largest_text(&self.largest_topics(now, meta, *id)));
+        meta.nodes.keys().filter(is_full).map(describe).collect()
+    }
+
+    /// Like [`Self::space_level`], but a node that is not usable has no room to offer.
+    fn offered_space(&self, cx: Context<'_>, id: NodeId) -> SpaceLevel {
+        if self.fitness(cx, id) == Fitness::Usable {
+            self.space_level(cx, id)
+        } else {
+            SpaceLevel::Full
+        }
+    }
+
+    /// Fails if full disks leave a new topic without an ack quorum.
+    pub(super) fn check_room_for_topic(
+        &self,
+        cx: Context<'_>,
+        config: &TopicConfig,
+    ) -> Result<(), WireError> {
+        let has_room = |id: &&NodeId| self.offered_space(cx, **id) != SpaceLevel::Full;
+        let full = self.full_disks(cx.now, cx.meta);
+        if full.is_empty() || cx.meta.nodes.keys().filter(has_room).count() >= config.quorum().ack {
+            return Ok(());
+        }
+        let (node, largest) = &full[0];
+        let detail = format!(
+            "disk full on {node}{largest}, and too few other nodes have room: see `seam status`"
+        );
+        Err(WireError::refused(ErrorCode::DiskFull, detail))
+    }
+
+    /// Returns whether a successor would have fewer full disks than `head`, or a primary that is no
+    /// longer full, or else fewer low disks. Each such roll is a gain, so they cannot go on
+    /// forever.
+    pub(super) fn has_more_room_elsewhere(&self, cx: Context<'_>, head: &SegmentRecord) -> bool {
+        let worst = head
+            .replicas
+            .iter()
+            .map(|id| self.space_level(cx, *id))
+            .max();
+        let is_better = |id: &NodeId| Some(self.offered_space(cx, *id)) < worst;
+        if worst == Some(SpaceLevel::Ok) || !cx.meta.nodes.keys().any(is_better) {
+            return false;
+        }
+        let lack = |nodes: &[NodeId]| {
+            let at = |level, nodes: &[NodeId]| {
+                nodes
+                    .iter()
+                    .filter(|id| self.offered_space(cx, **id) == level)
+                    .count()
+            };
+            (
+                at(SpaceLevel::Full, nodes),
+                at(SpaceLevel::Full, &nodes[..1]),
+                at(SpaceLevel::Low, nodes),
+            )
+        };
+        let placed = self.place_candidate(cx, cx.meta.config_of(head), &head.replicas, &[]);
+        placed.is_ok_and(|replicas| lack(&replicas) < lack(&head.replicas))
+    }
+}

@@ -1,0 +1,180 @@
+//! Tests the store's limits on simulated disks: the journal's size, open files and a full disk.
+
+#![allow(clippy::unwrap_used)]
+
+use super::*;
+use crate::node_loop::Inbox;
+use seam_journal::sim::SimDisk;
+
+use seam_wire::batch::{BatchBuilder, Compression, stamped};
+use seam_wire::meta::SegmentSpec;
+use seam_wire::msg::Decision;
+use seam_wire::topic::{AckMode, TopicConfig};
+use std::time::{Duration, Instant};
+use tokio::sync::mpsc;
+
+const JOURNAL_FILES: usize = 4;
+const OPEN_FILES: usize = 8;
+
+/// The data directory, the journal's directory and that of the segments.
+type Disks = [SimDisk; 3];
+
+/// Opens a store that syncs segment files only for the journal's sake.
+fn open(disks: &Disks) -> (Arc<Store>, Vec<RestoredReplica>) {
+    let limits = SegdLimits {
+        journal_file_bytes: 128 << 10,
+        journal_files: JOURNAL_FILES,
+        open_files: OPEN_FILES,
+        sync_age_ms: 3_600_000,
+        sync_pause_ms: 5,
+        write_step_ms: 1,
+        close_delay_ms: 0,
+        ..SegdLimits::default()
+    };
+    let [home, journal, segments] = disks.clone().map(Arc::new);
+    let folder = Folder::new(segments, "segments".into());
+    let (store, stored) = Store::open_on(home, journal, folder, &limits).unwrap();
+    store.begin().unwrap();
+    (store, stored.replicas)
+}
+
+fn spec(id: u64) -> SegmentSpec {
+    let config = TopicConfig {
+        ack: AckMode::Replicated,
+        ..TopicConfig::default()
+    };
+    SegmentSpec {
+        id: SegmentId(id),
+        config,
+        ..seam_golden::sample()
+    }
+}
+
+/// Queues a record of `bytes` at `offset`. Offset 0 creates the replica.
+fn append(store: &Store, id: u64, offset: u64, bytes: usize) {
+    let (base, next, mut writes) = (Offset(offset), Offset(offset + 1), Vec::new());
+    if offset == 0 {
+        let (start, table) = Default::default();
+        writes = vec![
+            Write::Header { spec: spec(id) },
+            Write::Start { start, table },
+        ];
+    }
+    let mut batch = BatchBuilder::new(Compression::None, None);
+    batch.push(1, None, Some(&vec![7; bytes]), &[]).unwrap();
+    let payload = stamped(batch.build().unwrap(), base).unwrap();
+    writes.push(Write::Records {
+        committed: base,
+        base,
+        next,
+        payload,
+    });
+    let (network, internal) = (mpsc::channel(1).0, mpsc::unbounded_channel().0);
+    let done = Arc::new(Completions::new(Inbox { network, internal }));
+    store
+        .persist(
+            Token(1),
+            SegmentId(id),
+            &writes,
+            io::Durability::Synced,
+            &done,
+        )
+        .unwrap();
+}
+
+#[track_caller]
+fn until(holds: impl Fn() -> bool) {
+    let began = Instant::now();
+    while !holds() {
+        assert!(began.elapsed().as_secs() < 60, "timed out");
+        std::thread::sleep(Duration::from_millis(2));
+    }
+}
+
+/// Returns a store with one record in each of the segments 1 and 2, and no byte free.
+fn full_store(disks: &Disks) -> Arc<Store> {
+    let (store, _) = open(disks);
+    append(&store, 1, 0, 30_000);
+    append(&store, 2, 0, 100);
+    until(|| store.unwritten_bytes() == 0 && store.journal.stats().files_ready == 2);
+    disks.iter().for_each(|disk| disk.leave_free(0));
+    store
+}
+
+#[test]
+fn many_busy_segments_need_few_journal_files_and_few_open_files() {
+    let disks = [1, 2, 3].map(SimDisk::new);
+    let (store, _) = open(&disks);
+    for offset in 0..4 {
+        (0..512).for_each(|id| append(&store, id, offset, 500));
+        until(|| store.unwritten_bytes() == 0);
+        let open = store
+            .logs_from(SegmentId(0))
+            .filter(|log| log.state.lock().file.is_some());
+        assert!(
+            open.count() < 4 * OPEN_FILES,
+            "the count may meet some files during their sync"
+        );
+        assert!(disks[1].list().unwrap().len() <= JOURNAL_FILES);
+    }
+    store.journal.fail("the power fails".to_owned());
+    store.shutdown(&BTreeSet::new());
+    disks.iter().for_each(SimDisk::power_cut);
+    let ends = open(&disks).1.into_iter().map(|it| it.state.durable_end.0);
+    assert_eq!(Vec::from_iter(ends), [4; 512]);
+}
+
+#[test]
+fn without_a_free_byte_records_stay_readable_through_restarts_and_reach_their_file_later() {
+    let disks = [1, 2, 3].map(SimDisk::new);
+    let mut store = full_store(&disks);
+    for offset in 1..8 {
+        append(&store, 2, offset, 100);
+        until(|| *store.out_of_space().borrow());
+        store.shutdown(&BTreeSet::new());
+        disks.iter().for_each(SimDisk::power_cut);
+        let replicas;
+        (store, replicas) = open(&disks);
+        assert!(replicas[1].state.tail_known, "the stop counts as clean");
+        assert_eq!(
+            store.read(SegmentId(2), Offset(1), 1 << 20).unwrap().1.0,
+            offset + 1
+        );
+    }
+    for (id, end) in [(1, 1), (2, 8)] {
+        let decision = Decision {
+            end: Offset(end),
+            next: SegmentId(9),
+        };
+        store.close(spec(id), Offset(0), decision, None);
+    }
+    append(&store, 3, 0, 100);
+    until(|| store.unwritten_bytes() == 0);
+    disks[2].leave_free(1 << 20);
+    until(|| !*store.out_of_space().borrow());
+    until(|| {
+        [1, 2]
+            .iter()
+            .all(|id| store.summary(SegmentId(*id)).is_some())
+    });
+    assert_eq!(store.read(SegmentId(2), Offset(0), 1 << 20).unwrap().1.0, 8);
+}
+
+#[test]
+fn a_deletion_and_a_stop_overtake_a_journal_that_has_no_room_left() {
+    for deletes in [true, false] {
+        let disks = [1, 2, 3].map(SimDisk::new);
+        let store = full_store(&disks);
+        (1..9).for_each(|offset| append(&store, 1, offset, 60_000));
+        append(&store, 2, 1, 100);
+        until(|| store.journal.usage().waits_for_file);
+        if deletes {
+            store.forget(SegmentId(1), None);
+            until(|| store.unwritten_bytes() == 0 && !*store.out_of_space().borrow());
+        }
+        store.shutdown(&BTreeSet::new());
+        assert_eq!(store.journal.failed().is_none(), deletes);
+        let ends = Vec::from_iter(open(&disks).1.iter().map(|it| it.state.durable_end.0));
+        assert_eq!(ends, if deletes { vec![2] } else { vec![6, 1] });
+    }
+}
