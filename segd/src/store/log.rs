@@ -17,6 +17,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use std::time::Instant;
 use tokio::sync::watch;
 
 /// What the core has published about a segment for its readers.
