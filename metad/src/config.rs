@@ -1,5 +1,6 @@
 //! The settings of one member, as read from `metad.toml`.
 
+mod check;
 mod etcd;
 
 pub use etcd::EtcdConfig;
@@ -298,8 +299,6 @@ pub(crate) mod tests {
         let settings = convert(with_etcd("")).await.unwrap();
         assert_eq!(settings.validate(), Ok(()));
         assert_eq!(settings.name, "metad-1");
-        let why = convert(with_etcd("cert = \"a.crt\"")).await.unwrap_err();
-        assert!(why.to_string().contains("cert and key"), "{why}");
     }
 
     #[test]

@@ -24,7 +24,6 @@ use seam_wire::identity::Lineage;
 /// another history than this member.
 pub async fn run(config: &MetadConfig, from_node: Option<String>) -> Result<()> {
     let tls = TlsMaterial::load(&config.tls)?;
-    crate::server::check_names(config, &tls)?;
     claim_folder(
         &config.data_dir,
         config.etcd.as_ref().map(|etcd| &*etcd.prefix),

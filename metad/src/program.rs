@@ -14,6 +14,9 @@ struct Args {
     /// This member's settings file (TOML). See docs/settings.md.
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
+    /// List all mistakes in the settings, and exit with 1 if there are any. Changes nothing.
+    #[arg(long)]
+    check_config: bool,
     /// After a majority of the members is lost for good: start a new log from the newest state that
     /// this member or any node has, and exit. Stop all members first. See docs/metad-members.md.
     #[arg(long)]
@@ -31,7 +34,11 @@ pub fn main() -> ExitCode {
 }
 
 fn run(args: Args) -> anyhow::Result<()> {
-    let config: MetadConfig = seam_transport::config::load_toml(&args.config)?;
+    let config: MetadConfig = seam_transport::config::load_settings(&args.config)?;
+    if args.check_config {
+        println!("{} has no mistakes", args.config.display());
+        return Ok(());
+    }
     tokio::runtime::Runtime::new()?.block_on(async {
         if args.found_again {
             seam_transport::install_default();

@@ -14,10 +14,10 @@ use seam_grpc::Release;
 use seam_grpc::admin_server::AdminServer;
 use seam_grpc::backups_server::BackupsServer;
 use seam_grpc::metadata_server::MetadataServer;
-use seam_transport::grpc::{ChannelError, GrpcError, GrpcServer, MAX_MESSAGE_BYTES, channel};
 use seam_transport::memory_limit::MemoryLimit;
+use seam_transport::grpc::{GrpcError, GrpcServer, MAX_MESSAGE_BYTES};
 use seam_transport::metrics::{MetricsServer, Registry, serve_metrics};
-use seam_transport::{CertWatch, Role, TlsError, TlsMaterial};
+use seam_transport::{CertWatch, TlsError, TlsMaterial};
 use seam_wire::members::MemberAddr;
 use std::io;
 use std::net::SocketAddr;
@@ -37,15 +37,6 @@ const HEALTH_EVERY: Duration = Duration::from_millis(250);
 pub enum StartError {
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// The certificate has another name than the settings, or is not a metad's.
-    #[error("the settings name this member {name}, its certificate {certificate}; make them agree")]
-    Name { name: String, certificate: String },
-    /// `[[members]]` has no entry with this member's id and name.
-    #[error("{name} is not the name of member {id} in [[members]]; make them agree")]
-    Member { id: u64, name: String },
-    /// The address of a member in `[[members]]` is invalid.
-    #[error(transparent)]
-    Address(#[from] ChannelError),
     #[error(transparent)]
     Grpc(#[from] GrpcError),
     /// The embedded Raft log could not start.
@@ -56,9 +47,6 @@ pub enum StartError {
     Etcd(#[from] metad_etcd::StartError),
     #[error("[etcd] needs a metad built with the feature `etcd`; rebuild it, or remove [etcd]")]
     BuiltWithoutEtcd,
-    /// Only one of two settings that belong together is given. The fields are their names.
-    #[error("[etcd] has one of {0} and {1}; give both or none")]
-    Half(&'static str, &'static str),
     #[error("the password file {path}: {source}")]
     Password { path: PathBuf, source: io::Error },
     /// The data directory cannot be used, or belongs to another kind of log or another etcd prefix.
@@ -88,24 +76,12 @@ pub struct Metad {
     _metrics: Option<MetricsServer>,
 }
 
-/// Checks that the member's name agrees with its certificate and with its entry in `[[members]]`.
-pub fn check_names(config: &MetadConfig, tls: &TlsMaterial) -> Result<(), StartError> {
-    let (id, name, identity) = (config.id, config.name.clone(), tls.identity());
-    if !identity.has_name(&name) || identity.role != Role::Metad {
-        let certificate = identity.to_string();
-        return Err(StartError::Name { name, certificate });
-    }
-    if !config.members.iter().any(|m| m.id == id && m.name == name) {
-        return Err(StartError::Member { id, name });
-    }
-    Ok(())
-}
-
 impl Metad {
     /// Opens the log and starts serving. Does not wait until a leader is elected.
     ///
     /// # Errors
-    /// Fails if the settings, certificates, addresses or data directory cannot be used.
+    /// Fails if the certificates, addresses or data directory cannot be used. The caller must have
+    /// checked the settings.
     pub async fn start(config: MetadConfig) -> Result<Metad, StartError> {
         Metad::start_as(config, Release::this()).await
     }
@@ -133,11 +109,6 @@ impl Metad {
         open_log: impl AsyncFnOnce(Box<dyn StateMachine>, TlsMaterial) -> Result<Log, StartError>,
     ) -> Result<Metad, StartError> {
         let tls = TlsMaterial::load(&config.tls)?;
-        check_names(config, &tls)?;
-        // Report a bad address now, not when the member is first dialed.
-        for member in &config.members {
-            drop(channel(&member.addr, &member.name, &tls, &config.grpc)?);
-        }
         let server = GrpcServer::bind(config.listen, &tls, config.grpc.clone()).await?;
         let addr = server.local_addr().map_err(StartError::Metrics)?;
         let failures = server.failures();

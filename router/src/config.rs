@@ -1,6 +1,8 @@
 //! The settings in `router.toml`, with their defaults and bounds.
 
 use router_core::{ForwarderSettings, RelaySettings};
+use seam_transport::Role;
+use seam_transport::config::{Mistakes, Settings};
 use seam_transport::grpc::GrpcConfig;
 use seam_transport::meta_client::MetaMember;
 use seam_transport::quic::QuicConfig;
@@ -159,35 +161,35 @@ impl RouterLimits {
     }
 }
 
-impl RouterConfig {
-    /// Checks that the name is not empty and that the limits are within their bounds. The error
-    /// names the first bad setting.
-    pub fn validate(&self) -> anyhow::Result<()> {
-        anyhow::ensure!(
-            !self.name.is_empty(),
-            "name is empty; use the one in the certificate, like \"router-1\""
-        );
+impl Settings for RouterConfig {
+    const EXAMPLE: &'static str = r#"
+        name = "router-1"
+        listen = "0.0.0.0:7000"
+        metrics_listen = "10.0.0.1:7200"
+        metad = [{ name = "metad-1", addr = "10.0.0.1:7101" }]
+        tls = { ca = "ca.crt", cert = "router-1.crt", key = "router-1.key" }
+    "#;
+
+    fn check(&self, mistakes: &mut Mistakes) {
+        mistakes.listen("listen", self.listen);
+        mistakes.listen("metrics_listen", self.metrics_listen);
+        mistakes.tls(&self.tls, &self.name, Role::Router);
+        mistakes.metad(&self.metad);
+        mistakes.quic(&self.quic);
+        mistakes.grpc(&self.grpc);
         let limits = &self.limits;
-        let check = |name: &str, value: u64, bounds: std::ops::RangeInclusive<u64>| {
-            anyhow::ensure!(
-                bounds.contains(&value),
-                "limits.{name} = {value} must lie in {bounds:?}"
-            );
-            Ok(())
-        };
-        let positive = |name, value| check(name, value, 1..=1 << 40);
-        let (batch, window) = (limits.max_batch_bytes as u64, limits.tail_window_bytes);
+        let (batch, window) = (limits.max_batch_bytes, limits.tail_window_bytes);
         let (batches, bytes) = (limits.range_inflight_batches, limits.memory_bytes);
-        check("max_batch_bytes", batch, 1..=MAX_BATCH_BYTES as u64)?;
-        check("memory_bytes", bytes as u64, 64 << 20..=1 << 50)?;
-        check("tail_window_bytes", window, 64 << 10..=1 << 30)?;
-        positive("range_inflight_batches", batches as u64)?;
-        positive("client_acks", limits.client_acks as u64)?;
-        positive("append_deadline_ms", limits.append_deadline_ms)?;
-        positive("node_wait_ms", limits.node_wait_ms)?;
-        positive("query_ms", limits.query_ms)?;
-        positive("tails", limits.tails as u64)?;
-        positive("tail_stall_ms", limits.tail_stall_ms)?;
-        positive("tail_silence_ms", limits.tail_silence_ms)
+        mistakes.within("limits.max_batch_bytes", batch, 1..=MAX_BATCH_BYTES);
+        mistakes.within("limits.memory_bytes", bytes, 64 << 20..=1 << 50);
+        mistakes.within("limits.tail_window_bytes", window, 64 << 10..=1 << 30);
+        mistakes.positive("limits.range_inflight_batches", batches as u64);
+        mistakes.positive("limits.client_acks", limits.client_acks as u64);
+        mistakes.positive("limits.append_deadline_ms", limits.append_deadline_ms);
+        mistakes.positive("limits.node_wait_ms", limits.node_wait_ms);
+        mistakes.positive("limits.query_ms", limits.query_ms);
+        mistakes.positive("limits.tails", limits.tails as u64);
+        mistakes.positive("limits.tail_stall_ms", limits.tail_stall_ms);
+        mistakes.positive("limits.tail_silence_ms", limits.tail_silence_ms);
     }
 }

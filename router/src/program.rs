@@ -13,14 +13,21 @@ struct Args {
     /// The router's settings, in TOML. docs/settings.md explains them.
     #[arg(long, value_name = "FILE")]
     config: std::path::PathBuf,
+    /// List all mistakes in the settings, and exit with 1 if there are any. Changes nothing.
+    #[arg(long)]
+    check_config: bool,
 }
 
 /// Parses the command line and runs a router until SIGTERM or SIGINT.
 #[tokio::main]
 pub async fn main() -> anyhow::Result<()> {
-    let config: RouterConfig = seam_transport::config::load_toml(Args::parse().config)?;
-    let (telemetry, stop) =
-        seam_transport::service::init("router", &config.name, seam_transport::service::STOP_LIMIT)?;
+    let args = Args::parse();
+    let config: RouterConfig = seam_transport::config::load_settings(&args.config)?;
+    if args.check_config {
+        println!("{} has no mistakes", args.config.display());
+        return Ok(());
+    }
+    let (telemetry, stop) = seam_transport::service::init("router", &config.name, seam_transport::service::STOP_LIMIT)?;
     let failure = format!("{} cannot start", config.name);
     let server = Server::start(config).await.context(failure)?;
     let start_again = tokio::select! {

@@ -73,7 +73,6 @@ impl Server {
         tls: TlsMaterial,
         updates: impl Stream<Item = MetaUpdate> + Send + Unpin + 'static,
     ) -> anyhow::Result<Server> {
-        config.validate()?;
         let RouterConfig { quic, limits, .. } = &config;
         let endpoint = quic::endpoint(config.listen, &tls, quic)?;
         let tail_quic = quic.with_independent_streams(limits.tail_window_bytes);

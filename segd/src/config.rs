@@ -1,5 +1,7 @@
 //! The settings of a node, as read from `segd.toml`.
 
+mod check;
+
 use seam_transport::grpc::GrpcConfig;
 use seam_transport::meta_client::MetaMember;
 use seam_transport::quic::QuicConfig;
@@ -20,7 +22,8 @@ pub struct SegdConfig {
     /// The UDP address (`ip:port`) on which the node accepts QUIC connections from routers and
     /// other nodes.
     pub listen: SocketAddr,
-    /// The address (`host:port`) that other processes dial. If unset, they dial `listen`.
+    /// The address (`host:port`) that other processes dial. If unset, they dial `listen`, which
+    /// must then not be 0.0.0.0.
     pub advertise: Option<String>,
     /// The node's failure domain, such as a rack. metad places a segment's replicas in different
     /// zones when there are enough of them.
@@ -203,32 +206,5 @@ impl SegdConfig {
     /// Returns the address that other processes dial.
     pub fn advertised(&self) -> String {
         self.advertise.clone().unwrap_or(self.listen.to_string())
-    }
-
-    /// Checks that `name` matches `id`, `metad` is not empty, and repairs can make progress.
-    pub fn validate(&self) -> anyhow::Result<()> {
-        let SegdConfig { name, id, .. } = self;
-        anyhow::ensure!(
-            *name == format!("segd-{id}"),
-            "name = {name:?} does not match id = {id}; use \"segd-{id}\", as in the certificate"
-        );
-        anyhow::ensure!(
-            !self.metad.is_empty(),
-            "the settings name no [[metad]] member; list all members"
-        );
-        let limits = &self.limits;
-        anyhow::ensure!(
-            limits.repair_bytes_per_s >= 1024,
-            "limits.repair_bytes_per_s must be at least 1024"
-        );
-        anyhow::ensure!(
-            (1..=256).contains(&limits.repair_parallel),
-            "limits.repair_parallel must be 1 to 256"
-        );
-        anyhow::ensure!(
-            limits.repair_timeout_ms > 0,
-            "limits.repair_timeout_ms must not be 0"
-        );
-        Ok(())
     }
 }

@@ -3,7 +3,7 @@
 use crate::{Exit, SegdConfig, Server};
 use anyhow::Context;
 use clap::Parser;
-use seam_transport::config::load_toml;
+use seam_transport::config::load_settings;
 use std::path::PathBuf;
 
 /// A Seamlog storage node. It stores replicas of segments, and serves appends and reads over QUIC.
@@ -17,6 +17,9 @@ struct Args {
     /// [[metad]].
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
+    /// List all mistakes in the settings, and exit with 1 if there are any. Changes nothing.
+    #[arg(long)]
+    check_config: bool,
     /// Start with an empty journal if the journal is missing or damaged. This gives up the node's
     /// replicas of open segments, so ask `seam nodes check NODE --for wipe` first.
     #[arg(long)]
@@ -28,7 +31,11 @@ struct Args {
 #[tokio::main]
 pub async fn main() -> anyhow::Result<()> {
     let args = Args::parse();
-    let mut config: SegdConfig = load_toml(&args.config)?;
+    let mut config: SegdConfig = load_settings(&args.config)?;
+    if args.check_config {
+        println!("{} has no mistakes", args.config.display());
+        return Ok(());
+    }
     config.without_journal |= args.without_journal;
     let stop_limit = std::time::Duration::from_millis(config.limits.stop_ms);
     let (telemetry, stop) = seam_transport::service::init("segd", &config.name, stop_limit)?;

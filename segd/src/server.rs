@@ -16,7 +16,6 @@ use crate::status;
 use crate::store::Store;
 use crate::traces::NodeTraces;
 use anyhow::Context;
-use seam_transport::Role;
 use seam_transport::clock::Clock;
 use seam_transport::memory_limit::MemoryLimit;
 use seam_transport::meta_client::MetaClient;
@@ -58,8 +57,8 @@ pub struct Server {
 
 impl Server {
     /// Reads the data directory, stores a new incarnation, binds the sockets and starts the node's
-    /// tasks. Waits for metad only if the journal is damaged. Fails if the settings are invalid or
-    /// do not match the certificate.
+    /// tasks. Waits for metad only if the journal is damaged. The caller must have checked the
+    /// settings.
     pub async fn start(config: SegdConfig) -> anyhow::Result<Server> {
         let settings = config.limits.core();
         Server::start_with(config, settings).await
@@ -67,17 +66,7 @@ impl Server {
 
     /// Like [`Server::start`], with other timeouts and buffer sizes for the core.
     pub async fn start_with(config: SegdConfig, settings: NodeSettings) -> anyhow::Result<Server> {
-        config.validate()?;
         let tls = TlsMaterial::load(&config.tls)?;
-        let identity = tls.identity();
-        anyhow::ensure!(
-            crate::listen::node_of(&identity).is_some()
-                && identity.has_name(&config.name)
-                && identity.role == Role::Segd,
-            "this is {} by its settings and {identity} by its certificate; the certificate needs \
-             this name, the role segd and no other node's name",
-            config.name
-        );
         let client = MetaClient::new(&config.metad, &tls, &config.grpc, Default::default())?;
         let DataDir {
             store,

@@ -24,10 +24,10 @@ async fn a_certificate_of_another_name_and_a_newer_folder_are_refused_at_the_sta
         tls.key
     );
     let config: SegdConfig = toml::from_str(&settings).unwrap();
-    let why = Server::start(config.clone())
-        .await
-        .err()
-        .unwrap()
+    let file = dir.path().join("segd.toml");
+    std::fs::write(&file, settings).unwrap();
+    let why = seam_transport::config::load_settings::<SegdConfig>(&file)
+        .unwrap_err()
         .to_string();
     assert!(why.contains("segd-1") && why.contains("segd-9"), "{why}");
 

@@ -1,6 +1,6 @@
 //! The top level of the command line: the subcommands, the global flags and their help.
 
-use crate::cmd::{
+use crate::cmd::{cluster, 
     completion, consume, group, metad, nodes, observe, produce, range, roll, status, topic,
 };
 use crate::dev;
@@ -75,6 +75,9 @@ pub enum CliCommand {
     /// List, add or remove the members of metad.
     #[command(subcommand)]
     Metad(metad::MetadCommand),
+    /// Finish an upgrade.
+    #[command(subcommand)]
+    Cluster(cluster::ClusterCommand),
     /// Run a cluster of real processes on this machine.
     Dev(dev::DevArgs),
     /// Print completions for a shell.

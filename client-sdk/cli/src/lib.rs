@@ -84,6 +84,7 @@ async fn run(cli: Cli) -> Result<()> {
         CliCommand::Range(range) => range.run(global, &mut out).await,
         CliCommand::Nodes(nodes) => nodes.run(global, &mut out).await,
         CliCommand::Metad(metad) => metad.run(global, &mut out).await,
+        CliCommand::Cluster(cluster) => cluster.run(global, &mut out).await,
         CliCommand::Dev(dev) => dev::run(dev, &mut out).await,
         CliCommand::DevRelay(relay) => lab::relay::run(&relay.config).await,
         CliCommand::DevExec(exec) => lab::daemonize(&exec.pid_file, &exec.command),

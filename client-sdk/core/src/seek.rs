@@ -1,8 +1,8 @@
-//! Finds a timestamp in a range by binary search. There is no time index: the caller reads single
-//! batches, and each batch's header has the largest timestamp in it.
+//! Finds a time in a range by binary search. There is no time index: the caller reads single
+//! batches, and each batch's header says by when it had arrived.
 //!
-//! If timestamps rise, the search finds the first batch that reaches the target. Otherwise it finds
-//! some batch that reaches the target while the batch before it does not.
+//! The search skips offsets only up to a batch that arrived before the target, and all earlier ones
+//! arrived before that. So a header that names too late a time can only make the result earlier.
 
 use seam_wire::Offset;
 use std::ops::Range;
@@ -12,15 +12,14 @@ use std::ops::Range;
 pub enum SeekStep {
     /// Read the batch that holds this offset and call [`Seek::narrow`].
     Read(Offset),
-    /// The record is at or after this offset, in the same batch. If no batch reaches the target,
-    /// this is the end of the searched offsets.
+    /// All records before this offset arrived before the target.
     Found(Offset),
 }
 
 /// The state of one search.
 #[derive(Clone, Debug)]
 pub struct Seek {
-    /// The timestamp to find, in milliseconds since the Unix epoch.
+    /// The time to find, in milliseconds since the Unix epoch.
     pub target_ms: i64,
     /// The offsets that are still to be searched.
     pub offsets: Range<Offset>,
@@ -36,11 +35,11 @@ impl Seek {
         SeekStep::Read(Offset(start.0.midpoint(end.0)))
     }
 
-    /// Narrows the search to the offsets before `batch` if its largest timestamp reaches the
+    /// Narrows the search to the offsets before `batch` if its arrival reaches the
     /// target, and otherwise to those after it.
-    pub fn narrow(&mut self, batch: Range<Offset>, max_timestamp_ms: i64) {
+    pub fn narrow(&mut self, batch: Range<Offset>, arrived_by_ms: i64) {
         let Range { start, end } = self.offsets;
-        if max_timestamp_ms >= self.target_ms {
+        if arrived_by_ms >= self.target_ms {
             self.offsets.end = batch.start.clamp(start, end);
         } else {
             self.offsets.start = batch.end.clamp(start, end);
@@ -57,14 +56,12 @@ mod tests {
         #[test]
         fn finds_the_batch_that_reaches_the_target(
             batches in prop::collection::vec(prop::collection::vec(0..50i64, 1..6), 0..40),
-            in_order: bool,
+            late_batches in prop::collection::vec(0..40usize, 0..4),
             target_ms in 0..52i64,
             earliest in 0..8usize,
         ) {
             let mut times = batches.concat();
-            if in_order {
-                times.sort_unstable();
-            }
+            times.sort_unstable();
             let mut bounds = vec![0];
             batches.iter().for_each(|batch| bounds.push(bounds.last().unwrap() + batch.len()));
             let batch_of = |at: usize| bounds.partition_point(|bound| *bound <= at) - 1;
@@ -79,12 +76,13 @@ mod tests {
                 };
                 reads += 1;
                 let batch = bounds[index]..bounds[index + 1];
-                seek.narrow(offsets(batch.clone()), *times[batch].iter().max().unwrap());
+                let error_ms = if late_batches.contains(&index) { 1000 } else { 0 };
+                seek.narrow(offsets(batch.clone()), times[batch.end - 1] + error_ms);
             };
             prop_assert!(reads <= 9, "{reads} reads for {end} records");
-            prop_assert!((earliest..=end).contains(&found));
-            if in_order {
-                let first = (earliest..end).find(|at| times[*at] >= target_ms).unwrap_or(end);
+            let first = (earliest..end).find(|at| times[*at] >= target_ms).unwrap_or(end);
+            prop_assert!((earliest..=first).contains(&found));
+            if late_batches.is_empty() {
                 prop_assert_eq!(found, bounds[batch_of(first)].max(earliest));
             }
         }

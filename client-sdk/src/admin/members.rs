@@ -1,4 +1,4 @@
-//! Lists, adds and removes the members of metad.
+//! Lists, adds and removes the members of metad, and finishes upgrades.
 
 use super::{Admin, change_error};
 use crate::error::Error;
@@ -46,6 +46,14 @@ impl Admin {
             MembersRequest::Remove(name.to_owned()),
         )
         .await
+    }
+
+    /// Raises the cluster's format level to the newest that its processes know, and returns it. A
+    /// release that does not know the level cannot start afterwards. Fails while a member or a live
+    /// node does not answer, or any process runs such a release.
+    pub async fn finish_upgrade(&self) -> Result<u32, Error> {
+        let answer = self.meta().admin(AdminRequest::FinishUpgrade).await;
+        answer.map_err(|error| change_error("finish the upgrade", error))
     }
 
     async fn change_members(&self, what: &str, change: MembersRequest) -> Result<(), Error> {

@@ -19,10 +19,9 @@ pub enum ReadFrom {
     Offset(Offset),
     /// This many offsets before the end of each range, but not before the log start.
     Last(u64),
-    /// The first record with this timestamp or a later one, in milliseconds since the Unix epoch,
-    /// or the end if there is none. The consumer runs a binary search in each range. Producers set
-    /// the timestamps; if those are out of order, it finds some record that reaches the timestamp
-    /// while the whole batch before it does not.
+    /// The first record that reached the cluster at this time or later, in milliseconds since the
+    /// Unix epoch. Records of about a second before may come too. The timestamps that producers
+    /// gave to their records do not count.
     Timestamp(i64),
 }
 

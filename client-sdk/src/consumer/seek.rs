@@ -1,13 +1,13 @@
 //! Turns a [`ReadFrom`] into an offset: asks a router for the range's ends, or searches for a
 //! timestamp by reading single batches. `range` is always an index in the topic.
 
+use super::ReadFrom;
 use super::range::{RangeReader, ReadEvent};
 use super::topic::TopicSource;
-use super::{BatchCursor, ReadFrom};
 use crate::client::Offsets;
 use client_core::seek::{Seek, SeekStep};
 use client_core::tail::TailFailure;
-use seam_wire::batch::BatchHeader;
+use seam_wire::batch::{BatchHeader, arrived_by_ms};
 use seam_wire::msg::TailFrom;
 use seam_wire::{ErrorCode, Offset, WireError};
 use std::ops::Range;
@@ -36,9 +36,9 @@ fn last(ends: Offsets, count: u64) -> Offset {
     Offset(ends.latest.0.saturating_sub(count)).max(ends.earliest)
 }
 
-/// The offsets of a batch together with the gap entries before it, its largest timestamp, and its
-/// records. Gap entries at the end of the range have the timestamp `i64::MAX` and no records.
-type ProbedBatch = (Range<Offset>, i64, Option<BatchCursor>);
+/// The offsets of a batch together with the gap entries before it, and by when it had arrived. Gap
+/// entries at the end of the range have the time `i64::MAX`.
+type ProbedBatch = (Range<Offset>, i64);
 
 /// Looks offsets up in one range.
 struct Locator<'s> {
@@ -62,7 +62,8 @@ impl Locator<'_> {
         }
     }
 
-    /// Returns the offset of the first record at or after `target_ms`, or the end of the range.
+    /// Returns the offset of the first batch that may have arrived at `target_ms` or later, or the
+    /// end of the range.
     async fn search(&self, target_ms: i64) -> Result<Offset, WireError> {
         use ErrorCode::{OffsetOutOfRange, Trimmed};
         let mut ends = self.ends().await?;
@@ -86,19 +87,10 @@ impl Locator<'_> {
         loop {
             match seek.step() {
                 SeekStep::Read(at) => {
-                    let (offsets, max_timestamp_ms, _) = self.probe(at..end).await?;
-                    seek.narrow(offsets, max_timestamp_ms);
+                    let (offsets, arrived_ms) = self.probe(at..end).await?;
+                    seek.narrow(offsets, arrived_ms);
                 }
-                SeekStep::Found(at) if at >= end => return Ok(at),
-                SeekStep::Found(at) => {
-                    let (offsets, _, chunk) = self.probe(at..end).await?;
-                    let mut records = chunk.into_iter().flatten();
-                    match records.find(|record| record.timestamp_ms >= target_ms) {
-                        Some(record) => return Ok(record.offset),
-                        // The batch's late records lie below the searched offsets.
-                        None => seek.offsets = offsets.end..end,
-                    }
-                }
+                SeekStep::Found(at) => return Ok(at),
             }
         }
     }
@@ -119,10 +111,10 @@ impl Locator<'_> {
                 ReadEvent::Chunk(chunk) => {
                     let header = BatchHeader::parse(&chunk.batch.bytes)?;
                     let offsets = gap_start.unwrap_or(header.base_offset)..header.next_offset();
-                    return Ok((offsets, header.max_timestamp_ms, Some(chunk)));
+                    return Ok((offsets, arrived_by_ms(&chunk.batch.bytes)));
                 }
                 ReadEvent::Lost { from, next } if next >= within.end => {
-                    return Ok((gap_start.unwrap_or(from)..next, i64::MAX, None));
+                    return Ok((gap_start.unwrap_or(from)..next, i64::MAX));
                 }
                 ReadEvent::Lost { from, .. } => gap_start = gap_start.or(Some(from)),
                 ReadEvent::Opened(_) => {}

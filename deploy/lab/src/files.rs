@@ -12,7 +12,10 @@ impl Lab {
     /// Returns a handle to the cluster in `dir`, which need not exist yet.
     pub fn at(dir: &Path) -> Result<Self> {
         let root = std::path::absolute(dir).context(cannot("resolve", dir))?;
-        Ok(Lab { root })
+        Ok(Lab {
+            root,
+            programs: None,
+        })
     }
 
     /// The cluster's directory, as an absolute path.

@@ -67,6 +67,8 @@ use std::time::{Duration, Instant};
 pub struct Lab {
     /// The cluster's directory, as an absolute path.
     root: std::path::PathBuf,
+    /// The folder from which this handle starts services; `None` for [`program_dir`].
+    programs: Option<std::path::PathBuf>,
 }
 
 /// Blocks until `condition` holds, polling it every 2 to 50 ms. Returns `false` on timeout.

@@ -68,6 +68,23 @@ pub struct Process {
 }
 
 impl Lab {
+    /// Returns a handle that starts metad, segd and routers from the folder `programs`, such as
+    /// that of another release. Fails if the folder lacks one of them.
+    pub fn with_programs(&self, programs: &Path) -> Result<Lab> {
+        for path in ["metad", "segd", "router"].map(|name| programs.join(name)) {
+            ensure!(
+                path.is_file(),
+                "{} is missing: name a folder such as target/release",
+                path.display()
+            );
+        }
+        let programs = Some(std::path::absolute(programs)?);
+        Ok(Lab {
+            programs,
+            ..self.clone()
+        })
+    }
+
     /// Returns every process, disks and relay included, in start order.
     pub fn processes(&self) -> Result<Vec<Process>> {
         let topology = self.topology()?;
@@ -210,9 +227,10 @@ impl Process {
             let pid = disk.pid()?.context(disk.not_running())?;
             command.args(["nsenter", &format!("--mount=/proc/{pid}/ns/mnt")]);
         }
-        match self.service {
-            Some(_) => command.arg(program(self.role)?),
-            None => command.arg(program("seam")?).arg("dev-relay"),
+        match (&self.service, &lab.programs) {
+            (Some(_), Some(dir)) => command.arg(dir.join(self.role.to_string())),
+            (Some(_), None) => command.arg(program(self.role)?),
+            (None, _) => command.arg(program("seam")?).arg("dev-relay"),
         };
         command.arg("--config").arg(lab.config_file(name));
         Ok(None)

@@ -44,23 +44,16 @@ fn default_lease_s() -> u64 {
 #[cfg(feature = "etcd")]
 impl EtcdConfig {
     /// Reads the password file, and returns the settings of the etcd log for the member `config`.
-    /// Fails if that file is unreadable, or if a setting lacks another that it needs.
+    /// Fails if that file is unreadable.
     pub(crate) async fn settings(&self, config: &MetadConfig) -> Result<EtcdSettings, StartError> {
         let user = match (self.user.clone(), self.password_file.clone()) {
             (Some(user), Some(path)) => match tokio::fs::read_to_string(&path).await {
                 Ok(password) => Some((user, password.trim_end_matches(['\r', '\n']).to_owned())),
                 Err(source) => return Err(StartError::Password { path, source }),
             },
-            (None, None) => None,
-            _ => return Err(StartError::Half("user", "password_file")),
+            _ => None,
         };
-        if self.cert.is_some() != self.key.is_some() {
-            return Err(StartError::Half("cert", "key"));
-        }
         let (ca, client) = (self.ca.clone(), self.cert.clone().zip(self.key.clone()));
-        if client.is_some() && ca.is_none() {
-            return Err(StartError::Half("cert", "ca"));
-        }
         Ok(EtcdSettings {
             name: config.name.clone(),
             endpoints: self.endpoints.clone(),

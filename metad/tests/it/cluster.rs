@@ -40,6 +40,8 @@ pub struct Cluster {
     pub repair: metad_core::RepairSettings,
     /// The encoded inventory in each heartbeat of fake nodes that start from now on.
     pub inventory: bytes::Bytes,
+    /// What the members and clients that start from now on claim to run.
+    pub release: seam_grpc::Release,
     /// `None` for a member that is not running.
     pub members: Vec<Option<Metad>>,
 }
@@ -75,6 +77,7 @@ impl Cluster {
             suspect_ms: 20_000,
             ready_timeout_ms: TimingConfig::default().ready_timeout_ms,
             repair: Default::default(),
+            release: seam_grpc::Release::this(),
             inventory: Default::default(),
             members,
         }
@@ -144,7 +147,7 @@ impl Cluster {
         let started = Instant::now();
         // A killed member releases its port and directory a moment later.
         loop {
-            match Metad::start(self.settings(at)).await {
+            match Metad::start_as(self.settings(at), self.release.clone()).await {
                 Ok(member) => {
                     self.members[at] = Some(member);
                     return;
@@ -238,6 +241,8 @@ impl Cluster {
         let config = MetaClientConfig {
             call_timeout_ms: TIMEOUT.as_millis() as u64,
             stall_ms: 2000,
+            release: self.release.clone(),
+
             ..MetaClientConfig::default()
         };
         let (members, tls) = (self.member_list(), self.tls(name, role));

@@ -13,4 +13,5 @@ mod roles;
 mod rolls;
 mod sessions;
 mod speed;
+mod upgrade;
 mod watching;

@@ -1,6 +1,6 @@
 //! `seam consume`: prints a topic's records, one per line.
 
-use super::position::{POSITION_HELP, parse_position};
+use super::position::{POSITION_HELP, Position, parse_position};
 use super::record_view::print;
 use crate::args::Global;
 use crate::cmd::consume_group;
@@ -11,7 +11,7 @@ use crate::units::parse_duration;
 use anyhow::{Result, ensure};
 use clap::Args;
 use futures::FutureExt;
-use seamlog::{Client, ReadFrom};
+use seamlog::Client;
 
 /// Print a topic's records, one per line.
 #[derive(Clone, Debug, Args)]
@@ -33,7 +33,7 @@ pub struct Consume {
     /// Where to start reading.
     #[arg(long, value_name = "WHERE", value_parser = parse_position, allow_hyphen_values = true)]
     #[arg(default_value = "earliest", help = format!("Where to start: {POSITION_HELP}"))]
-    pub from: ReadFrom,
+    pub from: Position,
     /// Stop after this number of records.
     #[arg(long, value_name = "N")]
     pub count: Option<u64>,
@@ -84,7 +84,7 @@ impl Consume {
             return consume_group::run(client, group, self, out).await;
         }
         let builder = client.consumer(&self.topic);
-        let mut builder = builder.from(self.from).follow(self.follow);
+        let mut builder = builder.from(self.from.resolve(client).await).follow(self.follow);
         if let Some(range) = self.range {
             builder = builder.range(range);
         }

@@ -1,6 +1,6 @@
 //! `seam group`: lists, describes, resets and deletes consumer groups.
 
-use super::position::{POSITION_HELP, parse_position};
+use super::position::{POSITION_HELP, Position, parse_position};
 use crate::args::Global;
 use crate::consent::Consent;
 use crate::output::{Out, or_dash};
@@ -8,7 +8,7 @@ use crate::session;
 use anyhow::Result;
 use clap::Subcommand;
 use lab::{activity, reach::Tier};
-use seamlog::{GroupInfo, GroupMember, GroupRange, ReadFrom, ResetTo};
+use seamlog::{GroupInfo, GroupMember, GroupRange, ResetTo};
 use serde_json::json;
 use std::collections::BTreeMap;
 
@@ -46,7 +46,7 @@ waits until its session times out.")]
         /// The new position of the group.
         #[arg(long, value_name = "WHERE", value_parser = parse_position)]
         #[arg(help = format!("The new position: {POSITION_HELP}"))]
-        to: ReadFrom,
+        to: Position,
         /// Move only this range; may be repeated. By default all ranges move.
         #[arg(long, value_name = "INDEX")]
         range: Vec<u32>,
@@ -111,6 +111,7 @@ impl GroupCommand {
                     .flat_map(|it| it.ranges);
                 let before =
                     BTreeMap::from_iter(before.filter_map(|it| Some((it.range, it.committed?))));
+let to = to.resolve(&client).await;
                 let moved = groups.reset(&group, &topic, ResetTo(to), &range, force);
                 let moved = BTreeMap::from_iter(moved.await?);
                 if out.is_json() {

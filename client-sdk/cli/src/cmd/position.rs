@@ -3,25 +3,59 @@
 use crate::timestamp::{self, is_digits};
 use crate::units;
 use anyhow::{Context, Result};
-use seamlog::{Offset, ReadFrom};
+use seamlog::{Client, Offset, ReadFrom};
+use std::time::Duration;
 
 /// The accepted forms, for help and error texts.
 pub const POSITION_HELP: &str = "earliest, latest, an offset (5000), the last records of each \
     range (-10), a time ago (1h), or a timestamp (2026-11-29T12:00:00Z, 1795953600000ms)";
 
+/// How long a command waits for the cluster's time. Reading must work without metad.
+const TIME_WAIT: Duration = Duration::from_secs(3);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Position {
+    At(ReadFrom),
+    /// This many milliseconds before now.
+    Ago(u64),
+}
+
+impl Position {
+    /// Counts a time ago from the cluster's time, so that this machine's clock does not matter. Uses
+    /// that clock, and says so, if metad cannot tell the time.
+    pub async fn resolve(self, client: &Client) -> ReadFrom {
+        let ago_ms = match self {
+            Position::At(from) => return from,
+            Position::Ago(ms) => ms,
+        };
+        let ask = async {
+            let admin = client.admin();
+            // After this call the client knows the leader, which alone has the nodes' clocks.
+            admin.list_members().await.ok()?;
+            i64::try_from(admin.status().await.ok()?.cluster_unix_ms).ok().filter(|ms| *ms > 0)
+        };
+        let told_ms = tokio::time::timeout(TIME_WAIT, ask).await.ok().flatten();
+        let now_ms = told_ms.unwrap_or_else(|| {
+            eprintln!("seam: using this machine's clock; the cluster's needs metad and 3 nodes");
+            timestamp::now_ms()
+        });
+        ReadFrom::Timestamp(now_ms.saturating_sub_unsigned(ago_ms))
+    }
+}
+
 /// Parses one of the forms in [`POSITION_HELP`]. A number with `ms` is always a Unix timestamp.
-pub fn parse_position(text: &str) -> Result<ReadFrom> {
-    Ok(match text {
+pub fn parse_position(text: &str) -> Result<Position> {
+    Ok(Position::At(match text {
         "earliest" => ReadFrom::Earliest,
         "latest" => ReadFrom::Latest,
         _ if is_digits(text) => ReadFrom::Offset(Offset(text.parse()?)),
         _ if text.strip_prefix('-').is_some_and(is_digits) => ReadFrom::Last(text[1..].parse()?),
-        _ => {
-            let ago = || timestamp::now_ms().checked_sub_unsigned(units::parse_millis(text).ok()?);
-            let timestamp = timestamp::parse(text).or_else(ago);
-            ReadFrom::Timestamp(timestamp.context(format!("write {POSITION_HELP}"))?)
-        }
-    })
+_ => match timestamp::parse(text) {
+Some(unix_ms) => ReadFrom::Timestamp(unix_ms),
+None => {
+let ago = units::parse_millis(text).ok().map(Position::Ago);
+return ago.context(format!("write {POSITION_HELP}"));
+}}}))
 }
 
 #[cfg(test)]
@@ -38,15 +72,12 @@ mod tests {
             ("5000ms", ReadFrom::Timestamp(5_000)),
             ("1970-01-01T00:00:01Z", ReadFrom::Timestamp(1_000)),
         ] {
-            assert_eq!(parse_position(text).expect(text), position);
+            assert_eq!(parse_position(text).expect(text), Position::At(position));
         }
         for text in ["-1h", "", "-", "yesterday", "2026-11-29"] {
             let error = parse_position(text).expect_err(text).to_string();
             assert!(error.contains("earliest, latest, an offset"), "{error}");
         }
-        let Ok(ReadFrom::Timestamp(ms)) = parse_position("1h") else {
-            panic!("expected a timestamp")
-        };
-        assert!((3_600_000..3_660_000).contains(&(timestamp::now_ms() - ms)));
+assert_eq!(parse_position("1h").ok(), Some(Position::Ago(3_600_000)));
     }
 }

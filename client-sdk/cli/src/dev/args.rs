@@ -35,7 +35,13 @@ pub enum DevCommand {
     Resume(ProcessPattern),
     /// Stop a process with SIGTERM if it runs, start it, and wait until it is ready.
     #[command(after_help = "Example:\n  seam dev restart router-1")]
-    Restart(ProcessPattern),
+    Restart {
+        #[command(flatten)]
+        target: ProcessPattern,
+        /// Start the programs in this folder, such as those of another release, for this once.
+        #[arg(long, value_name = "DIR")]
+        programs: Option<PathBuf>,
+    },
     /// Add or remove metad members, segd nodes and routers, even under load.
     #[command(after_help = "Examples:
   seam dev scale segd=7 router=3

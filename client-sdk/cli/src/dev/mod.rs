@@ -18,7 +18,7 @@ pub async fn run(args: DevArgs, out: &mut Out) -> Result<()> {
     let lab = &Lab::at(&args.dir)?;
     lab::activity::set(match &args.command {
         DevCommand::Down { .. } => "waiting for the processes to stop",
-        DevCommand::Restart(_) | DevCommand::Set { .. } | DevCommand::ReplaceDisk { .. } => {
+        DevCommand::Restart { .. } | DevCommand::Set { .. } | DevCommand::ReplaceDisk { .. } => {
             "waiting for the processes to restart and be ready"
         }
         DevCommand::Logs(_) => "waiting for lines in the log",
@@ -32,7 +32,10 @@ pub async fn run(args: DevArgs, out: &mut Out) -> Result<()> {
         DevCommand::Kill(target) => signal(lab, &target.name, Signal::Kill, out),
         DevCommand::Pause(target) => signal(lab, &target.name, Signal::Pause, out),
         DevCommand::Resume(target) => signal(lab, &target.name, Signal::Resume, out),
-        DevCommand::Restart(target) => restart(lab, &target.name, out).await,
+        DevCommand::Restart { target, programs } => {
+            let other = programs.map(|dir| lab.with_programs(&dir)).transpose()?;
+            restart(other.as_ref().unwrap_or(lab), &target.name, out).await
+        }
         DevCommand::Exec { command } => lab.exec_in_network(&command),
         DevCommand::Scale { targets } => {
             lab.enter_network()?;

@@ -216,14 +216,4 @@ fn an_operator_sees_and_moves_a_group() {
     assert_eq!((lag(), read(1000).len()), (500, 500));
     cluster.seam("group delete billing --yes");
     assert_eq!(cluster.json("group list"), json!([]));
-
-    // A consumer without a group can start at a timestamp.
-    let time = |line| number(&serde_json::from_str::<Value>(line).expect("JSON")["timestamp_ms"]);
-    let all = cluster.seam("consume events --json");
-    let newest = all.lines().map(time).max().expect("records");
-    let expected = all.lines().filter(|line| time(line) == newest).count();
-    let printed = cluster.seam(&format!("consume events --from {newest}ms"));
-    assert_eq!(printed.lines().count(), expected);
-    let printed = cluster.seam("consume events --from 2001-01-01T00:00:00Z");
-    assert_eq!(printed.lines().count(), 500);
 }

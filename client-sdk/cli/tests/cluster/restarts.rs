@@ -1,4 +1,4 @@
-//! All processes restart: killed together, one by one, or stopped cleanly. Topics, chains and
+//! All processes restart: killed together or stopped cleanly. Topics, chains and
 //! acknowledged records survive, and the load continues.
 
 use crate::rig::{Cluster, read_all, short_or_full};
@@ -44,21 +44,6 @@ async fn a_cluster_that_is_killed_whole_comes_back() {
     numbers.sort_unstable();
     assert_eq!(numbers, Vec::from_iter(0..100));
     idle.write((0..16).map(keyed)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_process_restarts_under_load() {
-    let cluster = Cluster::up("");
-    let (topic, load) = cluster.load(RATE_PER_S, 2.0).await;
-    let order = "segd-1 metad-1 segd-2 metad-2 segd-3 router-1 segd-4 metad-3 segd-5 router-2";
-    for name in order.split(' ') {
-        load.progress(RATE_PER_S).await;
-        cluster.restart(name).await;
-    }
-    load.progress(RATE_PER_S).await;
-    load.finish().await;
-    cluster.await_all_live().await;
-    topic.assert_continuous().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

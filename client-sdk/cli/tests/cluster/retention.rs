@@ -149,7 +149,7 @@ async fn old_segments_go_from_every_disk_and_readers_go_on() {
     let expected = [&format!("from offset {start}"), "retention bytes  192 KiB"];
     assert_contains(&cluster.seam("topic describe events"), &expected);
 
-    // A new limit applies without a roll. The head and the newest sealed segment always stay.
+    // A new limit applies without a roll. A size limit spares the newest two segments.
     let is_minimal = |range: &RangeInfo| range.chain().count() == 2;
     cluster.seam("topic alter events --retention-bytes 1 --yes");
     topic.await_range("a trim by size", is_minimal).await;
@@ -162,9 +162,7 @@ async fn old_segments_go_from_every_disk_and_readers_go_on() {
         ..AlterTopic::default()
     };
     admin.alter_topic(TOPIC, one_ms).await.expect("altered");
-    let start = topic.await_range("a trim by age", is_minimal).await.start.0;
-    assert!(start > kept);
-    let mut rest = topic.follow(ReadFrom::Earliest).await;
-    assert_eq!(read(&mut rest, start..end).await, None);
+topic.await_range("a trim by age", |range| range.start.0 == end).await;
+assert_eq!(cluster.seam("consume events"), "");
     producer.close().await.unwrap();
 }

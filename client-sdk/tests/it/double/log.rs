@@ -15,6 +15,8 @@ pub struct RangeLog {
     table: Mutex<producer_table::ModelTable>,
     /// The encoded batches, in offset order.
     batches: Mutex<Vec<Bytes>>,
+    /// The time at which batches arrive, in Unix milliseconds; `None` if it is unknown.
+    pub clock_ms: Mutex<Option<u64>>,
     /// The offset after the last record. Readers subscribe to it to wait for new records.
     pub end: watch::Sender<Offset>,
 }
@@ -28,7 +30,8 @@ impl RangeLog {
         let end = *self.end.borrow();
         let offset = table.admit(&header, end)?;
         if offset == end {
-            self.batches.lock().push(stamped(batch.clone(), end)?);
+            let batch = batch::with_arrival(batch.clone(), *self.clock_ms.lock());
+            self.batches.lock().push(stamped(batch, end)?);
             self.end.send_replace(end.plus(header.record_count.into()));
         }
         Ok(offset)

@@ -274,6 +274,9 @@ impl Planner {
             if let Some(trim) = self.due_trim(cx, *range) {
                 self.propose(cx, trim);
             }
+            if let Some(roll) = self.due_retention_roll(cx, *range) {
+                self.propose(cx, roll);
+            }
             if let Some(step) = self.due_expiry(cx, *range) {
                 self.propose(cx, step);
             }

@@ -1,11 +1,14 @@
 //! Chooses the sealed segments that retention deletes, oldest first. The newest sealed segment with
-//! records always stays, and so does everything after it.
+//! records stays for its producer table. When it is too old, a roll seals an empty segment, which
+//! keeps that table in its place.
 //!
 //! The planner trims at each sweep, with the topic's newest settings. It does not trim at a roll,
 //! where another commit and the deletion of files would delay the new segment's first records.
 
+use super::admin::roll_request;
 use super::{Context, Planner};
 use crate::Command;
+use seam_wire::meta::RollReason;
 use seam_wire::traps::{self, Trap};
 use seam_wire::{RangeId, Tick};
 
@@ -24,6 +27,25 @@ impl Planner {
     pub(super) fn unix_ms(&self, now: Tick) -> u64 {
         let (at, unix_ms) = self.wall_clock;
         unix_ms.saturating_add(now.since(at) / 1000)
+    }
+
+    /// Returns the request to roll the head of `range`, if its primary goes by an outdated age
+    /// limit, or if records that are too old stay only for their producer table.
+    pub(super) fn due_retention_roll(&self, cx: Context<'_>, range: RangeId) -> Option<Command> {
+        let config = cx.meta.live_config(range).ok()?;
+        let range = &cx.meta.ranges[&range];
+        let (id, limit_ms) = (range.head?, config.roll_age_ms());
+        let head = cx.meta.record(id);
+        if limit_ms == 0 || head.roll_requested > 0 {
+            return None;
+        }
+        let is_outdated = !(1..=limit_ms).contains(&cx.meta.prepared_config(head).roll_age_ms());
+        let is_overdue = range.last_filled.is_some_and(|id| {
+            let kept = cx.meta.record(id);
+            let age_ms = self.uptime_ms(cx.now).saturating_sub(kept.sealed_uptime_ms);
+            kept.has_sealed_records() && (1..=age_ms).contains(&config.retention_ms)
+        });
+        (is_outdated || is_overdue).then(|| roll_request(cx.meta, id, RollReason::Retention))
     }
 
     /// Returns the `Trim` command for the segments of `range` that exceed the retention limits, if

@@ -189,10 +189,14 @@ impl Meta {
             let segment = self.record(id);
             let dense = segment.state.retained_start() == Some(offset);
             checker((id, segment))(dense, "R2: offsets are dense from the log start")?;
-            if let SegmentState::Sealed { start, end, .. } = segment.state {
+            if let SegmentState::Sealed { end, .. } = segment.state {
                 offset = end;
                 sealed_bytes += segment.bytes;
-                last_filled = if end > start { Some(id) } else { last_filled };
+                last_filled = if segment.keeps_table() {
+                    Some(id)
+                } else {
+                    last_filled
+                };
             }
             last = Some(id);
         }

@@ -141,7 +141,7 @@ impl Meta {
                 replicas: s.replicas.clone(),
                 ack_quorum: s.ack_quorum,
                 begin_right: s.begin_right,
-                config: self.topics[&s.topic].configs[s.config_index as usize].clone(),
+                config: self.prepared_config(s).clone(),
             },
             state: s.state.clone(),
             holders: s.holders().to_vec(),

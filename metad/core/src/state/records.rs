@@ -70,8 +70,8 @@ pub(crate) struct RangeRecord {
     pub start: Offset,
     /// Total size of the sealed segments in the chain.
     pub sealed_bytes: u64,
-    /// The newest sealed segment that has records. Retention never trims it, because a new primary
-    /// may need its producer table. `None` if there is none, or the topic is deleted.
+    /// The newest segment that [`SegmentRecord::keeps_table`]. Retention never trims it, because a
+    /// new primary may need its producer table. `None` if there is none, or the topic is deleted.
     pub last_filled: Option<SegmentId>,
     /// The open segment. `None` until the first segment opens, and after the topic is deleted.
     pub head: Option<SegmentId>,
@@ -151,6 +151,18 @@ pub(crate) struct SegmentRecord {
 }
 
 impl SegmentRecord {
+    /// Returns whether the segment is sealed, not trimmed and not empty.
+    pub fn has_sealed_records(&self) -> bool {
+        matches!(self.state, SegmentState::Sealed { start, end, .. } if end > start)
+    }
+
+    /// Returns whether a successor can rely on this sealed segment for the producer table: it has
+    /// records, or its primary sealed it for that purpose. A recovered one may never have begun.
+    pub fn keeps_table(&self) -> bool {
+        self.has_sealed_records()
+            || (self.roll_reason == Some(RollReason::Retention) && self.recovery.is_none())
+    }
+
     /// Returns the nodes that should have the segment's records.
     pub fn holders(&self) -> &[NodeId] {
         self.moved_to.as_deref().unwrap_or(&self.replicas)

@@ -26,6 +26,11 @@ impl Meta {
         self.topics[&segment.topic].config()
     }
 
+    /// Returns the settings that the topic had when the segment was prepared.
+    pub(crate) fn prepared_config(&self, segment: &SegmentRecord) -> &TopicConfig {
+        &self.topics[&segment.topic].configs[segment.config_index as usize]
+    }
+
     /// Creates a topic, its ranges, and a first candidate for each range on the replicas in
     /// `placements`. The name and `id` must be unused, and all replicas alive. A repetition
     /// succeeds without effect.

@@ -113,10 +113,11 @@ impl Meta {
         segment.bytes = roll.bytes;
         segment.sealed_at_ms = roll.sealed_at_ms;
         segment.sealed_uptime_ms = roll.sealed_uptime_ms;
+        let keeps_table = segment.keeps_table();
         self.uptime_ms = self.uptime_ms.max(roll.sealed_uptime_ms);
         let range = self.range_mut(self.record(id).range);
         range.sealed_bytes = range.sealed_bytes.saturating_add(roll.bytes);
-        if end > start {
+        if keeps_table {
             range.last_filled = Some(id);
         }
         self.holdings.add(&self.segments[&id]);

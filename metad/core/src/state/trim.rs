@@ -1,8 +1,8 @@
 //! Applies `Trim`. The same command raises the log start and tells the replicas to delete the
 //! segments below it, so no reader is sent to deleted data.
 //!
-//! The newest sealed segment with records, and everything after it, cannot be trimmed: a new
-//! primary may need the producer table from that segment's replicas.
+//! The newest sealed segment that keeps the producer table, and everything after it, cannot be
+//! trimmed: a new primary may need that table from that segment's replicas.
 
 use super::{CommandResult, Meta};
 use crate::{Outcome, Refusal};

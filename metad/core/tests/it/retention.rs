@@ -2,7 +2,7 @@
 //! a change of leader.
 
 use crate::common::*;
-use crate::rig::{Rig, SEGMENT_BYTES, sealed_report};
+use crate::rig::{Rig, SEGMENT_BYTES, recovered_report, sealed_report};
 use metad_core::{Answer, Command};
 use seam_wire::admin::AdminChange;
 use seam_wire::meta::{NodeState, SegmentState};
@@ -86,11 +86,52 @@ fn by_age_each_segment_is_trimmed_when_it_expires() {
     assert_eq!(sealed(&rig), 2);
     rig.run_until(15_000, |rig| sealed(rig) == 1);
     rig.advance(120_000);
-    // The newest sealed segment with records always stays.
+    // The newest sealed segment stays until the head has rolled.
     assert_eq!(sealed(&rig), 1);
     let seal = rig.meta.seal_info(SegmentId(chain(&rig.meta)[0])).unwrap();
     assert!(seal.sealed_at_ms > 1_700_000_000_000, "{seal:?}");
     assert_eq!(seal.bytes, SEGMENT_BYTES);
+}
+
+/// Waits for a requested roll of the head, and seals the head with `offsets`.
+fn obey_roll(rig: &mut Rig, offsets: std::ops::Range<u64>) {
+    let head = rig.head().unwrap().0;
+    rig.run_until(5000, |rig| rig.ready_successor(head).is_some());
+    assert!(rig.seal(head, offsets, rig.ready_successor(head).unwrap()));
+}
+
+#[test]
+fn a_quiet_range_loses_its_last_records_and_then_rests() {
+    let mut rig = Rig::with_topic(5);
+    let patch = AlterTopic {
+        retention_ms: Some(60_000),
+        ..AlterTopic::default()
+    };
+    rig.call(AdminChange::AlterTopic {
+        name: "t".into(),
+        patch,
+    });
+    // The head was prepared without an age limit.
+    obey_roll(&mut rig, 0..3);
+    let is_asked = |rig: &Rig| rig.view(rig.head().unwrap().0).roll_requested > 0;
+    rig.advance(59_000);
+    assert!(!is_asked(&rig));
+    rig.run_until(3000, is_asked);
+
+    // A recovered segment may lack the producer table, so it cannot keep it.
+    let head = rig.head().unwrap().0;
+    rig.kill(rig.primary(head));
+    let recovery = rig.await_recovery(10_000, 1);
+    rig.run_until(5000, |rig| rig.is_ready(recovery.candidate.0));
+    assert!(rig.is_handled(recovery.agent.0, recovered_report(head, &recovery, 3)));
+    rig.advance(3000);
+    assert_eq!(start(&rig), Offset(0));
+
+    obey_roll(&mut rig, 3..3);
+    rig.run_until(3000, |rig| start(rig) == Offset(3));
+    rig.advance(200_000);
+    assert!(sealed(&rig) == 1 && !is_asked(&rig));
+    rig.meta.assert_invariants();
 }
 
 #[test]

@@ -3,6 +3,7 @@
 mod clocks;
 mod members;
 mod space;
+mod releases;
 mod survey;
 
 use super::copies_view;
@@ -82,12 +83,17 @@ fn print(survey: &Survey, out: &mut Out) -> Result<()> {
     let nodes = || survey.nodes.iter().flatten();
     let rows = peers().map(|peer| [&peer.name, peer.state, &peer.addr].map(String::from));
     let node_rows = nodes().map(|node| [node.name.clone(), state_text(node), node.addr.clone()]);
-    out.table(&["NAME", "STATE", "ADDRESS"], rows.chain(node_rows))?;
+    let rows = rows.chain(node_rows).map(|[name, state, addr]| {
+        let version = survey.releases.version(&name);
+        [name, state, addr, version]
+    });
+    out.table(&["NAME", "STATE", "ADDRESS", "RELEASE"], rows)?;
 
     let mut lines = vec![String::new()];
     lines.extend(
         peers().filter_map(|peer| Some(format!("{}: {}", peer.name, peer.error.as_ref()?))),
     );
+    lines.extend(survey.releases.advice().map(String::from));
     lines.extend(survey.wrong_clocks.iter().map(ToString::to_string));
     for (label, names) in [
         ("unprotected, with a single copy", &survey.unprotected),

@@ -3,6 +3,7 @@
 
 use super::clocks::{WrongClock, wrong_clocks};
 use super::space::{DiskWarning, disk_warnings};
+use super::releases::Releases;
 use crate::units::count;
 use anyhow::Result;
 use futures::future::{join, join_all, join3};
@@ -42,6 +43,10 @@ pub struct Survey {
     pub wrong_clocks: Vec<WrongClock>,
     /// The disks that are low or full, or fill within three days. Only full ones change `state`.
     pub disks: Vec<DiskWarning>,
+    /// The nodes to whose advertised address no other node can connect.
+    pub unreached_nodes: Vec<String>,
+    #[serde(flatten)]
+    pub releases: Releases,
     /// The error, if metad's leader did not answer.
     pub unknown: Option<String>,
 }
@@ -77,6 +82,8 @@ impl Survey {
             metad,
             routers,
             wrong_clocks: wrong_clocks(answers.iter().flatten()),
+releases: Releases::of(answers.iter().flatten()),
+unreached_nodes: Vec::from_iter(answers.into_iter().flatten().flat_map(|member| member.unreached_nodes)),
             ..Survey::default()
         };
         match listed.and(health) {
@@ -133,6 +140,10 @@ impl Survey {
                 format!("{} (disk full)", disk.name),
             ));
         }
+for name in &self.unreached_nodes {
+let text = format!("{name} (no node reaches its address: correct `advertise`)");
+found.push((HealthState::NeedsOperator, text));
+}
         if let stuck @ 1.. = self.ranges.iter().flat_map(|range| &range.stuck).count() {
             found.push((
                 HealthState::NeedsOperator,

@@ -70,7 +70,8 @@ impl Cluster {
         self.dir.path()
     }
 
-    fn program(&self, name: &str, line: &str) -> Command {
+    /// Returns a command for this cluster. `name` is a program of this build, or an absolute path.
+    pub fn program(&self, name: impl AsRef<Path>, line: &str) -> Command {
         let mut command = Command::new(programs().join(name));
         command
             .args(line.split_whitespace())

@@ -29,6 +29,8 @@ struct LoadCounters {
     /// Records that the producer has accepted.
     sent: AtomicU64,
     acked: AtomicU64,
+    /// The longest wait for an ack since the test last asked, in milliseconds.
+    longest_ack_ms: AtomicU64,
     /// Records that the tail has received and checked.
     read: AtomicU64,
     /// The failures of the producer and of the tail. Any entry fails the test.
@@ -73,6 +75,8 @@ impl Load {
         let producer = topic.client.producer(topic.name).deadline(DEADLINE);
         let producer = producer.on_complete(move |done| match done.result {
             Ok(ack) if ack.offset.0 == done.token => {
+                let waited_ms = (done.done - done.due).as_millis() as u64;
+                acks.longest_ack_ms.fetch_max(waited_ms, Ordering::Relaxed);
                 acks.acked.fetch_add(1, Ordering::Relaxed);
             }
             other => acks.error(format!("record {}: {other:?}", done.token)),
@@ -94,6 +98,11 @@ impl Load {
     /// The number of records acknowledged so far.
     pub fn acked(&self) -> u64 {
         self.shared.acked.load(Ordering::Relaxed)
+    }
+
+    /// Returns the longest wait for an ack since the last call, in milliseconds.
+    pub fn take_longest_ack_ms(&self) -> u64 {
+        self.shared.longest_ack_ms.swap(0, Ordering::Relaxed)
     }
 
     /// Waits for the ack of a record that is sent after this call.

@@ -1,0 +1,35 @@
+//! `seam cluster`: changes that concern the whole cluster.
+
+use crate::args::Global;
+use crate::output::Out;
+use crate::session;
+use anyhow::Result;
+use clap::Subcommand;
+use serde_json::json;
+
+#[derive(Clone, Debug, Subcommand)]
+pub enum ClusterCommand {
+    /// Switch on the formats of the new release, once every process runs it. After that, a release
+    /// that does not know these formats cannot start. See docs/upgrade.md.
+    #[command(after_help = "Example:\n  seam cluster finish-upgrade")]
+    FinishUpgrade,
+}
+
+impl ClusterCommand {
+    pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
+        let admin = session::admin(global).await?;
+        // After this call the client knows the leader, whose level is the newest.
+        admin.list_members().await?;
+        let before = admin.status().await?.format_level;
+        let level = admin.finish_upgrade().await?;
+        let text = if level > before {
+            format!("the format level rose from {before} to {level}; there is no way back")
+        } else {
+            format!("the format level stays {level}: no process knows a newer one")
+        };
+        out.json_or_line(
+            &json!({ "format_level": level, "raised": level > before }),
+            text,
+        )
+    }
+}

@@ -1,0 +1,48 @@
+//! Collects from metad's members which release each process runs, and how far an upgrade is.
+
+use seamlog::Status;
+use serde::Serialize;
+use std::collections::{BTreeMap, BTreeSet};
+
+#[derive(Debug, Default, Serialize)]
+pub struct Releases {
+    /// The cluster's format level; 0 if no member answered.
+    format_level: u32,
+    /// The version of each member that answered and of each node and router that watches one.
+    releases: BTreeMap<String, String>,
+    /// The newest level of each of these processes.
+    #[serde(skip)]
+    newest_levels: BTreeSet<u32>,
+}
+
+impl Releases {
+    pub fn of<'a>(members: impl Iterator<Item = &'a Status>) -> Self {
+        let mut all = Releases::default();
+        for member in members {
+            all.format_level = all.format_level.max(member.format_level);
+            for process in &member.releases {
+                let release = process.release.clone().unwrap_or_default();
+                all.newest_levels.insert(release.newest_level);
+                all.releases.insert(process.name.clone(), release.version);
+            }
+        }
+        all
+    }
+
+    /// Returns the version that the process `name` runs, or a dash if it is unknown.
+    pub fn version(&self, name: &str) -> String {
+        self.releases
+            .get(name)
+            .map_or("-", String::as_str)
+            .to_owned()
+    }
+
+    /// Returns the next step of an upgrade, if one is under way.
+    pub fn advice(&self) -> Option<&'static str> {
+        if BTreeSet::from_iter(self.releases.values()).len() > 1 || self.newest_levels.len() > 1 {
+            return Some("the processes run different releases: see docs/upgrade.md");
+        }
+        (*self.newest_levels.first()? > self.format_level)
+            .then_some("the upgrade can still be undone: `seam cluster finish-upgrade` ends it")
+    }
+}

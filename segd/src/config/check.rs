@@ -1,0 +1,67 @@
+//! The rules that a node's settings must keep.
+
+use super::{SegdConfig, SegdLimits};
+use seam_transport::Role;
+use seam_transport::config::{Mistakes, Settings};
+use seam_wire::copies::MAX_INVENTORY_COPIES;
+
+impl Settings for SegdConfig {
+    const EXAMPLE: &'static str = r#"
+        name = "segd-1"
+        id = 1
+        zone = "rack-1"
+        listen = "10.0.0.1:7001"
+        metrics_listen = "10.0.0.1:7201"
+        data_dir = "/var/lib/segd"
+        metad = [{ name = "metad-1", addr = "10.0.0.1:7101" }]
+        tls = { ca = "ca.crt", cert = "segd-1.crt", key = "segd-1.key" }
+    "#;
+
+    fn check(&self, mistakes: &mut Mistakes) {
+        let SegdConfig { name, id, .. } = self;
+        mistakes.positive("id", (*id).into());
+        if mistakes.is_sound("id") && *name != format!("segd-{id}") {
+            mistakes.add(
+                "name",
+                format!("{name:?} does not match id = {id}; use \"segd-{id}\""),
+            );
+        }
+        mistakes.require(
+            "zone",
+            !self.zone.is_empty(),
+            "it is empty; name the node's rack",
+        );
+        mistakes.listen("listen", self.listen);
+        mistakes.listen("metrics_listen", self.metrics_listen);
+        mistakes.dialable("advertise", &self.advertised());
+        mistakes.data_dir(&self.data_dir);
+        mistakes.tls(&self.tls, name, Role::Segd);
+        mistakes.metad(&self.metad);
+        mistakes.quic(&self.quic);
+        mistakes.grpc(&self.grpc);
+        check_limits(&self.limits, mistakes);
+    }
+}
+
+fn check_limits(limits: &SegdLimits, mistakes: &mut Mistakes) {
+    let (key, file_bytes) = ("limits.journal_file_bytes", limits.journal_file_bytes);
+    mistakes.within(key, file_bytes, 21 << 20..=1 << 30);
+    mistakes.require(
+        key,
+        file_bytes.is_multiple_of(4096),
+        "use a multiple of 4096",
+    );
+    mistakes.within(
+        "limits.inventory_copies",
+        limits.inventory_copies,
+        1..=MAX_INVENTORY_COPIES,
+    );
+    mistakes.within(
+        "limits.repair_bytes_per_s",
+        limits.repair_bytes_per_s,
+        1024..=u64::MAX,
+    );
+    mistakes.within("limits.repair_parallel", limits.repair_parallel, 1..=256);
+    mistakes.positive("limits.repair_timeout_ms", limits.repair_timeout_ms);
+    mistakes.positive("limits.reach_wait_ms", limits.reach_wait_ms);
+}
