@@ -27,7 +27,8 @@ pub async fn main() -> anyhow::Result<()> {
         println!("{} has no mistakes", args.config.display());
         return Ok(());
     }
-    let (telemetry, stop) = seam_transport::service::init("router", &config.name, seam_transport::service::STOP_LIMIT)?;
+    let (telemetry, stop) =
+        seam_transport::service::init("router", &config.name, seam_transport::service::STOP_LIMIT)?;
     let failure = format!("{} cannot start", config.name);
     let server = Server::start(config).await.context(failure)?;
     let start_again = tokio::select! {

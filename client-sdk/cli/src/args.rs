@@ -1,7 +1,7 @@
 //! The top level of the command line: the subcommands, the global flags and their help.
 
-use crate::cmd::{cluster, 
-    completion, consume, group, metad, nodes, observe, produce, range, roll, status, topic,
+use crate::cmd::{
+    cluster, completion, consume, group, metad, nodes, observe, produce, range, roll, status, topic,
 };
 use crate::dev;
 use clap::{Args, Parser, Subcommand};

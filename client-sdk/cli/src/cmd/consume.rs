@@ -84,7 +84,9 @@ impl Consume {
             return consume_group::run(client, group, self, out).await;
         }
         let builder = client.consumer(&self.topic);
-        let mut builder = builder.from(self.from.resolve(client).await).follow(self.follow);
+        let mut builder = builder
+            .from(self.from.resolve(client).await)
+            .follow(self.follow);
         if let Some(range) = self.range {
             builder = builder.range(range);
         }

@@ -20,7 +20,9 @@ const END_POLL: Duration = Duration::from_millis(50);
 /// the end, and then leaves the group.
 pub async fn run(client: &Client, group: &str, asked: &Consume, out: &mut Out) -> Result<()> {
     let builder = client.consumer(&asked.topic).group(group);
-    let mut builder = builder.from(asked.from.resolve(client).await).auto_commit(None);
+    let mut builder = builder
+        .from(asked.from.resolve(client).await)
+        .auto_commit(None);
     if let Some(timeout) = asked.session_timeout {
         builder = builder.session_timeout(timeout);
     }

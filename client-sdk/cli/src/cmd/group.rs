@@ -111,7 +111,7 @@ impl GroupCommand {
                     .flat_map(|it| it.ranges);
                 let before =
                     BTreeMap::from_iter(before.filter_map(|it| Some((it.range, it.committed?))));
-let to = to.resolve(&client).await;
+                let to = to.resolve(&client).await;
                 let moved = groups.reset(&group, &topic, ResetTo(to), &range, force);
                 let moved = BTreeMap::from_iter(moved.await?);
                 if out.is_json() {

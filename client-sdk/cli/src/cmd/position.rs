@@ -21,8 +21,8 @@ pub enum Position {
 }
 
 impl Position {
-    /// Counts a time ago from the cluster's time, so that this machine's clock does not matter. Uses
-    /// that clock, and says so, if metad cannot tell the time.
+    /// Counts a time ago from the cluster's time, so that this machine's clock does not matter.
+    /// Uses that clock, and says so, if metad cannot tell the time.
     pub async fn resolve(self, client: &Client) -> ReadFrom {
         let ago_ms = match self {
             Position::At(from) => return from,
@@ -32,7 +32,9 @@ impl Position {
             let admin = client.admin();
             // After this call the client knows the leader, which alone has the nodes' clocks.
             admin.list_members().await.ok()?;
-            i64::try_from(admin.status().await.ok()?.cluster_unix_ms).ok().filter(|ms| *ms > 0)
+            i64::try_from(admin.status().await.ok()?.cluster_unix_ms)
+                .ok()
+                .filter(|ms| *ms > 0)
         };
         let told_ms = tokio::time::timeout(TIME_WAIT, ask).await.ok().flatten();
         let now_ms = told_ms.unwrap_or_else(|| {
@@ -50,12 +52,14 @@ pub fn parse_position(text: &str) -> Result<Position> {
         "latest" => ReadFrom::Latest,
         _ if is_digits(text) => ReadFrom::Offset(Offset(text.parse()?)),
         _ if text.strip_prefix('-').is_some_and(is_digits) => ReadFrom::Last(text[1..].parse()?),
-_ => match timestamp::parse(text) {
-Some(unix_ms) => ReadFrom::Timestamp(unix_ms),
-None => {
-let ago = units::parse_millis(text).ok().map(Position::Ago);
-return ago.context(format!("write {POSITION_HELP}"));
-}}}))
+        _ => match timestamp::parse(text) {
+            Some(unix_ms) => ReadFrom::Timestamp(unix_ms),
+            None => {
+                let ago = units::parse_millis(text).ok().map(Position::Ago);
+                return ago.context(format!("write {POSITION_HELP}"));
+            }
+        },
+    }))
 }
 
 #[cfg(test)]
@@ -78,6 +82,6 @@ mod tests {
             let error = parse_position(text).expect_err(text).to_string();
             assert!(error.contains("earliest, latest, an offset"), "{error}");
         }
-assert_eq!(parse_position("1h").ok(), Some(Position::Ago(3_600_000)));
+        assert_eq!(parse_position("1h").ok(), Some(Position::Ago(3_600_000)));
     }
 }

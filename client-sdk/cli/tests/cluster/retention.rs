@@ -162,7 +162,9 @@ async fn old_segments_go_from_every_disk_and_readers_go_on() {
         ..AlterTopic::default()
     };
     admin.alter_topic(TOPIC, one_ms).await.expect("altered");
-topic.await_range("a trim by age", |range| range.start.0 == end).await;
-assert_eq!(cluster.seam("consume events"), "");
+    topic
+        .await_range("a trim by age", |range| range.start.0 == end)
+        .await;
+    assert_eq!(cluster.seam("consume events"), "");
     producer.close().await.unwrap();
 }
