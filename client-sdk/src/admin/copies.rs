@@ -20,6 +20,7 @@ impl Admin {
     /// for RangeHealth { range, missing, .. } in ranges {
     ///     println!("range {range} lacks copies on {missing:?}");
     /// }
+    /// client.admin().acknowledge_losses().await?;
     /// # Ok(()) });
     /// ```
     pub async fn health(&self) -> Result<ClusterHealth, Error> {

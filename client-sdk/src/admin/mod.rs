@@ -177,10 +177,14 @@ impl Admin {
     ///
     /// ```
     /// # seamlog::example::run(async |client, _| {
-    /// use seamlog::{NodeCopies, NodeInfo, NodeOrphans};
+    /// use seamlog::{DiskSpace, NodeCopies, NodeInfo, NodeOrphans, SpaceLevel, TopicBytes};
     /// for node in client.admin().list_nodes().await? {
     ///     let NodeInfo { name, copies: NodeCopies { held, .. }, .. } = node;
     ///     println!("{name} holds {held} copies");
+    ///     if DiskSpace::needs_attention(&node.space) {
+    ///         let largest: Vec<TopicBytes> = node.largest_topics;
+    ///         println!("full: {}, {largest:?}", node.space.level == SpaceLevel::Full);
+    ///     }
     /// }
     /// for NodeOrphans { node, segments, .. } in client.admin().list_orphans().await? {
     ///     assert!(segments.is_empty(), "{node} has orphans");

@@ -25,6 +25,7 @@ const MAX_DEADLINE: Duration = Duration::from_secs(3_650 * 86_400);
 ///     .linger(Duration::from_millis(5)).deadline(Duration::from_secs(60))
 ///     .compression(Compression::Lz4).max_batch_bytes(256 << 10)
 ///     .max_in_flight(MAX_IN_FLIGHT).max_buffer_bytes(8 << 20).stop_on_failure(true)
+///     .disk_full_wait(Duration::from_secs(10))
 ///     .build().await?;
 /// producer.submit(Record::new("d")).await?;
 /// # Ok(()) });
