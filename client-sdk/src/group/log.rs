@@ -64,7 +64,7 @@ pub async fn ensure(client: &Client, log: &str, consumed: &str) -> Result<(), Er
             Err(error) => return Err(error),
         }
     }
-    let mut query = RangeQuery::new(log, 0, client.request_timeout());
+    let mut query = RangeQuery::new(log, None, 0, client.request_timeout());
     query.unknown_patience = client.request_timeout();
     let found = async { query.run(client.connector()?).await.map(drop) }.await;
     found.map_err(Error::during(format!("find topic {log:?}")))
