@@ -44,6 +44,8 @@ fn watch_signals(stop_limit: Duration) -> std::io::Result<impl Future<Output = (
         .build()?;
     let (mut terminate, mut interrupt) = {
         let _entered = runtime.enter();
+        // Log rotation sends SIGHUP. The handler outlives its listener, so the signal does nothing.
+        drop(signal(SignalKind::hangup())?);
         (
             signal(SignalKind::terminate())?,
             signal(SignalKind::interrupt())?,

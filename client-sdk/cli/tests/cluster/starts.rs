@@ -29,6 +29,7 @@ fn sigterm_ends_each_service_while_its_start_hangs() {
         let pipe = ca.clone();
         let opening = thread::spawn(|| fs::File::create(pipe));
         until("the service to read", || opening.is_finished());
+        service.signal(Signal::HUP);
         service.signal(Signal::TERM);
         assert_eq!(service.exit_code(), Some(0), "{role}");
     }
