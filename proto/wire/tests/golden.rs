@@ -49,15 +49,15 @@ fn golden_messages_between_metad_and_the_services() {
 #[test]
 fn golden_admin_messages() {
     Golden::new("admin")
-        .message::<admin::AdminRequest>("AdminRequest")
-        .message::<admin::TopicInfo>("TopicInfo")
-        .message::<admin::NodeInfo>("NodeInfo")
-        .message::<admin::TracedRoll>("TracedRoll")
-        .message::<admin::AcceptedLoss>("AcceptedLoss")
-        .message::<admin::NodeOrphans>("NodeOrphans")
-        .message::<health::ClusterHealth>("ClusterHealth")
-        .message::<health::NodeCheck>("NodeCheck")
-        .message::<loss::SealedLoss>("SealedLoss")
-        .message::<members::MemberInfo>("MemberInfo")
+        .stored::<admin::AdminRequest>("AdminRequest")
+        .stored::<admin::TopicInfo>("TopicInfo")
+        .stored::<admin::NodeInfo>("NodeInfo")
+        .stored::<admin::TracedRoll>("TracedRoll")
+        .stored::<admin::AcceptedLoss>("AcceptedLoss")
+        .stored::<admin::NodeOrphans>("NodeOrphans")
+        .stored::<health::ClusterHealth>("ClusterHealth")
+        .stored::<health::NodeCheck>("NodeCheck")
+        .stored::<loss::SealedLoss>("SealedLoss")
+        .stored::<members::MemberInfo>("MemberInfo")
         .check();
 }

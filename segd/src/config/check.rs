@@ -63,5 +63,9 @@ fn check_limits(limits: &SegdLimits, mistakes: &mut Mistakes) {
     );
     mistakes.within("limits.repair_parallel", limits.repair_parallel, 1..=256);
     mistakes.positive("limits.repair_timeout_ms", limits.repair_timeout_ms);
+mistakes.within("limits.memory_bytes", limits.memory_bytes, 64 << 20..=1 << 50);
+mistakes.within("limits.journal_files", limits.journal_files, 3..=1 << 20);
+mistakes.positive("limits.disk_trend_ms", limits.disk_trend_ms);
+mistakes.positive("limits.stop_ms", limits.stop_ms);
     mistakes.positive("limits.reach_wait_ms", limits.reach_wait_ms);
 }
