@@ -51,6 +51,13 @@ impl Admin {
     /// Raises the cluster's format level to the newest that its processes know, and returns it. A
     /// release that does not know the level cannot start afterwards. Fails while a member or a live
     /// node does not answer, or any process runs such a release.
+    ///
+    /// ```
+    /// # seamlog::example::run(async |client, _| {
+    /// let level = client.admin().finish_upgrade().await?;
+    /// assert_eq!(client.admin().status().await?.format_level, level);
+    /// # Ok(()) });
+    /// ```
     pub async fn finish_upgrade(&self) -> Result<u32, Error> {
         let answer = self.meta().admin(AdminRequest::FinishUpgrade).await;
         answer.map_err(|error| change_error("finish the upgrade", error))

@@ -2,8 +2,8 @@
 //! that is down neither hides nor delays the others.
 
 use super::clocks::{WrongClock, wrong_clocks};
-use super::space::{DiskWarning, disk_warnings};
 use super::releases::Releases;
+use super::space::{DiskWarning, disk_warnings};
 use crate::units::count;
 use anyhow::Result;
 use futures::future::{join, join_all, join3};
@@ -82,8 +82,13 @@ impl Survey {
             metad,
             routers,
             wrong_clocks: wrong_clocks(answers.iter().flatten()),
-releases: Releases::of(answers.iter().flatten()),
-unreached_nodes: Vec::from_iter(answers.into_iter().flatten().flat_map(|member| member.unreached_nodes)),
+            releases: Releases::of(answers.iter().flatten()),
+            unreached_nodes: Vec::from_iter(
+                answers
+                    .iter()
+                    .flatten()
+                    .flat_map(|member| member.unreached_nodes.clone()),
+            ),
             ..Survey::default()
         };
         match listed.and(health) {
@@ -140,10 +145,10 @@ unreached_nodes: Vec::from_iter(answers.into_iter().flatten().flat_map(|member| 
                 format!("{} (disk full)", disk.name),
             ));
         }
-for name in &self.unreached_nodes {
-let text = format!("{name} (no node reaches its address: correct `advertise`)");
-found.push((HealthState::NeedsOperator, text));
-}
+        for name in &self.unreached_nodes {
+            let text = format!("{name} (no node reaches its address: correct `advertise`)");
+            found.push((HealthState::NeedsOperator, text));
+        }
         if let stuck @ 1.. = self.ranges.iter().flat_map(|range| &range.stuck).count() {
             found.push((
                 HealthState::NeedsOperator,
