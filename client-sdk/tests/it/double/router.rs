@@ -67,6 +67,7 @@ impl ServedStream {
     async fn serve(mut self, router: RouterDouble) -> Option<()> {
         let request = self.reader.read::<ToRouter>().await.ok()??.msg;
         if let ToRouter::FindTopic { topic } = &request {
+            self.pass(FaultPoint::Offsets).await?;
             let ranges = match router.groups.log(topic) {
                 Some(_) => Ok(1),
                 None => router.log(topic, 0).map(|_| router.ranges.len() as u32),
