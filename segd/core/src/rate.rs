@@ -8,7 +8,8 @@ pub const WINDOW_US: u64 = 100_000;
 const FORGOTTEN_WINDOWS: u64 = 64;
 
 /// An estimate of bytes or records per second. It is the higher of a quick and a slow moving
-/// average, so it follows a rise at once and a fall slowly.
+/// average, so it follows a rise at once and a fall slowly. The averages are amounts per 1,000
+/// seconds, so that less than one record a second does not count as none.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Rate {
     window_start: Tick,
@@ -16,9 +17,9 @@ pub struct Rate {
     in_window: u64,
     /// Jumps to a higher window's rate, and falls halfway to a lower one; after a pause of several
     /// windows, all the way.
-    quick_per_s: u64,
+    quick: u64,
     /// Moves an eighth of the way to each window's rate.
-    slow_per_s: u64,
+    slow: u64,
 }
 
 impl Rate {
@@ -26,8 +27,8 @@ impl Rate {
         Rate {
             window_start: now,
             in_window: 0,
-            quick_per_s: per_s,
-            slow_per_s: per_s,
+            quick: per_s.saturating_mul(1000),
+            slow: per_s.saturating_mul(1000),
         }
     }
 
@@ -43,22 +44,22 @@ impl Rate {
         if windows == 0 {
             return;
         }
-        let per_s = self.in_window.saturating_mul(1_000_000) / elapsed;
+        let latest = self.in_window.saturating_mul(1_000_000_000) / elapsed;
         let settled = if windows == 1 {
-            (self.quick_per_s + per_s) / 2
+            self.quick.midpoint(latest)
         } else {
-            per_s
+            latest
         };
-        self.quick_per_s = settled.max(per_s);
+        self.quick = settled.max(latest);
         for _ in 0..windows.min(FORGOTTEN_WINDOWS) {
-            self.slow_per_s = (self.slow_per_s * 7 + per_s) / 8;
+            self.slow = self.slow.saturating_mul(7).saturating_add(latest) / 8;
         }
         self.window_start = now;
         self.in_window = 0;
     }
 
     pub fn per_s(&self) -> u64 {
-        self.quick_per_s.max(self.slow_per_s)
+        self.quick.max(self.slow) / 1000
     }
 
     /// Returns the rate including the time that has passed since the last append.
@@ -69,7 +70,8 @@ impl Rate {
 
     /// Returns the amount that is expected to arrive within `duration_us`.
     pub fn amount_in(&self, duration_us: u64) -> u64 {
-        let amount = u128::from(self.per_s()) * u128::from(duration_us) / 1_000_000;
+        let amount =
+            u128::from(self.quick.max(self.slow)) * u128::from(duration_us) / 1_000_000_000;
         u64::try_from(amount).unwrap_or(u64::MAX)
     }
 }
