@@ -1,6 +1,7 @@
 //! `seam cluster`: changes that concern the whole cluster.
 
 use crate::args::Global;
+use crate::consent::Consent;
 use crate::output::Out;
 use crate::session;
 use anyhow::Result;
@@ -12,11 +13,13 @@ pub enum ClusterCommand {
     /// Switch on the formats of the new release, once every process runs it. After that, a release
     /// that does not know these formats cannot start. See docs/upgrade.md.
     #[command(after_help = "Example:\n  seam cluster finish-upgrade")]
-    FinishUpgrade,
+    FinishUpgrade(Consent),
 }
 
 impl ClusterCommand {
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
+        let ClusterCommand::FinishUpgrade(consent) = self;
+        consent.ask("finish the upgrade, with no way back")?;
         let admin = session::admin(global).await?;
         // After this call the client knows the leader, whose level is the newest.
         admin.list_members().await?;

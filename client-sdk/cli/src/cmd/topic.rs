@@ -110,6 +110,9 @@ impl TopicCommand {
 fn deleted_by(changes: &AlterTopic, now: &TopicConfig) -> Option<&'static str> {
     // A limit of 0 is none.
     let lowers = |new: Option<u64>, old| new.is_some_and(|new| new > 0 && (old == 0 || new < old));
+    if lowers(changes.expire_ms, now.expire_ms) {
+        return Some("everything, once nobody writes,");
+    }
     if lowers(changes.retention_bytes, now.retention_bytes)
         || lowers(changes.retention_ms, now.retention_ms)
     {

@@ -74,7 +74,7 @@ fn the_page_names_exactly_the_metrics_that_exist(cluster: &Cluster) {
     for service in processes.filter_map(|process| process.service) {
         scraped += &service.scrape_metrics(TIMEOUT).expect("metrics");
     }
-    let served = BTreeSet::from_iter(scraped.lines().filter_map(|line| {
+    let mut served = BTreeSet::from_iter(scraped.lines().filter_map(|line| {
         let (name, kind) = line.strip_prefix("# TYPE ")?.split_once(' ')?;
         Some(name.to_owned() + if kind == "counter" { "_total" } else { "" })
     }));
@@ -98,7 +98,15 @@ fn the_page_names_exactly_the_metrics_that_exist(cluster: &Cluster) {
         {
             assert!(!meaning.is_empty() && !worry.is_empty(), "{line}");
             for name in quoted(names) {
-                named.extend(prefixes.iter().map(|prefix| format!("{prefix}{name}")));
+                for prefix in &prefixes {
+                    named.insert(format!("{prefix}{name}"));
+                    // The tests of bad input provoke and read these.
+                    served.extend(
+                        meaning
+                            .ends_with("Absent until the first.")
+                            .then(|| format!("{prefix}{name}")),
+                    );
+                }
             }
         }
     }

@@ -46,6 +46,8 @@ fn nothing_is_destroyed_without_yes(cluster: &Cluster) {
         "topic alter copy --retention-age 1h",
         "topic alter copy --retention-bytes 1",
         "topic alter copy --replicas 1",
+        "topic alter copy --expire-after 1h",
+        "cluster finish-upgrade",
         "group delete readers",
         "nodes remove segd-1",
         "metad remove metad-1",

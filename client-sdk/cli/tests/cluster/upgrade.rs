@@ -83,7 +83,10 @@ async fn clients_do_not_feel_an_upgrade_or_the_way_back() {
         let acked_before = load.acked();
         let lab = cluster.lab.with_programs(programs).expect("the programs");
         if step == "finish" {
-            assert_contains(&cluster.seam("cluster finish-upgrade"), &["format level"]);
+            assert_contains(
+                &cluster.seam("cluster finish-upgrade --yes"),
+                &["format level"],
+            );
         } else {
             // The way back has the same order, so each tier is once ahead and once behind.
             for process in lab.select("all").expect("a cluster") {
