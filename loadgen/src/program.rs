@@ -77,7 +77,7 @@ fn start_logs() -> Result<Option<telemetry::TelemetryGuard>> {
 async fn dispatch(cli: Cli) -> Result<u8> {
     let (args, report) = match &cli {
         Cli::Roll(args) if let Some(topics) = args.topics => {
-            let (cluster, machine) = Connection::open(&args.cluster)?;
+            let (cluster, machine) = Connection::open(&args.cluster).await?;
             let work = roll::crowd::run(&cluster.target, args, topics, machine);
             (
                 &args.cluster,

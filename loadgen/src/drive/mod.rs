@@ -4,5 +4,5 @@
 mod acks;
 mod generator;
 pub mod priority;
-mod tails;
+pub mod tails;
 pub mod topic;
