@@ -14,7 +14,7 @@ use seam_transport::clock::Clock;
 use seam_transport::grpc::GrpcConfig;
 use seam_transport::meta_client::{MetaClient, MetaClientConfig, MetaMember};
 use seam_transport::{CertWatch, TlsMaterial};
-use seam_wire::{ErrorCode, Offset, RangeId, WireError};
+use seam_wire::{ErrorCode, Offset, WireError};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,12 +26,14 @@ pub(crate) struct ClientShared {
     /// The gRPC client for metad.
     pub meta: MetaClient,
     /// The connection for producers and queries. `None` if the settings name no router.
-    connector: Option<RouterConnector>,
+    connector: Option<Arc<RouterConnector>>,
     /// Wakes the tasks of all the client's producers when a batch has waited long enough.
     pub linger_timer: LingerTimer,
     /// The monotonic clock of all the client's state machines.
     pub clock: Clock,
     pub counters: Arc<Counters>,
+    /// The client that this one's group members use on their own thread. `None` before the first.
+    pub for_members: parking_lot::Mutex<Option<Client>>,
 }
 
 /// A handle to a cluster. Cheap to clone. It connects on first use and reconnects after failures.
@@ -96,13 +98,14 @@ impl Client {
             .map_err(|error| Error::Setting(format!("[[metad]]: {error}")))?;
         let connector = (!config.routers.is_empty()).then(|| RouterConnector::new(&config, &tls));
         let inner = Arc::new(ClientShared {
-            connector: connector.transpose()?,
+            connector: connector.transpose()?.map(Arc::new),
             config,
             tls,
             meta,
             linger_timer: LingerTimer::default(),
             clock: Clock::new(),
             counters: Arc::default(),
+            for_members: Default::default(),
         });
         Ok(Client { inner })
     }
@@ -146,17 +149,8 @@ impl Client {
     /// `UnknownRange` after retrying for 2 s, or with `Unavailable` or `DeadlineExceeded` after
     /// `request_timeout_ms`.
     pub async fn offsets(&self, topic: &str, range: u32) -> Result<Offsets, Error> {
-        Ok(self.find_range(topic, range).await?.1)
-    }
-
-    /// Like [`Client::offsets`], and also returns the range's id.
-    pub(crate) async fn find_range(
-        &self,
-        topic: &str,
-        range: u32,
-    ) -> Result<(RangeId, Offsets), Error> {
         let query = RangeQuery::new(topic, None, range, self.request_timeout());
-        let found = async { query.run(self.connector()?).await }.await;
+        let found = async { Ok(query.run(self.connector()?).await?.1) }.await;
         found.map_err(Error::during(format!("find {topic:?}, range {range}")))
     }
 
@@ -166,7 +160,7 @@ impl Client {
     }
 
     /// Returns the connector for producers and queries. Fails if the settings name no router.
-    pub(crate) fn connector(&self) -> Result<&RouterConnector, WireError> {
+    pub(crate) fn connector(&self) -> Result<&Arc<RouterConnector>, WireError> {
         let detail = "the settings name no router; add one";
         let missing = || WireError::refused(ErrorCode::InvalidArgument, detail);
         self.inner.connector.as_ref().ok_or_else(missing)

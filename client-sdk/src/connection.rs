@@ -234,7 +234,7 @@ impl RouterConnector {
 async fn close_when_silent(router: Weak<RouterConnection>, patience: Duration) {
     let mut watch = quic::SilenceWatch::default();
     loop {
-        tokio::time::sleep(CHECK_INTERVAL).await;
+        crate::stall::sleep(CHECK_INTERVAL).await;
         let router = router.upgrade();
         let Some(router) = router.filter(|it| it.quic.close_reason().is_none()) else {
             return;

@@ -158,8 +158,7 @@ pub enum ConsumeError {
     },
     /// No live node can serve the next record. `error` has the code [`ErrorCode::NoCopy`] with the
     /// offsets, and names the nodes that had them. The consumer reports this once, skips nothing
-    /// and keeps trying. Its other ranges continue. If the record is in a consumer group's own log,
-    /// `range` is 0 and `error` says so.
+    /// and keeps trying. Its other ranges continue.
     #[error("range {range}: {}", describe(.error))]
     NoCopy { range: u32, error: WireError },
     #[error("topic {topic:?}: {detail}")]
@@ -195,7 +194,7 @@ pub enum ConsumeError {
     /// The cluster refused for another reason.
     #[error("range {range}: {}", describe(.error))]
     Refused { range: u32, error: WireError },
-    /// The group member has stopped.
+    /// The group member has stopped or, with [`GroupError::NoCopy`], waits for its log.
     #[error(transparent)]
     Group(#[from] GroupError),
 }
@@ -205,12 +204,23 @@ impl ConsumeError {
     pub fn is_passing(&self) -> bool {
         matches!(
             self,
-            Self::Trimmed { .. } | Self::Lost { .. } | Self::NoCopy { .. }
+            Self::Trimmed { .. }
+                | Self::Lost { .. }
+                | Self::NoCopy { .. }
+                | Self::Group(GroupError::NoCopy { .. })
         )
     }
 }
 
 /// Why a consumer group could not be described or changed.
+///
+/// ```
+/// # seamlog::example::run(async |client, topic| {
+/// # let group = topic;
+/// let described = client.groups().describe(group).await;
+/// assert!(matches!(described, Err(seamlog::GroupAdminError::Unknown { .. })));
+/// # Ok(()) });
+/// ```
 #[derive(Debug, Error)]
 pub enum GroupAdminError {
     #[error("there is no group {group:?}; `seam group list` shows all groups")]
@@ -227,9 +237,9 @@ pub enum GroupAdminError {
     OutOfRange {
         topic: String,
         range: u32,
-        offset: u64,
-        earliest: u64,
-        latest: u64,
+        offset: Offset,
+        earliest: Offset,
+        latest: Offset,
     },
     /// A request failed, or an argument is invalid.
     #[error(transparent)]

@@ -27,20 +27,42 @@ mod metrics;
 mod producer;
 mod query;
 mod record;
+mod stall;
 
 pub use admin::{
     AcceptedLoss, Admin, AlterTopic, NodeInfo, NodeOrphans, RangeInfo, RecoveryInfo,
     RollAnnouncement, RollRecord, RollRecovery, SegmentInfo, Status, TopicInfo,
 };
 pub use client::{Client, Offsets};
-pub use client_core::group::{CommitError, GroupError};
+/// ```
+/// # seamlog::example::run(async |client, topic| {
+/// # let group = topic;
+/// let mut consumer = client.consumer(topic).group(group).build().await?;
+/// let _unacknowledged = futures::StreamExt::next(&mut consumer).await;
+/// assert!(matches!(consumer.close().await, Err(seamlog::CommitError::Unfinished { .. })));
+/// # Ok(()) });
+/// ```
+pub use client_core::group::CommitError;
+/// ```
+/// # seamlog::example::run(async |client, topic| {
+/// # let group = topic;
+/// use seamlog::{ConsumeError, GroupError};
+///
+/// let mut consumer = client.consumer(topic).group(group).build().await?;
+/// consumer.pause(0)?;
+/// client.groups().delete(group, true).await?;
+/// let end = consumer.next().await;
+/// assert!(matches!(end, Some(Err(ConsumeError::Group(GroupError::Deleted { .. })))));
+/// # Ok(()) });
+/// ```
+pub use client_core::group::GroupError;
 pub use client_core::{Record, SendError};
 pub use config::{ClientConfig, DevConfig, Peer};
 pub use consumer::{BatchConsumer, ConsumedBatch, Consumer, ConsumerBuilder, ReadFrom};
 pub use error::{ConsumeError, Error, GroupAdminError};
 pub use group::{
-    Assignment, GroupConsumer, GroupConsumerBuilder, GroupInfo, GroupMember, GroupRange,
-    GroupTopic, Groups, ResetTo,
+    Assignment, GroupConsumer, GroupConsumerBuilder, GroupEvent, GroupInfo, GroupMember,
+    GroupRange, GroupRecord, GroupTopic, Groups, OtherRange, ResetTo,
 };
 pub use metrics::ClientMetrics;
 pub use producer::{Completion, FlushError, MAX_IN_FLIGHT, Producer, ProducerBuilder, SendHandle};

@@ -92,7 +92,7 @@ impl Out {
 /// connection, which has the same `io::ErrorKind`.
 #[derive(Debug, thiserror::Error)]
 #[error("standard output is closed")]
-struct StdoutClosed;
+pub struct StdoutClosed;
 
 fn checked(written: io::Result<()>) -> Result<()> {
     match written {

@@ -49,6 +49,8 @@ pub struct ConsumerBuilder {
     pub(crate) from: ReadFrom,
     pub(crate) follow: bool,
     pub(crate) max_buffer_bytes: u64,
+    /// Uses the client's connection. Only for a consumer that never stops reading for long.
+    pub(crate) shares_connection: bool,
 }
 
 impl ConsumerBuilder {
@@ -60,6 +62,7 @@ impl ConsumerBuilder {
             from: ReadFrom::Earliest,
             follow: true,
             max_buffer_bytes: 16 << 20,
+            shares_connection: false,
         }
     }
 

@@ -144,7 +144,7 @@ impl Stream for BatchConsumer {
 /// ```
 pub struct Consumer {
     /// Yields the decoded batches of all ranges that the consumer reads.
-    reader: TopicReader,
+    pub(crate) reader: TopicReader,
     /// The batch whose records are being delivered. `None` while the consumer waits for a batch.
     chunk: Option<BatchCursor>,
 }

@@ -24,7 +24,7 @@ const MIN_BUFFER_BYTES: u64 = 64 << 10;
 
 /// The connection and the settings that the range readers of one consumer share.
 pub(crate) struct TopicSource {
-    pub connector: RouterConnector,
+    pub connector: Arc<RouterConnector>,
     pub clock: Clock,
     pub topic: Arc<str>,
     /// The topic that had this name when the consumer was built. The consumer reads no other.
@@ -86,11 +86,15 @@ impl TopicReader {
         let message = format!("max_buffer_bytes must be at least {MIN_BUFFER_BYTES}, not {window}");
         require(window >= MIN_BUFFER_BYTES, message)?;
         let failed = || Error::during(format!("consume {:?}", settings.topic));
-        client.connector().map_err(failed())?;
+        let shared = client.connector().map_err(failed())?;
         let mut config = client.config().clone();
         config.quic.connection_window_bytes = window;
         config.quic.stream_window_bytes = config.quic.stream_window_bytes.min(window);
-        let connector = RouterConnector::new(&config, &client.inner.tls)?;
+        let connector = if settings.shares_connection {
+            Arc::clone(shared)
+        } else {
+            Arc::new(RouterConnector::new(&config, &client.inner.tls)?)
+        };
         let request_timeout = client.request_timeout();
         connector.connect(request_timeout).await.map_err(failed())?;
         let found = query::find_topic(client, &settings.topic).await?;

@@ -1,13 +1,14 @@
 //! The settings of a group member, with their defaults and bounds.
 
+use super::feed::Feed;
 use super::member_loop::MemberLoop;
-use super::{GroupConsumer, log};
+use super::upkeep::LogNeeds;
+use super::{GroupConsumer, log, thread};
 use crate::clock::micros;
 use crate::consumer::{ConsumerBuilder, ReadFrom, TopicReader};
 use crate::error::{Error, require, require_in};
 use client_core::group::member::MemberSettings;
 use client_core::group::state::MAX_LABEL_BYTES;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -18,6 +19,25 @@ const SESSION_TIMEOUT: std::ops::RangeInclusive<Duration> =
 const QUEUED_REQUESTS: usize = 4;
 
 /// Configures a [`GroupConsumer`].
+///
+/// ```
+/// # seamlog::example::run(async |client, topic| {
+/// # let group = topic;
+/// use std::time::Duration;
+///
+/// let mut consumer = client.consumer(topic).group(group)
+///     .from(seamlog::ReadFrom::Last(1))
+///     .max_buffer_bytes(1 << 20)
+///     .label("billing on host 7")
+///     .session_timeout(Duration::from_secs(30))
+///     .auto_commit(Some(Duration::from_secs(5)))
+///     .release_patience(Duration::from_secs(20))
+///     .commit_timeout(Duration::from_secs(60))
+///     .expire_after(Some(Duration::from_secs(90 * 86_400)))
+///     .build().await?;
+/// assert_eq!(consumer.next().await.unwrap()?.value.unwrap(), "c");
+/// # Ok(()) });
+/// ```
 #[derive(Clone, Debug)]
 #[must_use = "a builder does nothing until it is built"]
 pub struct GroupConsumerBuilder {
@@ -27,6 +47,9 @@ pub struct GroupConsumerBuilder {
     group: String,
     // The setter of the same name explains each of the following fields.
     label: String,
+    instance: Option<String>,
+    /// `None` if `expire_after` was not called, and 0 for never.
+    expire_ms: Option<u64>,
     session_timeout: Duration,
     auto_commit: Option<Duration>,
     release_patience: Duration,
@@ -38,6 +61,8 @@ impl GroupConsumerBuilder {
         GroupConsumerBuilder {
             group,
             label: format!("pid {}", std::process::id()),
+            instance: None,
+            expire_ms: None,
             session_timeout: Duration::from_secs(10),
             auto_commit: Some(Duration::from_secs(1)),
             release_patience: Duration::from_secs(5),
@@ -67,9 +92,37 @@ impl GroupConsumerBuilder {
         self
     }
 
+    /// Gives the member a name that stays the same across restarts, in place of its label. The
+    /// member then replaces an earlier one of that name and topic at once, so a program that was
+    /// killed does not wait for its own session timeout. If the earlier one still runs, it delivers
+    /// records until it learns of that, and stops with [`Replaced`](crate::GroupError::Replaced).
+    ///
+    /// ```
+    /// # seamlog::example::run(async |client, topic| {
+    /// # let group = topic;
+    /// let builder = client.consumer(topic).group(group).instance("billing-0");
+    /// let mut hung = builder.clone().build().await?;
+    /// hung.next().await;
+    /// let mut restarted = builder.build().await?;
+    /// assert_eq!(restarted.next().await.unwrap()?.value.unwrap(), "a");
+    /// # Ok(()) });
+    /// ```
+    pub fn instance(mut self, name: impl Into<String>) -> Self {
+        self.instance = Some(name.into());
+        self
+    }
+
+    /// Sets how long the group and its commits are kept without a running member: at least the
+    /// session timeout, or `None` for ever. By default a new group gets 30 days, and an existing
+    /// one keeps its setting.
+    pub fn expire_after(mut self, unused: Option<Duration>) -> Self {
+        self.expire_ms = Some(unused.map_or(0, |time| (micros(time) / 1_000).max(1)));
+        self
+    }
+
     /// Sets how long the member may be silent before it loses its ranges: 500 ms to 10 minutes,
-    /// default 10 s. A background task sends three heartbeats in this time, unless the runtime is
-    /// blocked.
+    /// default 10 s. A thread of the SDK sends three heartbeats in this time, even while the
+    /// application blocks its runtime.
     pub fn session_timeout(mut self, timeout: Duration) -> Self {
         self.session_timeout = timeout;
         self
@@ -77,7 +130,8 @@ impl GroupConsumerBuilder {
 
     /// Sets how often the member commits processed records: above 0, default 1 s. It also commits
     /// them when it hands a range over or leaves. A record counts as processed when the application
-    /// asks for the next one. With `None` the application must call [`GroupConsumer::commit`].
+    /// asks for the next one, or [acknowledges](crate::GroupRecord::ack) it. With `None` the
+    /// application must call [`GroupConsumer::commit`].
     pub fn auto_commit(mut self, interval: Option<Duration>) -> Self {
         self.auto_commit = interval;
         self
@@ -105,20 +159,32 @@ impl GroupConsumerBuilder {
         require_in("session_timeout", self.session_timeout, SESSION_TIMEOUT)?;
         let message = "auto_commit must be above 0, or None";
         require(self.auto_commit != Some(Duration::ZERO), message)?;
-        require_in("the bytes of label", self.label.len(), 0..=MAX_LABEL_BYTES)
+        let lasts = |ms| ms == 0 || Duration::from_millis(ms) >= self.session_timeout;
+        require(
+            self.expire_ms.is_none_or(lasts),
+            "expire_after must be at least session_timeout",
+        )?;
+        let name = self.instance.as_ref().unwrap_or(&self.label);
+        require_in(
+            "the bytes of label or instance",
+            name.len(),
+            0..=MAX_LABEL_BYTES,
+        )
     }
 
     /// Creates the group if it is missing, and starts to join it in the background. The consumer
     /// gets ranges as other members release them. Fails if a setting is invalid, the topic is
-    /// unknown or the cluster is unreachable.
+    /// unknown, or the cluster or the group's log is unreachable.
     pub async fn build(self) -> Result<GroupConsumer, Error> {
         self.validate()?;
         let log_topic = log::topic(&self.group)?;
         let ConsumerBuilder { client, topic, .. } = &self.consumer;
+        let reader = TopicReader::connect(&self.consumer, true).await?;
         let settings = MemberSettings {
             group: self.group.clone(),
-            subscription: log::subscription(client, topic).await?,
-            label: self.label,
+            subscription: log::subscription(topic, reader.source.found),
+            is_instance: self.instance.is_some(),
+            label: self.instance.unwrap_or(self.label),
             session_timeout_us: micros(self.session_timeout),
             auto_commit_us: self.auto_commit.map(micros),
             release_patience_us: micros(self.release_patience),
@@ -126,23 +192,22 @@ impl GroupConsumerBuilder {
             snapshot_records: log::SNAPSHOT_RECORDS,
             snapshot_bytes: log::SNAPSHOT_BYTES,
         };
-        log::ensure(client, &log_topic, topic).await?;
-        let reader = TopicReader::connect(&self.consumer, true).await?;
-        let member = MemberLoop::connect(client, settings).await?;
+        let needs = LogNeeds {
+            client: thread::client_for(client)?,
+            log: log_topic,
+            consumed: topic.clone(),
+            expire_ms: self.expire_ms,
+        };
+        let connecting = thread::RUNTIME.spawn(MemberLoop::connect(needs, settings));
+        let member = connecting.await.expect("the members' thread never ends")?;
         let shared = Arc::clone(&member.shared);
         let (requests, inbox) = mpsc::channel(QUEUED_REQUESTS);
-        tokio::spawn(member.run(inbox));
+        thread::RUNTIME.spawn(member.run(inbox));
         Ok(GroupConsumer {
-            group: self.group,
-            from: self.consumer.from,
-            reader,
+            feed: Feed::new(Arc::clone(&shared), reader, self.consumer.from),
             shared,
-            requests,
-            terms: BTreeMap::new(),
-            chunk: None,
-            last_delivered: None,
-            uncommitted: BTreeMap::new(),
-            ended: false,
+            requests: Some(requests),
+            auto_commits: self.auto_commit.is_some(),
         })
     }
 }

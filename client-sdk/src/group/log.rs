@@ -1,18 +1,17 @@
-//! Creates and opens a group's log, an internal topic with one range. `log` is that topic's name.
+//! Opens and reads a group's log, an internal topic with one range. `log` is that topic's name.
 
-use crate::error::{Error, require};
-use crate::query::{self, RangeQuery};
-use crate::{Client, Consumer, Producer};
-use client_core::group::entry::Subscription;
+use crate::error::{ConsumeError, Error, GroupAdminError, require};
+use crate::query::{self, FoundTopic};
+use crate::{Client, ConsumedRecord, Consumer, Offsets, Producer, ReadFrom, Record};
+use client_core::group::entry::{GroupEntry, Subscription};
+use client_core::group::replay::{Folded, LogRecord, Replay};
+use client_core::group::state::Group;
 use client_core::group::topic_of;
-use seam_wire::error::ErrorCode;
-use seam_wire::topic::{TopicConfig, validate_name};
+use seam_wire::topic::validate_name;
+use seam_wire::{ErrorCode, Offset, WireError};
 use std::time::Duration;
+use tokio::time::{Instant, timeout_at};
 
-/// The segment size of a group's log. Small segments let retention trim it early.
-const SEGMENT_BYTES: u64 = 1 << 20;
-/// The retention of a group's log. It spans many snapshots.
-const RETENTION_BYTES: u64 = 8 << 20;
 /// A snapshot of the group's state is due once the log has grown by this many records.
 pub const SNAPSHOT_RECORDS: u64 = 1_000;
 /// A snapshot is also due once the log has grown by this many bytes of record values.
@@ -21,62 +20,150 @@ pub const SNAPSHOT_BYTES: u64 = 256 << 10;
 /// Checks the group's name and returns the name of its log.
 pub fn topic(group: &str) -> Result<String, Error> {
     let topic = topic_of(group);
-    validate_name(&topic)?;
     let message = "a group needs a name of 1 to 117 of the characters a-z A-Z 0-9 . _ -";
-    require(!group.is_empty(), message)?;
+    require(!group.is_empty() && validate_name(&topic).is_ok(), message)?;
     Ok(topic)
 }
 
-/// Looks up the range count and the first range id of the topic to consume.
-pub async fn subscription(client: &Client, topic: &str) -> Result<Subscription, Error> {
-    Ok(Subscription {
-        topic: topic.to_owned(),
-        ranges: query::find_topic(client, topic).await?.ranges,
-        first_range: client.find_range(topic, 0).await?.0,
-    })
+pub fn subscription(topic: &str, FoundTopic { id, ranges }: FoundTopic) -> Subscription {
+    let topic = topic.to_owned();
+    Subscription { topic, id, ranges }
 }
 
-/// Asks metad, or else a router, whether the log exists. Fails if neither answers.
-pub async fn exists(client: &Client, log: &str) -> Result<bool, Error> {
-    match query::find_topic(client, log).await {
-        Ok(_) => Ok(true),
-        Err(error) if error.code() == Some(ErrorCode::UnknownTopic) => Ok(false),
-        Err(error) => Err(error),
+pub fn record(record: ConsumedRecord) -> LogRecord {
+    LogRecord {
+        offset: record.offset,
+        timestamp_ms: record.timestamp_ms,
+        value: record.value.unwrap_or_default(),
     }
 }
 
-/// Creates the log if it is missing, with the replication and placement of the topic `consumed`.
-/// Then waits for up to `request_timeout_ms` until a router knows the log.
-pub async fn ensure(client: &Client, log: &str, consumed: &str) -> Result<(), Error> {
-    if !exists(client, log).await? {
-        let model = client.admin().describe_topic(consumed).await?.config;
-        let config = TopicConfig {
-            replicas: model.replicas,
-            ack_quorum: model.ack_quorum,
-            placement: model.placement,
-            segment_bytes: SEGMENT_BYTES,
-            retention_bytes: RETENTION_BYTES,
-            ..TopicConfig::default()
-        };
-        match client.admin().create_internal_topic(log, config).await {
-            Ok(_) => tracing::info!(topic = log, "created the log of a new consumer group"),
-            Err(error) if error.code() == Some(ErrorCode::AlreadyExists) => {}
-            Err(error) => return Err(error),
-        }
+/// Asks metad, or else a router, for `topic`, which may not exist. Fails if neither answers.
+pub async fn find(client: &Client, topic: &str) -> Result<Option<FoundTopic>, Error> {
+    match query::find_topic(client, topic).await {
+        Err(error) if error.code() == Some(ErrorCode::UnknownTopic) => Ok(None),
+        found => found.map(Some),
     }
-    let mut query = RangeQuery::new(log, None, 0, client.request_timeout());
-    query.unknown_patience = client.request_timeout();
-    let found = async { query.run(client.connector()?).await.map(drop) }.await;
-    found.map_err(Error::during(format!("find topic {log:?}")))
 }
 
 /// Returns a consumer that reads the log from its start and follows it.
 pub async fn reader(client: &Client, log: &str) -> Result<Consumer, Error> {
-    client.consumer(log).range(0).build().await
+    let mut builder = client.consumer(log).range(0);
+    builder.shares_connection = true;
+    builder.build().await
 }
 
 /// Returns a producer for the log that does not linger and gives each entry `deadline`.
 pub async fn writer(client: &Client, log: &str, deadline: Duration) -> Result<Producer, Error> {
     let builder = client.producer(log).linger(Duration::ZERO);
     builder.deadline(deadline).build_internal().await
+}
+
+/// One group's log, for an operator or a member that has not joined yet.
+pub struct GroupLog<'c> {
+    pub client: &'c Client,
+    /// The group's name.
+    pub group: String,
+    /// The group's state after the records that `reader` has yielded.
+    pub replay: Replay,
+    /// Reads the log, and waits for new records.
+    pub reader: Consumer,
+}
+
+impl<'c> GroupLog<'c> {
+    /// Opens the log and folds it up to its current end.
+    pub async fn read(client: &'c Client, group: &str) -> Result<Self, GroupAdminError> {
+        let (topic, group) = (topic(group)?, group.to_owned());
+        let reader = match reader(client, &topic).await {
+            Err(error) if error.code() == Some(ErrorCode::UnknownTopic) => {
+                return Err(GroupAdminError::Unknown { group });
+            }
+            opened => opened?,
+        };
+        let source = &reader.reader.source;
+        let mut query = source.query(0, client.request_timeout());
+        // The log may be so new that no router knows it yet.
+        query.unknown_patience = client.request_timeout();
+        let ends = query.run(&source.connector).await;
+        let (_, Offsets { earliest, latest }) =
+            ends.map_err(Error::during(format!("read group {group:?}")))?;
+        let replay = Replay::new();
+        let mut log = GroupLog {
+            client,
+            group,
+            replay,
+            reader,
+        };
+        // The end of the log nearly always holds a snapshot.
+        let recent = Offset(latest.0.saturating_sub(2 * SNAPSHOT_RECORDS));
+        if recent > earliest {
+            log.fold_all(ReadFrom::Offset(recent), latest).await?;
+        }
+        if log.replay.group().is_none() {
+            log.fold_all(ReadFrom::Earliest, latest).await?;
+        }
+        match log.replay.at_end() {
+            Ok(_) => Ok(log),
+            Err(error) => Err(log.error(error)),
+        }
+    }
+
+    async fn fold_all(&mut self, from: ReadFrom, end: Offset) -> Result<(), GroupAdminError> {
+        self.replay = Replay::new();
+        self.reader.seek(0, from)?;
+        let mut next = Offset(0);
+        while next < end {
+            (_, next) = self.fold_next(self.deadline()).await?;
+        }
+        Ok(())
+    }
+
+    pub fn state(&self) -> &Group {
+        self.replay.group().expect("`read` has reached the end")
+    }
+
+    /// Returns the deadline of a request that starts now.
+    pub fn deadline(&self) -> Instant {
+        Instant::now() + self.client.request_timeout()
+    }
+
+    /// Reads one record or gap entry. Returns the entries that it folded, and the next offset.
+    pub async fn fold_next(
+        &mut self,
+        by: Instant,
+    ) -> Result<(Vec<Folded>, Offset), GroupAdminError> {
+        let next = timeout_at(by, self.reader.next()).await.map_err(|_| {
+            let source = WireError::unknown(ErrorCode::DeadlineExceeded, "no record came in time");
+            Error::during(format!("read group {:?}", self.group))(source)
+        })?;
+        match next
+            .ok_or_else(|| self.error("the stream of the group's log ended"))?
+            .map(record)
+        {
+            Ok(record) => match self.replay.take(&record) {
+                Ok(folded) => Ok((folded, record.offset.plus(1))),
+                Err(error) => Err(self.error(error)),
+            },
+            Err(ConsumeError::Lost { from, next, .. }) if self.replay.skip(from, next) => {
+                Ok((Vec::new(), next))
+            }
+            Err(ConsumeError::NoCopy { error, .. }) => {
+                Err(Error::during(format!("read the log of group {:?}", self.group))(error).into())
+            }
+            Err(error) if error.is_passing() => Err(self.error(format!("{error}; try again"))),
+            Err(error) => Err(self.error(error)),
+        }
+    }
+
+    pub async fn append(&mut self, entry: &GroupEntry) -> Result<(), GroupAdminError> {
+        let deadline = self.client.request_timeout();
+        let producer = writer(self.client, &topic_of(&self.group), deadline).await?;
+        let written = producer.submit(Record::new(entry.encode())).await;
+        written.map(drop).map_err(|error| self.error(error))
+    }
+
+    pub fn error(&self, detail: impl ToString) -> GroupAdminError {
+        let (group, detail) = (self.group.clone(), detail.to_string());
+        GroupAdminError::Log { group, detail }
+    }
 }

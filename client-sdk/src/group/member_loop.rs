@@ -1,15 +1,18 @@
 //! The background task of a group member: the shell around a [`Member`]. It reads and writes the
 //! group's log, also while the application is busy.
 
-use super::log;
+use super::OtherRange;
+use super::log::{self, GroupLog};
 use super::ownership::{MemberShared, Ownership};
-use crate::{Client, CommitError, ConsumeError, ConsumedRecord, Consumer, Error, GroupError};
-use crate::{Producer, Record, SendHandle};
+use super::upkeep::LogNeeds;
+use crate::{CommitError, ConsumeError, ConsumedRecord, Consumer, Error, GroupError};
+use crate::{GroupAdminError, Offset, Producer, Record, SendHandle};
 use client_core::group::member::{Claims, Effect, Input, Member, MemberSettings};
-use client_core::group::topic_of;
+use futures::FutureExt;
 use futures::stream::{FuturesUnordered, StreamExt};
 use seam_transport::clock::sleep_until;
 use seam_transport::runner::Runner;
+use seam_wire::{ErrorCode, WireError};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,12 +21,18 @@ use tokio::time::Instant;
 
 /// The pause before the task reopens a log that a router did not know.
 const REOPEN_PAUSE: Duration = Duration::from_millis(100);
+/// How often the owner of range 0 checks that the group's log is as safe as the topic.
+const UPKEEP_INTERVAL: Duration = Duration::from_secs(60);
+/// The most records of the log that the machine takes in one step.
+const MAX_RECORDS_PER_STEP: usize = 512;
 
 /// A request from the application.
 pub enum MemberRequest {
     /// Commit these offsets. The reply comes when the group's log confirms them, or at the timeout.
     Commit(Claims),
-    /// Leave the group. With auto commit, first commit all delivered records.
+    /// Move the range with this index. The reply is that of a commit.
+    Seek { range: u32, to: Offset },
+    /// Leave the group.
     Close,
 }
 
@@ -31,7 +40,7 @@ pub enum MemberRequest {
 pub type CommitReply = oneshot::Sender<Result<(), CommitError>>;
 
 pub struct MemberLoop {
-    client: Client,
+    needs: LogNeeds,
     settings: MemberSettings,
     /// The state that this task shares with the application's consumer: ranges, progress, lease.
     pub shared: Arc<MemberShared>,
@@ -54,18 +63,45 @@ pub struct MemberLoop {
 }
 
 impl MemberLoop {
-    /// Opens the group's log, which must exist, for reading and writing. Does not join yet.
-    pub async fn connect(client: &Client, settings: MemberSettings) -> Result<Self, Error> {
-        let topic = topic_of(&settings.group);
+    /// Creates the group's log if it is missing, and reads it to its end. Does not join yet.
+    pub async fn connect(needs: LogNeeds, settings: MemberSettings) -> Result<Self, Error> {
+        needs.ensure().await?;
+        let client = &needs.client;
+        let failed = |error| match error {
+            GroupAdminError::Cluster(error) => error,
+            other => {
+                Error::during("join")(WireError::retry(ErrorCode::Unavailable, other.to_string()))
+            }
+        };
+        let mut read = GroupLog::read(client, &settings.group)
+            .await
+            .map_err(failed)?;
+        if !read.state().knows(&settings.subscription) {
+            read.forget_deleted().await.map_err(failed)?;
+        }
         let deadline_us = settings.commit_deadline_us.max(settings.session_timeout_us);
-        let member = Member::new(rand::random(), settings.clone());
+        let mut member = Member::new(rand::random(), settings.clone());
+        member.replay = read.replay;
+        let shared = MemberShared {
+            group: read.group,
+            log: read.reader.reader.source.found.id,
+            clock: client.inner.clock,
+            ownership: Default::default(),
+            consumer_waker: Default::default(),
+            progressed: Default::default(),
+            stopped: Default::default(),
+        };
         Ok(MemberLoop {
-            client: client.clone(),
             settings,
-            shared: Arc::default(),
+            shared: Arc::new(shared),
             runner: Runner::new(member, client.inner.clock),
-            log_reader: log::reader(client, &topic).await?,
-            log_writer: log::writer(client, &topic, Duration::from_micros(deadline_us)).await?,
+            log_reader: read.reader,
+            log_writer: log::writer(client, &needs.log, Duration::from_micros(deadline_us)).await?,
+            // An operator's later change of the expiry stays.
+            needs: LogNeeds {
+                expire_ms: None,
+                ..needs
+            },
             appends: FuturesUnordered::new(),
             commits: BTreeMap::new(),
             next_ticket: 0,
@@ -80,6 +116,7 @@ impl MemberLoop {
     pub async fn run(mut self, mut requests: mpsc::Receiver<(MemberRequest, CommitReply)>) {
         let group = self.settings.group.clone();
         self.step(Input::Start);
+        let mut upkeep = std::pin::pin!(tokio::time::sleep(UPKEEP_INTERVAL));
         while !self.stopped {
             tokio::select! {
                 biased;
@@ -91,6 +128,12 @@ impl MemberLoop {
                     tracing::warn!(%group, %error, "an append to the group's log failed");
                 },
                 () = self.runner.alarm.rings() => self.step(Input::Tick),
+                () = &mut upkeep => {
+                    upkeep.as_mut().reset(Instant::now() + UPKEEP_INTERVAL);
+                    if self.ownership().ranges.contains_key(&0) {
+                        tokio::spawn(self.needs.clone().raise());
+                    }
+                }
                 () = sleep_until(self.leave_deadline) => {
                     tracing::warn!(%group, "left without confirmation; the session will time out");
                     let waited_ms = self.settings.commit_deadline_us / 1_000;
@@ -98,55 +141,73 @@ impl MemberLoop {
                 }
             }
         }
+        let mut ownership = self.ownership();
+        ownership.end_all();
+        ownership.has_stopped = true;
+        self.shared.stopped.notify_all();
+        self.shared.consumer_waker.wake();
         // The dropped `log_writer` still sends its queued entries.
     }
 
     /// `None` means that the application has dropped the consumer.
     fn on_request(&mut self, request: Option<(MemberRequest, CommitReply)>) {
-        if let Some((MemberRequest::Commit(claims), reply)) = request {
-            let ticket = self.next_ticket;
-            self.next_ticket += 1;
-            self.commits.insert(ticket, (reply, Instant::now()));
-            return self.step(Input::Commit { ticket, claims });
-        }
-        let all_processed = request.is_some();
-        self.close_reply = request.map(|(_, reply)| reply);
-        let timeout = Duration::from_micros(self.settings.commit_deadline_us);
-        self.leave_deadline = Some(Instant::now() + timeout);
-        self.step(Input::Close { all_processed });
+        let ticket = self.next_ticket;
+        let (input, reply) = match request {
+            Some((MemberRequest::Commit(claims), reply)) => {
+                (Input::Commit { ticket, claims }, reply)
+            }
+            Some((MemberRequest::Seek { range, to }, reply)) => {
+                (Input::Seek { ticket, range, to }, reply)
+            }
+            Some((MemberRequest::Close, _)) | None => {
+                self.close_reply = request.map(|(_, reply)| reply);
+                let timeout = Duration::from_micros(self.settings.commit_deadline_us);
+                self.leave_deadline = Some(Instant::now() + timeout);
+                return self.step(Input::Close);
+            }
+        };
+        self.next_ticket += 1;
+        self.commits.insert(ticket, (reply, Instant::now()));
+        self.step(input);
     }
 
-    async fn on_log(&mut self, next: Option<Result<ConsumedRecord, ConsumeError>>) {
-        let error = match next {
-            Some(Ok(record)) => return self.step(Input::Record(record.offset, record.value)),
-            Some(Err(error)) => error,
-            None => return self.fail_log("the stream ended"),
+    /// Takes `first` and the records that have arrived with it.
+    async fn on_log(&mut self, first: Option<Result<ConsumedRecord, ConsumeError>>) {
+        let (mut records, mut next) = (Vec::new(), Some(first));
+        while let Some(Some(Ok(record))) = next {
+            records.push(log::record(record));
+            let has_room = records.len() < MAX_RECORDS_PER_STEP;
+            next = has_room
+                .then(|| self.log_reader.next().now_or_never())
+                .flatten();
+        }
+        self.step(Input::Records(records));
+        let error = match next.filter(|_| !self.stopped) {
+            None | Some(Some(Ok(_))) => return,
+            Some(Some(Err(error))) => error,
+            Some(None) => return self.fail_log("the stream ended"),
         };
+        let group = self.settings.group.clone();
         match error {
             ConsumeError::Lost { from, next, .. } => {
                 if self.runner.machine.replay.skip(from, next) {
                     return;
                 }
             }
-            ConsumeError::NoCopy { mut error, .. } => {
-                let group = &self.settings.group;
-                error.detail = format!("in the log of group {group:?}, {}", error.detail);
-                self.shared.ownership.lock().log_unreadable = Some(error);
+            ConsumeError::NoCopy {
+                error: WireError { detail, .. },
+                ..
+            } => {
+                self.ownership()
+                    .error
+                    .get_or_insert(GroupError::NoCopy { group, detail }.into());
                 return self.shared.consumer_waker.wake();
             }
             ConsumeError::OffsetOutOfRange { .. } | ConsumeError::Trimmed { .. } => {}
-            // Either the group was deleted, or the router's metadata lags.
-            ConsumeError::UnknownTopic { ref topic, .. }
-            | ConsumeError::TopicDeleted { ref topic, .. } => {
-                if let Ok(false) = log::exists(&self.client, topic).await {
-                    let group = self.settings.group.clone();
-                    return self.fail(GroupError::Deleted { group });
-                }
-                tokio::time::sleep(REOPEN_PAUSE).await;
-            }
+            ConsumeError::TopicDeleted { .. } => return self.fail(GroupError::Deleted { group }),
+            ConsumeError::UnknownTopic { .. } => tokio::time::sleep(REOPEN_PAUSE).await,
             _ => return self.fail_log(&error.to_string()),
         }
-        let group = &self.settings.group;
         tracing::warn!(%group, why = %error, "cannot continue in the group's log; joining again");
         self.restart().await;
     }
@@ -154,10 +215,10 @@ impl MemberLoop {
     /// Drops all ranges, rereads the log and joins under a new session. The old one gets evicted.
     async fn restart(&mut self) {
         {
-            let mut ownership = self.shared.ownership.lock();
-            let evictions = std::mem::take(&mut *ownership).status.evictions;
-            ownership.status.evictions = evictions + 1;
-            ownership.ranges_changed = true;
+            let mut ownership = self.ownership();
+            ownership.end_all();
+            ownership.status.joined = false;
+            ownership.status.evictions += 1;
         }
         self.shared.consumer_waker.wake();
         // These commits may still apply, but the new session cannot recognize them.
@@ -168,9 +229,13 @@ impl MemberLoop {
         if self.leave_deadline.is_some() {
             return self.on_left(Err(CommitError::Unknown { waited_ms: 0 }));
         }
-        match log::reader(&self.client, &topic_of(&self.settings.group)).await {
-            Ok(reader) => self.log_reader = reader,
-            Err(error) => return self.fail_log(&error.to_string()),
+        let group = self.settings.group.clone();
+        match log::reader(&self.needs.client, &self.needs.log).await {
+            Ok(new) if new.reader.source.found.id == self.shared.log => self.log_reader = new,
+            Err(error) if error.code() != Some(ErrorCode::UnknownTopic) => {
+                return self.fail_log(&error.to_string());
+            }
+            _ => return self.fail(GroupError::Deleted { group }),
         }
         self.runner.machine = Member::new(rand::random(), self.settings.clone());
         self.step(Input::Start);
@@ -178,40 +243,61 @@ impl MemberLoop {
 
     /// Steps the machine, carries out its effects, and then publishes the member's status.
     fn step(&mut self, input: Input) {
-        let positions = self.ownership().positions.clone();
-        self.runner.step(input, &positions);
+        let shared = Arc::clone(&self.shared);
+        let mut ownership = shared.ownership.lock();
+        self.runner.step(input, &ownership.positions);
         while let Some(effect) = self.runner.next_effect() {
-            self.carry_out(effect);
+            self.carry_out(effect, &mut ownership);
         }
-        let (member, mut ownership) = (&self.runner.machine, self.ownership());
+        let member = &self.runner.machine;
+        let last_seen = |id| Some(member.replay.group()?.members().get(&id)?.last_seen);
+        ownership.shares.clear();
+        ownership
+            .shares
+            .extend(member.shares().iter().map(|share| OtherRange {
+                committed: share.committed,
+                owner_is_alive: share.owner.and_then(last_seen) >= Some(member.joined_at),
+            }));
+        ownership.awaits_progress = member.awaits_progress();
         let next_owners = member.shares().iter().filter_map(|share| share.next_owner);
         ownership.status.waiting = next_owners.filter(|id| *id == member.id()).count() as u32;
         ownership.status.joined = member.is_joined();
         ownership.status.generation = member.generation();
         ownership.lease_until = member.lease_until();
+        let has_news = std::mem::take(&mut ownership.awaits_log) || ownership.ranges_changed;
         drop(ownership);
-        self.shared.consumer_waker.wake();
+        if has_news {
+            shared.consumer_waker.wake();
+        }
     }
 
-    fn carry_out(&mut self, effect: Effect) {
+    fn carry_out(&mut self, effect: Effect, ownership: &mut Ownership) {
         match effect {
             Effect::Append(entry) => self
                 .appends
                 .push(self.log_writer.submit(Record::new(entry))),
-            Effect::Begin { range, term, from } => self.ownership().begin(range, term, from),
-            Effect::Pause { range } => self.ownership().set_paused(range, true),
-            Effect::Resume { range } => self.ownership().set_paused(range, false),
-            Effect::End { range } => self.ownership().end(range),
+            Effect::Begin { range, term, from } => ownership.begin(range, term, from),
+            Effect::Pause { range } => ownership.set_moving(range, true),
+            Effect::Resume { range } => ownership.set_moving(range, false),
+            Effect::End { range } => ownership.end(range),
             Effect::Answer { ticket, result } => {
                 let (reply, _) = self.commits.remove(&ticket).expect("one answer per commit");
                 let _ = reply.send(result);
             }
             Effect::Evicted => {
-                self.ownership().status.evictions += 1;
+                ownership.status.evictions += 1;
                 tracing::warn!(group = %self.settings.group, "evicted as silent; joining again");
             }
-            Effect::Left(result) => self.on_left(result),
-            Effect::Failed(failure) => self.fail(failure),
+            Effect::Left => self.on_left(Ok(())),
+            Effect::TopicDeleted => {
+                let topic = self.settings.subscription.topic.clone();
+                let detail = "it was deleted; if it was created again, build a new consumer".into();
+                ownership.error = Some(ConsumeError::TopicDeleted { topic, detail });
+                self.stopped = true;
+            }
+            Effect::Failed(failure) => {
+                (ownership.error, self.stopped) = (Some(failure.into()), true)
+            }
         }
     }
 
@@ -232,11 +318,6 @@ impl MemberLoop {
 
     fn fail(&mut self, failure: GroupError) {
         self.stopped = true;
-        let mut ownership = self.ownership();
-        ownership.ranges.clear();
-        ownership.positions.clear();
-        ownership.failure = Some(failure);
-        drop(ownership);
-        self.shared.consumer_waker.wake();
+        self.ownership().error = Some(failure.into());
     }
 }

@@ -2,101 +2,84 @@
 
 mod admin;
 mod builder;
+mod control;
+mod event;
+mod feed;
+mod info;
 mod log;
 mod member_loop;
 mod ownership;
+mod thread;
+mod upkeep;
 
-pub use admin::{GroupInfo, GroupMember, GroupRange, GroupTopic, Groups, ResetTo};
+pub use admin::{Groups, ResetTo};
 pub use builder::GroupConsumerBuilder;
+pub use control::{Assignment, OtherRange};
+pub use event::{GroupEvent, GroupRecord};
+pub use info::{GroupInfo, GroupMember, GroupRange, GroupTopic};
 
-use crate::consumer::{BatchCursor, ReadFrom, TopicReader, resolve};
 use crate::{CommitError, ConsumeError, ConsumedRecord, GroupError};
-use client_core::group::member::Claims;
-use futures::{Stream, StreamExt};
+use client_core::group::progress::Finish;
+use feed::Feed;
+use futures::Stream;
 use member_loop::{CommitReply, MemberRequest};
-use ownership::{AssignedRange, MemberShared, Permission};
-use seam_wire::Offset;
-use seam_wire::msg::TailFrom;
-use std::collections::BTreeMap;
+use ownership::MemberShared;
 use std::fmt;
+use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
-/// A member's status and ranges at one moment.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Assignment {
-    /// False until the member's join is confirmed, and again while it rejoins.
-    pub joined: bool,
-    /// The number of joins, leaves, evictions and resets in the group, as far as the member has
-    /// read the group's log.
-    pub generation: u64,
-    /// The member's ranges by index, including those that it is handing over. Each has the next
-    /// offset to deliver, once that is known.
-    pub ranges: BTreeMap<u32, Option<Offset>>,
-    /// The number of ranges that other members are handing over to this one.
-    pub waiting: u32,
-    /// How often the member had to rejoin, because it was evicted or lost its place in the group's
-    /// log.
-    pub evictions: u64,
-}
+/// How long dropping a consumer blocks at most.
+const DROP_WAIT: Duration = Duration::from_secs(1);
+/// A batch takes no further record once its keys and values have this size.
+const BATCH_BYTES: usize = 4 << 20;
 
 /// A member of a consumer group. It reads its share of a topic's ranges, each in order, from the
 /// group's committed offsets. Some member gets each record at least once. A record is delivered
 /// again only if it was uncommitted when its range moved: because its member died, was silent for
 /// the session timeout, or did not finish the record in time.
 ///
-/// Asking for a record marks the previous one as processed. By default the member commits processed
-/// records in the background.
+/// By default the member commits processed records in the background. The records of
+/// [`next`](Self::next) and [`next_batch`](Self::next_batch) count as processed when the
+/// application asks for more. To work on several at once, use the consumer as a [`Stream`], or call
+/// [`next_event`](Self::next_event): both yield a [`GroupRecord`], which waits for its `ack`.
 ///
-/// ```no_run
-/// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
-/// use seamlog::{Client, ClientConfig};
-///
-/// let client = Client::connect(ClientConfig::load("client.toml")?)?;
-/// let mut consumer = client.consumer("events").group("billing").build().await?;
-/// while let Some(record) = consumer.next().await {
-///     let record = record?;
+/// ```
+/// # seamlog::example::run(async |client, topic| {
+/// # let group = topic;
+/// let mut consumer = client.consumer(topic).group(group).build().await?;
+/// assert_eq!(consumer.next().await.unwrap()?.value.unwrap(), "a");
+/// consumer.commit().await?;
+/// for record in consumer.next_batch(100).await.unwrap()? {
 ///     println!("{}/{}: {:?}", record.range, record.offset, record.value);
-/// #   break;
 /// }
 /// consumer.close().await?;
-/// # Ok(())
-/// # }
+/// # Ok(()) });
 /// ```
 ///
-/// The consumer also implements [`Stream`]. It keeps its ranges while nobody polls it. Dropping it
-/// leaves the group; auto commit then covers all records except the last one delivered.
+/// The member keeps its ranges while nobody polls it. It leaves the group at an error that is not
+/// [passing](ConsumeError::is_passing), and when it is dropped; auto commit then covers the
+/// processed records. Dropping blocks the thread for one append, at most for a second.
 pub struct GroupConsumer {
-    /// The group's name.
-    group: String,
-    /// Where to start in a range without a committed offset.
-    from: ReadFrom,
-    /// Reads the ranges that the member owns and is not handing over.
-    reader: TopicReader,
+    feed: Feed,
     /// The state that the background task and this consumer share: ranges, progress, lease.
     shared: Arc<MemberShared>,
-    /// The queue to the member's background task. Dropping it makes the member leave.
-    requests: mpsc::Sender<(MemberRequest, CommitReply)>,
-    /// The ranges in `reader` by index, each with the term for which it was added. A term
-    /// identifies one period in which the member owns the range.
-    terms: BTreeMap<u32, u64>,
-    /// The batch whose records are being delivered.
-    chunk: Option<BatchCursor>,
-    /// The range index and term of the record that the next poll marks as processed.
-    last_delivered: Option<(u32, u64)>,
-    /// For each range that has delivered records since the last confirmed
-    /// [`GroupConsumer::commit`]: the term, and the offset after the last record. Auto commit does
-    /// not clear it.
-    uncommitted: Claims,
-    /// The stream has yielded a final error, and yields `None` from now on.
-    ended: bool,
+    /// The queue to the member's background task. Dropping it makes the member leave. `None` after
+    /// a final error.
+    requests: Option<mpsc::Sender<(MemberRequest, CommitReply)>>,
+    auto_commits: bool,
 }
 
 impl fmt::Debug for GroupConsumer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "GroupConsumer({:?}, {:?})", self.reader, self.group)
+        write!(
+            f,
+            "GroupConsumer({:?}, {:?})",
+            self.feed.reader, self.shared.group
+        )
     }
 }
 
@@ -105,155 +88,152 @@ impl GroupConsumer {
     /// ranges. Returns `None` only after an error that is not [passing](ConsumeError::is_passing).
     /// Cancel safe.
     pub async fn next(&mut self) -> Option<Result<ConsumedRecord, ConsumeError>> {
-        StreamExt::next(self).await
+        let next =
+            poll_fn(|cx| self.poll_with(cx, |feed, cx| feed.poll_record(cx, Finish::Implied)));
+        Some(next.await?.map(|(record, _)| record))
     }
 
-    /// Commits all records delivered so far, including the last one, and waits for up to
-    /// `commit_timeout` until the group's log confirms it. Writes nothing if they are already
-    /// committed. After `Unknown` the next call commits them again; after `Fenced` it does not.
-    /// Cancel safe.
+    /// Like [`Self::next`], but also takes the further records that have arrived, from any range:
+    /// up to `max` records and about 4 MiB in all. The batch is never empty.
+    pub async fn next_batch(
+        &mut self,
+        max: usize,
+    ) -> Option<Result<Vec<ConsumedRecord>, ConsumeError>> {
+        let take = |feed: &mut Feed, cx: &mut Context<'_>| {
+            let (mut batch, mut bytes) = (Vec::new(), 0);
+            while batch.len() < max.max(1) && bytes < BATCH_BYTES {
+                let record = match feed.poll_record(cx, Finish::Implied) {
+                    Poll::Ready(Some((record, _))) => record,
+                    other if batch.is_empty() => return other.map(|_| None),
+                    _ => break,
+                };
+                bytes += record
+                    .key
+                    .iter()
+                    .chain(&record.value)
+                    .map(|it| it.len())
+                    .sum::<usize>();
+                batch.push(record);
+            }
+            Poll::Ready(Some(batch))
+        };
+        poll_fn(|cx| self.poll_with(cx, take)).await
+    }
+
+    /// Like [`Self::next`], but also reports the ranges that come and go, in order with their
+    /// records. The application acknowledges each record itself.
+    pub async fn next_event(&mut self) -> Option<Result<GroupEvent, ConsumeError>> {
+        let take = |feed: &mut Feed, cx: &mut Context<'_>| match feed.next_change() {
+            None => feed
+                .poll_ackable(cx)
+                .map(|record| record.map(GroupEvent::Record)),
+            change => Poll::Ready(change),
+        };
+        poll_fn(|cx| self.poll_with(cx, take)).await
+    }
+
+    /// Commits all delivered records up to the oldest [`GroupRecord`] of each range that is not
+    /// acknowledged, and waits for up to `commit_timeout` until the group's log confirms it. Writes
+    /// nothing if they are already committed. After `Unknown` the next call commits them again;
+    /// after `Fenced` it does not. Cancel safe.
     pub async fn commit(&mut self) -> Result<(), CommitError> {
-        let claims = self.uncommitted.clone();
-        let result = self.request(MemberRequest::Commit(claims)).await;
+        self.feed.finish_implied();
+        let claims = self.shared.ownership.lock().claims();
+        let result = self.request(MemberRequest::Commit(claims.clone())).await;
         if let Ok(()) | Err(CommitError::Fenced { .. }) = result {
-            self.uncommitted.clear();
+            let lost = &mut self.shared.ownership.lock().lost;
+            lost.retain(|range, (term, _)| claims.get(range).is_none_or(|(told, _)| told < term));
         }
         result
     }
 
-    /// Leaves the group, and waits for up to `commit_timeout` for confirmation. With auto commit,
-    /// first commits all delivered records. After an error the member has left anyway, or the
-    /// others evict it after its session timeout.
+    /// With auto commit, [commits](Self::commit). Then leaves the group, and waits for up to
+    /// `commit_timeout` for confirmation. The error says which records will come again: those of
+    /// ranges that have moved, or those that were not acknowledged. After an error the member has
+    /// left anyway, or the others evict it after its session timeout.
     pub async fn close(mut self) -> Result<(), CommitError> {
-        self.request(MemberRequest::Close).await
-    }
-
-    /// Returns the member's current status and ranges.
-    pub fn assignment(&self) -> Assignment {
-        let ownership = self.shared.ownership.lock();
-        let ranges = ownership.ranges.iter();
-        Assignment {
-            ranges: ranges.map(|(index, range)| (*index, range.next)).collect(),
-            ..ownership.status
+        self.feed.finish_implied();
+        let positions = self.shared.ownership.lock().positions.clone();
+        let unfinished = positions
+            .into_iter()
+            .filter(|(_, at)| at.processed() < at.delivered);
+        let oldest = Vec::from_iter(unfinished.map(|(range, at)| (range, at.processed())));
+        let committed = if self.auto_commits {
+            self.commit().await
+        } else {
+            Ok(())
+        };
+        committed.and(self.request(MemberRequest::Close).await)?;
+        if oldest.is_empty() {
+            return Ok(());
         }
+        Err(CommitError::Unfinished { oldest })
     }
 
     async fn request(&mut self, request: MemberRequest) -> Result<(), CommitError> {
         let (reply, result) = oneshot::channel();
-        // If the task has ended, this drops `reply`.
-        let _ = self.requests.send((request, reply)).await;
+        match &self.requests {
+            // If the task has ended, this drops `reply`.
+            Some(requests) => drop(requests.send((request, reply)).await),
+            None => drop(reply),
+        }
         result.await.map_err(|_| {
-            let (group, detail) = (self.group.clone(), "the member has stopped".to_owned());
-            let failure = self.shared.ownership.lock().failure.clone();
-            CommitError::Stopped(failure.unwrap_or(GroupError::Log { group, detail }))
+            let detail = match &self.shared.ownership.lock().error {
+                Some(ConsumeError::Group(error)) => return CommitError::Stopped(error.clone()),
+                Some(error) => format!("the member has stopped: {error}"),
+                None => "the member has stopped".to_owned(),
+            };
+            let group = self.shared.group.clone();
+            CommitError::Stopped(GroupError::Log { group, detail })
         })?
     }
 
-    /// Adds and removes readers, so that exactly the owned ranges that are not paused are read.
-    fn sync_readers(&mut self) {
-        let mut ownership = self.shared.ownership.lock();
-        if !std::mem::take(&mut ownership.ranges_changed) {
-            return;
+    /// Finishes the previous records and polls `take`, which yields `None` if an error is next.
+    fn poll_with<T>(
+        &mut self,
+        cx: &mut Context<'_>,
+        take: impl FnOnce(&mut Feed, &mut Context<'_>) -> Poll<Option<T>>,
+    ) -> Poll<Option<Result<T, ConsumeError>>> {
+        if self.requests.is_none() {
+            return Poll::Ready(None);
         }
-        let mut ranges = ownership.ranges.clone();
-        drop(ownership);
-        ranges.retain(|_, range| !range.paused);
-        for (range, term) in self.terms.clone() {
-            if ranges.get(&range).is_none_or(|owned| owned.term != term) {
-                self.remove_reader(range);
-            }
+        self.shared.consumer_waker.register(cx.waker());
+        self.feed.finish_implied();
+        let error = match self.feed.sync() {
+            Err(error) => error,
+            Ok(()) => match ready!(take(&mut self.feed, cx)) {
+                Some(taken) => return Poll::Ready(Some(Ok(taken))),
+                None => ready!(self.feed.poll_error()),
+            },
+        };
+        if !error.is_passing() {
+            self.shared.ownership.lock().error = Some(error.clone());
+            self.requests = None;
         }
-        ranges.retain(|range, _| !self.terms.contains_key(range));
-        for (range, AssignedRange { term, next, .. }) in ranges {
-            self.terms.insert(range, term);
-            let (shared, source) = (Arc::clone(&self.shared), Arc::clone(&self.reader.source));
-            let from = next.map_or(self.from, ReadFrom::Offset);
-            self.reader.add(range, move || {
-                let (shared, source) = (Arc::clone(&shared), Arc::clone(&source));
-                async move {
-                    let start = resolve(&source, range, from).await?;
-                    shared.ownership.lock().set_start(range, term, start);
-                    shared.progressed.notify_one();
-                    Ok(TailFrom::Offset(start))
-                }
-            });
-        }
-    }
-
-    fn remove_reader(&mut self, range: u32) {
-        self.terms.remove(&range);
-        self.reader.remove(range);
-        self.chunk.take_if(|chunk| chunk.batch.range == range);
-    }
-
-    /// Counts `offset` as delivered, if the member may deliver it.
-    fn try_deliver(&mut self, range: u32, offset: Offset) -> Permission {
-        let (now, term) = (self.reader.source.clock.now(), self.terms[&range]);
-        let permission = self
-            .shared
-            .ownership
-            .lock()
-            .try_deliver(now, range, term, offset);
-        if permission == Permission::Granted {
-            self.last_delivered = Some((range, term));
-            self.uncommitted.insert(range, (term, offset.plus(1)));
-        }
-        permission
-    }
-
-    /// Polls for a record that the member may deliver. While the member has no lease or no range,
-    /// the background task wakes the caller.
-    fn poll_record(&mut self, cx: &mut Context<'_>) -> Poll<Result<ConsumedRecord, ConsumeError>> {
-        loop {
-            self.sync_readers();
-            let Some(offset) = self.chunk.as_ref().and_then(BatchCursor::peek_offset) else {
-                self.chunk = None;
-                let event = ready!(self.reader.poll_next(cx));
-                if let Some(Err(ConsumeError::Lost { range, next, .. })) = event {
-                    // Commit the gap like a record, so that the group does not hear of it again.
-                    self.try_deliver(range, Offset(next.0 - 1));
-                }
-                match event.transpose()? {
-                    None => return Poll::Pending,
-                    chunk => self.chunk = chunk,
-                }
-                continue;
-            };
-            let range = self.chunk.as_ref().expect("it has a record").batch.range;
-            match self.try_deliver(range, offset) {
-                Permission::Granted => {
-                    let record = self.chunk.as_mut().and_then(BatchCursor::next);
-                    return Poll::Ready(Ok(record.expect("it has a record")));
-                }
-                Permission::Revoked => self.remove_reader(range),
-                Permission::NoLease => return Poll::Pending,
-            }
-        }
+        Poll::Ready(Some(Err(error)))
     }
 }
 
 impl Stream for GroupConsumer {
-    type Item = Result<ConsumedRecord, ConsumeError>;
+    type Item = Result<GroupRecord, ConsumeError>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        if self.ended {
-            return Poll::Ready(None);
+        self.poll_with(cx, Feed::poll_ackable)
+    }
+}
+
+impl Drop for GroupConsumer {
+    /// Waits until the member has left, because the process may end next.
+    fn drop(&mut self) {
+        let mut ownership = self.shared.ownership.lock();
+        self.requests = None;
+        let is_cut_off = ownership
+            .lease_until
+            .is_some_and(|until| until < self.shared.clock.now());
+        if !is_cut_off {
+            self.shared
+                .stopped
+                .wait_while_for(&mut ownership, |it| !it.has_stopped, DROP_WAIT);
         }
-        self.shared.consumer_waker.register(cx.waker());
-        if let Some((range, term)) = self.last_delivered.take()
-            && self.shared.ownership.lock().mark_processed(range, term)
-        {
-            self.shared.progressed.notify_one();
-        }
-        let failure = self.shared.ownership.lock().failure.clone();
-        if let Some(error) = self.shared.ownership.lock().log_unreadable.take() {
-            return Poll::Ready(Some(Err(ConsumeError::NoCopy { range: 0, error })));
-        }
-        let next = match failure {
-            Some(failure) => Err(failure.into()),
-            None => ready!(self.poll_record(cx)),
-        };
-        self.ended = next.as_ref().is_err_and(|error| !error.is_passing());
-        Poll::Ready(Some(next))
     }
 }

@@ -4,39 +4,69 @@
 //!
 //! `range` is an index in the consumed topic. `term` identifies one period of owning a range.
 
-use super::Assignment;
-use crate::GroupError;
-use client_core::group::member::{Position, Positions};
+use super::{Assignment, OtherRange};
+use crate::ConsumeError;
+use client_core::group::member::{Claims, Positions};
+use client_core::group::progress::{Finish, Position};
 use futures::task::AtomicWaker;
-use parking_lot::Mutex;
-use seam_wire::{Offset, Tick};
+use parking_lot::{Condvar, Mutex};
+use seam_transport::clock::Clock;
+use seam_wire::{Offset, Tick, TopicId};
 use std::collections::BTreeMap;
 use tokio::sync::Notify;
 
-#[derive(Default)]
 pub struct MemberShared {
+    /// The group's name, and the id of its log.
+    pub group: String,
+    pub log: TopicId,
+    /// The clock of the lease.
+    pub clock: Clock,
     pub ownership: Mutex<Ownership>,
     /// Wakes the application's consumer after the task has changed `ownership`.
     pub consumer_waker: AtomicWaker,
-    /// Wakes the task when a start offset is known or a paused range's records are processed.
+    /// Wakes the task when it has something to commit or to hand over.
     pub progressed: Notify,
+    /// Wakes a dropped consumer when the task has set `has_stopped`.
+    pub stopped: Condvar,
+}
+
+impl MemberShared {
+    /// Terms start again in a re-created group, but its log has a higher id.
+    pub fn fencing_token(&self, term: u64) -> u64 {
+        (self.log.0 << 32) + term
+    }
+
+    /// Changes the position of `range` unless `term` has ended, and wakes the task if it waits.
+    pub fn advance<T>(
+        &self,
+        range: u32,
+        term: u64,
+        change: impl FnOnce(&mut Position) -> T,
+    ) -> Option<T> {
+        let mut ownership = self.ownership.lock();
+        let result = change(ownership.position(range, term)?);
+        if std::mem::take(&mut ownership.awaits_progress) || ownership.ranges[&range].is_moving {
+            self.progressed.notify_one();
+        }
+        Some(result)
+    }
 }
 
 /// A range that the member owns.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AssignedRange {
     pub term: u64,
-    /// The next offset to deliver. `None` while nothing is committed and the start is not resolved.
-    pub next: Option<Offset>,
+    /// The offset that was committed when the term began, if any.
+    pub from: Option<Offset>,
     /// A hand-over is pending, so the consumer must not deliver the range's records.
-    pub paused: bool,
+    pub is_moving: bool,
 }
 
 /// Whether the consumer may deliver a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Permission {
     Granted,
-    /// The range is paused or its term has ended. The consumer drops its records and its reader.
+    /// The range is moving or its term has ended. The consumer drops its records and its reader.
     Revoked,
     /// The member has no valid lease. The consumer keeps the record until the task wakes it.
     NoLease,
@@ -45,89 +75,129 @@ pub enum Permission {
 /// The member's ranges and the application's progress in them.
 #[derive(Default)]
 pub struct Ownership {
-    /// The owned ranges by index, including paused ones.
+    /// The owned ranges by index, including moving ones.
     pub ranges: BTreeMap<u32, AssignedRange>,
-    /// How far records are delivered and processed, by range index. A range appears here only after
-    /// [`Self::set_start`].
+    /// The progress in each owned range, from [`Self::set_start`] on.
     pub positions: Positions,
+    /// The ranges that ended with uncommitted records, until a commit has reported them.
+    pub lost: Claims,
+    /// What the group's log says about every range of the topic, by index.
+    pub shares: Vec<OtherRange>,
     /// The consumer has to compare its readers with `ranges`, and then clears this flag.
     pub ranges_changed: bool,
-    /// The member's status. Its own `ranges` field stays empty here.
+    /// The task has no timer for a commit, so the next finished record must wake it.
+    pub awaits_progress: bool,
+    /// The consumer waits for a lease or a commit, so the task's next step must wake it.
+    pub awaits_log: bool,
+    /// The member's status. Its maps of ranges stay empty here.
     pub status: Assignment,
     /// The consumer may deliver records only before this time, and not at all with `None`.
     pub lease_until: Option<Tick>,
-    /// Why the member has stopped, if it has failed.
-    pub failure: Option<GroupError>,
-    /// A `NoCopy` error from the group's own log, until the application has received it.
-    pub log_unreadable: Option<seam_wire::WireError>,
+    pub has_stopped: bool,
+    /// The member's final error, or a passing one until the application has received it.
+    pub error: Option<ConsumeError>,
 }
 
 impl Ownership {
-    /// Adds a range, not paused, and sets `ranges_changed`. `next` is its committed offset, if any.
-    pub fn begin(&mut self, range: u32, term: u64, next: Option<Offset>) {
-        let assigned = AssignedRange {
-            term,
-            next,
-            paused: false,
-        };
-        self.ranges.insert(range, assigned);
+    pub fn begin(&mut self, range: u32, term: u64, from: Option<Offset>) {
+        let is_moving = false;
+        self.ranges.insert(
+            range,
+            AssignedRange {
+                term,
+                from,
+                is_moving,
+            },
+        );
         self.ranges_changed = true;
     }
 
-    /// Removes a range and its position, and sets `ranges_changed`.
     pub fn end(&mut self, range: u32) {
         self.ranges.remove(&range);
-        self.positions.remove(&range);
+        self.ranges_changed = true;
+        if let Some(at) = self.positions.remove(&range)
+            && at.delivered > at.start.max(self.committed(range))
+        {
+            self.lost.insert(range, (at.term, at.delivered));
+        }
+    }
+
+    pub fn end_all(&mut self) {
+        while let Some((&range, _)) = self.ranges.first_key_value() {
+            self.end(range);
+        }
+    }
+
+    pub fn set_moving(&mut self, range: u32, is_moving: bool) {
+        self.ranges
+            .entry(range)
+            .and_modify(|it| it.is_moving = is_moving);
         self.ranges_changed = true;
     }
 
-    /// Pauses or resumes the range if it is owned. Always sets `ranges_changed`.
-    pub fn set_paused(&mut self, range: u32, paused: bool) {
-        self.ranges.entry(range).and_modify(|it| it.paused = paused);
-        self.ranges_changed = true;
+    /// Returns the group's committed offset, or 0.
+    pub fn committed(&self, range: u32) -> Offset {
+        self.shares
+            .get(range as usize)
+            .and_then(|it| it.committed)
+            .unwrap_or_default()
+    }
+
+    /// Returns the next offset to deliver, once it is known.
+    pub fn next(&self, range: u32) -> Option<Offset> {
+        let delivered = self.positions.get(&range).map(|it| it.delivered);
+        delivered.or(self.ranges.get(&range)?.from)
+    }
+
+    pub fn position(&mut self, range: u32, term: u64) -> Option<&mut Position> {
+        self.positions.get_mut(&range).filter(|it| it.term == term)
     }
 
     /// Records the offset at which reading starts, unless `term` has ended or already has a start.
     pub fn set_start(&mut self, range: u32, term: u64, start: Offset) {
-        if let Some(assigned) = self.ranges.get_mut(&range).filter(|it| it.term == term) {
-            assigned.next.get_or_insert(start);
-            self.positions.entry(range).or_insert(Position {
-                term,
-                start,
-                delivered: start,
-                processed: start,
-            });
+        if self.ranges.get(&range).is_some_and(|it| it.term == term) {
+            self.positions
+                .entry(range)
+                .or_insert(Position::new(term, start));
         }
     }
 
-    /// Marks the records delivered in `term` as processed. Returns true if the range is paused, so
-    /// that a hand-over waits for this. Does nothing and returns false if `term` has ended.
-    pub fn mark_processed(&mut self, range: u32, term: u64) -> bool {
-        let Some(position) = self.positions.get_mut(&range).filter(|it| it.term == term) else {
-            return false;
-        };
-        position.processed = position.delivered;
-        self.ranges[&range].paused
+    /// Returns what a commit covers: the processed records, and those of lost ranges.
+    pub fn claims(&self) -> Claims {
+        let mut claims = self.lost.clone();
+        let advanced = self
+            .positions
+            .iter()
+            .filter(|(_, at)| at.processed() > at.start);
+        claims.extend(advanced.map(|(range, at)| (*range, (at.term, at.processed()))));
+        claims
     }
 
     /// Decides whether the record at `offset` may be delivered, and if so counts it as delivered.
-    /// `Revoked` sets `ranges_changed`. Panics if it would grant an offset twice, or before
-    /// [`Self::set_start`].
-    pub fn try_deliver(&mut self, now: Tick, range: u32, term: u64, offset: Offset) -> Permission {
-        let assigned = self.ranges.get_mut(&range);
-        let Some(assigned) = assigned.filter(|it| it.term == term && !it.paused) else {
-            // If the range is resumed, the consumer must add its reader again.
+    /// Panics before [`Self::set_start`].
+    pub fn try_deliver(
+        &mut self,
+        now: Tick,
+        (range, term): (u32, u64),
+        offset: Offset,
+        finish: Finish,
+    ) -> Permission {
+        if self
+            .ranges
+            .get(&range)
+            .is_none_or(|it| it.term != term || it.is_moving)
+        {
+            // If the range stays after all, the consumer must add its reader again.
             self.ranges_changed = true;
             return Permission::Revoked;
-        };
+        }
         if self.lease_until.is_none_or(|until| now >= until) {
+            self.awaits_log = true;
             return Permission::NoLease;
         }
-        let position = self.positions.get_mut(&range).expect("reading has started");
-        let is_new = position.delivered <= offset;
-        assert!(is_new, "R6: range {range}: {offset} is delivered twice");
-        position.delivered = offset.plus(1);
-        assigned.next = Some(position.delivered);
+        self.position(range, term)
+            .expect("reading has started")
+            .deliver(offset, finish);
         Permission::Granted
     }
 }
@@ -136,42 +206,26 @@ impl Ownership {
 mod tests {
     use super::*;
 
-    /// Owns range 3 in term 7 from offset 5, with a lease until tick 100.
-    fn ownership() -> Ownership {
-        let mut owned = Ownership::default();
-        owned.begin(3, 7, Some(Offset(5)));
-        owned.set_start(3, 7, Offset(5));
-        owned.lease_until = Some(Tick(100));
-        owned
-    }
-
     #[test]
     fn delivery_needs_the_current_term_and_a_lease() {
         use Permission::*;
-        let mut owned = ownership();
-        assert_eq!(owned.try_deliver(Tick(99), 3, 7, Offset(5)), Granted);
-        assert_eq!(owned.try_deliver(Tick(100), 3, 7, Offset(6)), NoLease);
-        assert_eq!(owned.try_deliver(Tick(99), 3, 6, Offset(6)), Revoked);
-        // A paused range delivers nothing, and later resumes where it stopped.
-        owned.ranges_changed = false;
-        owned.set_paused(3, true);
-        assert!(owned.ranges_changed && owned.ranges[&3].paused);
-        assert_eq!(owned.try_deliver(Tick(99), 3, 7, Offset(6)), Revoked);
-        owned.set_paused(3, false);
-        assert_eq!(owned.ranges[&3].next, Some(Offset(6)));
-        assert_eq!(owned.try_deliver(Tick(99), 3, 7, Offset(6)), Granted);
+        let deliver = |owned: &mut Ownership, now, term, offset| {
+            owned.try_deliver(Tick(now), (3, term), Offset(offset), Finish::Implied)
+        };
+        let owned = &mut Ownership::default();
+        owned.begin(3, 7, Some(Offset(5)));
+        owned.set_start(3, 7, Offset(5));
+        owned.lease_until = Some(Tick(100));
+        assert_eq!(deliver(owned, 99, 7, 5), Granted);
+        assert_eq!(deliver(owned, 100, 7, 6), NoLease);
+        assert_eq!(deliver(owned, 99, 6, 6), Revoked);
+        assert_eq!(owned.position(3, 6), None, "an old ack counts for nothing");
+        owned.set_moving(3, true);
+        assert_eq!(deliver(owned, 99, 7, 6), Revoked);
+        owned.set_moving(3, false);
+        assert_eq!(owned.next(3), Some(Offset(6)));
+        assert_eq!(deliver(owned, 99, 7, 6), Granted);
         owned.end(3);
-        assert_eq!(owned.try_deliver(Tick(99), 3, 7, Offset(7)), Revoked);
-    }
-
-    #[test]
-    fn a_record_is_processed_only_in_the_term_of_its_delivery() {
-        let mut owned = ownership();
-        owned.try_deliver(Tick(0), 3, 7, Offset(5));
-        assert_eq!(owned.positions[&3].processed, Offset(5));
-        owned.mark_processed(3, 6);
-        assert_eq!(owned.positions[&3].processed, Offset(5));
-        owned.mark_processed(3, 7);
-        assert_eq!(owned.positions[&3].processed, Offset(6));
+        assert_eq!(deliver(owned, 99, 7, 7), Revoked);
     }
 }

@@ -10,8 +10,8 @@ use std::time::Duration;
 const RANGES: u32 = 4;
 
 /// Writes the numbered records `from..to` to each range.
-async fn fill(cluster: &Cluster, from: u32, to: u32) {
-    for range in 0..RANGES {
+pub async fn fill(cluster: &Cluster, from: u32, to: u32) {
+    for range in 0..cluster.ranges.len() as u32 {
         let producer = start_producer(cluster.producer().range(range)).await;
         for n in from..to {
             drop(producer.send(Record::new(number(n))).await.unwrap());
@@ -21,7 +21,7 @@ async fn fill(cluster: &Cluster, from: u32, to: u32) {
 }
 
 /// Returns the range index and the offset of the next record.
-async fn take(consumer: &mut GroupConsumer) -> (u32, u64) {
+pub async fn take(consumer: &mut GroupConsumer) -> (u32, u64) {
     let record = in_time(consumer.next()).await.unwrap().unwrap();
     assert_eq!(record.value.unwrap(), number(record.offset.0 as u32));
     (record.range, record.offset.0)
@@ -37,10 +37,12 @@ async fn take_distinct(consumer: &mut GroupConsumer, count: u32) -> BTreeSet<(u3
 }
 
 /// Returns the committed offset and the lag of each range of the group "g".
-async fn progress(client: &seamlog::Client) -> Vec<(Option<u64>, Option<u64>)> {
+pub async fn progress(client: &seamlog::Client) -> Vec<(Option<u64>, Option<u64>)> {
     let group = client.groups().describe("g").await.unwrap();
     let ranges = group.topics.iter().flat_map(|topic| &topic.ranges);
-    ranges.map(|range| (range.committed, range.lag)).collect()
+    ranges
+        .map(|range| (range.committed.map(|it| it.0), range.lag))
+        .collect()
 }
 
 /// Polls each consumer briefly, and adds any record's range index and offset to `taken`.
@@ -123,48 +125,29 @@ async fn members_share_and_a_range_moves_without_a_repeat() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn uncommitted_records_are_redelivered_and_an_evicted_member_cannot_commit() {
-    let cluster = Cluster::start(RANGES as usize, 1).await;
+async fn uncommitted_records_are_redelivered_and_their_old_owner_cannot_commit() {
+    let cluster = Cluster::start(2, 1).await;
     fill(&cluster, 0, 10).await;
-    let client = cluster.client();
-    let join = async |client: &seamlog::Client| {
-        let builder = client.consumer(TOPIC).group("g").auto_commit(None);
-        let builder = builder.session_timeout(Duration::from_secs(2));
-        builder.build().await.unwrap()
-    };
-    // The zombie takes 20 records and commits 10. Then nobody drives its runtime.
-    let (config, runtime) = (cluster.config(), own_runtime());
-    let (mut zombie, runtime) = tokio::task::spawn_blocking(move || {
-        let zombie = runtime.block_on(async {
-            let mut zombie = join(&seamlog::Client::connect(config).unwrap()).await;
-            for n in 0..20 {
-                take(&mut zombie).await;
-                if n == 9 {
-                    zombie.commit().await.unwrap();
-                }
-            }
-            zombie
-        });
-        (zombie, runtime)
-    })
-    .await
-    .unwrap();
-    let committed = progress(&client).await.into_iter().filter_map(|(at, _)| at);
-    assert_eq!(committed.sum::<u64>(), 10);
-    let mut new_owner = join(&client).await;
-    let mut again = BTreeSet::new();
-    while again.len() < 30 {
-        assert!(again.insert(take(&mut new_owner).await), "a duplicate");
-    }
-    new_owner.commit().await.unwrap();
-    // The zombie wakes up and finds that its ranges have moved.
-    let result = tokio::task::spawn_blocking(move || runtime.block_on(in_time(zombie.commit())));
-    let result = result.await.unwrap();
-    assert!(
-        matches!(&result, Err(CommitError::Fenced { ranges }) if !ranges.is_empty()),
-        "{result:?}"
+    let builder = cluster
+        .client()
+        .consumer(TOPIC)
+        .group("g")
+        .auto_commit(None);
+    let builder = builder.release_patience(Duration::from_millis(50));
+    let mut slow = builder.clone().build().await.unwrap();
+    take_distinct(&mut slow, 20).await;
+    let mut new_owner = builder.build().await.unwrap();
+    assert_eq!(take(&mut new_owner).await, (1, 0));
+    assert!(new_owner.fencing_token(1).unwrap() > slow.fencing_token(1).unwrap());
+    assert_eq!(
+        slow.commit().await,
+        Err(CommitError::Fenced { ranges: vec![1] })
     );
-    assert_eq!(progress(&client).await, [(Some(10), Some(0)); 4]);
+    assert_eq!(slow.commit().await, Ok(()));
+    assert_eq!(
+        progress(&cluster.client()).await,
+        [(Some(10), Some(0)), (Some(0), Some(10))]
+    );
 }
 
 /// Regression: when a member lost its place in the group's log and rejoined, a pending commit
@@ -290,14 +273,14 @@ async fn describe_hides_the_offsets_of_a_topic_that_was_recreated() {
     }
     consumer.close().await.unwrap();
     assert_eq!(progress(&client).await, [(Some(10), Some(0)); 4]);
-    cluster.plan.first_range.store(70, Ordering::Relaxed);
+    cluster.plan.topic_id.store(70, Ordering::Relaxed);
     assert_eq!(progress(&client).await, [(None, Some(10)); 4]);
 }
 
 /// The records, the batch that a search probes, or the group's log have no copy for a while.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_hears_once_of_a_missing_copy_and_skips_nothing() {
-    use seamlog::ConsumeError::NoCopy;
+    use seamlog::ConsumeError::{Group, NoCopy};
     let (earliest, by_time) = (ReadFrom::Earliest, ReadFrom::Timestamp(0));
     for (from, in_log) in [(earliest, false), (by_time, false), (earliest, true)] {
         let cluster = Cluster::start(1, 1).await;
@@ -319,10 +302,11 @@ async fn a_member_hears_once_of_a_missing_copy_and_skips_nothing() {
         let builder = cluster.client().consumer(TOPIC).group("g").from(from);
         let mut consumer = builder.build().await.unwrap();
         let first = in_time(consumer.next()).await;
-        assert!(
-            matches!(first, Some(Err(NoCopy { range: 0, .. }))),
-            "{first:?}"
-        );
+        match first {
+            Some(Err(Group(seamlog::GroupError::NoCopy { .. }))) => assert!(in_log),
+            Some(Err(NoCopy { range: 0, .. })) => assert!(!in_log),
+            other => panic!("{other:?}"),
+        }
         assert_eq!(take(&mut consumer).await, (0, 0));
     }
 }

@@ -34,7 +34,7 @@ pub async fn group_offsets(client: &Client) -> anyhow::Result<GroupOffsets> {
         for topic in client.groups().describe(&group).await?.topics {
             for range in topic.ranges {
                 let key = (group.clone(), topic.topic.clone(), range.range);
-                offsets.extend(range.committed.map(|offset| (key, offset)));
+                offsets.extend(range.committed.map(|offset| (key, offset.0)));
             }
         }
     }

@@ -50,6 +50,9 @@ pub struct Consume {
     /// With --group: the other members take over if this one is silent this long [default: 10s].
     #[arg(long, value_name = "TIME", value_parser = parse_duration, requires = "group")]
     pub session_timeout: Option<std::time::Duration>,
+    /// With --group: replace an earlier member of this name at once, such as one that was killed.
+    #[arg(long, value_name = "NAME", requires = "group")]
+    pub instance: Option<String>,
 }
 
 impl Consume {

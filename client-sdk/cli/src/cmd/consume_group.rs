@@ -1,95 +1,144 @@
-//! `seam consume --group`: a group member that commits records only after it has printed them.
+//! `seam consume --group`: a group member that commits records only after they were shown.
+//!
+//! A program such as `head` reads more from a pipe than it uses. The last record of each batch
+//! therefore enters the pipe alone. A reader that takes it has asked for more after all earlier
+//! ones, and only then does the batch count as processed.
 
 use super::consume::Consume;
 use super::record_view::print;
+use super::stdout_pipe::{drain, is_pipe};
 use crate::interrupt::Signals;
 use crate::output::Out;
 use anyhow::Result;
-use futures::FutureExt;
-use seamlog::{Client, CommitError, GroupConsumer, Offset};
-use std::time::{Duration, Instant};
+use seamlog::{Assignment, Client, CommitError, ConsumedRecord, GroupConsumer, Offsets};
+use std::time::Duration;
 
-/// A busy member commits after this number of records or after `COMMIT_EVERY`, whichever is first.
-const COMMIT_RECORDS: u64 = 1_000;
-const COMMIT_EVERY: Duration = Duration::from_millis(500);
+/// A pipe gets its first records one by one, so that `head` gets exactly its lines committed.
+const SINGLE_RECORDS: u64 = 1_000;
+const BATCH_RECORDS: u64 = 10_000;
+const COMMIT_EVERY: Duration = Duration::from_millis(200);
 /// How often an idle member without `--follow` checks whether it has reached the end.
-const END_POLL: Duration = Duration::from_millis(50);
+const END_POLL: Duration = Duration::from_millis(20);
 
 /// Joins `group` and prints the records of the ranges assigned to this member, until `--count`, a
-/// signal or, without `--follow`, the ends that they had at the start. Commits as it goes and at
-/// the end, and then leaves the group.
+/// signal or, without `--follow`, the ends that they had at the start. Then leaves the group.
 pub async fn run(client: &Client, group: &str, asked: &Consume, out: &mut Out) -> Result<()> {
     let builder = client.consumer(&asked.topic).group(group);
-    let mut builder = builder
-        .from(asked.from.resolve(client).await)
-        .auto_commit(None);
+    let mut builder = builder.from(asked.from.resolve(client).await).auto_commit(Some(COMMIT_EVERY));
     if let Some(timeout) = asked.session_timeout {
         builder = builder.session_timeout(timeout);
     }
+    if let Some(name) = &asked.instance {
+        builder = builder.instance(name);
+    }
     let label = format!("seam consume, pid {}", std::process::id());
     let mut consumer = builder.label(label).build().await?;
-    let mut ends = Vec::new();
-    if !asked.follow {
-        for range in client.admin().describe_topic(&asked.topic).await?.ranges {
-            ends.push(client.offsets(&asked.topic, range.index).await?.latest);
-        }
-    }
     let mut signals = Signals::watch()?;
-    let (mut printed, mut committed, mut committed_at) = (0, 0, Instant::now());
-    while asked.count.is_none_or(|count| printed < count) {
-        let next = match consumer.next().now_or_never() {
-            Some(next) => next,
-            None => {
-                // No record is ready, so commit before waiting.
-                commit(&mut consumer, printed - committed, out).await?;
-                (committed, committed_at) = (printed, Instant::now());
-                if !asked.follow && at_end(&consumer, &ends) {
-                    if printed == 0 && !out.is_json() {
-                        eprintln!("seam: 0 records: {group} has read all; --follow waits for more");
-                    }
-                    break;
-                }
-                tokio::select! {
-                    biased;
-                    _ = signals.next() => break,
-                    next = consumer.next() => next,
-                    () = tokio::time::sleep(END_POLL), if !asked.follow => continue,
-                }
-            }
-        };
-        let Some(record) = next else { break };
-        printed += print(record, asked.follow, out)?;
-        if printed - committed >= COMMIT_RECORDS || committed_at.elapsed() >= COMMIT_EVERY {
-            commit(&mut consumer, printed - committed, out).await?;
-            (committed, committed_at) = (printed, Instant::now());
-            if signals.next().now_or_never().is_some() {
-                break;
-            }
-        }
+    tokio::select! {
+        biased;
+        // Dropping the consumer, as after an error, commits all but the batch that is under way.
+        _ = signals.next() => return Ok(()),
+        shown = show_all(client, group, asked, &mut consumer, out) => shown?,
     }
-    commit(&mut consumer, printed - committed, out).await?;
-    Ok(consumer.close().await?)
-}
-
-/// Flushes the output, and commits if there are `uncommitted` records. A commit that was fenced or
-/// went unanswered only causes a warning: at worst another member prints the records again.
-async fn commit(consumer: &mut GroupConsumer, uncommitted: u64, out: &mut Out) -> Result<()> {
-    out.flush()?;
-    if uncommitted > 0
-        && let Err(error) = consumer.commit().await
-    {
-        let (CommitError::Fenced { .. } | CommitError::Unknown { .. }) = error else {
-            return Err(error.into());
-        };
-        eprintln!("seam: {error}");
+    match consumer.close().await {
+        Err(moved @ CommitError::Fenced { .. }) => eprintln!("seam: {moved}"),
+        closed => closed?,
     }
     Ok(())
 }
 
-/// Returns whether the member owns all ranges assigned to it and has read each up to its entry in
-/// `ends`, which is indexed by range.
-fn at_end(consumer: &GroupConsumer, ends: &[Offset]) -> bool {
-    let assignment = consumer.assignment();
-    let read = |(range, next): (&u32, &Option<Offset>)| *next >= Some(ends[*range as usize]);
-    assignment.joined && assignment.waiting == 0 && assignment.ranges.iter().all(read)
+async fn show_all(
+    client: &Client,
+    group: &str,
+    asked: &Consume,
+    consumer: &mut GroupConsumer,
+    out: &mut Out,
+) -> Result<()> {
+    let mut ends = Vec::new();
+    if !asked.follow {
+        for range in 0..consumer.ranges() {
+            ends.push(client.offsets(&asked.topic, range).await?);
+        }
+    }
+    let (mut printed, count, mut has_said) = (0, asked.count.unwrap_or(u64::MAX), false);
+    while printed < count {
+        let max = if printed < SINGLE_RECORDS && is_pipe() {
+            1
+        } else {
+            BATCH_RECORDS
+        };
+        let next = tokio::select! {
+            biased;
+            next = consumer.next_batch(max.min(count - printed) as usize) => next,
+            () = tokio::time::sleep(END_POLL), if !asked.follow => None,
+        };
+        match next {
+            Some(Ok(batch)) => printed += show(batch, out).await?,
+            Some(Err(error)) => printed += print(Err(error), asked.follow, out)?,
+            None => {}
+        }
+        if asked.follow {
+            continue;
+        }
+        match unread_elsewhere(&consumer.assignment(), &ends) {
+            None => {}
+            Some((0, _)) => {
+                if printed == 0 && !out.is_json() {
+                    eprintln!("seam: 0 records: {group} has read all; --follow waits for more");
+                }
+                break;
+            }
+            Some((unread, true)) => {
+                eprintln!(
+                    "seam: {unread} unread records are with other, running members; \
+                     see `seam group describe {group}`"
+                );
+                break;
+            }
+            Some((unread, false)) => {
+                if !std::mem::replace(&mut has_said, true) {
+                    eprintln!(
+                        "seam: {unread} unread records are with other members; \
+                         waiting until those answer or their sessions time out"
+                    );
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Prints `batch`, waits until the output's reader has taken it, and returns its length.
+async fn show(batch: Vec<ConsumedRecord>, out: &mut Out) -> Result<u64> {
+    let count = batch.len() as u64;
+    for (number, record) in (1..).zip(batch) {
+        if number == count {
+            drain(out).await?;
+        }
+        print(Ok(record), false, out)?;
+    }
+    drain(out).await?;
+    Ok(count)
+}
+
+/// Returns `None` until the member has read its own ranges up to `ends`, which is indexed by range.
+/// Then returns how many records other members have yet to commit, and whether all those are alive.
+fn unread_elsewhere(assignment: &Assignment, ends: &[Offsets]) -> Option<(u64, bool)> {
+    let (mut unread, mut all_alive) = (0, true);
+    for (range, ends) in (0..).zip(ends) {
+        if let Some(other) = assignment.others.get(&range) {
+            let left = other
+                .committed
+                .unwrap_or_default()
+                .max(ends.earliest)
+                .until(ends.latest);
+            unread += left;
+            all_alive &= left == 0 || other.owner_is_alive;
+        } else if *assignment.ranges.get(&range)? < Some(ends.latest) {
+            return None;
+        }
+    }
+    assignment
+        .joined
+        .then_some((unread, all_alive && assignment.waiting == 0))
 }

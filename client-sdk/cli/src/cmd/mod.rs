@@ -18,6 +18,7 @@ mod record_view;
 pub mod roll;
 mod sealed_loss;
 pub mod status;
+mod stdout_pipe;
 pub mod topic;
 mod topic_args;
 mod topic_view;

@@ -19,7 +19,7 @@ pub fn print(
         Err(error) => {
             out.flush()?;
             // Only a reader that follows waits for missing copies to return.
-            let must_wait = matches!(error, ConsumeError::NoCopy { .. });
+            let must_wait = matches!(error, ConsumeError::NoCopy { .. } | ConsumeError::Group(_));
             anyhow::ensure!(error.is_passing() && (follow || !must_wait), error);
             eprintln!("seam: {error}");
             return Ok(0);

@@ -4,7 +4,7 @@
 use crate::rig::{
     Background, Cluster, SMALL, TOPIC, Topic, array, assert_contains, number, text, until,
 };
-use client_core::group::replay::Replay;
+use client_core::group::replay::{LogRecord, Replay};
 use rustix::process::Signal;
 use seamlog::{ReadFrom, Record, TopicConfig};
 use serde_json::{Value, json};
@@ -101,9 +101,12 @@ async fn assignments(topic: &Topic) -> BTreeSet<(String, u32, u64)> {
     let mut terms = BTreeMap::new();
     while let Some(record) = reader.next().await {
         let record = record.expect("its log is read");
-        replay
-            .take(record.offset, record.value.as_deref())
-            .expect("entries");
+        let record = LogRecord {
+            offset: record.offset,
+            timestamp_ms: record.timestamp_ms,
+            value: record.value.expect("an entry"),
+        };
+        replay.take(&record).expect("entries");
         let group = replay.group().expect("from its first entry on");
         let topic = group.topics().get(TOPIC);
         for (range, share) in (0u32..).zip(topic.iter().flat_map(|topic| &topic.shares)) {

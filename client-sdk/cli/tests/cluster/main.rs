@@ -13,6 +13,7 @@ mod docs;
 mod etcd_server;
 mod explain;
 mod faults;
+mod group_stories;
 mod groups;
 mod identity;
 mod links_and_disks;

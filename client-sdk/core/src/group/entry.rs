@@ -6,7 +6,7 @@
 
 use super::state::Group;
 use seam_wire::codec::{self, CodecError, STORAGE_VERSION};
-use seam_wire::{Offset, RangeId};
+use seam_wire::{Offset, TopicId};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use thiserror::Error;
@@ -33,8 +33,8 @@ impl fmt::Display for MemberId {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Subscription {
     pub topic: String,
-    /// The id of range 0. Ids only rise, so a re-created topic of the same name has a higher one.
-    pub first_range: RangeId,
+    /// Ids only rise, so a re-created topic of the same name has a higher one.
+    pub id: TopicId,
     /// The number of ranges: 1 to 256.
     pub ranges: u32,
 }
@@ -54,9 +54,11 @@ pub struct RangeOffset {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Action {
     /// Joins the group and rebalances `topics`; from a member it is only a heartbeat. `label` is a
-    /// name for operators. Others may evict the member after `session_timeout_ms` of silence.
+    /// name for operators. Others may evict the member after `session_timeout_ms` of silence. With
+    /// `is_instance`, the member replaces an earlier instance with the same label and topics.
     Join {
         label: String,
+        is_instance: bool,
         session_timeout_ms: u64,
         topics: Vec<Subscription>,
     },
@@ -76,6 +78,12 @@ pub enum Action {
         topic: String,
         range: u32,
         offset: Option<Offset>,
+    },
+    /// Sets the committed offset of a range that the member owns, also to a lower one, and begins a
+    /// new term there.
+    Seek {
+        generation: u64,
+        to: RangeOffset,
     },
 }
 
@@ -102,6 +110,8 @@ pub enum GroupEntry {
         /// Pairs of range index and new committed offset.
         offsets: Vec<(u32, Offset)>,
     },
+    /// Removes these deleted topics, with their offsets and their subscribers.
+    Forget { topics: Vec<TopicId> },
     /// The state after all entries below offset `at`. A reader can start from it.
     Snapshot { at: Offset, group: Group },
 }

@@ -1,15 +1,23 @@
 //! The errors of a group member, as the application sees them.
 
+use seam_wire::Offset;
 use thiserror::Error;
 
-/// Why a group member has stopped. A member survives evictions and broken connections.
+/// Why a group member has stopped or, with `NoCopy`, has to wait. A member survives evictions and
+/// broken connections.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum GroupError {
     #[error("group {group:?} was deleted; build a new consumer to create it again")]
     Deleted { group: String },
     /// Joining would exceed a limit of the group. `what` names the limit, such as "members".
-    #[error("group {group:?} has reached its limit of {what}")]
+    #[error("group {group:?} has reached its limit of {what}; use a second group")]
     Full { group: String, what: &'static str },
+    /// A newer member has joined with the same instance name.
+    #[error("group {group:?}: a newer member is {instance:?}; give each process its own name")]
+    Replaced { group: String, instance: String },
+    /// No live node can serve the group's log. The member reports this once and keeps trying.
+    #[error("the log of group {group:?} is unavailable: {detail}")]
+    NoCopy { group: String, detail: String },
     /// The member cannot read the group's log.
     #[error("group {group:?}: {detail}")]
     Log { group: String, detail: String },
@@ -24,6 +32,10 @@ pub enum CommitError {
     /// The member did not read the commit back from the group's log in time. Commit again.
     #[error("the commit was not confirmed within {waited_ms} ms and may still apply; commit again")]
     Unknown { waited_ms: u64 },
+    /// The member left with unacknowledged records. `oldest` has the index of each such range and
+    /// the first such offset, from which the next owner reads at the latest.
+    #[error("records were not acknowledged and will come again, from (range, offset) {oldest:?}")]
+    Unfinished { oldest: Vec<(u32, Offset)> },
     /// The member has stopped for good.
     #[error(transparent)]
     Stopped(GroupError),

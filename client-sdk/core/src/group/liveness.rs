@@ -11,60 +11,76 @@ use std::collections::BTreeMap;
 
 /// An observer waits an extra `1 / STAGGER` of the timeout for each member with a lower id, at most
 /// `MAX_STAGGERS` times, so that not all observers write at once.
-const STAGGER: u64 = 16;
-const MAX_STAGGERS: u64 = 8;
+const STAGGER: u64 = 256;
+const MAX_STAGGERS: usize = 8;
+/// A member that seems overdue to a newcomer gets `1 / GRACE` of its timeout to answer.
+const GRACE: u64 = 16;
 
-/// One observer's silence timers for the members of a group.
+#[derive(Clone, Copy, Debug)]
+struct Timer {
+    /// The log offset of the member's latest entry.
+    last_seen: Offset,
+    /// The member's session timeout plus the observer's `STAGGER` wait.
+    timeout_us: u64,
+    due: Tick,
+}
+
+/// One observer's silence timers for the other members of a group.
 #[derive(Clone, Debug, Default)]
 pub struct FailureDetector {
-    /// For each member: the log offset of its latest entry, and when its timer started.
-    timers: BTreeMap<MemberId, (Offset, Tick)>,
+    timers: BTreeMap<MemberId, Timer>,
 }
 
 impl FailureDetector {
     /// Starts the timer of each member that is new or has a new entry, and forgets members that
-    /// have left.
-    pub fn observe(&mut self, now: Tick, group: &Group) {
-        let last_seen = |id: &MemberId| Some(group.members().get(id)?.last_seen);
-        self.timers.retain(|id, (at, _)| last_seen(id) == Some(*at));
-        for (id, member) in group.members() {
-            self.timers.entry(*id).or_insert((member.last_seen, now));
+    /// have left. `me` is the observer, or `None` if it is not a member.
+    pub fn observe(&mut self, now: Tick, group: &Group, me: Option<MemberId>) {
+        let members = group.members();
+        let lower = members.keys().take(MAX_STAGGERS);
+        let rank = lower.filter(|id| Some(**id) < me).count() as u64;
+        for (&id, member) in members.iter().filter(|(id, _)| Some(**id) != me) {
+            let timeout_us = member.session_timeout_ms.saturating_mul(1_000);
+            let timeout_us = timeout_us.saturating_add(timeout_us / STAGGER * rank);
+            let fresh = Timer {
+                last_seen: member.last_seen,
+                timeout_us,
+                due: now.after_us(timeout_us),
+            };
+            let timer = self.timers.entry(id).or_insert(fresh);
+            if timer.last_seen != fresh.last_seen {
+                *timer = fresh;
+            }
         }
+        self.timers.retain(|id, _| members.contains_key(id));
     }
 
     /// Gives every member a full session timeout from `now`.
     pub fn restart_timers(&mut self, now: Tick) {
-        self.timers.values_mut().for_each(|(_, since)| *since = now);
+        self.backdate(now, |_| 0);
     }
 
-    /// Returns an `Evict` entry for each member that was silent for its session timeout plus the
-    /// observer's `STAGGER` wait, and restarts those timers. `me` is the observer, who is never
-    /// suspected, or `None` if the observer is not a member and so has no extra wait.
-    pub fn evictions(&mut self, now: Tick, group: &Group, me: Option<MemberId>) -> Vec<GroupEntry> {
-        let mut evictions = Vec::new();
-        for (&member, &mut (last_seen, ref mut since)) in &mut self.timers {
-            if timeout_us(group, member, me).is_some_and(|us| now >= since.after_us(us)) {
-                *since = now;
-                evictions.push(GroupEntry::Evict { member, last_seen });
-            }
+    /// Restarts the timers as if each member had already been silent for `silence_us`. A newcomer
+    /// does this, so that a member that died long ago does not get a second session timeout.
+    pub fn backdate(&mut self, now: Tick, silence_us: impl Fn(MemberId) -> u64) {
+        for (&id, timer) in &mut self.timers {
+            let left_us = timer.timeout_us.saturating_sub(silence_us(id));
+            timer.due = now.after_us(left_us.max(timer.timeout_us / GRACE));
         }
-        evictions
+    }
+
+    /// Returns an `Evict` entry for each member whose timer has run out, and restarts those timers.
+    pub fn evictions(&mut self, now: Tick) -> Vec<GroupEntry> {
+        let overdue = self.timers.iter_mut().filter(|(_, it)| now >= it.due);
+        let evictions = overdue.map(|(&member, timer)| {
+            timer.due = now.after_us(timer.timeout_us);
+            let last_seen = timer.last_seen;
+            GroupEntry::Evict { member, last_seen }
+        });
+        evictions.collect()
     }
 
     /// Returns when [`Self::evictions`] next has an entry, or `None` without other members.
-    pub fn next_deadline(&self, group: &Group, me: Option<MemberId>) -> Option<Tick> {
-        self.timers
-            .iter()
-            .filter_map(|(id, (_, since))| Some(since.after_us(timeout_us(group, *id, me)?)))
-            .min()
+    pub fn next_deadline(&self) -> Option<Tick> {
+        self.timers.values().map(|timer| timer.due).min()
     }
-}
-
-/// Returns how long the observer `me` lets `id` be silent. `None` for `me` and for non-members.
-fn timeout_us(group: &Group, id: MemberId, me: Option<MemberId>) -> Option<u64> {
-    let member = group.members().get(&id).filter(|_| Some(id) != me)?;
-    let timeout_us = member.session_timeout_ms.saturating_mul(1_000);
-    let acts_first = |other: &&MemberId| **other != id && Some(**other) < me;
-    let rank = group.members().keys().filter(acts_first).count() as u64;
-    Some(timeout_us + timeout_us / STAGGER * rank.min(MAX_STAGGERS))
 }

@@ -10,12 +10,14 @@
 //! | [`replay`] | rebuilding the state from a log that retention may have trimmed |
 //! | [`liveness`] | detecting members that have stopped sending heartbeats |
 //! | [`member`] | one member: joins, commits, hands ranges over, leaves |
+//! | [`progress`] | which delivered records of a range the application has finished |
 
 mod assign;
 pub mod entry;
 mod error;
 pub mod liveness;
 pub mod member;
+pub mod progress;
 pub mod replay;
 pub mod state;
 

@@ -2,9 +2,11 @@
 //! the first snapshot that was taken at or above the log start. It then folds the entries that were
 //! appended between the taking of the snapshot and the snapshot's own record.
 
-use super::entry::{GroupEntry, GroupEntryError};
+use super::entry::{GroupEntry, GroupEntryError, MemberId};
 use super::state::{FoldOutcome, Group};
+use bytes::Bytes;
 use seam_wire::Offset;
+use std::collections::BTreeMap;
 use thiserror::Error;
 
 /// The most records to buffer in search of a snapshot. Members write one about every 1,000.
@@ -28,6 +30,15 @@ pub enum ReplayError {
 /// An entry and the outcome of folding it, which means applying it to the group's state.
 pub type Folded = (GroupEntry, FoldOutcome);
 
+/// A record of a group's log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LogRecord {
+    pub offset: Offset,
+    /// The Unix time on its author's clock.
+    pub timestamp_ms: i64,
+    pub value: Bytes,
+}
+
 /// A record of the log that is not folded yet.
 #[derive(Clone, Debug)]
 struct BufferedRecord {
@@ -45,6 +56,8 @@ pub struct Replay {
     buffered: Vec<BufferedRecord>,
     /// `None` until the replay has seen offset 0 or a usable snapshot.
     group: Option<Group>,
+    /// The timestamp of each member's latest entry among the records that were read.
+    written_ms: BTreeMap<MemberId, i64>,
 }
 
 impl Replay {
@@ -55,6 +68,17 @@ impl Replay {
     /// Returns the state, or `None` while the replay still looks for its starting point.
     pub fn group(&self) -> Option<&Group> {
         self.group.as_ref()
+    }
+
+    /// Returns how much older the latest entry of `member` is than that of `witness`, by their own
+    /// clocks. Returns 0 if the replay has not read both.
+    pub fn silence_us(&self, member: MemberId, witness: MemberId) -> u64 {
+        let times = self
+            .written_ms
+            .get(&member)
+            .zip(self.written_ms.get(&witness));
+        let ms = times.map_or(0, |(then, now)| now.saturating_sub(*then));
+        u64::try_from(ms).unwrap_or(0).saturating_mul(1_000)
     }
 
     /// Declares that the whole log has been read, and returns the state. An empty log gives an
@@ -78,16 +102,26 @@ impl Replay {
         self.group.as_mut().is_none_or(|it| it.skip(from, next))
     }
 
-    /// Takes the next record of the log, at offset `at`, and returns the entries that this call
+    /// Takes the next record of the log, and returns the entries that this call
     /// folded: none before the starting snapshot, possibly several at that snapshot, and at most
-    /// one afterwards. Once the state is known, panics if `at` is not the next offset.
-    pub fn take(&mut self, at: Offset, value: Option<&[u8]>) -> Result<Vec<Folded>, ReplayError> {
-        let value = value.unwrap_or_default();
+    /// one afterwards. Once the state is known, panics if the record is not the next one.
+    pub fn take(&mut self, record: &LogRecord) -> Result<Vec<Folded>, ReplayError> {
+        let (at, value) = (record.offset, &record.value);
         let entry = match GroupEntry::decode(value) {
             Ok(entry) => Some(entry),
             Err(GroupEntryError::Foreign) => None,
             Err(error) => return Err(ReplayError::Unreadable { offset: at, error }),
         };
+        match (&entry, &self.group) {
+            (Some(GroupEntry::Member { member, .. }), _) => {
+                self.written_ms.insert(*member, record.timestamp_ms);
+            }
+            (Some(GroupEntry::Snapshot { .. }), Some(group)) => {
+                self.written_ms
+                    .retain(|id, _| group.members().contains_key(id));
+            }
+            _ => {}
+        }
         let start = self.buffered.first().map_or(at, |first| first.offset);
         let is_starting = self.group.is_none();
         if is_starting {

@@ -2,10 +2,10 @@
 //! with an old generation.
 
 use client_core::group::entry::{Action, GroupEntry, MemberId, RangeOffset, Subscription};
-use client_core::group::replay::Replay;
+use client_core::group::replay::{LogRecord, Replay};
 use client_core::group::state::{FoldOutcome, Group, Share};
 use proptest::prelude::*;
-use seam_wire::{Offset, RangeId};
+use seam_wire::{Offset, TopicId};
 
 const RANGES: u32 = 5;
 
@@ -59,7 +59,7 @@ fn id(session: u64) -> MemberId {
 fn subscription(topic: &str) -> Subscription {
     Subscription {
         topic: topic.to_owned(),
-        first_range: RangeId(1),
+        id: TopicId(topic.as_bytes()[0].into()),
         ranges: RANGES,
     }
 }
@@ -72,6 +72,7 @@ fn action(session: u64, act: Action) -> GroupEntry {
 fn join(session: u64, topics: Vec<Subscription>) -> GroupEntry {
     let join = Action::Join {
         label: "m".to_owned(),
+        is_instance: false,
         session_timeout_ms: 1_000,
         topics,
     };
@@ -170,6 +171,8 @@ fn check_step(before: &Group, after: &Group, entry: Option<&GroupEntry>, outcome
             assert_eq!(was.next_owner, is.owner, "{entry:?}");
         }
         assert!(is.term >= was.term, "a term goes back");
+        let has_moved = is.owner.is_some() && is.owner != was.owner;
+        assert!(!has_moved || is.term > was.term, "two owners share a term");
     }
 }
 
@@ -211,7 +214,8 @@ proptest! {
         for trim in trims.into_iter().filter(|trim| *trim < log.len()) {
             let mut replay = Replay::new();
             for (n, value) in log.iter().enumerate().skip(trim) {
-                replay.take(Offset(n as u64), Some(value)).unwrap();
+                let (offset, value) = (Offset(n as u64), value.clone().into());
+                replay.take(&LogRecord { offset, timestamp_ms: 0, value }).unwrap();
             }
             let usable = |(n, value): (usize, &Vec<u8>)| match GroupEntry::decode(value) {
                 Ok(GroupEntry::Snapshot { at, .. }) => n >= trim && at.0 >= trim as u64,
@@ -272,9 +276,44 @@ fn a_recreated_topic_starts_without_offsets() {
     let mut group = group_of_one();
     apply(&mut group, Write::Commit(0, 0, 0, 7));
     let mut recreated = subscription("t");
-    (recreated.first_range, recreated.ranges) = (RangeId(50), 2);
+    (recreated.id, recreated.ranges) = (TopicId(500), 2);
     fold(&mut group, Some(join(1, vec![recreated])));
     let shares = group.shares("t");
     assert_eq!(shares.len(), 2);
     assert!(shares.iter().all(|share| share.committed.is_none()));
+    // A member of the old topic can neither commit in the new one nor bring the old one back.
+    assert_eq!(
+        apply(&mut group, Write::Commit(0, 0, 0, 8)),
+        FoldOutcome::NotAMember
+    );
+    assert_eq!(apply(&mut group, Write::Join(0, false)), FoldOutcome::Stale);
+}
+
+#[test]
+fn a_full_group_fits_one_record_and_forgotten_topics_make_room() {
+    let mut group = Group::default();
+    let join_topic = |n: u32| {
+        let (topic, id) = (format!("t{n}"), TopicId(n as _));
+        Some(join(
+            u64::MAX - u64::from(n),
+            vec![Subscription {
+                topic,
+                id,
+                ranges: 100,
+            }],
+        ))
+    };
+    let full = (0..)
+        .find(|n| fold(&mut group, join_topic(*n)) != FoldOutcome::Applied)
+        .unwrap();
+    assert!(full >= 160, "{full}");
+    assert!(entry(Write::Snapshot, &group).unwrap().encode().len() < 1 << 20);
+    fold(
+        &mut group,
+        Some(GroupEntry::Forget {
+            topics: vec![TopicId(0)],
+        }),
+    );
+    assert_eq!(fold(&mut group, join_topic(full)), FoldOutcome::Applied);
+    group.assert_invariants();
 }

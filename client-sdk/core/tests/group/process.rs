@@ -3,8 +3,9 @@
 use crate::random::Random;
 use client_core::group::CommitError;
 use client_core::group::entry::Subscription;
-use client_core::group::member::{Claims, Effect, Input, Member, MemberSettings, Position};
-use seam_wire::{Machine, Offset, RangeId, Tick};
+use client_core::group::member::{Claims, Effect, Input, Member, MemberSettings};
+use client_core::group::progress::{Finish, Position};
+use seam_wire::{Machine, Offset, Tick, TopicId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The number of ranges of the consumed topic "t".
@@ -15,10 +16,11 @@ fn settings(auto_commit: bool) -> MemberSettings {
         group: "g".to_owned(),
         subscription: Subscription {
             topic: "t".to_owned(),
-            first_range: RangeId(1),
+            id: TopicId(1),
             ranges: RANGES,
         },
         label: "member".to_owned(),
+        is_instance: false,
         session_timeout_us: 3_000_000,
         auto_commit_us: auto_commit.then_some(500_000),
         release_patience_us: 2_000_000,
@@ -27,6 +29,9 @@ fn settings(auto_commit: bool) -> MemberSettings {
         snapshot_bytes: 1 << 20,
     }
 }
+
+/// The timestamp of an entry, and its bytes.
+pub type Sent = (i64, Vec<u8>);
 
 pub struct Process {
     pub member: Member,
@@ -39,7 +44,7 @@ pub struct Process {
     /// The member has left the group.
     pub left: bool,
     /// The encoded entries that have not reached the log yet, in order.
-    pub appends: VecDeque<Vec<u8>>,
+    pub appends: VecDeque<Sent>,
     /// The progress in each owned range, by range index.
     positions: BTreeMap<u32, Position>,
     /// The ranges that deliver nothing because a hand-over is pending.
@@ -83,15 +88,10 @@ impl Process {
         self.member.step(now, input, &self.positions, &mut out);
         for effect in out {
             match effect {
-                Effect::Append(value) => self.appends.push_back(value),
+                Effect::Append(value) => self.appends.push_back(((now.0 / 1_000) as i64, value)),
                 Effect::Begin { range, term, from } => {
                     let start = from.unwrap_or_default();
-                    let position = Position {
-                        term,
-                        start,
-                        delivered: start,
-                        processed: start,
-                    };
+                    let position = Position::new(term, start);
                     self.positions.insert(range, position);
                 }
                 Effect::Pause { range } => {
@@ -115,7 +115,8 @@ impl Process {
                     }
                 }
                 Effect::Evicted => self.evictions += 1,
-                Effect::Left(_) => self.left = true,
+                Effect::Left => self.left = true,
+                Effect::TopicDeleted => panic!("the topic exists"),
                 Effect::Failed(failure) => panic!("{failure}"),
             }
         }
@@ -123,9 +124,9 @@ impl Process {
 
     /// Marks all delivered records as processed, as asking for the next record does.
     pub fn finish_records(&mut self) {
-        for position in self.positions.values_mut() {
-            position.processed = position.delivered;
-        }
+        self.positions
+            .values_mut()
+            .for_each(Position::finish_implied);
     }
 
     /// Marks earlier records as processed, and delivers the next record of a random owned range
@@ -140,7 +141,7 @@ impl Process {
         let range = *random.pick(&ranges)?;
         let position = self.positions.get_mut(&range).unwrap();
         let (term, offset) = (position.term, position.delivered);
-        position.delivered = offset.plus(1);
+        position.deliver(offset, Finish::Implied);
         self.uncommitted.insert(range, (term, position.delivered));
         Some((range, offset))
     }

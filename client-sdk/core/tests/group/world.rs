@@ -2,10 +2,11 @@
 //! delivers its records, no committed record is delivered again, and no undelivered one is
 //! committed.
 
-use crate::process::{Process, RANGES};
+use crate::process::{Process, RANGES, Sent};
 use crate::random::Random;
 use client_core::group::entry::GroupEntry;
 use client_core::group::member::Input;
+use client_core::group::replay::LogRecord;
 use client_core::group::state::Group;
 use proptest::prelude::*;
 use seam_wire::mix::SplitMix64;
@@ -21,7 +22,7 @@ struct World {
     random: Random,
     now: Tick,
     /// The encoded entries of the group's log, by offset. Trimming removes none of them.
-    log: Vec<Vec<u8>>,
+    log: Vec<LogRecord>,
     /// The log start, where new members begin to read.
     log_start: u64,
     /// The group's state after all entries of `log`. The members may lag behind it.
@@ -29,7 +30,7 @@ struct World {
     /// The processes that have neither crashed nor left, including frozen ones.
     processes: Vec<Process>,
     /// For each crashed process, the entries that it had in flight. They may still reach the log.
-    orphans: Vec<VecDeque<Vec<u8>>>,
+    orphans: Vec<VecDeque<Sent>>,
     /// The number of processes started so far.
     sessions: u64,
     /// The offsets that were delivered at least once, by range index.
@@ -70,7 +71,7 @@ impl World {
         self.truth.shares("t").get(range as usize)?.committed
     }
 
-    fn append(&mut self, value: Vec<u8>) {
+    fn append(&mut self, (timestamp_ms, value): Sent) {
         let offset = Offset(self.log.len() as u64);
         self.truth.fold(
             offset,
@@ -78,7 +79,11 @@ impl World {
             GroupEntry::decode(&value).ok().as_ref(),
         );
         self.truth.assert_invariants();
-        self.log.push(value);
+        self.log.push(LogRecord {
+            offset,
+            timestamp_ms,
+            value: value.into(),
+        });
         for range in 0..RANGES {
             let delivered = self.prefix.get(&range).copied().unwrap_or_default();
             let committed = self.committed(range).unwrap_or_default();
@@ -126,10 +131,9 @@ impl World {
 
     fn read(&mut self, at: usize) {
         let process = &mut self.processes[at];
-        if let Some(value) = self.log.get(process.cursor as usize) {
-            let offset = Offset(process.cursor);
+        if let Some(record) = self.log.get(process.cursor as usize) {
             process.cursor += 1;
-            process.input(self.now, Input::Record(offset, Some(value.clone().into())));
+            process.input(self.now, Input::Records(vec![record.clone()]));
         }
         self.check_answers(at);
     }
@@ -154,7 +158,7 @@ impl World {
 
     /// Moves the log start up to the last snapshot, but not past any reader.
     fn trim(&mut self) {
-        let base = |value: &Vec<u8>| match GroupEntry::decode(value) {
+        let base = |record: &LogRecord| match GroupEntry::decode(&record.value) {
             Ok(GroupEntry::Snapshot { at, .. }) => Some(at.0),
             _ => None,
         };
@@ -185,8 +189,7 @@ impl World {
                 }
                 5 if self.random.one_in(2) => {
                     self.processes[at].finish_records();
-                    let all_processed = true;
-                    self.processes[at].input(self.now, Input::Close { all_processed });
+                    self.processes[at].input(self.now, Input::Close);
                 }
                 6 => self.now = self.now.after_us(self.random.below(5_000_000)),
                 7 => self.trim(),
@@ -216,6 +219,21 @@ impl World {
         if self.processes[at].left {
             let gone = self.processes.swap_remove(at);
             self.evictions += gone.evictions;
+        }
+    }
+
+    /// Runs all processes for `ms` over a log without faults and delays.
+    fn idle(&mut self, ms: u64) {
+        self.faults = false;
+        for _ in 0..ms {
+            self.now = self.now.after_ms(1);
+            for at in 0..self.processes.len() {
+                self.tick(at);
+                self.land(at);
+                while self.processes[at].cursor < self.log.len() as u64 {
+                    self.read(at);
+                }
+            }
         }
     }
 
@@ -275,4 +293,49 @@ fn the_simulation_reaches_repeats_evictions_fences_and_trims() {
     );
     assert!(sum(|world| world.fenced) > 0);
     assert!(sum(|world| world.log_start) > 0);
+}
+
+#[test]
+fn a_dead_member_holds_its_ranges_for_one_session_timeout_whenever_the_next_one_comes() {
+    for (absent_ms, wait_ms) in [(0, 3_000), (2_000, 1_000), (20_000, 190)] {
+        let mut world = World::new(1);
+        world.spawn();
+        world.idle(10);
+        world.processes.clear();
+        world.idle(absent_ms);
+        world.spawn();
+        world.idle(wait_ms - 50);
+        assert_eq!(world.truth.members().len(), 2);
+        world.idle(100);
+        assert_eq!(world.truth.members().len(), 1);
+    }
+}
+
+#[test]
+fn a_newcomer_with_a_fast_clock_evicts_no_live_member() {
+    let mut world = World::new(1);
+    // The last member owns no range, so it has nothing to hand over either.
+    for _ in 0..=RANGES {
+        world.spawn();
+        world.idle(20);
+    }
+    world.spawn();
+    world.processes.last_mut().unwrap().appends[0].0 += 3_600_000;
+    world.idle(5_000);
+    assert!(world.processes.iter().all(|it| it.evictions == 0));
+}
+
+#[test]
+fn idle_members_send_their_heartbeats_together_and_sleep_in_between() {
+    let mut world = World::new(1);
+    for _ in 0..10 {
+        world.spawn();
+        world.idle(97);
+    }
+    world.idle(5_000);
+    let due = world
+        .processes
+        .iter()
+        .map(|it| it.member.next_deadline().unwrap());
+    assert!(due.clone().max().unwrap().since(due.min().unwrap()) <= 5_000);
 }

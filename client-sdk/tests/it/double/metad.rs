@@ -49,7 +49,10 @@ impl MetadDouble {
         };
         TopicInfo {
             copies: Default::default(),
-            id: 1,
+            id: self
+                .plan
+                .topic_id
+                .load(std::sync::atomic::Ordering::Relaxed),
             name,
             config,
             ranges: vec![range],

@@ -93,9 +93,9 @@ pub struct FaultPlan {
     pub failures: Mutex<Vec<(FaultPoint, Failure)>>,
     /// Batches that the test may append later, as copies that were delayed in the network.
     pub withheld: Mutex<Vec<Bytes>>,
-    /// The range id in answers to offset queries, for every range; initially 7. Changing it
+    /// The id that metad gives for the topic; initially 1. Changing it
     /// simulates a re-created topic.
-    pub first_range: AtomicU64,
+    pub topic_id: AtomicU64,
     /// The batch size limit that routers announce and enforce.
     pub max_batch_bytes: AtomicU32,
 }
@@ -110,7 +110,7 @@ impl Default for FaultPlan {
             unaware: AtomicU32::new(0),
             failures: Mutex::default(),
             withheld: Mutex::default(),
-            first_range: AtomicU64::new(7),
+            topic_id: AtomicU64::new(1),
             max_batch_bytes: AtomicU32::new(8 << 20),
         }
     }

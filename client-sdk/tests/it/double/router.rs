@@ -106,7 +106,7 @@ impl ServedStream {
             (Ok(log), _) => {
                 self.pass(FaultPoint::Offsets).await?;
                 let offsets = FromRouter::Offsets {
-                    range: RangeId(self.plan.first_range.load(Relaxed)),
+                    range: RangeId(7),
                     earliest: Offset(0),
                     latest: *log.end.borrow(),
                 };

@@ -214,3 +214,30 @@ fn reports_about_removed_segments_are_answered_as_done() {
     let mut states = rig.meta.segments().map(|view| view.state);
     assert!(states.all(|state| state != SegmentState::Reclaimed));
 }
+
+#[test]
+fn a_topic_expires_only_after_a_whole_period_of_empty_segments() {
+    let mut rig = Rig::with_config(3, config_with(|config| config.expire_ms = 40_000));
+    // Nobody seals the head, which may be full of records.
+    rig.advance(100_000);
+    let mut end = 0;
+    for records in [3, 0, 0, 1, 0, 0, 0, 0] {
+        let head = *chain(&rig.meta).last().expect("the topic has not expired");
+        rig.advance(11_500);
+        let mut specs = rig.segments().into_iter().map(|view| view.spec);
+        let next = specs
+            .rfind(|it| it.prior == Some(SegmentId(head)))
+            .expect("metad rolls");
+        rig.report(
+            rig.primary(head),
+            sealed_report(head, end..end + records, next.id.0),
+        );
+        rig.advance(500);
+        end += records;
+    }
+    rig.run_until(3_000, |rig| {
+        rig.log
+            .iter()
+            .any(|it| matches!(it, Command::DeleteTopic { .. }))
+    });
+}

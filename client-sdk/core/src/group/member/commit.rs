@@ -18,10 +18,8 @@ pub(super) struct Commits {
     /// The `seq` of the latest automatic commit. `None` if it had nothing to commit, and after a
     /// rejoin.
     pub auto_seq: Option<u64>,
-    /// The `seq` of the commit that the member appended before `Leave`, if there was one.
-    pub final_seq: Option<u64>,
-    /// The indices of the ranges to which that final commit did not apply.
-    final_fenced: Vec<u32>,
+    /// Whether processed records wait for an automatic commit. Otherwise no timer runs for it.
+    pub has_progress: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -48,18 +46,9 @@ impl Commits {
             FoldOutcome::Fenced(ranges) => ranges.clone(),
             _ => offsets.iter().map(|offset| offset.range).collect(),
         };
-        if self.final_seq == Some(seq) {
-            self.final_fenced.clone_from(&fenced);
-        }
         let PendingCommit { ticket, lost, .. } = self.pending.remove(&seq)?;
         let result = fail_if_fenced([lost, fenced].concat());
         Some(Effect::Answer { ticket, result })
-    }
-
-    /// Returns the result of the commit before `Leave`: `Fenced` if it did not apply to some range,
-    /// and otherwise `Ok`, also if none was read back.
-    pub fn final_result(&self) -> Result<(), CommitError> {
-        fail_if_fenced(self.final_fenced.clone())
     }
 }
 
@@ -89,6 +78,29 @@ impl Member {
             let result = fail_if_fenced(lost);
             return out.push(Effect::Answer { ticket, result });
         };
+        self.await_answer(now, seq, ticket, lost);
+    }
+
+    /// Appends a `Seek`. The fold refuses it unless the member owns the range.
+    pub(super) fn on_seek(
+        &mut self,
+        now: Tick,
+        ticket: u64,
+        range: u32,
+        offset: Offset,
+        out: &mut Vec<Effect>,
+    ) {
+        let (topic, generation) = (self.settings.subscription.topic.clone(), self.generation());
+        let to = RangeOffset {
+            topic,
+            range,
+            offset,
+        };
+        self.append(now, Action::Seek { generation, to }, out);
+        self.await_answer(now, self.seq, ticket, Vec::new());
+    }
+
+    fn await_answer(&mut self, now: Tick, seq: u64, ticket: u64, lost: Vec<u32>) {
         let commit = PendingCommit {
             ticket,
             lost,
@@ -108,8 +120,9 @@ impl Member {
         }
     }
 
-    /// Commits the start offset of each owned range that has no commit, even without auto commit,
-    /// so that a later owner starts at the same record. Repeats the commit after a session timeout.
+    /// Commits the start offset of each owned range whose commit is lower, even without auto
+    /// commit, so that a later owner starts at the same record. Repeats the commit after a session
+    /// timeout.
     pub(super) fn commit_starts(
         &mut self,
         now: Tick,
@@ -119,12 +132,14 @@ impl Member {
         let is_old = |at| now.since(at) >= self.settings.session_timeout_us;
         let mut starts = Claims::new();
         for (&range, position) in positions {
-            if self.committed(range).is_none()
+            if self.committed(range) < Some(position.start)
                 && let Some(owned) = self.owned.get_mut(&range)
                 && owned.term == position.term
-                && owned.start_committed_at.is_none_or(is_old)
+                && owned
+                    .start_commit
+                    .is_none_or(|(start, at)| start < position.start || is_old(at))
             {
-                owned.start_committed_at = Some(now);
+                owned.start_commit = Some((position.start, now));
                 starts.insert(range, (position.term, position.start));
             }
         }
@@ -134,34 +149,36 @@ impl Member {
     /// If auto commit is on and due, restarts the interval and commits the processed records. Skips
     /// the commit while the previous one is unconfirmed and younger than the session timeout.
     pub(super) fn auto_commit(&mut self, now: Tick, positions: &Positions, out: &mut Vec<Effect>) {
-        match self.settings.auto_commit_us {
+        let offsets = self.auto_commit_offsets(positions);
+        self.commits.has_progress = !offsets.is_empty();
+        match self.settings.auto_commit_us.filter(|_| !offsets.is_empty()) {
             Some(us) if now >= self.commits.auto_due => self.commits.auto_due = now.after_us(us),
             _ => return,
         }
         let previous = self.commits.auto_seq;
         let sent_at = previous.and_then(|seq| self.unconfirmed.get(&seq));
         if sent_at.is_none_or(|at| now.since(*at) >= self.settings.session_timeout_us) {
-            let offsets = self.auto_commit_offsets(positions, false);
             self.commits.auto_seq = self.append_commit(now, offsets, out);
         }
     }
 
-    /// Returns the uncommitted progress in the owned ranges, or nothing if auto commit is off. With
-    /// `all_processed`, every delivered record counts as processed.
-    pub(super) fn auto_commit_offsets(&self, positions: &Positions, all_processed: bool) -> Claims {
+    /// Returns the uncommitted progress in the owned ranges, or nothing if auto commit is off.
+    pub(super) fn auto_commit_offsets(&self, positions: &Positions) -> Claims {
         let mut claims = Claims::new();
         for (&range, at) in positions {
-            let offset = if all_processed {
-                at.delivered
-            } else {
-                at.processed
-            };
+            let offset = at.processed();
             let is_new = self.owns(range, at.term) && self.committed(range) < Some(offset);
             if is_new && self.settings.auto_commit_us.is_some() {
                 claims.insert(range, (at.term, offset));
             }
         }
         claims
+    }
+
+    /// Whether the member needs a tick when the application finishes a record. Otherwise its timer
+    /// is set, or it does not commit by itself.
+    pub fn awaits_progress(&self) -> bool {
+        self.settings.auto_commit_us.is_some() && !self.commits.has_progress
     }
 
     /// Appends a `Commit` entry and returns its `seq`. Does nothing if `claims` is empty.

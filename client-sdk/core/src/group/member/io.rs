@@ -4,8 +4,9 @@
 //! member owns a range: see [`Share::term`](crate::group::state::Share::term).
 
 use crate::group::entry::Subscription;
+use crate::group::progress::Position;
+use crate::group::replay::LogRecord;
 use crate::group::{CommitError, GroupError};
-use bytes::Bytes;
 use seam_wire::Offset;
 use std::collections::BTreeMap;
 
@@ -17,6 +18,8 @@ pub struct MemberSettings {
     pub subscription: Subscription,
     /// A name for operators, of at most [`MAX_LABEL_BYTES`](crate::group::state::MAX_LABEL_BYTES).
     pub label: String,
+    /// Whether the member replaces an earlier instance with the same label.
+    pub is_instance: bool,
     /// Others evict the member after this much silence. It sends three heartbeats in this time.
     pub session_timeout_us: u64,
     /// The interval at which processed records are committed. With `None` the application commits.
@@ -34,19 +37,6 @@ pub struct MemberSettings {
     pub snapshot_bytes: u64,
 }
 
-/// The application's progress in one range during one term.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Position {
-    pub term: u64,
-    /// The offset at which reading began in this term.
-    pub start: Offset,
-    /// The offset after the last record that the application received. Initially `start`.
-    pub delivered: Offset,
-    /// The offset after the last record that the application finished by asking for another.
-    /// Initially `start`.
-    pub processed: Offset,
-}
-
 /// The position in each range whose start offset is known, by range index.
 pub type Positions = BTreeMap<u32, Position>;
 
@@ -59,14 +49,15 @@ pub type Claims = BTreeMap<u32, (u64, Offset)>;
 pub enum Input {
     /// Joins the group. This must be the first input.
     Start,
-    /// The offset and the value of the next record in the group's log, from the log start on.
-    Record(Offset, Option<Bytes>),
+    /// The next records of the group's log.
+    Records(Vec<LogRecord>),
     /// The application commits. An [`Effect::Answer`] with the same `ticket` follows, unless the
     /// member stops first.
     Commit { ticket: u64, claims: Claims },
-    /// Leaves the group. With auto commit the member first commits all delivered records if
-    /// `all_processed` is true, and otherwise only those known to be processed.
-    Close { all_processed: bool },
+    /// The application moves a range to the offset `to`. The answer is that of a commit.
+    Seek { ticket: u64, range: u32, to: Offset },
+    /// Leaves the group. With auto commit the member first commits the processed records.
+    Close,
     /// The timer fired, or a position changed.
     Tick,
 }
@@ -96,9 +87,10 @@ pub enum Effect {
     },
     /// The group evicted the member. It loses its ranges and joins again.
     Evicted,
-    /// The member has left the group and stops. Holds the result of its final commit, or `Ok`
-    /// without one.
-    Left(Result<(), CommitError>),
+    /// The member has left the group and stops.
+    Left,
+    /// The member stops, because another one found that its topic was deleted.
+    TopicDeleted,
     /// The member stops with an error.
     Failed(GroupError),
 }

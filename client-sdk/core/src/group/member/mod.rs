@@ -3,18 +3,20 @@
 //! A join, commit or release takes effect only when the member has read it back and folded it. The
 //! member delivers records only while it holds a lease. The lease starts when the member sent its
 //! latest confirmed entry, and is shorter than the session timeout. Nobody can evict the member
-//! before the lease ends, so two members never deliver the same range at the same time.
+//! before the lease ends, so two members never deliver the same range at the same time. A
+//! newcomer judges earlier silence by timestamps, so there this needs clocks that agree to an
+//! eighth of the timeout. A new instance does not wait for the lease of the one that it replaces.
 
 mod commit;
 mod io;
 mod ranges;
 
-pub use io::{Claims, Effect, Input, MemberSettings, Position, Positions};
+pub use io::{Claims, Effect, Input, MemberSettings, Positions};
 
 use super::GroupError;
 use super::entry::{Action, GroupEntry, MemberId};
 use super::liveness::FailureDetector;
-use super::replay::{Folded, Replay};
+use super::replay::{Folded, LogRecord, Replay};
 use super::state::{FoldOutcome, Group, Share};
 use commit::Commits;
 use ranges::OwnedRange;
@@ -61,6 +63,10 @@ pub struct Member {
     unconfirmed: BTreeMap<u64, Tick>,
     /// When the member appended its latest numbered entry.
     last_sent: Tick,
+    /// Another member's entry has made the next heartbeat due at once.
+    is_prompted: bool,
+    /// The log offset after the member's latest join.
+    pub joined_at: Offset,
     /// The send time of the latest entry that was read back under the current id.
     lease_start: Option<Tick>,
     /// The commits that wait to be read back, and the schedule of automatic commits.
@@ -81,15 +87,19 @@ impl Machine for Member {
         match input {
             _ if self.phase == MemberPhase::Stopped => {}
             Input::Start => self.join(now, out),
-            Input::Record(offset, value) => self.on_record(now, offset, value.as_deref(), out),
+            Input::Records(records) => {
+                records.iter().for_each(|it| self.on_record(now, it, out));
+                self.observe(now);
+            }
+            Input::Seek { ticket, range, to } => self.on_seek(now, ticket, range, to, out),
             Input::Commit { ticket, claims } => self.on_commit(now, ticket, claims, out),
-            Input::Close { all_processed } if self.phase != MemberPhase::Leaving => {
-                let offsets = self.auto_commit_offsets(positions, all_processed);
-                self.commits.final_seq = self.append_commit(now, offsets, out);
+            Input::Close if self.phase != MemberPhase::Leaving => {
+                let offsets = self.auto_commit_offsets(positions);
+                self.append_commit(now, offsets, out);
                 self.append(now, Action::Leave, out);
                 self.phase = MemberPhase::Leaving;
             }
-            Input::Close { .. } | Input::Tick => {}
+            Input::Close | Input::Tick => {}
         }
     }
 
@@ -121,9 +131,9 @@ impl Machine for Member {
         }
         let mut due = vec![self.next_entry_due()];
         due.extend(self.commits.pending.values().map(|commit| commit.deadline));
-        if let Some(group) = self.replay.group().filter(|_| self.is_joined()) {
-            due.extend(self.settings.auto_commit_us.map(|_| self.commits.auto_due));
-            due.extend(self.detector.next_deadline(group, Some(self.id)));
+        if self.is_joined() {
+            due.extend(self.commits.has_progress.then_some(self.commits.auto_due));
+            due.extend(self.detector.next_deadline());
             due.extend(self.owned.values().filter_map(OwnedRange::release_due));
         }
         due.into_iter().min()
@@ -147,6 +157,8 @@ impl Member {
             owned: BTreeMap::new(),
             unconfirmed: BTreeMap::new(),
             last_sent: Tick(0),
+            is_prompted: false,
+            joined_at: Offset(0),
             lease_start: None,
             commits: Commits::default(),
             snapshot_at: None,
@@ -197,6 +209,9 @@ impl Member {
     /// Returns when the member sends its next heartbeat, or repeats its `Join` or `Leave`.
     fn next_entry_due(&self) -> Tick {
         let is_healthy = self.is_joined() && self.unconfirmed.len() < MAX_UNCONFIRMED;
+        if is_healthy && self.is_prompted {
+            return self.last_sent;
+        }
         let interval_us = self.settings.session_timeout_us / if is_healthy { 3 } else { 1 };
         self.last_sent.after_us(interval_us)
     }
@@ -204,6 +219,7 @@ impl Member {
     fn append(&mut self, now: Tick, act: Action, out: &mut Vec<Effect>) {
         self.seq += 1;
         self.last_sent = now;
+        self.is_prompted = false;
         let (member, seq) = (self.id, self.seq);
         self.unconfirmed.insert(seq, now);
         out.push(Effect::Append(
@@ -215,14 +231,35 @@ impl Member {
         self.phase = MemberPhase::Joining;
         let join = Action::Join {
             label: self.settings.label.clone(),
+            is_instance: self.settings.is_instance,
             session_timeout_ms: self.settings.session_timeout_us.div_ceil(1_000),
             topics: vec![self.settings.subscription.clone()],
         };
         self.append(now, join, out);
     }
 
-    /// Drops all ranges after an eviction, and joins under a new id.
+    /// Drops all ranges after an eviction, and joins under a new id. Stops instead if the member
+    /// was removed with its topic or by a newer instance.
     fn rejoin(&mut self, now: Tick, out: &mut Vec<Effect>) {
+        let state = self.replay.group().expect("the member has joined");
+        let MemberSettings {
+            subscription,
+            label,
+            ..
+        } = &self.settings;
+        if !state.knows(subscription) {
+            return self.stop(Effect::TopicDeleted, out);
+        }
+        let mut members = state.members().values();
+        if self.settings.is_instance
+            && members.any(|it| it.is_instance_of(label, &subscription.topic))
+        {
+            let (group, instance) = (self.settings.group.clone(), label.clone());
+            return self.stop(
+                Effect::Failed(GroupError::Replaced { group, instance }),
+                out,
+            );
+        }
         out.push(Effect::Evicted);
         let lost = std::mem::take(&mut self.owned).into_keys();
         out.extend(lost.map(|range| Effect::End { range }));
@@ -232,11 +269,13 @@ impl Member {
         self.join(now, out);
     }
 
-    fn on_record(&mut self, now: Tick, at: Offset, value: Option<&[u8]>, out: &mut Vec<Effect>) {
-        let mut folded = self.replay.take(at, value);
+    fn on_record(&mut self, now: Tick, record: &LogRecord, out: &mut Vec<Effect>) {
+        if self.phase == MemberPhase::Stopped {
+            return;
+        }
+        let mut folded = self.replay.take(record);
         if self.replay.group().is_none()
-            && let Ok(GroupEntry::Member { member, act, .. }) =
-                GroupEntry::decode(value.unwrap_or_default())
+            && let Ok(GroupEntry::Member { member, act, .. }) = GroupEntry::decode(&record.value)
             && matches!(act, Action::Join { .. } if member == self.id)
         {
             // The member's own join marks the end of the log, so no snapshot will come.
@@ -249,17 +288,44 @@ impl Member {
                 self.stop(Effect::Failed(GroupError::Log { group, detail }), out);
             }
         }
+    }
+
+    fn observe(&mut self, now: Tick) {
         if let Some(group) = self.replay.group() {
-            self.detector.observe(now, group);
+            self.detector.observe(now, group, Some(self.id));
         }
     }
 
-    /// Reacts to an entry of this session that has come back from the log.
+    /// Whether the member answers this action of `other` with an early heartbeat.
+    fn is_prompt(&self, now: Tick, other: MemberId, act: &Action) -> bool {
+        let timeout_us = self.settings.session_timeout_us;
+        if let Action::Join { .. } = act {
+            // By the newcomer's clock this member seems to have missed a heartbeat.
+            return self.replay.silence_us(self.id, other) > timeout_us / 2;
+        }
+        // Heartbeats that travel together wake each member a few times, not once for each other.
+        *act == Action::Heartbeat && now.since(self.last_sent) >= timeout_us / 6
+    }
+
+    fn on_joined(&mut self, now: Tick) {
+        self.phase = MemberPhase::Joined;
+        self.joined_at = self.replay.group().map(Group::next).unwrap_or_default();
+        // After a slow join or an eviction, a stalled log may be why the others were silent.
+        let is_quick = |sent| now.since(sent) <= self.settings.session_timeout_us / 3;
+        if self.id.rejoins == 0 && self.lease_start.is_some_and(is_quick) {
+            self.observe(now);
+            self.detector
+                .backdate(now, |other| self.replay.silence_us(other, self.id));
+        }
+    }
+
+    /// Reacts to a member's entry that has come from the log.
     fn on_folded(&mut self, now: Tick, (entry, outcome): &Folded, out: &mut Vec<Effect>) {
         let GroupEntry::Member { member, seq, act } = entry else {
             return;
         };
         if member.session != self.id.session {
+            self.is_prompted |= self.is_prompt(now, *member, act);
             return;
         }
         let is_current = *member == self.id;
@@ -277,11 +343,18 @@ impl Member {
                 let group = self.settings.group.clone();
                 self.stop(Effect::Failed(GroupError::Full { group, what }), out);
             }
+            (Action::Join { .. }, FoldOutcome::Stale) => self.stop(Effect::TopicDeleted, out),
             (Action::Join { .. }, _) if is_current && self.phase == MemberPhase::Joining => {
-                self.phase = MemberPhase::Joined;
+                self.on_joined(now);
             }
             (Action::Leave, _) if is_current && self.phase == MemberPhase::Leaving => {
-                self.stop(Effect::Left(self.commits.final_result()), out);
+                self.stop(Effect::Left, out);
+            }
+            (Action::Seek { to, .. }, _) => {
+                out.extend(
+                    self.commits
+                        .on_folded(*seq, std::slice::from_ref(to), outcome),
+                );
             }
             (Action::Commit { offsets, .. }, _) => {
                 out.extend(self.commits.on_folded(*seq, offsets, outcome));
@@ -293,7 +366,7 @@ impl Member {
     /// Does the member's share of the group's upkeep. Snapshots let retention trim the log.
     fn evict_and_snapshot(&mut self, now: Tick, out: &mut Vec<Effect>) {
         let group = self.replay.group().expect("the member has joined");
-        let mut entries = self.detector.evictions(now, group, Some(self.id));
+        let mut entries = self.detector.evictions(now);
         let rank = group.members().range(..self.id).count() as u64;
         let quarters = 4 + rank.min(MAX_SNAPSHOT_QUARTERS);
         let (records, bytes) = group.since_snapshot();

@@ -2,7 +2,7 @@
 
 use super::{Effect, Member, Positions};
 use crate::group::entry::Action;
-use seam_wire::Tick;
+use seam_wire::{Offset, Tick};
 
 /// A range that the member owns.
 #[derive(Clone, Copy, Debug, Default)]
@@ -11,9 +11,8 @@ pub(super) struct OwnedRange {
     pub term: u64,
     /// Set while the range is paused because it is moving to another member.
     handover: Option<Handover>,
-    /// When the member last appended a commit of the range's start offset. `None` if it has not. It
-    /// does so only while the group has no committed offset in the range.
-    pub start_committed_at: Option<Tick>,
+    /// The start offset that the member last tried to commit, and when. `None` if it has not.
+    pub start_commit: Option<(Offset, Tick)>,
 }
 
 /// The progress of handing a range over.
@@ -84,7 +83,13 @@ impl Member {
         let auto_commits = self.settings.auto_commit_us.is_some();
         for (range, mut owned) in self.owned.clone() {
             let position = positions.get(&range).filter(|it| it.term == owned.term);
-            let offset = position.map(|it| if auto_commits { it.processed } else { it.start });
+            let offset = position.map(|it| {
+                if auto_commits {
+                    it.processed()
+                } else {
+                    it.start
+                }
+            });
             let finished = offset.max(self.committed(range).filter(|_| !auto_commits));
             let is_drained = finished >= position.map(|it| it.delivered);
             match owned.handover {

@@ -4,18 +4,22 @@
 //! - A range has at most one owner, and only the owner's commits apply.
 //! - The subscribers of a topic get equally many of its ranges, to within one.
 //! - A range moves between live members only at its owner's `Release`.
-//! - Committed offsets only rise, unless an operator resets them.
+//! - Committed offsets only rise, unless an operator resets them or their owner seeks.
+//! - Each new owner of a range has a higher term.
+
+mod topics;
 
 use super::assign::{assign, assigned_count};
 use super::entry::{Action, GroupEntry, MemberId, RangeOffset, Subscription};
-use seam_wire::{Offset, RangeId};
+use seam_wire::{Offset, TopicId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 // These limits keep a snapshot small enough for one record.
 pub const MAX_MEMBERS: usize = 512;
-/// The most topics that a group can ever consume. It never forgets a topic.
-pub const MAX_TOPICS: usize = 64;
+/// The most bytes that the topics may take in a snapshot: enough for about 8,000 topics with one
+/// range, or 16,000 ranges. Members remove deleted topics before they add one.
+const MAX_TOPIC_BYTES: usize = 800_000;
 /// The most ranges of one topic.
 pub const MAX_RANGES: u32 = 256;
 /// The longest [`MemberInfo::label`].
@@ -26,12 +30,21 @@ pub const MAX_LABEL_BYTES: usize = 128;
 pub struct MemberInfo {
     /// A name for operators.
     pub label: String,
+    /// Whether a newer instance with this label replaces the member.
+    pub is_instance: bool,
     /// Others may evict the member after it has been silent for this long.
     pub session_timeout_ms: u64,
     /// The names of the topics that the member consumes.
     pub topics: BTreeSet<String>,
     /// The offset of the member's latest entry in the group's log.
     pub last_seen: Offset,
+}
+
+impl MemberInfo {
+    /// Whether this is the instance `label` among the subscribers of `topic`.
+    pub fn is_instance_of(&self, label: &str, topic: &str) -> bool {
+        self.is_instance && self.label == label && self.topics.contains(topic)
+    }
 }
 
 /// The ownership and the committed offset of one range.
@@ -42,7 +55,7 @@ pub struct Share {
     /// The member that gets the range when the owner releases it. `None` if no hand-over is
     /// pending.
     pub next_owner: Option<MemberId>,
-    /// The generation in which the owner got the range or an operator reset it. Commits and
+    /// The generation in which the owner got the range, or a reset or seek moved it. Commits and
     /// releases from older generations do not apply.
     pub term: u64,
     /// The generation in which the latest hand-over began or an operator reset the range, or 0.
@@ -58,8 +71,8 @@ seam_wire::stored_as_row!(Share: owner, next_owner, term, handover_generation, c
 /// The group's state for one topic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopicShares {
-    /// The id of range 0, which tells the topic from a re-created one of the same name.
-    pub first_range: RangeId,
+    /// Tells the topic from a re-created one of the same name.
+    pub id: TopicId,
     /// One share for each range, by range index.
     pub shares: Vec<Share>,
 }
@@ -86,10 +99,10 @@ pub enum FoldOutcome {
 pub struct Group {
     /// The offset of the next record to fold.
     next: Offset,
-    /// Rises with each join, leave, eviction and reset.
+    /// Rises with each change of the members or of a term.
     generation: u64,
     members: BTreeMap<MemberId, MemberInfo>,
-    /// Every topic that the group has ever consumed or was reset in, by name.
+    /// The topics that the group has consumed or was reset in, by name.
     topics: BTreeMap<String, TopicShares>,
     /// The records after the last snapshot record, or since offset 0 if there is none.
     records_since_snapshot: u64,
@@ -103,7 +116,7 @@ impl Group {
         self.next
     }
 
-    /// Returns the number of joins, leaves, evictions and resets so far.
+    /// Returns a number that rises with each change of the members or of a term.
     pub fn generation(&self) -> u64 {
         self.generation
     }
@@ -168,6 +181,10 @@ impl Group {
                 topic,
                 offsets,
             }) => self.reset(*force, topic, offsets),
+            Some(GroupEntry::Forget { topics }) => {
+                self.forget(&topics.iter().copied().collect());
+                FoldOutcome::Applied
+            }
             Some(GroupEntry::Snapshot { .. }) => {
                 self.records_since_snapshot = 0;
                 self.bytes_since_snapshot = 0;
@@ -183,11 +200,13 @@ impl Group {
         match action {
             Action::Join {
                 label,
+                is_instance,
                 session_timeout_ms,
                 topics,
             } if !is_member => {
                 let member = MemberInfo {
                     label: label.clone(),
+                    is_instance: *is_instance,
                     session_timeout_ms: *session_timeout_ms,
                     topics: topics.iter().map(|it| it.topic.clone()).collect(),
                     last_seen: at,
@@ -201,13 +220,23 @@ impl Group {
                 generation,
                 offsets,
             } => self.commit(id, *generation, offsets),
+            Action::Seek { generation, to } => {
+                let term = self.generation + 1;
+                let share = self.share_mut(&to.topic, to.range);
+                let Some(share) = share.filter(|it| it.is_owned_by(id, *generation)) else {
+                    return FoldOutcome::Fenced(vec![to.range]);
+                };
+                share.restart_at(to.offset, term);
+                self.generation = term;
+                FoldOutcome::Applied
+            }
             Action::Release {
                 generation,
                 topic,
                 range,
                 offset,
             } => {
-                let current = self.generation;
+                let term = self.generation + 1;
                 // A release from before `handover_generation` belongs to a cancelled hand-over,
                 // after which its author has resumed reading.
                 if let Some(share) = self.share_mut(topic, *range)
@@ -216,7 +245,8 @@ impl Group {
                     && let Some(next_owner) = share.next_owner
                 {
                     share.committed = share.committed.max(*offset);
-                    share.pass_to(next_owner, current);
+                    share.pass_to(next_owner, term);
+                    self.generation = term;
                     return FoldOutcome::Applied;
                 }
                 FoldOutcome::Stale
@@ -225,34 +255,29 @@ impl Group {
     }
 
     fn join(&mut self, id: MemberId, member: MemberInfo, topics: &[Subscription]) -> FoldOutcome {
-        let is_new = |it: &&Subscription| !self.topics.contains_key(&it.topic);
+        if member.label.len() > MAX_LABEL_BYTES {
+            return FoldOutcome::Full("bytes in a label");
+        }
+        if let Some(refusal) = self.refusal_of(topics) {
+            return refusal;
+        }
+        let earlier = self.members.iter().find(|(_, it)| {
+            member.is_instance
+                && topics
+                    .iter()
+                    .all(|of| it.is_instance_of(&member.label, &of.topic))
+        });
+        if let Some((&earlier, _)) = earlier {
+            self.remove(earlier);
+        }
         if self.members.len() >= MAX_MEMBERS {
             return FoldOutcome::Full("members");
         }
-        if self.topics.len() + topics.iter().filter(is_new).count() > MAX_TOPICS {
-            return FoldOutcome::Full("topics");
-        }
-        let fits = |topic: &Subscription| (1..=MAX_RANGES).contains(&topic.ranges);
-        if member.label.len() > MAX_LABEL_BYTES || !topics.iter().all(fits) {
-            return FoldOutcome::Full("ranges of a topic, or bytes of a label");
-        }
+        topics.iter().for_each(|topic| self.add_topic(topic));
         self.members.insert(id, member);
         self.generation += 1;
-        topics.iter().for_each(|topic| self.add_topic(topic));
+        topics.iter().for_each(|it| self.rebalance(&it.topic));
         FoldOutcome::Applied
-    }
-
-    /// Adds the topic if it is new, and rebalances it. A re-created topic starts without offsets.
-    fn add_topic(&mut self, found: &Subscription) {
-        let known = self.topics.get(&found.topic);
-        if known.is_none_or(|known| known.first_range < found.first_range) {
-            let topic = TopicShares {
-                first_range: found.first_range,
-                shares: vec![Share::default(); found.ranges as usize],
-            };
-            self.topics.insert(found.topic.clone(), topic);
-        }
-        self.rebalance(&found.topic);
     }
 
     fn remove(&mut self, id: MemberId) -> FoldOutcome {
@@ -291,21 +316,15 @@ impl Group {
         if subscribers > 0 && !force {
             return FoldOutcome::InUse(subscribers);
         }
-        if self.topics.len() >= MAX_TOPICS && !self.topics.contains_key(&topic.topic) {
-            return FoldOutcome::Full("topics");
-        }
-        if topic.ranges == 0 || topic.ranges > MAX_RANGES {
-            return FoldOutcome::Full("ranges of a topic");
+        if let Some(refusal) = self.refusal_of(std::slice::from_ref(topic)) {
+            return refusal;
         }
         self.generation += 1;
         self.add_topic(topic);
         let generation = self.generation;
         for (range, offset) in offsets {
             if let Some(share) = self.share_mut(&topic.topic, *range) {
-                share.committed = Some(*offset);
-                // The new term restarts the owner at the offset and fences its commits in flight.
-                share.term = generation;
-                share.handover_generation = generation;
+                share.restart_at(*offset, generation);
             }
         }
         FoldOutcome::Applied
@@ -313,9 +332,9 @@ impl Group {
 
     /// Distributes the ranges of the topic `name` among its subscribers.
     fn rebalance(&mut self, name: &str) {
-        let with_other_load = |id| {
-            let others = self.topics.iter().filter(|(topic, _)| *topic != name);
-            let counts = others.map(|(_, topic)| assigned_count(&topic.shares, id));
+        let with_other_load = |id: MemberId| {
+            let others = self.members[&id].topics.iter().filter(|it| *it != name);
+            let counts = others.map(|topic| assigned_count(self.shares(topic), id));
             (id, counts.sum())
         };
         let loads = BTreeMap::from_iter(self.subscribers(name).into_iter().map(with_other_load));
@@ -367,6 +386,13 @@ impl Share {
     /// Whether `member` owns the range, in a term that had begun by `generation`.
     fn is_owned_by(&self, member: MemberId, generation: u64) -> bool {
         self.owner == Some(member) && generation >= self.term
+    }
+
+    /// The new term restarts the owner at `offset` and fences its commits in flight.
+    fn restart_at(&mut self, offset: Offset, generation: u64) {
+        self.committed = Some(offset);
+        self.term = generation;
+        self.handover_generation = generation;
     }
 
     fn pass_to(&mut self, member: MemberId, generation: u64) {

@@ -1,0 +1,192 @@
+//! What people do with groups in scripts and over months, and what idle members cost.
+
+use crate::rig::{
+    Background, Cluster, SMALL, array, assert_contains, eventually, short_or_full, until,
+};
+use rustix::process::Signal;
+use std::fs;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+fn lines(numbers: std::ops::Range<u32>) -> String {
+    numbers.map(|n| format!("{n}\n")).collect()
+}
+
+/// Starts a member that follows `name` in the group `name`, and waits until it owns the range.
+/// Nobody reads its output, so four of five records stay unread.
+fn follower(cluster: &Cluster, name: &str, flags: &str) -> Background {
+    cluster.seam(&format!("topic create {name}"));
+    cluster.feed(&format!("produce {name}"), &lines(0..5));
+    cluster.seam(&format!("consume {name} --group {name} --count 1"));
+    let mut command = cluster.command(&format!("consume {name} --group {name} -f {flags}"));
+    let member = Background::start(command.stdout(Stdio::piped()).stderr(Stdio::piped()));
+    let describe = || cluster.json(&format!("group describe {name}"));
+    until("an owner", || {
+        describe()["topics"][0]["ranges"][0]["owner"].is_string()
+    });
+    member
+}
+
+#[test]
+fn groups_in_scripts_lose_nothing_and_leave_nothing_behind() {
+    let cluster = Cluster::up(SMALL);
+    head_commits_what_it_has_shown(&cluster);
+    a_batch_run_names_a_live_owner_and_outwaits_a_dead_one(&cluster);
+    a_member_ends_when_its_topic_is_made_again(&cluster);
+    a_group_forgets_deleted_topics_and_is_as_safe_as_its_safest(&cluster);
+    only_an_unused_group_expires(&cluster);
+}
+
+fn head_commits_what_it_has_shown(cluster: &Cluster) {
+    cluster.seam("topic create head");
+    cluster.feed("produce head", &lines(0..2_000));
+    let head = |count: &str| {
+        let mut seam = Background::start(
+            cluster
+                .command("consume head -g head")
+                .stdout(Stdio::piped()),
+        );
+        let pipe = seam.0.stdout.take().expect("a pipe");
+        let shown = Command::new("head").arg(count).stdin(pipe).output();
+        assert_eq!(seam.exit_code(), Some(0));
+        String::from_utf8(shown.expect("head runs").stdout).expect("text")
+    };
+let full = fs::File::create("/dev/full").expect("a device");
+assert_eq!(Background::start(cluster.command("consume head -g head").stdout(full)).exit_code(), Some(1));
+    assert_eq!(head("-3"), lines(0..3));
+    assert_eq!(head("-1500"), lines(3..1_503));
+    assert!(
+        cluster
+            .seam("consume head -g head")
+            .ends_with(&lines(1_503..2_000))
+    );
+}
+
+fn a_batch_run_names_a_live_owner_and_outwaits_a_dead_one(cluster: &Cluster) {
+    let member = follower(cluster, "jobs", "--session-timeout 5s");
+    let said = cluster.run("consume jobs -g jobs", "").stderr;
+    assert_contains(
+        &String::from_utf8_lossy(&said),
+        &["4 unread records", "running members"],
+    );
+    member.signal(Signal::KILL);
+    assert_eq!(cluster.seam("consume jobs -g jobs"), lines(1..5));
+}
+
+fn a_member_ends_when_its_topic_is_made_again(cluster: &Cluster) {
+    let mut member = follower(cluster, "again", "");
+    member.signal(Signal::STOP);
+    cluster.seam("topic delete again --yes");
+    cluster.seam("topic create again --ranges 4");
+    cluster.feed("produce again", &lines(100..200));
+    assert_eq!(cluster.seam("consume again -g again").lines().count(), 100);
+    member.signal(Signal::CONT);
+    let pipe = member.0.stdout.take().expect("a pipe");
+    let _reader = Background::start(Command::new("cat").stdin(pipe).stdout(Stdio::null()));
+    assert_eq!(member.exit_code(), Some(1));
+    let said = std::io::read_to_string(member.0.stderr.take().expect("a pipe"));
+    assert_contains(&said.expect("text"), &["deleted"]);
+}
+
+fn a_group_forgets_deleted_topics_and_is_as_safe_as_its_safest(cluster: &Cluster) {
+    for (n, (replicas, of_log)) in [(1, 1), (3, 3), (1, 3)].into_iter().enumerate() {
+        cluster.seam(&format!("topic create t{n} --replicas {replicas}"));
+        cluster.seam(&format!("consume t{n} -g ci"));
+        cluster.seam(&format!("topic delete t{n} --yes"));
+        assert_eq!(array(&cluster.json("group describe ci")["topics"]).len(), 1);
+        assert_eq!(
+            cluster.json("topic describe seam.group.ci")["config"]["replicas"],
+            of_log
+        );
+    }
+}
+
+fn only_an_unused_group_expires(cluster: &Cluster) {
+    let _member = follower(cluster, "used", "--session-timeout 1s");
+    for group in ["used", "ci"] {
+        cluster.seam(&format!(
+            "topic alter seam.group.{group} --expire-after 5s --yes"
+        ));
+    }
+    until("the expiry", || !cluster.seam("group list").contains("ci"));
+    assert_contains(&cluster.seam("group list"), &["used", "jobs"]);
+}
+
+/// Returns the processor time of the live threads of these `/proc` folders.
+fn cpu_ns(processes: &[String]) -> f64 {
+    let threads = processes
+        .iter()
+        .flat_map(|it| fs::read_dir(format!("{it}/task")))
+        .flatten();
+    let stats = threads
+        .flatten()
+        .flat_map(|it| fs::read_to_string(it.path().join("schedstat")));
+    stats
+        .filter_map(|it| it.split(' ').next()?.parse::<f64>().ok())
+        .sum()
+}
+
+/// Prints the cost of idle members that each own a range: 100 of them with `SEAM_FULL`.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn idle_members_stay_in_their_group_at_little_cost() {
+    let (count, period) = short_or_full(
+        (3, Duration::from_millis(500)),
+        (100, Duration::from_secs(20)),
+    );
+    let cluster = Cluster::up(SMALL);
+    cluster.seam(&format!("topic create events --ranges {count}"));
+    cluster.seam("consume events -g idle");
+    let (client, servers) = (cluster.client(), cluster.footprint.processes());
+    let servers = Vec::from_iter(
+        servers
+            .iter()
+            .filter_map(|it| Some(it.split_once(':')?.0.to_owned())),
+    );
+    let describe = async || client.groups().describe("idle").await.expect("the group");
+    let measure = async |what: &str, members: usize, clients: &[String]| {
+        let is_settled = async || {
+            let group = describe().await;
+            group.members.len() == members
+                && group.topics[0]
+                    .ranges
+                    .iter()
+                    .all(|it| it.moving_to.is_none())
+        };
+        eventually("the members", is_settled).await;
+        let generation = describe().await.generation;
+        tokio::time::sleep(period).await;
+        let (before, began) = ([clients, &servers].map(cpu_ns), Instant::now());
+        tokio::time::sleep(period).await;
+        let after = [clients, &servers].map(cpu_ns);
+        let [ours, theirs] =
+            [0, 1].map(|n| (after[n] - before[n]) / began.elapsed().as_secs_f64() / 1e7);
+        println!("{members} {what}: clients {ours:.1} %, cluster {theirs:.1} % of a core");
+        assert_eq!(describe().await.generation, generation);
+    };
+    measure("members", 0, &[]).await;
+
+    let mut tasks = tokio::task::JoinSet::new();
+    for _ in 0..count {
+        let mut member = client
+            .consumer("events")
+            .group("idle")
+            .build()
+            .await
+            .expect("a member");
+        tasks.spawn(async move { member.next().await });
+    }
+    measure("members in one process", count, &["/proc/self".into()]).await;
+    tasks.shutdown().await;
+    eventually("all to leave", async || describe().await.members.is_empty()).await;
+
+    let start = |_| {
+        Background::start(
+            cluster
+                .command("consume events -g idle -f --wait 1m")
+                .stderr(Stdio::null()),
+        )
+    };
+    let commands = Vec::from_iter((0..count).map(start));
+    let folders = Vec::from_iter(commands.iter().map(|it| format!("/proc/{}", it.0.id())));
+    measure("`seam consume` processes", count, &folders).await;
+}

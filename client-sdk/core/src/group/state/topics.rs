@@ -1,0 +1,65 @@
+//! Adds topics to a group's state and removes them.
+
+use super::{FoldOutcome, Group, MAX_RANGES, MAX_TOPIC_BYTES, Share, TopicShares};
+use crate::group::entry::Subscription;
+use seam_wire::TopicId;
+use std::collections::BTreeSet;
+
+/// Returns an upper bound for the bytes that a topic takes in a snapshot.
+fn snapshot_bytes(name: &str, ranges: usize) -> usize {
+    name.len() + 30 + 48 * ranges
+}
+
+impl Group {
+    /// Whether the group has this very topic, and not another one of the same name.
+    pub fn knows(&self, topic: &Subscription) -> bool {
+        self.topics
+            .get(&topic.topic)
+            .is_some_and(|it| it.id == topic.id)
+    }
+
+    /// Returns why the group cannot take `topics`: it has no room, or knows a newer one.
+    pub(super) fn refusal_of(&self, topics: &[Subscription]) -> Option<FoldOutcome> {
+        let mut added = 0;
+        for topic in topics.iter().filter(|it| !self.knows(it)) {
+            if self
+                .topics
+                .get(&topic.topic)
+                .is_some_and(|it| it.id > topic.id)
+            {
+                return Some(FoldOutcome::Stale);
+            }
+            if !(1..=MAX_RANGES).contains(&topic.ranges) {
+                return Some(FoldOutcome::Full("ranges in a topic"));
+            }
+            added += snapshot_bytes(&topic.topic, topic.ranges as usize);
+        }
+        let known = self
+            .topics
+            .iter()
+            .map(|(name, it)| snapshot_bytes(name, it.shares.len()));
+        let is_full = added > 0 && added + known.sum::<usize>() > MAX_TOPIC_BYTES;
+        is_full.then_some(FoldOutcome::Full("ranges in existing topics"))
+    }
+
+    /// Adds the topic if it is new. A re-created topic starts without offsets and subscribers.
+    pub(super) fn add_topic(&mut self, found: &Subscription) {
+        match self.topics.get(&found.topic) {
+            Some(known) if known.id == found.id => return,
+            Some(old) => self.forget(&[old.id].into()),
+            None => {}
+        }
+        let (id, shares) = (found.id, vec![Share::default(); found.ranges as usize]);
+        self.topics
+            .insert(found.topic.clone(), TopicShares { id, shares });
+    }
+
+    pub(super) fn forget(&mut self, ids: &BTreeSet<TopicId>) {
+        let gone = Vec::from_iter(self.topics.extract_if(.., |_, it| ids.contains(&it.id)));
+        for (name, _) in gone {
+            for member in self.subscribers(&name) {
+                self.remove(member);
+            }
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! What [`Groups::describe`](super::Groups::describe) says about a group.
+
+use seam_wire::Offset;
+use serde::{Deserialize, Serialize};
+
+/// A member of a group.
+///
+/// ```
+/// # seamlog::example::run(async |client, topic| {
+/// # let group = topic;
+/// let mut consumer = client.consumer(topic).group(group).build().await?;
+/// consumer.next().await;
+/// consumer.commit().await?;
+/// let info = client.groups().describe(group).await?;
+/// assert_eq!(info.members[0].topics, [topic]);
+/// # Ok(()) });
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GroupMember {
+    /// The member's unique id, as it appears in [`GroupRange::owner`].
+    pub id: String,
+    /// The name that the application gave the member.
+    pub label: String,
+    /// Other members evict this one after it has been silent for this long.
+    pub session_timeout_ms: u64,
+    /// The names of the topics that the member consumes.
+    pub topics: Vec<String>,
+}
+
+/// A group's progress in one range.
+///
+/// ```
+/// # seamlog::example::run(async |client, topic| {
+/// # let group = topic;
+/// let mut consumer = client.consumer(topic).group(group).build().await?;
+/// consumer.next().await;
+/// consumer.commit().await?;
+/// let info = client.groups().describe(group).await?;
+/// let range = &info.topics[0].ranges[0];
+/// assert_eq!((range.committed, range.lag), (Some(seamlog::Offset(1)), Some(2)));
+/// # Ok(()) });
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GroupRange {
+    /// The index of the range in its topic.
+    pub range: u32,
+    /// The id of the member that reads the range. `None` while no member consumes the topic.
+    pub owner: Option<String>,
+    /// The id of the member to which the range is being handed over, if any.
+    pub moving_to: Option<String>,
+    /// The offset after the last processed record. `None` if the group has committed nothing since
+    /// the topic was created.
+    pub committed: Option<Offset>,
+    /// The log start. `None` if the topic or the range no longer exists.
+    pub earliest: Option<Offset>,
+    /// The offset after the range's last record. `None` as for `earliest`.
+    pub end: Option<Offset>,
+    /// The number of offsets from `committed` to `end`. It counts from `earliest` if that is higher
+    /// or nothing is committed. `None` as for `earliest`.
+    pub lag: Option<u64>,
+}
+
+/// A topic that a group consumes or has consumed. A deleted one stays until the group gets a new
+/// topic.
+///
+/// ```
+/// # seamlog::example::run(async |client, topic| {
+/// # let group = topic;
+/// let mut consumer = client.consumer(topic).group(group).build().await?;
+/// consumer.next().await;
+/// consumer.commit().await?;
+/// let info = client.groups().describe(group).await?;
+/// assert_eq!(info.topics[0].topic, topic);
+/// # Ok(()) });
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GroupTopic {
+    pub topic: String,
+    pub ranges: Vec<GroupRange>,
+}
+
+/// The state of a consumer group. A member that was killed stays listed until another member, or a
+/// reset without force, evicts it.
+///
+/// ```
+/// # seamlog::example::run(async |client, topic| {
+/// # let group = topic;
+/// let mut consumer = client.consumer(topic).group(group).build().await?;
+/// consumer.next().await;
+/// consumer.commit().await?;
+/// let info = client.groups().describe(group).await?;
+/// assert_eq!((info.members.len(), info.topics.len()), (1, 1));
+/// # Ok(()) });
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GroupInfo {
+    pub name: String,
+    /// Rises whenever the members change, or a range moves or is reset.
+    pub generation: u64,
+    pub members: Vec<GroupMember>,
+    pub topics: Vec<GroupTopic>,
+}

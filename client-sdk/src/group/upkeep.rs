@@ -1,0 +1,101 @@
+//! Creates a group's log, keeps it as safe as the topics that the group reads, and removes deleted
+//! topics from the group. Only the creation has to wait for metad.
+
+use super::log::{self, GroupLog};
+use crate::query::ATTEMPT_TIMEOUT;
+use crate::{AlterTopic, Client, Error, GroupAdminError, TopicConfig};
+use client_core::group::entry::GroupEntry;
+use seam_wire::ErrorCode;
+use std::collections::BTreeSet;
+use tokio::time::timeout;
+
+/// The segment size of a group's log. Small segments let retention trim it early.
+const SEGMENT_BYTES: u64 = 1 << 20;
+/// The retention of a group's log. It spans many snapshots.
+const RETENTION_BYTES: u64 = 8 << 20;
+const DEFAULT_EXPIRE_MS: u64 = 30 * 24 * 3_600_000;
+
+/// What a member asks of its group's log.
+#[derive(Clone)]
+pub struct LogNeeds {
+    pub client: Client,
+    /// The names of the log and of the consumed topic.
+    pub log: String,
+    pub consumed: String,
+    /// The log's `expire_ms`. `None` keeps it, or takes the default.
+    pub expire_ms: Option<u64>,
+}
+
+impl LogNeeds {
+    /// Creates the log if it is missing, and otherwise [raises](Self::raise) its settings.
+    pub async fn ensure(&self) -> Result<(), Error> {
+        if log::find(&self.client, &self.log).await?.is_none() {
+            let admin = self.client.admin();
+            let model = admin.describe_topic(&self.consumed).await?.config;
+            let config = TopicConfig {
+                replicas: model.replicas,
+                ack_quorum: model.ack_quorum,
+                placement: model.placement,
+                segment_bytes: SEGMENT_BYTES,
+                retention_bytes: RETENTION_BYTES,
+                expire_ms: self.expire_ms.unwrap_or(DEFAULT_EXPIRE_MS),
+                ..TopicConfig::default()
+            };
+            match admin.create_internal_topic(&self.log, config).await {
+                Err(error) if error.code() == Some(ErrorCode::AlreadyExists) => {}
+                created => return created.map(drop),
+            }
+        }
+        self.clone().raise().await;
+        Ok(())
+    }
+
+    /// Gives the log at least the replicas and the ack quorum of the consumed topic, and sets its
+    /// expiry. Logs a failure, because a member must be able to read while metad is down.
+    pub async fn raise(self) {
+        let why = match timeout(ATTEMPT_TIMEOUT, self.alter()).await {
+            Ok(Ok(())) => return,
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => "metad does not answer".to_owned(),
+        };
+        tracing::warn!(log = %self.log, %why, "cannot check that the commits have enough copies");
+    }
+
+    async fn alter(&self) -> Result<(), Error> {
+        let admin = self.client.admin();
+        let model = admin.describe_topic(&self.consumed).await?.config;
+        let old = admin.describe_topic(&self.log).await?.config;
+        let patch = AlterTopic {
+            replicas: Some(old.replicas.max(model.replicas)),
+            ack_quorum: Some(old.ack_quorum.max(model.ack_quorum)),
+            expire_ms: self.expire_ms,
+            ..AlterTopic::default()
+        };
+        if patch.applied_to(&old) != old {
+            admin.alter_topic(&self.log, patch).await?;
+        }
+        Ok(())
+    }
+}
+
+impl GroupLog<'_> {
+    /// Removes the deleted topics from the group. metad's list is newer than the group's state, so
+    /// a topic that it lacks is gone. Without a list, the next new topic brings another attempt.
+    pub async fn forget_deleted(&mut self) -> Result<(), GroupAdminError> {
+        let mut topics = Vec::from_iter(self.state().topics().values().map(|it| it.id));
+        if topics.is_empty() {
+            return Ok(());
+        }
+        let Ok(Ok(listed)) = timeout(ATTEMPT_TIMEOUT, self.client.admin().list_topics()).await
+        else {
+            tracing::info!(group = %self.group, "metad lists no topics; deleted ones stay for now");
+            return Ok(());
+        };
+        let live = BTreeSet::from_iter(listed.iter().map(|topic| topic.id));
+        topics.retain(|id| !live.contains(&id.0));
+        if topics.is_empty() {
+            return Ok(());
+        }
+        self.append(&GroupEntry::Forget { topics }).await
+    }
+}
