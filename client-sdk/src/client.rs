@@ -32,8 +32,8 @@ pub(crate) struct ClientShared {
     /// The monotonic clock of all the client's state machines.
     pub clock: Clock,
     pub counters: Arc<Counters>,
-    /// The client that this one's group members use on their own thread. `None` before the first.
-    pub for_members: parking_lot::Mutex<Option<Client>>,
+    /// The clients that this one's group members use on their own thread, by `router_ping_ms`.
+    pub for_members: parking_lot::Mutex<std::collections::BTreeMap<u64, Client>>,
 }
 
 /// A handle to a cluster. Cheap to clone. It connects on first use and reconnects after failures.

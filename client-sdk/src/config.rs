@@ -84,6 +84,11 @@ pub struct ClientConfig {
     /// milliseconds. Must be above 0.
     #[serde(default = "default_connect_timeout_ms")]
     pub connect_timeout_ms: u64,
+    /// How often the client pings a quiet router, in milliseconds; `quic.keep_alive_ms` caps it.
+    /// Only a ping reveals that such a router has died, but pings are most of what an idle client
+    /// costs. Must be above 0. Default: 500, and 3000 for `seam consume --group --follow`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub router_ping_ms: Option<u64>,
     /// The deadline of each metadata call and offset query, retries included, in milliseconds. Must
     /// be above 0.
     #[serde(default = "default_request_timeout_ms")]
@@ -124,6 +129,7 @@ impl ClientConfig {
             tls,
             quic: QuicConfig::default(),
             connect_timeout_ms: default_connect_timeout_ms(),
+            router_ping_ms: None,
             request_timeout_ms: default_request_timeout_ms(),
             dev: None,
         }
@@ -157,6 +163,7 @@ impl ClientConfig {
         require(!is_elsewhere, remedy)?;
         let positive = |name, ms: u64| require(ms > 0, format!("{name} must be above 0"));
         positive("connect_timeout_ms", self.connect_timeout_ms)?;
+        positive("router_ping_ms", self.router_ping_ms.unwrap_or(1))?;
         positive("request_timeout_ms", self.request_timeout_ms)
     }
 }

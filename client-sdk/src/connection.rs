@@ -19,10 +19,10 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// How often the client checks a connection for silence.
+/// How often the client checks a connection for silence, unless it pings rarely.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
-/// The longest keep-alive interval. Only unanswered pings reveal a router that was killed.
-const KEEP_ALIVE_MAX_MS: u64 = 500;
+/// The default of `router_ping_ms`.
+const PING_MS: u64 = 500;
 /// The client leaves a router that has owed it an answer for this long.
 const SILENCE_PATIENCE: Duration = Duration::from_millis(300);
 /// Replaces [`SILENCE_PATIENCE`] if the client knows no other router.
@@ -60,7 +60,7 @@ impl RouterStream {
 
 /// Opens streams on a shared connection to one of the configured routers.
 pub(crate) struct RouterConnector {
-    /// The client's settings, with the keep-alive interval capped at `KEEP_ALIVE_MAX_MS`.
+    /// The client's settings, with the keep-alive interval capped at `router_ping_ms`.
     config: ClientConfig,
     endpoint: Endpoint,
     /// The newest connection, which may have closed since. `None` before the first one.
@@ -79,7 +79,10 @@ impl RouterConnector {
     /// runtime.
     pub fn new(config: &ClientConfig, tls: &TlsMaterial) -> Result<Self, Error> {
         let mut config = config.clone();
-        config.quic.keep_alive_ms = config.quic.keep_alive_ms.min(KEEP_ALIVE_MAX_MS);
+        config.quic.keep_alive_ms = config
+            .quic
+            .keep_alive_ms
+            .min(config.router_ping_ms.unwrap_or(PING_MS));
         Ok(RouterConnector {
             endpoint: quic::client_endpoint(tls, &config.quic)?,
             current: Mutex::default(),
@@ -211,7 +214,8 @@ impl RouterConnector {
                         1 => ONLY_ROUTER_PATIENCE,
                         _ => SILENCE_PATIENCE,
                     };
-                    tokio::spawn(close_when_silent(Arc::downgrade(&router), patience));
+                    let ping = Duration::from_millis(self.config.quic.keep_alive_ms);
+                    tokio::spawn(close_when_silent(Arc::downgrade(&router), patience, ping));
                     return Ok(self.current.lock().insert(router).clone());
                 }
                 Err(error) => error,
@@ -231,10 +235,10 @@ impl RouterConnector {
 }
 
 /// Closes the connection when pings go unanswered, long before QUIC's idle timeout would.
-async fn close_when_silent(router: Weak<RouterConnection>, patience: Duration) {
+async fn close_when_silent(router: Weak<RouterConnection>, patience: Duration, ping: Duration) {
     let mut watch = quic::SilenceWatch::default();
     loop {
-        crate::stall::sleep(CHECK_INTERVAL).await;
+        crate::stall::sleep(CHECK_INTERVAL.max(ping / 3)).await;
         let router = router.upgrade();
         let Some(router) = router.filter(|it| it.quic.close_reason().is_none()) else {
             return;

@@ -193,7 +193,7 @@ impl GroupConsumerBuilder {
             snapshot_bytes: log::SNAPSHOT_BYTES,
         };
         let needs = LogNeeds {
-            client: thread::client_for(client)?,
+            client: thread::client_for(client, self.session_timeout)?,
             log: log_topic,
             consumed: topic.clone(),
             expire_ms: self.expire_ms,

@@ -5,6 +5,7 @@
 
 use crate::{Client, Error};
 use std::sync::LazyLock;
+use std::time::Duration;
 use tokio::runtime::{Builder, Handle};
 
 /// Starts with the first member, and sleeps while there is none.
@@ -19,12 +20,19 @@ pub static RUNTIME: LazyLock<Handle> = LazyLock::new(|| {
 });
 
 /// Returns a client with the settings of `client`, whose connections live on [`RUNTIME`].
-pub fn client_for(client: &Client) -> Result<Client, Error> {
-    let _entered = RUNTIME.enter();
-    match &mut *client.inner.for_members.lock() {
-        Some(made) => Ok(made.clone()),
-        empty => Ok(empty
-            .insert(Client::connect(client.config().clone())?)
-            .clone()),
+pub fn client_for(client: &Client, session_timeout: Duration) -> Result<Client, Error> {
+    let mut config = client.config().clone();
+    // Heartbeats reveal a dead router too. With this interval they do so before the lease ends.
+    let ping_ms = *config
+        .router_ping_ms
+        .get_or_insert(session_timeout.as_millis() as u64 / 10 * 3);
+    let mut clients = client.inner.for_members.lock();
+    if let Some(made) = clients.get(&ping_ms) {
+        return Ok(made.clone());
     }
+    let _entered = RUNTIME.enter();
+    Ok(clients
+        .entry(ping_ms)
+        .or_insert(Client::connect(config)?)
+        .clone())
 }

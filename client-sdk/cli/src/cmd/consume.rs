@@ -61,7 +61,13 @@ impl Consume {
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
         let conflict = "a group assigns the ranges itself: leave out --range or --group";
         ensure!(self.range.is_none() || self.group.is_none(), conflict);
-        let client = session::connect(global).await?;
+        let mut client = session::connect(global).await?;
+        if self.follow && self.group.is_some() {
+            // Many members may wait on one machine for days, and pings are most of their cost.
+            let mut config = client.config().clone();
+            config.router_ping_ms.get_or_insert(3_000);
+            client = Client::connect(config)?;
+        }
         let (lines, mut dial) = (out.lines(), client.connect_router().boxed_local());
         let look = || {
             // The call is ready at once while a router answers the connection's pings.

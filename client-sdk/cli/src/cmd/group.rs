@@ -172,6 +172,9 @@ fn range_row(range: &GroupRange) -> [String; 5] {
     if let Some(next) = &range.moving_to {
         owner += &format!(", handing over to {next}");
     }
-    let [committed, end, lag] = [range.committed, range.end, range.lag].map(or_dash);
+    let ([committed, end], lag) = (
+        [range.committed, range.end].map(or_dash),
+        or_dash(range.lag),
+    );
     [format!("  {}", range.range), committed, end, lag, owner]
 }
