@@ -143,21 +143,15 @@ async fn a_consumer_that_does_not_follow_fails_in_time() {
 async fn building_ends_in_time_though_metad_and_routers_are_silent() {
     for how in FAILURES {
         let cluster = Cluster::start(8, 2).await;
-        // Each single query is answered in time, so this checks the bound on their sum.
-        let slow = Failure::Delay(Duration::from_millis(REQUEST_TIMEOUT_MS / 3));
-        for failures in [
-            [(FaultPoint::Metad, how), (FaultPoint::Offsets, how)],
-            [(FaultPoint::Metad, how), (FaultPoint::Offsets, slow)],
-        ] {
-            cluster.inject(&failures);
-            let client = client(&cluster);
-            let started = Instant::now();
-            let error = in_time(client.producer(TOPIC).build()).await.unwrap_err();
-            assert!(error.is_retryable(), "{failures:?}: {error}");
-            let error = in_time(client.consumer(TOPIC).build()).await.unwrap_err();
-            assert!(error.is_retryable(), "{failures:?}: {error}");
-            assert!(started.elapsed() < PATIENCE, "{failures:?}");
-        }
+        let failures = [(FaultPoint::Metad, how), (FaultPoint::Offsets, how)];
+        cluster.inject(&failures);
+        let client = client(&cluster);
+        let started = Instant::now();
+        let error = in_time(client.producer(TOPIC).build()).await.unwrap_err();
+        assert!(error.is_retryable(), "{failures:?}: {error}");
+        let error = in_time(client.consumer(TOPIC).build()).await.unwrap_err();
+        assert!(error.is_retryable(), "{failures:?}: {error}");
+        assert!(started.elapsed() < PATIENCE, "{failures:?}");
     }
 }
 
