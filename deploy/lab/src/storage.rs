@@ -78,7 +78,7 @@ impl Lab {
 
     /// The directory that holds the files of a service. With `--disks` that is in the backing
     /// directory, because only the service sees the mounted data directory.
-    fn stored_dir(&self, name: &str) -> Result<PathBuf> {
+    pub fn stored_dir(&self, name: &str) -> Result<PathBuf> {
         Ok(match self.topology()?.disks {
             true => self.root.join("disks").join(name).join("files"),
             false => self.data_dir(name),

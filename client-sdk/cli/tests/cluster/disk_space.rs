@@ -32,7 +32,7 @@ async fn without_a_free_byte_a_cluster_says_so_restarts_deletes_and_then_goes_on
     cluster.refuses("topic create new", &["disk full on metad-1"]);
     assert!(!cluster.seam("status").contains("accept-loss"));
 
-    let file = cluster.lab.data_dir(&primary).join(file);
+    let file = cluster.lab.stored_dir(&primary).expect("a disk").join(file);
     assert!(file.exists());
     cluster.seam("topic delete big --yes");
     until("the deletion", || !file.exists());
