@@ -136,7 +136,7 @@ pub struct SegdLimits {
     pub repair_timeout_ms: u64,
     /// Repairs leave this many bytes of the disk free, or a tenth of the disk if that is less.
     pub repair_reserve_bytes: u64,
-    /// How many milliseconds a starting node waits for another node to connect, before it reports
+    /// How many milliseconds a node waits for another node to connect, before it reports
     /// that nobody reaches its advertised address.
     pub reach_wait_ms: u64,
     /// The interval between heartbeats to metad, in milliseconds. Values below 10 count as 10.

@@ -64,7 +64,8 @@ async fn serve_connection(accepted: Accepted, shared: StreamContext) {
             }
         }
         (Role::Segd, Some(node)) => {
-            shared.health.reach.dialed_in.cancel();
+            let incoming = &shared.health.reach.incoming;
+            incoming.send_modify(|open| *open += 1);
             let messages = async {
                 while let Ok(recv) = connection.accept_uni().await {
                     tokio::spawn(peer_stream(node, recv, shared.clone()));
@@ -76,6 +77,7 @@ async fn serve_connection(accepted: Accepted, shared: StreamContext) {
                 }
             };
             tokio::join!(messages, fetches);
+            incoming.send_modify(|open| *open -= 1);
         }
         (Role::Segd, None) => refuse("a segd certificate must have exactly one name segd-<id>"),
         (Role::Metad, _) => {

@@ -183,6 +183,7 @@ impl NodeLoop {
             NodeEvent::Flush(_done) => return,
             NodeEvent::Fill(order, reply) => return drop(reply.send(self.fill_facts(&order))),
             NodeEvent::Link(node, connection) => {
+                self.health.reach.set_outgoing(node, connection.is_some());
                 self.health
                     .silent_peers
                     .lock()

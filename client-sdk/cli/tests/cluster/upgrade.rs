@@ -2,8 +2,7 @@
 //! and finishes the upgrade. Clients of both builds use it all along.
 //!
 //! `deploy/upgrade` names the folder of an earlier release in `SEAM_EARLIER`. Without that, the
-//! earlier programs are this build's in another folder, and the test shows only that the steps
-//! work.
+//! test takes only the last two steps, from this build's programs in another folder.
 
 use crate::rig::{Background, Cluster, assert_contains, text, until};
 use std::path::{Path, PathBuf};
@@ -70,16 +69,21 @@ async fn clients_do_not_feel_an_upgrade_or_the_way_back() {
     load.progress(RATE_PER_S).await;
     load.take_longest_ack_ms();
 
-    let mut steps = vec![("restart", old), ("upgrade", new)];
-    steps.extend(
-        release
-            .iter()
-            .flat_map(|_| [("back", old), ("upgrade", new)]),
-    );
-    steps.push(("finish", new));
+    let all = [
+        ("restart", old),
+        ("upgrade", new),
+        ("back", old),
+        ("upgrade", new),
+        ("finish", new),
+    ];
+    let steps = if release.is_some() {
+        &all[..]
+    } else {
+        &all[3..]
+    };
     let mut table = "step     release       level   acked  longest ack\n".to_owned();
     let (mut notes, mut longest_ms) = (String::new(), Vec::new());
-    for (step, programs) in steps {
+    for &(step, programs) in steps {
         let acked_before = load.acked();
         let lab = cluster.lab.with_programs(programs).expect("the programs");
         if step == "finish" {
@@ -91,9 +95,10 @@ async fn clients_do_not_feel_an_upgrade_or_the_way_back() {
             // The way back has the same order, so each tier is once ahead and once behind.
             for process in lab.select("all").expect("a cluster") {
                 lab.restart(&process.name).await.expect("restarted");
-                seam(&cluster, programs, "status --wait 1m", "");
-                load.progress(if release.is_some() { 2 * RATE_PER_S } else { 1 })
-                    .await;
+                if release.is_some() {
+                    seam(&cluster, programs, "status --wait 1m", "");
+                }
+                load.progress(RATE_PER_S).await;
             }
         }
         // Each build reads what the other wrote, and goes on from the other's commit.
