@@ -2,6 +2,8 @@
 # the crates whose items it exports. An example shows an item if it names it, or documents it or one
 # of its methods. It shows a method if it also calls it.
 
+# The state of a group is not exported, but its types share names with some that are.
+FILENAME ~ "core/src/group/state" { next }
 FNR == 1 { type = ""; in_sdk = FILENAME ~ /^client-sdk\/src/ }
 FILENAME == "client-sdk/src/lib.rs" && /^ *pub use/ { exporting = 1 }
 exporting {

@@ -22,10 +22,11 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// ```
 /// # seamlog::example::run(async |client, topic| {
 /// # let group = topic;
-/// use seamlog::{Offset, ReadFrom, ResetTo};
+/// use seamlog::{Groups, Offset, ReadFrom, ResetTo};
 ///
 /// client.consumer(topic).group(group).build().await?.close().await?;
-/// let moved = client.groups().reset(group, topic, ResetTo(ReadFrom::Last(1)), &[], false).await?;
+/// let groups: Groups = client.groups();
+/// let moved = groups.reset(group, topic, ResetTo(ReadFrom::Last(1)), &[], false).await?;
 /// assert_eq!(moved[&0], Offset(2));
 /// # Ok(()) });
 /// ```

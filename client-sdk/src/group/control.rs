@@ -12,7 +12,8 @@ use std::collections::BTreeMap;
 /// ```
 /// # seamlog::example::run(async |client, topic| {
 /// # let group = topic;
-/// let mut consumer = client.consumer(topic).group(group).build().await?;
+/// use seamlog::GroupConsumer;
+/// let mut consumer: GroupConsumer = client.consumer(topic).group(group).build().await?;
 /// consumer.next().await;
 /// assert_eq!(consumer.ranges(), 1);
 /// assert_eq!(consumer.assignment().ranges[&0], Some(seamlog::Offset(1)));

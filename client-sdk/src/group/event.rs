@@ -89,9 +89,9 @@ impl fmt::Debug for GroupRecord {
 /// ```
 /// # seamlog::example::run(async |client, topic| {
 /// # let group = topic;
-/// use seamlog::GroupEvent;
+/// use seamlog::{GroupConsumer, GroupEvent};
 ///
-/// let mut consumer = client.consumer(topic).group(group).build().await?;
+/// let mut consumer: GroupConsumer = client.consumer(topic).group(group).build().await?;
 /// while let Some(event) = consumer.next_event().await {
 ///     match event? {
 ///         GroupEvent::Assigned { range, fencing_token } => println!("{range}: {fencing_token}"),

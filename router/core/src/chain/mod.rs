@@ -127,7 +127,7 @@ fn deleted_error(is_created_again: bool) -> WireError {
     let detail = if is_created_again {
         "the topic was deleted and created again; start a new producer or consumer for it"
     } else {
-        "the topic was deleted; create it again, then start a new producer or consumer"
+        "the topic was deleted; a new topic of that name needs a new producer or consumer"
     };
     WireError::refused(ErrorCode::TopicDeleted, detail)
 }
