@@ -33,7 +33,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ResetTo(pub ReadFrom);
 
-/// Manages the consumer groups of a cluster. Cheap to clone. [`ResetTo`] shows a reset.
+/// Manages the consumer groups of a cluster. Cheap to clone.
 ///
 /// ```
 /// # seamlog::example::run(async |client, topic| {
@@ -42,6 +42,7 @@ pub struct ResetTo(pub ReadFrom);
 /// let groups = client.groups();
 /// assert!(groups.list().await?.iter().any(|name| name == group));
 /// assert!(groups.describe(group).await?.members.is_empty());
+/// groups.reset(group, topic, seamlog::ResetTo(seamlog::ReadFrom::Latest), &[], false).await?;
 /// groups.delete(group, false).await?;
 /// # Ok(()) });
 /// ```

@@ -92,20 +92,20 @@ impl Feed {
     }
 
     fn add_reader(&mut self, range: u32, term: u64, next: Option<Offset>) {
-let from = next.map_or(self.from, ReadFrom::Offset);
+        let from = next.map_or(self.from, ReadFrom::Offset);
         let (shared, source) = (Arc::clone(&self.shared), Arc::clone(&self.reader.source));
         self.reader.add(range, move || {
             let (shared, source) = (Arc::clone(&shared), Arc::clone(&source));
             async move {
                 let start = resolve(&source, range, from).await?;
-// The member commits its start, so a start beyond the end would stop the group.
-if let (None, ReadFrom::Offset(_)) = (next, from) {
-let end = resolve(&source, range, ReadFrom::Latest).await?;
-if start > end {
-let detail = format!("offset {start} is too high; start at {end} or below");
-return Err(WireError::refused(ErrorCode::OffsetOutOfRange, detail));
-}
-}
+                // The member commits its start, so a start beyond the end would stop the group.
+                if let (None, ReadFrom::Offset(_)) = (next, from) {
+                    let end = resolve(&source, range, ReadFrom::Latest).await?;
+                    if start > end {
+                        let detail = format!("offset {start} is too high; start at {end} or below");
+                        return Err(WireError::refused(ErrorCode::OffsetOutOfRange, detail));
+                    }
+                }
                 shared.ownership.lock().set_start(range, term, start);
                 shared.progressed.notify_one();
                 Ok(TailFrom::Offset(start))

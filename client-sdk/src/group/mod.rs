@@ -53,6 +53,8 @@ const BATCH_BYTES: usize = 4 << 20;
 /// let mut consumer = client.consumer(topic).group(group).build().await?;
 /// assert_eq!(consumer.next().await.unwrap()?.value.unwrap(), "a");
 /// consumer.commit().await?;
+/// assert_eq!(consumer.assignment().ranges.len(), consumer.ranges() as usize);
+/// println!("{:?}", consumer.next_event().await);
 /// for record in consumer.next_batch(100).await.unwrap()? {
 ///     println!("{}/{}: {:?}", record.range, record.offset, record.value);
 /// }

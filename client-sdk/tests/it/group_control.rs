@@ -178,11 +178,16 @@ async fn a_group_hears_of_retention_once_even_if_its_program_dies_of_it() {
     ));
 }
 
-/// Regression: the member kept its ranges for as long as the application kept the consumer, and had committed its bad start.
+/// Regression: the member kept its ranges for as long as the application kept the consumer, and had
+/// committed its bad start.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_final_read_error_frees_the_ranges() {
     let (_cluster, client) = filled(1, 1).await;
-let mut failed = member(&client).from(ReadFrom::Offset(Offset(5))).build().await.unwrap();
+    let mut failed = member(&client)
+        .from(ReadFrom::Offset(Offset(5)))
+        .build()
+        .await
+        .unwrap();
     assert!(
         !in_time(failed.next())
             .await
@@ -199,4 +204,25 @@ let mut failed = member(&client).from(ReadFrom::Offset(Offset(5))).build().await
             .to_string()
             .contains("too high")
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_newcomer_reads_only_the_end_of_a_long_log() {
+    let (cluster, client) = filled(1, 2_101).await;
+    let mut consumer = join(&client).await;
+    for _ in 0..2_100 {
+        take(&mut consumer).await;
+        consumer.commit().await.unwrap();
+    }
+    consumer.close().await.unwrap();
+    let served = || {
+        cluster
+            .groups
+            .plan
+            .served
+            .load(std::sync::atomic::Ordering::Relaxed)
+    };
+    let before = served();
+    assert_eq!(take(&mut join(&client).await).await, (0, 2_100));
+    assert!(served() - before < 2_050);
 }

@@ -24,7 +24,9 @@ const END_POLL: Duration = Duration::from_millis(20);
 /// signal or, without `--follow`, the ends that they had at the start. Then leaves the group.
 pub async fn run(client: &Client, group: &str, asked: &Consume, out: &mut Out) -> Result<()> {
     let builder = client.consumer(&asked.topic).group(group);
-    let mut builder = builder.from(asked.from.resolve(client).await).auto_commit(Some(COMMIT_EVERY));
+    let mut builder = builder
+        .from(asked.from.resolve(client).await)
+        .auto_commit(Some(COMMIT_EVERY));
     if let Some(timeout) = asked.session_timeout {
         builder = builder.session_timeout(timeout);
     }
@@ -110,6 +112,8 @@ async fn show_all(
 
 /// Prints `batch`, waits until the output's reader has taken it, and returns its length.
 async fn show(batch: Vec<ConsumedRecord>, out: &mut Out) -> Result<u64> {
+    // A signal gets its turn here, even if the next batch is always ready.
+    tokio::task::yield_now().await;
     let count = batch.len() as u64;
     for (number, record) in (1..).zip(batch) {
         if number == count {

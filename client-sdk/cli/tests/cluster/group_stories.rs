@@ -51,8 +51,11 @@ fn head_commits_what_it_has_shown(cluster: &Cluster) {
         assert_eq!(seam.exit_code(), Some(0));
         String::from_utf8(shown.expect("head runs").stdout).expect("text")
     };
-let full = fs::File::create("/dev/full").expect("a device");
-assert_eq!(Background::start(cluster.command("consume head -g head").stdout(full)).exit_code(), Some(1));
+    let full = fs::File::create("/dev/full").expect("a device");
+    assert_eq!(
+        Background::start(cluster.command("consume head -g head").stdout(full)).exit_code(),
+        Some(1)
+    );
     assert_eq!(head("-3"), lines(0..3));
     assert_eq!(head("-1500"), lines(3..1_503));
     assert!(
@@ -179,14 +182,18 @@ async fn idle_members_stay_in_their_group_at_little_cost() {
     tasks.shutdown().await;
     eventually("all to leave", async || describe().await.members.is_empty()).await;
 
-    let start = |_| {
-        Background::start(
-            cluster
-                .command("consume events -g idle -f --wait 1m")
-                .stderr(Stdio::null()),
-        )
-    };
-    let commands = Vec::from_iter((0..count).map(start));
+    let mut commands = Vec::new();
+    for started in 1..=count {
+        commands.push(Background::start(
+            &mut cluster.command("consume events -g idle -f"),
+        ));
+        if started % 5 == 0 {
+            eventually("the joins", async || {
+                describe().await.members.len() == started
+            })
+            .await;
+        }
+    }
     let folders = Vec::from_iter(commands.iter().map(|it| format!("/proc/{}", it.0.id())));
     measure("`seam consume` processes", count, &folders).await;
 }

@@ -7,7 +7,10 @@
 //! - Committed offsets only rise, unless an operator resets them or their owner seeks.
 //! - Each new owner of a range has a higher term.
 
+mod share;
 mod topics;
+
+pub use share::Share;
 
 use super::assign::{assign, assigned_count};
 use super::entry::{Action, GroupEntry, MemberId, RangeOffset, Subscription};
@@ -46,27 +49,6 @@ impl MemberInfo {
         self.is_instance && self.label == label && self.topics.contains(topic)
     }
 }
-
-/// The ownership and the committed offset of one range.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Share {
-    /// The member that reads the range. `None` while the topic has no subscriber.
-    pub owner: Option<MemberId>,
-    /// The member that gets the range when the owner releases it. `None` if no hand-over is
-    /// pending.
-    pub next_owner: Option<MemberId>,
-    /// The generation in which the owner got the range, or a reset or seek moved it. Commits and
-    /// releases from older generations do not apply.
-    pub term: u64,
-    /// The generation in which the latest hand-over began or an operator reset the range, or 0.
-    /// Older releases do not apply.
-    pub handover_generation: u64,
-    /// The offset at which a new owner starts: after the last processed record, or where a reset
-    /// put it. `None` before the first commit or reset.
-    pub committed: Option<Offset>,
-}
-
-seam_wire::stored_as_row!(Share: owner, next_owner, term, handover_generation, committed);
 
 /// The group's state for one topic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -373,43 +355,6 @@ impl Group {
             let counts = || members.iter().map(|id| assigned_count(shares, *id));
             let spread = counts().max().unwrap_or(0) - counts().min().unwrap_or(0);
             check(spread <= 1, "ranges are balanced");
-        }
-    }
-}
-
-impl Share {
-    /// Returns the member that owns the range once any pending hand-over is complete.
-    pub fn target(&self) -> Option<MemberId> {
-        self.next_owner.or(self.owner)
-    }
-
-    /// Whether `member` owns the range, in a term that had begun by `generation`.
-    fn is_owned_by(&self, member: MemberId, generation: u64) -> bool {
-        self.owner == Some(member) && generation >= self.term
-    }
-
-    /// The new term restarts the owner at `offset` and fences its commits in flight.
-    fn restart_at(&mut self, offset: Offset, generation: u64) {
-        self.committed = Some(offset);
-        self.term = generation;
-        self.handover_generation = generation;
-    }
-
-    fn pass_to(&mut self, member: MemberId, generation: u64) {
-        self.owner = Some(member);
-        self.next_owner = None;
-        self.term = generation;
-    }
-
-    /// Gives an unowned range to `target` at once. Otherwise starts, redirects or cancels a
-    /// hand-over.
-    fn set_target(&mut self, target: MemberId, generation: u64) {
-        if self.owner.is_none() {
-            self.pass_to(target, generation);
-        } else if self.owner == Some(target) {
-            self.next_owner = None;
-        } else if self.next_owner.replace(target).is_none() {
-            self.handover_generation = generation;
         }
     }
 }
