@@ -6,7 +6,7 @@
 
 pub mod appends;
 pub mod cluster_clock;
-mod completions;
+pub mod completions;
 pub mod config;
 pub mod counters;
 pub mod data_dir;

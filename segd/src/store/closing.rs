@@ -106,8 +106,7 @@ impl Closing {
         let (file, end) = (state.file.clone().unwrap_or(by_name), state.contents.end);
         let written = state.file_bytes;
         drop(state);
-        // The file may be cut short. And appending to an unreadable block would fail the whole
-        // node, again after each start.
+        // The file may be cut short. And appending to an unreadable block would fail.
         file.bytes()
             .and_then(|len| file.read_exact_at(&mut [0], len.max(written).saturating_sub(1)))
             .map_err(ReadError::io(log.id))?;

@@ -318,7 +318,7 @@ mod tests {
     use seam_journal::sim::{Fault, SimDisk};
 
     #[test]
-    fn a_failed_write_spares_the_node_only_if_the_file_is_damaged_and_no_batch_is_lost() {
+    fn a_failed_write_is_ignored_only_if_the_file_is_damaged_and_no_batch_is_lost() {
         let batch = Some((Offset(0), Offset(1)));
         for (damaged, records, spared) in [
             (true, None, true),

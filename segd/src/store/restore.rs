@@ -239,13 +239,14 @@ impl Restore {
         }
         for (segment, mut found) in std::mem::take(&mut self.segments) {
             let log = self.log(segment);
+            found.restore_log(log);
             // The file was synced before the journal released any entry that it has.
             if found.overlap_start.is_some() {
                 let file = folder.disk.open(&file_name(segment));
-                file.and_then(|file| found.rewrite_overlap(&*file))
-                    .with_context(|| cannot_write(FileKind::Log, segment))?;
+                if let Err(error) = file.and_then(|file| found.rewrite_overlap(&*file)) {
+                    file_writer.send(FileTask::GiveUp(Arc::clone(log), error));
+                }
             }
-            found.restore_log(log);
             missing.extend(
                 found
                     .missing

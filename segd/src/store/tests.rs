@@ -178,3 +178,38 @@ fn a_deletion_and_a_stop_overtake_a_journal_that_has_no_room_left() {
         assert_eq!(ends, if deletes { vec![2] } else { vec![6, 1] });
     }
 }
+
+#[test]
+fn a_failed_write_costs_one_copy_and_the_journal_keeps_its_records_while_it_can() {
+    for (later_records, is_kept) in [(1, true), (100, false)] {
+        let disks = [1, 2, 3].map(SimDisk::new);
+        let (store, _) = open(&disks);
+        append(&store, 1, 0, 100);
+        until(|| store.unwritten_bytes() == 0);
+        disks[2].fault_after(0, seam_journal::sim::Fault::Eio);
+        append(&store, 1, 1, 10_000);
+        until(|| {
+            store
+                .log(SegmentId(1))
+                .unwrap()
+                .copy()
+                .is_some_and(|copy| copy.damaged)
+        });
+        for offset in 0..later_records {
+            append(&store, 2, offset, 10_000);
+            until(|| store.unwritten_bytes() == 0);
+        }
+        assert!(store.journal.failed().is_none());
+        store
+            .read(SegmentId(1), Offset(1), 1)
+            .expect("a repair can read it");
+        store.shutdown(&BTreeSet::new());
+        disks.iter().for_each(|disk| disk.power_cut());
+
+        let (store, replicas) = open(&disks);
+        let trusted = replicas.iter().filter(|replica| replica.state.tail_known);
+        let ends = Vec::from_iter(trusted.map(|replica| replica.state.durable_end.0));
+        assert_eq!(ends, if is_kept { vec![2, 1] } else { vec![100] });
+        store.shutdown(&BTreeSet::new());
+    }
+}

@@ -3,11 +3,12 @@
 //! An entry goes into a file only once it is durable in the journal, so a restart can tell damage
 //! from a torn write (`restore`). To keep the journal's latency steady, the loop writes in small
 //! steps, and syncs (`syncing`) and closes files with pauses. A write that finds no room waits
-//! (`postponed`).
+//! (`postponed`), and one that fails costs its copy (`broken`).
 //!
 //! To close a replica is to append the footer to its complete file. To release entries is to let
 //! the journal drop them.
 
+mod broken;
 mod postponed;
 mod syncing;
 
@@ -39,10 +40,11 @@ pub struct FileLoop {
     taken: VecDeque<FileTask>,
     folder: Arc<Folder>,
     limits: SegdLimits,
-    /// The loop asks it what is durable, releases its entries, and fails it if a file fails.
+    /// The loop asks it what is durable, releases its entries, and fails it if the folder fails.
     journal: Journal,
     unsynced: syncing::Unsynced,
     postponed: postponed::Postponed,
+    broken: broken::BrokenFiles,
     /// The replicas to close. One that needs another step goes to the back.
     closings: VecDeque<Box<Closing>>,
     /// The segments whose file could not be deleted. The loop keeps trying.
@@ -63,7 +65,7 @@ pub struct FileLoop {
     close_at: Instant,
     /// When the loop next repeats failed deletions.
     delete_at: Instant,
-    /// The journal or a segment file has failed. The loop discards all tasks and releases nothing.
+    /// The journal or the folder has failed. The loop discards all tasks and releases nothing.
     failed: bool,
 }
 
@@ -138,6 +140,7 @@ impl FileLoop {
             journal,
             unsynced: Default::default(),
             postponed: Default::default(),
+            broken: Default::default(),
             closings: VecDeque::new(),
             undeleted: Vec::new(),
             has_deleted: false,
@@ -201,7 +204,7 @@ impl FileLoop {
         let segment = log.id;
         let opened_below = &mut self.checkpoint.opened_below;
         *opened_below = SegmentId(segment.0.saturating_add(1)).max(*opened_below);
-        if self.failed || log.is_closed() {
+        if self.failed || log.is_closed() || self.skips(segment, &writes) {
             return; // The next start finds the entries in the journal, or does not need them.
         }
         self.undeleted.retain(|other| *other != segment);
@@ -215,7 +218,7 @@ impl FileLoop {
         }
     }
 
-    /// Returns how many of `writes` it wrote. Fails the loop unless the others can be repeated.
+    /// Returns how many of `writes` need no repetition: all, if it has given the file up.
     fn write_now(&mut self, log: &Arc<SegmentLog>, writes: &[FileWrite]) -> usize {
         let mut written = 0;
         for run in writes.chunk_by(|a, b| a.position + a.envelope.size() as u64 == b.position) {
@@ -226,7 +229,8 @@ impl FileLoop {
                 if may_pass(&error) {
                     self.pause_writes(log.id, &error);
                 } else {
-                    self.fail("write", self.path(log.id), &error);
+                    self.give_up(log, "write", &error);
+                    return writes.len();
                 }
                 break;
             }
@@ -240,9 +244,12 @@ impl FileLoop {
         match task {
             FileTask::Begin => {
                 self.may_release = true;
+                // The core did not listen before.
+                self.broken.keys().for_each(|id| self.folder.notify(*id));
                 self.done_through = self.done_through.max(self.replayed_through);
                 self.store_checkpoint();
             }
+            FileTask::GiveUp(log, error) => self.give_up(&log, "write", &error),
             FileTask::Close(closing) => self.closings.push_back(closing),
             FileTask::Install {
                 log,
@@ -278,6 +285,7 @@ impl FileLoop {
     fn let_go(&mut self, segment: SegmentId) {
         self.unsynced.remove(segment);
         self.postponed.remove(segment);
+        self.broken.remove(&segment);
         self.undeleted.retain(|other| *other != segment);
     }
 
@@ -310,7 +318,7 @@ impl FileLoop {
                 self.let_go(segment)
             }
             Ok(true) => {}
-            Err(error) => self.fail("close", self.path(segment), &error),
+            Err(error) => self.give_up(&closing.log, "close", &error),
         }
         true
     }
@@ -327,7 +335,8 @@ impl FileLoop {
             .unsynced
             .first_lsn()
             .into_iter()
-            .chain(self.postponed.first_lsn());
+            .chain(self.postponed.first_lsn())
+            .chain(self.kept_for_broken_files());
         let needed = oldest.min().unwrap_or(self.done_through.next());
         if self.may_release && !self.failed && needed.0 > self.checkpoint.journal_from {
             self.checkpoint.journal_from = needed.0;

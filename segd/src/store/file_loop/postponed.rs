@@ -71,7 +71,7 @@ impl FileLoop {
         let count = step.count().max(1);
         let written = self.write_now(&log, &writes.make_contiguous()[..count]);
         writes.drain(..written);
-        if !writes.is_empty() {
+        if !writes.is_empty() && !self.broken.contains_key(&segment) {
             self.postponed.writes.insert(segment, (log, writes));
         }
         if written < count {

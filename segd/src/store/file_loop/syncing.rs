@@ -150,7 +150,7 @@ impl FileLoop {
         match &outcome {
             Ok(()) => self.unsynced.remove(log.id),
             Err(error) if is_shortage(error) => tracing::debug!(%error, "cannot sync a file yet"),
-            Err(error) => self.fail("sync", self.path(log.id), error),
+            Err(error) => self.give_up(log, "sync", error),
         }
         outcome.is_ok()
     }

@@ -371,6 +371,7 @@ impl Fleet {
                 let disk = self.disk(node);
                 let found = disk.rotten.extract_if(.., |id| ids.contains(id));
                 disk.copies.extend(found.map(|id| (id, CopyState::Damaged)));
+                self.exchange(node); // `step` holds the leader to what the disks show.
             }
             CopyOrder::DeleteSpare { segment, .. } => {
                 self.disk(node).copies.remove(&segment);
