@@ -36,6 +36,15 @@ pub fn main() -> ExitCode {
                 let command = std::env::args().nth(1).unwrap_or_default();
                 text += &format!("; see `loadgen {command} --help`");
             }
+            if let Some(config) = std::env::args()
+                .skip_while(|word| word != "--config")
+                .nth(1)
+            {
+                text = text.replace(
+                    "`seam status`",
+                    &format!("`seam status --config {config:?}`"),
+                );
+            }
             eprintln!("loadgen: {text}");
             ExitCode::from(2)
         }

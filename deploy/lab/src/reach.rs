@@ -84,14 +84,13 @@ impl Tier {
             Some(()) = any => return Ok(()),
             () = sleep(wait) => {}
         }
-        let status = if config.dev.is_some() {
-            "`seam dev status`"
-        } else {
-            "`seam status`"
+        let status = match config.dev.and_then(|dev| dev.dir) {
+            Some(dir) => format!("`seam dev status --dir {dir:?}`"),
+            None => "`seam status`".to_owned(),
         };
         bail!(
             "no {kind} answered within {}: {names}{cause}; nothing was changed\n\
-             {status} shows what runs; to wait longer, add --wait 5m",
+             {status} shows what runs; --wait TIME waits longer",
             span(wait)
         )
     }

@@ -12,6 +12,7 @@ use anyhow::{Result, ensure};
 use clap::Args;
 use futures::FutureExt;
 use seamlog::Client;
+use tokio::task::JoinHandle;
 
 /// Print a topic's records, one per line.
 #[derive(Clone, Debug, Args)]
@@ -68,20 +69,21 @@ impl Consume {
             config.router_ping_ms.get_or_insert(3_000);
             client = Client::connect(config)?;
         }
-        let (lines, mut dial) = (out.lines(), client.connect_router().boxed_local());
+        let (lines, mut dial) = (out.lines(), None::<JoinHandle<bool>>);
         let look = || {
-            // The call is ready at once while a router answers the connection's pings.
-            let dialed = (&mut dial).now_or_never();
-            if dialed.is_some() {
-                dial = client.connect_router().boxed_local();
+            // The call is ready at once while a router answers the connection's pings. Otherwise it
+            // dials, and needs a task because others may wait for that dial.
+            let client = client.clone();
+            let mut call = Box::pin(async move { client.connect_router().await.is_ok() });
+            let answer = (&mut call).now_or_never();
+            if answer.is_none() && dial.as_ref().is_none_or(JoinHandle::is_finished) {
+                dial = Some(tokio::spawn(call));
             }
-            let awaited = match (dialed, self.follow) {
-                (Some(Ok(())), true) => Awaited::Source("new records"),
-                (Some(Ok(())), false) if self.group.is_some() => {
-                    Awaited::Cluster("the group to hand out records".into())
-                }
-                (Some(Ok(())), false) => Awaited::Cluster("the nodes to send records".into()),
-                _ => Awaited::Cluster("a router".into()),
+            let awaited = match &self.group {
+                _ if answer != Some(true) => Awaited::Cluster("a router".into()),
+                _ if self.follow => Awaited::Source("new records"),
+                Some(_) => Awaited::Cluster("the group, or the reader of the output".into()),
+                None => Awaited::Cluster("the nodes to send records".into()),
             };
             (lines.get(), awaited)
         };

@@ -18,7 +18,7 @@ pub struct RecordJson {
     // With this attribute, serde tells a missing field from `null`.
     #[serde(deserialize_with = "Option::deserialize")]
     value: Option<JsonBytes>,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "headers")]
     headers: Vec<HeaderJson>,
 }
 
@@ -27,6 +27,32 @@ pub struct RecordJson {
 struct HeaderJson {
     name: String,
     value: JsonBytes,
+}
+
+/// The most headers in a line of input. An empty one takes far more memory than text.
+const HEADERS_MAX: usize = 100_000;
+
+fn headers<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<HeaderJson>, D::Error> {
+    struct Bounded;
+    impl<'de> de::Visitor<'de> for Bounded {
+        type Value = Vec<HeaderJson>;
+
+        fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+            write!(f, "a list of at most {HEADERS_MAX} headers")
+        }
+
+        fn visit_seq<A: de::SeqAccess<'de>>(self, mut list: A) -> Result<Self::Value, A::Error> {
+            let mut headers = Vec::new();
+            while let Some(header) = list.next_element()? {
+                headers.push(header);
+                if headers.len() > HEADERS_MAX {
+                    return Err(de::Error::invalid_length(headers.len(), &self));
+                }
+            }
+            Ok(headers)
+        }
+    }
+    from.deserialize_seq(Bounded)
 }
 
 impl From<ConsumedRecord> for RecordJson {
@@ -114,6 +140,8 @@ fn json_that_is_not_exactly_a_record_is_refused() {
         parse(r#"{"value":{"hex":"0aFf"}}"#),
         Some(Record::new(vec![10, 255]))
     );
+    let crowded = serde_json::json!({"value": "", "headers": vec![["", ""]; HEADERS_MAX + 1]});
+    assert!(RecordJson::deserialize(crowded).is_err_and(|why| why.to_string().contains("at most")));
     for line in [
         "7",
         "{}",

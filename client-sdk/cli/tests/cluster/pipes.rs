@@ -40,7 +40,7 @@ fn a_copy_of_a_topic_is_whole(cluster: &Cluster) {
 }
 
 fn nothing_is_destroyed_without_yes(cluster: &Cluster) {
-    cluster.seam("consume copy --group readers");
+    cluster.seam("consume copy --group readers --json");
     for line in [
         "topic delete copy",
         "topic alter copy --retention-age 1h",
@@ -83,7 +83,7 @@ fn pipes_survive_an_outage_in_little_memory(cluster: &Cluster) {
     listen(&mut late)("waiting for a router");
     cluster.refuses(
         "consume hasty",
-        &["no router answered within 4 s", "--wait"],
+        &["no router answered within 4 s", "--wait TIME"],
     );
     listen(&mut hasty)("1 record written, 1 failed: line 2");
     assert_eq!(hasty.exit_code(), Some(1));

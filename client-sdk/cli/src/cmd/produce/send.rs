@@ -80,7 +80,8 @@ impl Produce {
                 Err(error) => {
                     let mut tally = tally.lock();
                     tally.stopped_at = Some(number);
-                    tally.fail(number, format!("{error:#}"));
+                    // The error may quote megabytes of the line.
+                    tally.fail(number, format!("{error:#}").chars().take(500).collect());
                     return;
                 }
             }

@@ -72,7 +72,7 @@ impl Tally {
                 if error.code == ErrorCode::BatchTooLarge {
                     failure += "; give a smaller --max-batch-bytes, or split the line";
                 } else if error.code == ErrorCode::DeadlineExceeded {
-                    failure += "; to wait longer, add --wait 1h";
+                    failure += "; --wait TIME waits longer";
                 }
                 self.fail(line, failure);
                 return;
