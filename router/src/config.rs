@@ -4,6 +4,7 @@ use router_core::{ForwarderSettings, RelaySettings};
 use seam_transport::Role;
 use seam_transport::config::{Mistakes, Settings};
 use seam_transport::grpc::GrpcConfig;
+use seam_transport::memory_limit::MIN_MEMORY_BYTES;
 use seam_transport::meta_client::MetaMember;
 use seam_transport::quic::QuicConfig;
 use seam_transport::tls::TlsPaths;
@@ -181,7 +182,7 @@ impl Settings for RouterConfig {
         let (batch, window) = (limits.max_batch_bytes, limits.tail_window_bytes);
         let (batches, bytes) = (limits.range_inflight_batches, limits.memory_bytes);
         mistakes.within("limits.max_batch_bytes", batch, 1..=MAX_BATCH_BYTES);
-        mistakes.within("limits.memory_bytes", bytes, 64 << 20..=1 << 50);
+        mistakes.within("limits.memory_bytes", bytes, MIN_MEMORY_BYTES..=1 << 50);
         mistakes.within("limits.tail_window_bytes", window, 64 << 10..=1 << 30);
         mistakes.positive("limits.range_inflight_batches", batches as u64);
         mistakes.positive("limits.client_acks", limits.client_acks as u64);

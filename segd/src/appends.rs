@@ -75,6 +75,7 @@ pub async fn serve(
             }
         };
         shared.counters.appends.inc();
+        let bytes = header.length as usize;
         let append = Input::Append {
             stream,
             seq,
@@ -82,7 +83,7 @@ pub async fn serve(
             batch: batch::with_arrival(frame.payload, shared.health.clock.unix_ms()),
             trace: frame.trace,
         };
-        if !shared.inbox.send(append).await {
+        if !shared.pass_on(append, bytes).await {
             break;
         }
     }

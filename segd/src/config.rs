@@ -188,6 +188,11 @@ impl Default for SegdLimits {
 }
 
 impl SegdLimits {
+    /// Returns how many bytes of received records may wait for processing.
+    pub fn input_bytes(&self) -> usize {
+        self.memory_bytes / 32
+    }
+
     /// Returns the settings of the core, with its shares of `memory_bytes`.
     pub fn core(&self) -> NodeSettings {
         let defaults = NodeSettings::default();

@@ -8,7 +8,7 @@ use crate::counters::NodeMetrics;
 use crate::fill::Fills;
 use crate::health::NodeHealth;
 use crate::meta_backup::MetaBackup;
-use crate::node_loop::Inbox;
+use crate::node_loop::{Inbox, NodeEvent};
 use crate::store::Store;
 use crate::tails;
 use seam_transport::Role;
@@ -34,6 +34,8 @@ pub struct StreamContext {
     pub counters: Arc<NodeMetrics>,
     pub limits: SegdLimits,
     pub memory: MemoryLimit,
+    /// Holds one permit for each further byte of payload that may wait for the node loop.
+    pub queue_room: Arc<tokio::sync::Semaphore>,
     /// The most streams that a router may have open on one connection.
     pub max_streams: u32,
     pub health: Arc<NodeHealth>,
@@ -106,6 +108,7 @@ async fn peer_stream(from: NodeId, recv: RecvStream, shared: StreamContext) {
     loop {
         match reader.read::<Peer>().await {
             Ok(Some(frame)) => {
+                let bytes = frame.payload.len();
                 let input = Input::Peer {
                     from,
                     segment: frame.segment,
@@ -113,7 +116,7 @@ async fn peer_stream(from: NodeId, recv: RecvStream, shared: StreamContext) {
                     payload: frame.payload,
                     trace: frame.trace,
                 };
-                if !shared.inbox.send(input).await {
+                if !shared.pass_on(input, bytes).await {
                     return;
                 }
             }
@@ -163,6 +166,15 @@ async fn answer_ping(send: SendStream, shared: &StreamContext) {
 }
 
 impl StreamContext {
+    /// Queues an input with a payload of `bytes` for the node loop, waiting for room. Returns false
+    /// if the node loop has stopped.
+    pub async fn pass_on(&self, input: Input, bytes: usize) -> bool {
+        let bytes = bytes.min(self.limits.input_bytes()) as u32;
+        let room = Arc::clone(&self.queue_room).acquire_many_owned(bytes).await;
+        let event = NodeEvent::Traffic(input, room.expect("the semaphore is never closed"));
+        self.inbox.network.send(event).await.is_ok()
+    }
+
     /// Counts and logs `error` if it is a malformed frame. Ignores streams that merely broke.
     pub fn count_bad_frame(&self, error: &StreamError, from: impl std::fmt::Display) {
         if matches!(error, StreamError::Frame(_)) {

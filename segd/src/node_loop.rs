@@ -42,6 +42,8 @@ const UPKEEP_US: u64 = 200_000;
 pub enum NodeEvent {
     /// An input for the core.
     Input(Input),
+    /// An input from a router or another node, with its payload's share of the queue's memory.
+    Traffic(Input, tokio::sync::OwnedSemaphorePermit),
     /// A router opened an append stream to this segment.
     StreamOpen(StreamId, SegmentId, AppendStream),
     /// The outgoing connection to this node was established (`Some`) or lost (`None`).
@@ -73,11 +75,6 @@ pub struct Inbox {
 }
 
 impl Inbox {
-    /// Queues network traffic, waiting for room. Returns false if the node loop has stopped.
-    pub async fn send(&self, input: Input) -> bool {
-        self.network.send(NodeEvent::Input(input)).await.is_ok()
-    }
-
     /// Waits until the node loop has handled all internal events so far, or has stopped.
     pub async fn flush(&self) {
         let (done, handled) = oneshot::channel();
@@ -163,7 +160,7 @@ impl NodeLoop {
 
     fn take(&mut self, event: NodeEvent) {
         let mut input = match event {
-            NodeEvent::Input(input) => input,
+            NodeEvent::Input(input) | NodeEvent::Traffic(input, _) => input,
             NodeEvent::StreamOpen(stream, segment, handle) => {
                 self.streams.insert(stream, handle);
                 Input::StreamOpen { stream, segment }

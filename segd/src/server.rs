@@ -154,6 +154,7 @@ impl Server {
         let trim = Arc::clone(&store).keep_cache_trimmed(config.limits.clone(), memory.clone());
         let shared = StreamContext {
             memory,
+            queue_room: Arc::new(tokio::sync::Semaphore::new(config.limits.input_bytes())),
             max_streams: config.quic.max_bidi_streams,
             fills: Arc::clone(&fills),
             meta_backup,

@@ -4,6 +4,7 @@ use super::{EtcdConfig, MetadConfig, TimingConfig};
 use crate::StartError;
 use seam_transport::Role;
 use seam_transport::config::{Mistakes, Settings};
+use seam_transport::memory_limit::MIN_MEMORY_BYTES;
 
 impl Settings for MetadConfig {
     const EXAMPLE: &'static str = r#"
@@ -31,8 +32,12 @@ impl Settings for MetadConfig {
         mistakes.data_dir(&self.data_dir);
         mistakes.tls(&self.tls, &self.name, Role::Metad);
         mistakes.grpc(&self.grpc);
-mistakes.within("limits.memory_bytes", self.limits.memory_bytes, 64 << 20..=1 << 50);
-mistakes.positive("limits.rolls_per_node", self.limits.rolls_per_node as u64);
+        mistakes.within(
+            "limits.memory_bytes",
+            self.limits.memory_bytes,
+            MIN_MEMORY_BYTES..=1 << 50,
+        );
+        mistakes.positive("limits.rolls_per_node", self.limits.rolls_per_node as u64);
         mistakes.positive("limits.watchers", self.limits.watchers as u64);
         mistakes.positive("limits.watch_idle_ms", self.limits.watch_idle_ms);
         mistakes.positive("repair.queued_fills", self.repair.queued_fills as u64);

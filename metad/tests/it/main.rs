@@ -4,6 +4,7 @@
 
 mod cluster;
 mod copies;
+mod memory;
 mod million;
 mod nodes;
 mod process;

@@ -12,7 +12,15 @@ unsafe extern "C" {
 
 /// Starts a thread that gives free memory back to the system once a second. mimalloc does that only
 /// as a side effect of other calls, so a process that falls idle would keep its peak.
+///
+/// Also turns transparent huge pages off. The kernel would fill the freed gaps again to make them.
 pub fn return_free_memory() {
+    #[cfg(target_os = "linux")]
+    #[allow(unsafe_code)] // The standard library lacks this call.
+    // SAFETY: the call takes only numbers. If it fails, the process merely keeps more memory.
+    unsafe {
+        libc::prctl(libc::PR_SET_THP_DISABLE, 1usize, 0usize, 0usize, 0usize);
+    }
     std::thread::spawn(|| {
         // mimalloc ignores the call from a thread that has never allocated.
         let _allocated = std::hint::black_box(Box::new(0u8));

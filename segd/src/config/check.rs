@@ -3,6 +3,7 @@
 use super::{SegdConfig, SegdLimits};
 use seam_transport::Role;
 use seam_transport::config::{Mistakes, Settings};
+use seam_transport::memory_limit::MIN_MEMORY_BYTES;
 use seam_wire::copies::MAX_INVENTORY_COPIES;
 
 impl Settings for SegdConfig {
@@ -63,9 +64,13 @@ fn check_limits(limits: &SegdLimits, mistakes: &mut Mistakes) {
     );
     mistakes.within("limits.repair_parallel", limits.repair_parallel, 1..=256);
     mistakes.positive("limits.repair_timeout_ms", limits.repair_timeout_ms);
-mistakes.within("limits.memory_bytes", limits.memory_bytes, 64 << 20..=1 << 50);
-mistakes.within("limits.journal_files", limits.journal_files, 3..=1 << 20);
-mistakes.positive("limits.disk_trend_ms", limits.disk_trend_ms);
-mistakes.positive("limits.stop_ms", limits.stop_ms);
+    mistakes.within(
+        "limits.memory_bytes",
+        limits.memory_bytes,
+        MIN_MEMORY_BYTES..=1 << 50,
+    );
+    mistakes.within("limits.journal_files", limits.journal_files, 3..=1 << 20);
+    mistakes.positive("limits.disk_trend_ms", limits.disk_trend_ms);
+    mistakes.positive("limits.stop_ms", limits.stop_ms);
     mistakes.positive("limits.reach_wait_ms", limits.reach_wait_ms);
 }
