@@ -39,7 +39,11 @@ pub fn assign(subscribers: &BTreeMap<MemberId, usize>, shares: &[Share]) -> Vec<
 /// ranges already, because any other choice moves more.
 fn quotas(subscribers: &BTreeMap<MemberId, usize>, shares: &[Share]) -> BTreeMap<MemberId, usize> {
     let mut order: Vec<MemberId> = subscribers.keys().copied().collect();
-    order.sort_by_cached_key(|id| (Reverse(assigned_count(shares, *id)), subscribers[id], *id));
+    let mut counts = BTreeMap::new();
+    for member in shares.iter().filter_map(Share::target) {
+        *counts.entry(member).or_insert(0usize) += 1;
+    }
+    order.sort_by_cached_key(|id| (Reverse(counts.get(id)), subscribers[id], *id));
     let (base, remainder) = (shares.len() / order.len(), shares.len() % order.len());
     let quotas = (0..).map(|rank| base + usize::from(rank < remainder));
     order.into_iter().zip(quotas).collect()
