@@ -14,7 +14,7 @@ fn quoted<'t>(text: &'t str, program: &str) -> Vec<&'t str> {
             .iter()
             .any(|mark| before.ends_with(mark));
         let own_ends: &[_] = match before.ends_with('`') {
-            true => &["`"],
+            true => &["`", "\")"],
             false if is_example => &["`", "\n", "  ", "\"", " #", " \\", ";", ")"],
             false => return None,
         };
@@ -53,6 +53,9 @@ fn fault(command: &Command, line: &str) -> Option<String> {
             ) => return None,
             _ if text.contains("a value is required") => return None,
             (ErrorKind::InvalidSubcommand, Some(_)) => return None,
+            (ErrorKind::UnknownArgument, Some(at)) if words[at].starts_with('{') => {
+                words.remove(at);
+            }
             (ErrorKind::InvalidValue | ErrorKind::ValueValidation, Some(at)) => {
                 let flag = usize::from(words[at - 1].starts_with('-'));
                 words.drain(at - flag..=at);

@@ -157,7 +157,7 @@ pub async fn run(
         println!("Every segment is fully replicated, and no acknowledged record is missing.");
     } else {
         print!("{}", verify_table::render(&report));
-        println!("To repeat the run: loadgen soak --seed {seed}, with the same options");
+        println!("To repeat the run: `loadgen soak --seed {seed}`, with the same options");
     }
     Ok(report)
 }
