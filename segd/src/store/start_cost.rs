@@ -115,8 +115,7 @@ fn a_start_costs_segments_not_bytes() -> Result<()> {
             }
             let (took, read) = starting.join().expect("the start does not panic")?;
             println!("{copies} copies, {last_stop}: {took:.0?}, read {read} B, {files} open files");
-            // The journal's files account for the constant.
-            assert!(read < (96 << 20) + copies * 4096 && files < 32);
+            assert!(read < copies * 4096 && files < 32);
         }
     }
     Ok(())

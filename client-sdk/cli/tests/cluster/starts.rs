@@ -2,6 +2,7 @@
 
 use crate::rig::{Background, Cluster, short_or_full, until};
 use rustix::process::Signal;
+use std::io::Write;
 use std::process::Command;
 use std::time::Instant;
 use std::{fs, thread};
@@ -14,21 +15,34 @@ fn sigterm_ends_each_service_while_its_start_hangs() {
     let (ca, roles) = (cluster.settings().tls.ca, ["segd", "router", "metad"]);
     roles.iter().for_each(|role| _ = cluster.kill(role));
     // Reading a pipe hangs like reading a broken disk.
-    fs::remove_file(&ca).expect("removed");
-    assert!(
-        Command::new("mkfifo")
-            .arg(&ca)
-            .status()
-            .expect("mkfifo runs")
-            .success()
-    );
+    let make_pipe = || {
+        fs::remove_file(&ca).expect("removed");
+        assert!(
+            Command::new("mkfifo")
+                .arg(&ca)
+                .status()
+                .expect("mkfifo runs")
+                .success()
+        );
+    };
+    let await_reader = || {
+        let pipe = ca.clone();
+        let opening = thread::spawn(|| fs::File::create(pipe));
+        until("the service to read", || opening.is_finished());
+        opening.join().expect("no panic").expect("opened")
+    };
+    let certificate = fs::read(&ca).expect("readable");
+    make_pipe();
     for role in roles {
         let mut command = Command::new(lab::program_dir().expect("a path").join(role));
         let config = cluster.lab.root().join(format!("conf/{role}-1.toml"));
         let mut service = Background::start(command.arg("--config").arg(config));
-        let pipe = ca.clone();
-        let opening = thread::spawn(|| fs::File::create(pipe));
-        until("the service to read", || opening.is_finished());
+        // The check of the settings reads the file first, while any signal still kills.
+        let mut first = await_reader();
+        make_pipe();
+        first.write_all(&certificate).expect("written");
+        drop(first);
+        let _second = await_reader();
         service.signal(Signal::HUP);
         service.signal(Signal::TERM);
         assert_eq!(service.exit_code(), Some(0), "{role}");
