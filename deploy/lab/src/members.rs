@@ -48,11 +48,7 @@ impl Lab {
         let added = &topology.services[topology.services.len() - 1..];
         let (name, addr) = (added[0].name(), added[0].dial_addr().to_string());
         if topology.etcd.is_none() {
-            self.probe()?
-                .client
-                .admin()
-                .add_member(&name, &addr)
-                .await?;
+            self.admin()?.add_member(&name, &addr).await?;
         }
         write_toml(&self.topology_file(), &topology)?;
         self.write_service_files(&topology)?;
@@ -79,7 +75,7 @@ impl Lab {
         );
         progress.show(&format!("removing {name}"));
         if topology.etcd.is_none() {
-            self.probe()?.client.admin().remove_member(name).await?;
+            self.admin()?.remove_member(name).await?;
         }
         progress.clear();
         self.delete_services(&[member])?;

@@ -32,6 +32,11 @@ pub struct Probe {
 }
 
 impl Lab {
+    /// Returns a client for changes to the cluster. Unlike a probe, it waits out a slow election.
+    pub(crate) fn admin(&self) -> Result<seamlog::Admin> {
+        Ok(Client::connect(self.client_config()?)?.admin())
+    }
+
     /// Returns a probe that has not connected yet.
     pub(crate) fn probe(&self) -> Result<Probe> {
         let mut config = self.client_config()?;

@@ -109,7 +109,7 @@ impl Lab {
     /// Waits until metad has removed `nodes`. Fails at once if too few others would stay.
     async fn move_copies_off(&self, nodes: &[Service], progress: &Progress) -> Result<()> {
         let ids: Vec<_> = nodes.iter().map(|node| node.id).collect();
-        let admin = self.probe()?.client.admin();
+        let admin = self.admin()?;
         let mut staying = admin.list_nodes().await?;
         staying.retain(|node| !node.leaving && !ids.contains(&node.id));
         drain::ensure_enough_nodes(&admin.list_topics().await?, staying.len())?;
