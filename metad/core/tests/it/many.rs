@@ -61,3 +61,17 @@ fn rolls_that_are_stuck_give_up_their_turns() {
     };
     rig.run_until(15_000, |rig| (1..=24).all(|head| is_prepared(rig, head)));
 }
+
+#[test]
+fn sweeps_reach_an_idle_range_behind_more_ranges_than_one_sweep_covers() {
+    let mut rig = Rig::with_config(3, config_with(|config| config.ranges = 256));
+    rig.create("u", config_with(|config| config.ranges = 256));
+    rig.create("v", config_with(|config| config.retention_ms = 4000));
+    let last = |rig: &Rig| rig.meta.range(seam_wire::RangeId(513)).unwrap();
+    rig.run_until(1000, |rig| last(rig).head.is_some());
+    for (segment, offsets) in [(513, 0..3), (514, 3..6)] {
+        rig.prepare_successor(segment);
+        assert!(rig.seal(segment, offsets, segment + 1));
+    }
+    rig.run_until(8000, |rig| last(rig).start.0 > 0);
+}
