@@ -121,7 +121,8 @@ fn a_quiet_range_loses_its_last_records_and_then_rests() {
     // A recovered segment may lack the producer table, so it cannot keep it.
     let head = rig.head().unwrap().0;
     rig.kill(rig.primary(head));
-    let recovery = rig.await_recovery(10_000, 1);
+    rig.run_until(10_000, |rig| rig.view(head).recovery.is_some());
+    let recovery = rig.view(head).recovery.unwrap();
     rig.run_until(5000, |rig| rig.is_ready(recovery.candidate.0));
     assert!(rig.is_handled(recovery.agent.0, recovered_report(head, &recovery, 3)));
     rig.advance(3000);
