@@ -10,7 +10,12 @@ use std::time::{Duration, Instant};
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_a_free_byte_a_cluster_says_so_restarts_deletes_and_then_goes_on() {
     let cluster = Cluster::up("--disks --metad 1 --segd 3 --router 1");
-    let fill = |pattern| cluster.lab.break_disk(pattern, DiskFault::Full { free_bytes: 0 }).expect("a disk");
+    let fill = |pattern| {
+        cluster
+            .lab
+            .break_disk(pattern, DiskFault::Full { free_bytes: 0 })
+            .expect("a disk")
+    };
     let big = cluster.create("big", TopicConfig::default()).await;
     let keep = cluster.create("keep", TopicConfig::default()).await;
     big.write([Record::new(vec![7; 500_000])]).await;
@@ -19,14 +24,18 @@ async fn without_a_free_byte_a_cluster_says_so_restarts_deletes_and_then_goes_on
 
     let primary = crate::rig::primary(&keep.head().await);
     fill(&primary);
-    until("the warning", || cluster.seam("status").contains("disk full"));
+    until("the warning", || {
+        cluster.seam("status").contains("disk full")
+    });
     cluster.feed("produce keep", "2\n");
 
     for pattern in ["segd", "metad"] {
         fill(pattern);
         cluster.restart(pattern).await;
     }
-    until("all four to be named", || cluster.seam("status").matches("(disk full)").count() == 4);
+    until("all four to be named", || {
+        cluster.seam("status").matches("(disk full)").count() == 4
+    });
     let refused = String::from_utf8(cluster.run("produce keep", "lost\n").stderr).expect("text");
     assert_contains(&refused, &["disk full on segd-", "largest topics: big"]);
     cluster.refuses("topic create new", &["disk full on metad-1"]);
@@ -51,24 +60,40 @@ async fn full_load_over_512_ranges_keeps_the_journal_small_and_few_files_open() 
     for name in ["a", "b"] {
         cluster.seam(&format!("topic create {name} --ranges 256 --replicas 1"));
         let acked = acked.clone();
-        let producer = client.producer(name).on_complete(move |_| _ = acked.send(Instant::now()));
+        let producer = client
+            .producer(name)
+            .on_complete(move |_| _ = acked.send(Instant::now()));
         producers.push(producer.build().await.expect("a producer"));
     }
     let node = cluster.lab.select("segd-1").expect("a node");
-let fds = format!("/proc/{}/fd", node[0].pid().expect("readable").expect("running"));
+    let fds = format!(
+        "/proc/{}/fd",
+        node[0].pid().expect("readable").expect("running")
+    );
     let (value, mut open_files) = (bytes::Bytes::from(vec![7; 32 << 10]), 0);
     let megabytes: usize = short_or_full(64, 6000);
     for key in 0..megabytes * 32 {
         let record = Record::new(value.clone()).key(key.to_string());
         drop(producers[key % 2].send(record).await.expect("room"));
-        if key % 500 == 0 { open_files = open_files.max(read_dir(&fds).expect("segd runs").count()); }
+        if key % 500 == 0 {
+            open_files = open_files.max(read_dir(&fds).expect("segd runs").count());
+        }
     }
-    for producer in producers { producer.close().await.expect("all acknowledged"); }
+    for producer in producers {
+        producer.close().await.expect("all acknowledged");
+    }
     let acks = Vec::from_iter(acks.try_iter());
-    let gap = acks.windows(2).map(|two| two[1] - two[0]).max().expect("acks");
+    let gap = acks
+        .windows(2)
+        .map(|two| two[1] - two[0])
+        .max()
+        .expect("acks");
     // The journal keeps each file that it has made.
     let files = read_dir(cluster.lab.data_dir("segd-1").join("journal")).expect("a journal");
-    let journal: u64 = files.flatten().map(|it| it.metadata().map_or(0, |it| it.len() >> 20)).sum();
+    let journal: u64 = files
+        .flatten()
+        .map(|it| it.metadata().map_or(0, |it| it.len() >> 20))
+        .sum();
     println!(
         "{megabytes} MiB in {:?}: journal {journal} MiB, {open_files} open files, at most {gap:?} \
          without an ack",

@@ -111,8 +111,10 @@ impl Produce {
             .max_buffer_bytes(BUFFER_BYTES)
             .deadline(wait)
             .stop_on_failure(true);
-        if let Some(wait) = global.wait { builder = builder.disk_full_wait(wait); }
-if self.lz4 {
+        if let Some(wait) = global.wait {
+            builder = builder.disk_full_wait(wait);
+        }
+        if self.lz4 {
             builder = builder.compression(Compression::Lz4);
         }
         if let Some(range) = self.range {
