@@ -132,6 +132,7 @@ fn calmer(plan: &Plan) -> Vec<Plan> {
     add(|plan| plan.net.jitter_us = 0);
     add(|plan| plan.disk.slow_ppm = 0);
     add(|plan| plan.metad.retained = 4096);
+    add(|plan| plan.segd_limits.clear());
     add(|plan| plan.rebalance = false);
     add(|plan| plan.delete_after_us = None);
     add(|plan| plan.candidates = 4);

@@ -62,6 +62,7 @@ situations! {
     WatchReset WithFaults "a watcher falls behind and gets a snapshot",
     RecoveryDiskLost WithFaults "a recovery with a replica's disk lost",
     JournalFails WithFaults "a write or a sync of a journal fails",
+    DiskFills WithFaults "a disk fills up and gets room again",
     JournalGivenUp WithFaults "a node gives up a damaged journal",
     DamageLooksTorn Never "a journal mistakes damage for a torn write",
     TrimUnderReader Always "a segment is trimmed before a consumer has read it",

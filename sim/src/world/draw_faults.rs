@@ -274,6 +274,24 @@ pub fn draw_damage(plan: &mut Plan, rng: &mut Rng) {
     plan.faults.extend(faults);
 }
 
+/// May fill some or all disks for a while.
+pub fn draw_full_disks(plan: &mut Plan, rng: &mut Rng) {
+    if !rng.percent(15) {
+        return;
+    }
+    let (at, percent) = (rng.between(300 * MS, plan.heal_at_us), rng.pick(&[25, 60, 100]));
+    for node in 0..plan.sizes.segds {
+        if rng.percent(percent) {
+            let fill = Fault::FillDisk {
+                node,
+                free_bytes: rng.pick(&[0, 0, 500, 5_000]),
+                for_us: rng.between(50 * MS, 1_500 * MS),
+            };
+            plan.faults.push((at - rng.below(50 * MS), fill));
+        }
+    }
+}
+
 fn cut(rng: &mut Rng, plan: &Plan) -> Fault {
     let servers = plan.sizes.servers();
     let segds: Vec<Proc> = (0..plan.sizes.segds).map(Proc::Segd).collect();

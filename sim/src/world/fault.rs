@@ -90,6 +90,9 @@ pub enum Fault {
         after_operations: u64,
         full: bool,
     },
+    /// Another program leaves each directory of the node only `free_bytes`, for `for_us`. Does
+    /// nothing unless metad has admitted the running node.
+    FillDisk { node: u8, free_bytes: u64, for_us: u64 },
     /// Flips `bits` random bits in the journal and crashes the node.
     Rot { node: u8, bits: u8, down_us: u64 },
     /// After `after_operations` disk operations, a write goes to the wrong position. The node
@@ -181,7 +184,7 @@ impl Fault {
             }
             Fault::BreakPipes { who, .. } | Fault::ClockJump { who, .. } => who == process,
             Fault::DiskError { node, .. } | Fault::SlowDisk { node, .. } => is_it(node),
-            Fault::Drain { node, .. } => is_it(node),
+            Fault::Drain { node, .. } | Fault::FillDisk { node, .. } => is_it(node),
             Fault::BreakLink { a, b } => is_it(a) || is_it(b),
             _ => self.destroyed_disk().is_some_and(is_it),
         }

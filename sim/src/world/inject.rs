@@ -1,5 +1,6 @@
 //! Injects the plan's faults, and ends them.
 
+use super::coverage::Situation;
 use super::episodes::track;
 use super::fault::{Fault, Moment, Triggered};
 use super::process::{Proc, index_of};
@@ -77,6 +78,13 @@ pub fn inject(fault: Fault) {
                 DiskFault::Eio
             },
         ),
+        Fault::FillDisk { node, free_bytes, for_us } => {
+            if world(|world| world.node(node).process.admitted_at.is_some()) {
+                host::each_disk(Proc::Segd(node), |dir| dir.leave_free(free_bytes));
+                world(|world| world.reached(Situation::DiskFills, true));
+                after(for_us, move || make_room(node));
+            }
+        }
         Fault::Rot {
             node,
             bits,
@@ -169,6 +177,7 @@ pub fn heal() {
         servers::resume(who);
         if let Proc::Segd(n) = who {
             slow_disk(n, 1);
+            make_room(n);
             world(|world| world.node(n).process.crash_after = None);
             if world(|world| world.node(n).disk_failed) {
                 replace_disk(n, 1);
@@ -185,6 +194,11 @@ fn cut(from: &[Proc], to: &[Proc], for_us: u64) {
             after(for_us, move || host::uncut(a, b));
         }
     }
+}
+
+/// Ends a [`Fault::FillDisk`] on the present disk of node `n`.
+pub fn make_room(n: u8) {
+    host::each_disk(Proc::Segd(n), |dir| dir.set_capacity(u64::MAX));
 }
 
 fn slow_disk(n: u8, factor: u64) {

@@ -10,6 +10,7 @@ use super::rng::Rng;
 use super::{draw_episodes, draw_faults};
 use seam_wire::topic::{AckMode, Anticipation, Placement, TopicConfig};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// The number of processes of each kind.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -188,6 +189,9 @@ pub struct Plan {
     /// Whether the services detect failures with their default timeouts, not with shortened ones.
     #[serde(default)]
     pub default_timeouts: bool,
+    /// Settings under `[limits]` of all nodes, which replace the simulator's usual ones.
+    #[serde(default)]
+    pub segd_limits: BTreeMap<String, u64>,
     /// If set, a node loses its disk after the final checks, and an operator deletes the topic this
     /// much later.
     #[serde(default)]
@@ -240,6 +244,7 @@ impl Plan {
             faults: Vec::new(),
             episodes: Vec::new(),
             rebalance: false,
+segd_limits: BTreeMap::new(),
             delete_after_us: None,
             heal_at_us,
             settle_us: 60_000 * MS,
@@ -262,6 +267,8 @@ impl Plan {
             draw_faults::draw_moments(&mut plan, &mut Rng::new(seed, 10));
             draw_faults::draw_drains_and_cuts(&mut plan, &mut Rng::new(seed, 12));
             draw_episodes::draw_clock_jumps(&mut plan, &mut Rng::new(seed, 18));
+            draw_faults::draw_full_disks(&mut plan, &mut Rng::new(seed, 20));
+            plan.segd_limits = draw_small_limits(&mut Rng::new(seed, 21));
             plan.faults.sort_by_key(|(at, _)| *at);
             if has_episodes {
                 draw_episodes::draw(&mut plan, &mut Rng::new(seed, 19));
@@ -351,6 +358,18 @@ fn draw_retention(topic: &mut TopicConfig, rng: &mut Rng) {
         topic.retention_bytes = rng.pick(&[0, 1, 1_000, 5_000]);
         topic.retention_ms = rng.pick(&[0, 100, 500, 2_000]);
     }
+}
+
+/// Draws limits that even a short run reaches, each in a fifth of the seeds.
+fn draw_small_limits(rng: &mut Rng) -> BTreeMap<String, u64> {
+    let limits = [
+        ("journal_files", 3),
+        ("open_files", rng.pick(&[0, 2])),
+        ("memory_bytes", rng.pick(&[16_000, 64_000])),
+        ("cache_idle_ms", 100),
+    ];
+    let drawn = limits.into_iter().filter(|_| rng.percent(20));
+    drawn.map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
 fn draw_net(rng: &mut Rng) -> NetPlan {

@@ -209,7 +209,7 @@ impl World {
             } => self.node(n).persist(token, segment, writes, durability),
             Effect::CopyState { segment, state } => self.check_listed(n, segment, state),
             Effect::Report {
-                report: Report::Disputed { segment },
+                report: Report::Disputed { segment } | Report::Shortened { segment, .. },
                 ..
             } => panic!("R5: {who:?} disputes metad's view of {segment}"),
             Effect::Send {

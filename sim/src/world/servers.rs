@@ -256,7 +256,7 @@ pub fn segd_config(n: u8) -> segd::SegdConfig {
         500
     };
     let who = Proc::Segd(n);
-    let settings = json!({
+    let mut settings = json!({
         "id": n + 1,
         "zone": format!("rack-{}", (n + 1) % 4),
         "data_dir": host::data_dir(who),
@@ -280,6 +280,9 @@ pub fn segd_config(n: u8) -> segd::SegdConfig {
             "repair_bytes_per_s": 128 << 10,
         },
     });
+    for (name, value) in &plan().segd_limits {
+        settings["limits"][name] = json!(value);
+    }
     config(who, settings)
 }
 
@@ -307,7 +310,7 @@ async fn run_segd(n: u8) {
         delete_order_us: DELETE_ORDER_US,
         recent_bytes: 2_000,
         chunk_bytes: 1_000,
-        ..NodeSettings::default()
+        ..config.limits.core()
     };
     let core = if plan().default_timeouts {
         NodeSettings::default()
