@@ -85,8 +85,8 @@ impl Planner {
         cx.meta.primary_restarted(segment) || self.is_lost(cx, segment.primary())
     }
 
-    /// Returns whether a replica is on a lost or draining node, and enough healthy nodes exist for
-    /// a full replica set.
+    /// Returns whether a replica is on a lost or draining node, and a successor would be better
+    /// off.
     pub(super) fn should_move(&self, cx: Context<'_>, segment: &SegmentRecord) -> bool {
         let can_stay = |id: &NodeId| {
             matches!(
@@ -94,12 +94,24 @@ impl Planner {
                 Fitness::Usable | Fitness::Unresponsive
             )
         };
-        !segment.replicas.iter().all(can_stay) && self.can_place_fully(cx, segment)
+        let working = segment.replicas.iter().filter(|id| !self.is_lost(cx, **id));
+        !segment.replicas.iter().all(can_stay)
+            && self.can_place_better(cx, segment, working.count())
     }
 
-    /// Returns whether a successor of the segment could have all its replicas on usable nodes.
-    pub(super) fn can_place_fully(&self, cx: Context<'_>, segment: &SegmentRecord) -> bool {
-        let request = PlacementRequest::new(cx.meta.config_of(segment), &segment.replicas);
+    /// Returns whether a successor of the segment could have all its replicas on usable nodes,
+    /// or more than the segment's `working` ones if those are enough for a roll.
+    pub(super) fn can_place_better(
+        &self,
+        cx: Context<'_>,
+        segment: &SegmentRecord,
+        working: usize,
+    ) -> bool {
+        let config = cx.meta.config_of(segment);
+        let mut request = PlacementRequest::new(config, &segment.replicas);
+        if config.quorum() == segment.quorum() && working >= config.quorum().open() {
+            request.min_usable = request.min_usable.min(working + 1);
+        }
         place(&self.node_loads(cx), &request).is_ok()
     }
 

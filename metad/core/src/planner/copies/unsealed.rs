@@ -55,8 +55,8 @@ impl Planner {
     /// Proposes to roll head `id` and to release its candidates, each if it has lost a replica, has
     /// an outdated quorum, uses a leaving or reserved node, or is old and could lie in more zones.
     ///
-    /// Does nothing unless usable nodes can take all new replicas. Losses on a running node renew a
-    /// range only once in `reroll_ms`.
+    /// Does nothing unless usable nodes can take all new replicas, or more than work now. Losses on
+    /// a running node renew a range only once in `reroll_ms`.
     pub(in crate::planner) fn renew_unsealed(&mut self, cx: Context<'_>, id: SegmentId) {
         let head = cx.meta.record(id);
         for segment in cx
@@ -117,7 +117,9 @@ impl Planner {
         } else {
             (RollReason::ReplicaLost, lost_in_session.min()?)
         };
-        if !self.can_place_fully(cx, segment) {
+        let replicas = self.replicas(cx, id).into_iter();
+        let working = replicas.filter(|(_, it)| !matches!(it, Away | Damaged | Missing));
+        if !self.can_place_better(cx, segment, working.count()) {
             return None;
         }
         let rerolled = &mut self.copies.rerolled;

@@ -179,3 +179,19 @@ fn a_primary_loses_its_head_at_once_when_a_second_follower_falls_silent() {
         assert_eq!(fleet.rig.view(1).recovery.is_some(), follower == 3);
     }
 }
+
+/// A node with a damaged journal stays away until it may be wiped.
+#[test]
+fn a_head_regains_a_lost_replica_although_another_node_is_away() {
+    let mut fleet = Fleet::new(5, 5, 1);
+    let replicas = fleet.rig.view(fleet.rig.head().unwrap().0).spec.replicas;
+    let (away, blank) = (replicas[3].0, replicas[4].0);
+    fleet.rig.kill(away);
+    fleet.run(5000);
+    fleet.start_blank(blank);
+    fleet.run(20_000);
+    assert_eq!(answers(&fleet, away), [Yes, Yes]);
+    let head = fleet.rig.head();
+    fleet.run(10_000);
+    assert_eq!(fleet.rig.head(), head);
+}
