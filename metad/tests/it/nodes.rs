@@ -107,7 +107,9 @@ impl FakeNodes {
 
     /// Repeats the report until the leader has handled it, and asserts that it was not refused.
     pub async fn report(&self, node: NodeId, report: &Report) {
-        let why = deliver(self.clients[&node].clone(), node, report.clone()).await;
+        let delivery = deliver(self.clients[&node].clone(), node, report.clone());
+        let why = tokio::time::timeout(crate::cluster::TIMEOUT, delivery).await;
+        let why = why.unwrap_or_else(|_| panic!("the leader keeps postponing {report:?}"));
         assert_eq!(why.unwrap(), "", "{report:?}");
     }
 
