@@ -150,8 +150,13 @@ fn ca_params(name: &str) -> Result<CertificateParams, PkiError> {
 }
 
 fn leaf_params(name: &str, role: Role, expiry: SystemTime) -> Result<CertificateParams, PkiError> {
-    // Like a certificate of a company's CA, it begins with a host name.
-    let host = format!("{name}.localhost");
+    // Like a certificate of a company's CA, it begins with a host name. A holder that is named
+    // after its role gets none, because the host name would replace that name.
+    let host = if name == role.as_str() {
+        name.to_owned()
+    } else {
+        format!("{name}.localhost")
+    };
     let names = [
         host.as_str(),
         name,

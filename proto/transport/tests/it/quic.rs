@@ -123,8 +123,10 @@ async fn a_server_that_comes_back_resets_the_connections_of_its_life_before() {
         again.is_some()
     })
     .await;
-    let mut send = open_uni(&dialed, PATIENCE).await.unwrap();
-    send.write_all(&[7; 4000]).await.unwrap();
+    // A packet that was already on its way may have drawn the reset.
+    if let Ok(mut send) = open_uni(&dialed, PATIENCE).await {
+        let _ = send.write_all(&[7; 4000]).await;
+    }
     let why = soon("the connection is given up", dialed.closed()).await;
     assert!(matches!(why, quinn::ConnectionError::Reset), "{why}");
 }
