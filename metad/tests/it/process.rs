@@ -87,13 +87,14 @@ async fn leader(client: &MetaClient) -> usize {
 }
 
 #[test]
-fn bad_settings_give_a_one_line_error() {
+fn bad_settings_give_one_line_for_each_mistake() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("metad.toml");
     std::fs::write(&path, "id = 1\nnmae = \"metad-1\"\n").unwrap();
-    for (config, expected) in [
-        (path.as_path(), "nmae"),
-        (Path::new("no/such.toml"), "no/such.toml"),
+    // The first error has a heading, the misspelt key and five missing ones.
+    for (config, expected, lines) in [
+        (path.as_path(), "nmae", 7),
+        (Path::new("no/such.toml"), "no/such.toml", 1),
     ] {
         let output = Command::new(env!("CARGO_BIN_EXE_metad"))
             .arg("--config")
@@ -103,7 +104,7 @@ fn bad_settings_give_a_one_line_error() {
         assert!(!output.status.success());
         let text = String::from_utf8(output.stderr).unwrap();
         assert!(
-            text.contains(expected) && text.trim_end().lines().count() == 1,
+            text.contains(expected) && text.trim_end().lines().count() == lines,
             "{text}"
         );
     }
