@@ -48,7 +48,7 @@ pub struct RecoveredSegment {
     decision: Option<Decision>,
 
     /// The length of the file's prefix of valid envelopes.
-    valid_bytes: u64,
+    pub valid_bytes: u64,
     /// The batches in that prefix.
     contents: Contents,
     /// The byte position after the gapless prefix: from the file, continued by journal entries.
@@ -197,7 +197,7 @@ impl RecoveredSegment {
     /// would skip them.
     pub fn rewrite_overlap(&self, file: &dyn DiskFile) -> io::Result<()> {
         let from = self.overlap_start.unwrap_or(self.valid_bytes);
-        let mut chunk = vec![0; CHUNK_BYTES.min(self.valid_bytes as usize)];
+        let mut chunk = vec![0; CHUNK_BYTES.min(self.valid_bytes.saturating_sub(from) as usize)];
         let mut position = from;
         while position < self.valid_bytes {
             let chunk = &mut chunk[..CHUNK_BYTES.min((self.valid_bytes - position) as usize)];

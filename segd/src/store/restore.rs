@@ -240,8 +240,9 @@ impl Restore {
         for (segment, mut found) in std::mem::take(&mut self.segments) {
             let log = self.log(segment);
             found.restore_log(log);
-            // The file was synced before the journal released any entry that it has.
-            if found.overlap_start.is_some() {
+            // After a crash, a replaced journal may not know of the file's unsynced writes.
+            let may_be_unsynced = *last_stop == LastStop::Unclean && found.valid_bytes > 0;
+            if found.overlap_start.is_some() || may_be_unsynced {
                 let file = folder.disk.open(&file_name(segment));
                 if let Err(error) = file.and_then(|file| found.rewrite_overlap(&*file)) {
                     file_writer.send(FileTask::GiveUp(Arc::clone(log), error));

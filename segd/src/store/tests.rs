@@ -213,3 +213,17 @@ fn a_failed_write_costs_one_copy_and_the_journal_keeps_its_records_while_it_can(
         store.shutdown(&BTreeSet::new());
     }
 }
+
+#[test]
+fn what_a_start_finds_without_its_journal_survives_a_power_cut() {
+    let disks = [1, 2, 3].map(SimDisk::new);
+    let (store, _) = open(&disks);
+    append(&store, 1, 0, 20_000);
+    until(|| store.unwritten_bytes() == 0);
+    let crashed = [disks[0].duplicate(), SimDisk::new(4), disks[2].duplicate()];
+    let (_restarted, replicas) = open(&crashed);
+    assert_eq!(replicas[0].state.durable_end, Offset(1));
+    let segments = crashed[2].duplicate();
+    segments.power_cut();
+    assert!(segments.contents("1.log") == disks[2].contents("1.log"));
+}

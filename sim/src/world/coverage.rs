@@ -64,6 +64,7 @@ situations! {
     JournalFails WithFaults "a write or a sync of a journal fails",
     DiskFills WithFaults "a disk fills up and gets room again",
     JournalGivenUp WithFaults "a node gives up a damaged journal",
+    JournalsWait Never "two damaged journals wait for each other",
     DamageLooksTorn Never "a journal mistakes damage for a torn write",
     TrimUnderReader Always "a segment is trimmed before a consumer has read it",
     ReaderOvertaken Always "retention overtakes a reader",

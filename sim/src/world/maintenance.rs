@@ -71,6 +71,24 @@ pub fn rejoin(n: u8) {
     }
 }
 
+/// Two nodes with damaged journals wait for each other if no other node can take their copies
+/// (ADR 24). Only then does the operator restart one without its journal, as its log advises.
+pub async fn end_mutual_wait() {
+    let nodes = plan().sizes.segds;
+    let waits =
+        |n: &u8| world(|world| world.node(*n).corrupted && !world.node(*n).process.has_stepped);
+    while nodes == plan().topic.replicas {
+        host::sleep_us(3_000 * MS).await;
+        if let [n, _] = Vec::from_iter((0..nodes).filter(waits))[..] {
+            world(|world| {
+                world.reached(Situation::JournalsWait, true);
+                world.node(n).without_journal = true;
+            });
+            crash(Proc::Segd(n), MS);
+        }
+    }
+}
+
 /// Asks metad up to `TRIES` times to reserve node `n` for a wipe, and then restarts the node with a
 /// blank disk. Wipes nothing without a yes, or if the reservation has already ended.
 pub async fn wipe(client: Client, n: u8) {

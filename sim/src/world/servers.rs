@@ -287,7 +287,8 @@ pub fn segd_config(n: u8) -> segd::SegdConfig {
 }
 
 async fn run_segd(n: u8) {
-    let (who, config) = (Proc::Segd(n), segd_config(n));
+    let (who, mut config) = (Proc::Segd(n), segd_config(n));
+    config.without_journal = world(|world| std::mem::take(&mut world.node(n).without_journal));
     let is_restart = world(|world| world.stage == Stage::Faults && world.proc(who).starts > 1);
     if is_restart && draw(who, |rng| rng.percent(10)) {
         // The node crashes again while it recovers its journal.

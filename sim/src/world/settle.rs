@@ -37,6 +37,7 @@ pub enum Stage {
 /// Ends the faults, runs the remaining stages and makes the final checks.
 pub async fn settle() {
     inject::heal();
+    host::spawn(maintenance::end_mutual_wait());
     wait_for(World::unsettled).await;
     world(|world| {
         world.stage = Stage::Probing;

@@ -58,6 +58,8 @@ pub struct NodeShadow {
     pub committed_reach: (Incarnation, u64),
     /// Whether the disk has failed and must be replaced when the faults end.
     pub disk_failed: bool,
+    /// Whether the operator has told the next start to give up a damaged journal.
+    pub without_journal: bool,
     pub disk_is_slow: bool,
     pub process: ProcessShadow,
 }

@@ -145,12 +145,13 @@ impl Readers {
     pub fn check_read_all(&self, consumer: u8, range: u32) {
         let next = match self.next[usize::from(consumer)] {
             Expected::At(next) => next,
-            Expected::Any | Expected::Earliest => Offset(0),
+            // Retention may have deleted all records.
+            Expected::Any | Expected::Earliest => self.log_start(range),
         };
         let shown = self.shown[range as usize].end();
-        assert_eq!(
-            next, shown,
-            "R7: a full read of range {range} ends before what others were shown"
+        assert!(
+            next >= shown,
+            "R7: a full read of range {range} ends at {next}, and others were shown {shown}"
         );
     }
 }
