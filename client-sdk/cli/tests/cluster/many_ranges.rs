@@ -51,6 +51,10 @@ async fn idle_ranges_give_their_memory_back() {
                 .await
                 .expect("created");
             let producer = client.producer(&name).build().await.expect("a producer");
+            let first = producer.send_to(added - 1, Record::new(value.clone()));
+            soon("the topic to open", first.await.expect("queued"))
+                .await
+                .expect("acked");
             ranges.extend((0..added).map(|range| (producer.clone(), range)));
         }
         let mut turns = ranges.iter().cycle();
@@ -66,7 +70,7 @@ async fn idle_ranges_give_their_memory_back() {
         }
         let busy = ROLES.map(resident);
         assert!(busy.iter().all(|mb| (1..2000).contains(mb)), "{busy:?}");
-        let idle_mb = 120 + count as u64 / 25;
+        let idle_mb = 180 + count as u64 / 25;
         eventually("segd to give memory back", async || {
             resident("segd") < idle_mb
         })

@@ -1,13 +1,16 @@
 //! Reports to metad's leader. The node repeats each report until the leader answers that it is
 //! done. A newer report of the same kind about the same segment replaces an older one.
+//!
+//! Only a few reports travel at once. Thousands would break the connection that the heartbeats
+//! need.
 
 use super::context::Context;
 use super::timers::Timer;
 use super::usage::shared_interval_us;
 use crate::io::{Effect, ReportId};
-use seam_wire::SegmentId;
 use seam_wire::report::Report;
-use std::collections::BTreeMap;
+use seam_wire::{SegmentId, Tick};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The variants of [`Report`] without their data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -55,14 +58,20 @@ impl ReportKind {
 pub(super) struct Reports {
     /// The number of the next [`ReportId`].
     next_id: u64,
-    /// The reports that the leader has not confirmed as done. Each has a running timer.
+    /// The reports that the leader has not confirmed as done. Each has a running timer, or is in
+    /// `due`.
     pub unanswered: BTreeMap<ReportId, Report>,
     /// The ids of the unanswered reports, by their segment and kind.
     ids: BTreeMap<(SegmentId, ReportKind), ReportId>,
+    /// The reports to send, in order, each with the time since which it waits. The flag is set if
+    /// no roll or recovery needs the report. Withdrawn reports stay for a while.
+    due: BTreeSet<(bool, Tick, ReportId)>,
+    /// The reports that were sent, and are neither answered nor due again.
+    traveling: BTreeSet<ReportId>,
 }
 
 impl Context<'_> {
-    /// Sends `report` now, and repeats it until it is done or withdrawn.
+    /// Sends `report` when its turn comes, and repeats it until it is done or withdrawn.
     pub fn report(&mut self, report: Report) {
         let id = self.report_after(0, report);
         self.send_report(id);
@@ -81,13 +90,42 @@ impl Context<'_> {
         id
     }
 
-    /// Sends the report `id` and schedules its repetition. Panics unless it is unanswered.
+    /// Queues the report `id` for sending. Panics unless it is unanswered.
     pub fn send_report(&mut self, id: ReportId) {
-        let report = self.queues.reports.unanswered[&id].clone();
-        let (segment, trace) = (report.segment(), self.metadata.report_trace(&report));
-        self.out.push(Effect::Report { id, report, trace });
-        let retry_at = self.now.after_us(self.settings.report_retry_us);
-        self.queues.timers.set(segment, Timer::Report(id), retry_at);
+        let reports = &mut self.queues.reports;
+        let report = &reports.unanswered[&id];
+        let can_wait = matches!(
+            ReportKind::of(report),
+            ReportKind::GateOpened | ReportKind::Reclaimed
+        );
+        self.queues
+            .timers
+            .cancel(report.segment(), Timer::Report(id));
+        reports.traveling.remove(&id);
+        reports.due.insert((can_wait, self.now, id));
+        if reports.due.len() > 2 * reports.unanswered.len() {
+            reports
+                .due
+                .retain(|(_, _, id)| reports.unanswered.contains_key(id));
+        }
+        self.send_due_reports();
+    }
+
+    /// Sends queued reports of any segment while few enough travel, and schedules their repetition.
+    fn send_due_reports(&mut self) {
+        let reports = &mut self.queues.reports;
+        while reports.traveling.len() < self.settings.reports_at_once
+            && let Some((_, _, id)) = reports.due.pop_first()
+        {
+            let Some(report) = reports.unanswered.get(&id).cloned() else {
+                continue;
+            };
+            reports.traveling.insert(id);
+            let (segment, trace) = (report.segment(), self.metadata.report_trace(&report));
+            self.out.push(Effect::Report { id, report, trace });
+            let retry_at = self.now.after_us(self.settings.report_retry_us);
+            self.queues.timers.set(segment, Timer::Report(id), retry_at);
+        }
     }
 
     /// Stops sending the report of this kind about `segment`, if there is one.
@@ -95,6 +133,8 @@ impl Context<'_> {
         if let Some(id) = self.queues.reports.ids.remove(&(segment, kind)) {
             self.queues.reports.unanswered.remove(&id);
             self.queues.timers.cancel(segment, Timer::Report(id));
+            self.queues.reports.traveling.remove(&id);
+            self.send_due_reports();
         }
     }
 
@@ -103,7 +143,8 @@ impl Context<'_> {
         if done {
             let kind = ReportKind::of(&self.queues.reports.unanswered[&id]);
             self.withdraw_report(self.segment, kind);
-        } else {
+        } else if self.queues.reports.traveling.remove(&id) {
+            self.send_due_reports();
             let waiting = self.queues.reports.unanswered.len();
             let later_us = shared_interval_us(self.settings.report_later_us, waiting);
             self.set_timer(

@@ -7,6 +7,8 @@ pub struct NodeSettings {
     pub report_retry_us: u64,
     /// The delay before a report is repeated that metad answered with "not done yet".
     pub report_later_us: u64,
+    /// The most reports that wait for their answer at once, each for up to `report_retry_us`.
+    pub reports_at_once: usize,
     /// The interval at which a roll is announced again while there is no usable candidate.
     pub announce_retry_us: u64,
     /// The interval at which the old primary pings its ready candidates. If one leaves three pings
@@ -62,6 +64,7 @@ impl Default for NodeSettings {
         NodeSettings {
             report_retry_us: 1_000_000,
             report_later_us: 100_000,
+            reports_at_once: 32,
             announce_retry_us: 1_000_000,
             ping_interval_us: 200_000,
             ask_retry_us: 250_000,

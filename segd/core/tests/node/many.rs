@@ -55,6 +55,7 @@ fn appends_never_wait_for_a_successor() {
 fn segments_that_fill_together_roll_at_different_times_before_their_hard_cap() {
     let settings = NodeSettings {
         roll_spacing_us: 250_000,
+        reports_at_once: usize::MAX,
         ..NodeSettings::default()
     };
     let (mut rig, mut prepared) = (heads(80, 20, settings), BTreeSet::new());
@@ -121,4 +122,24 @@ fn segments_share_the_cache_for_a_follower_and_read_the_rest_in_turns() {
         payload: Bytes::new(),
     };
     assert_eq!(rig.input(done).pick(read).len(), 1);
+}
+
+/// Thousands of reports at once broke the node's session with metad.
+#[test]
+fn only_a_few_reports_travel_at_once_and_all_get_their_turn() {
+    let mut rig = heads(100, 0, NodeSettings::default());
+    let report_id = |effect: &Effect| match effect {
+        Effect::Report { id, .. } => Some(*id),
+        _ => None,
+    };
+    let (mut traveling, mut answered) = (rig.wait_seconds(1).pick(report_id), 0);
+    assert_eq!(traveling.len(), 32);
+    while let Some(id) = traveling.pop() {
+        answered += 1;
+        traveling.extend(
+            rig.input(Input::ReportAnswered { id, done: true })
+                .pick(report_id),
+        );
+    }
+    assert_eq!(answered, 100);
 }
