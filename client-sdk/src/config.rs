@@ -86,7 +86,7 @@ pub struct ClientConfig {
     pub connect_timeout_ms: u64,
     /// How often the client pings a quiet router, in milliseconds; `quic.keep_alive_ms` caps it.
     /// Only a ping reveals that such a router has died, but pings are most of what an idle client
-    /// costs. Must be above 0. Default: 500, and 3000 for `seam consume --group --follow`.
+    /// costs. Must be above 0. Default: 500, and for a group member 3/10 of its session timeout.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub router_ping_ms: Option<u64>,
     /// The deadline of each metadata call and offset query, retries included, in milliseconds. Must

@@ -51,6 +51,8 @@ pub struct ConsumerBuilder {
     pub(crate) max_buffer_bytes: u64,
     /// Uses the client's connection. Only for a consumer that never stops reading for long.
     pub(crate) shares_connection: bool,
+    /// Replaces the default of `router_ping_ms` on the consumer's own connection.
+    pub(crate) ping_ms: Option<u64>,
 }
 
 impl ConsumerBuilder {
@@ -63,6 +65,7 @@ impl ConsumerBuilder {
             follow: true,
             max_buffer_bytes: 16 << 20,
             shares_connection: false,
+            ping_ms: None,
         }
     }
 

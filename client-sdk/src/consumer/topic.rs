@@ -88,6 +88,7 @@ impl TopicReader {
         let failed = || Error::during(format!("consume {:?}", settings.topic));
         let shared = client.connector().map_err(failed())?;
         let mut config = client.config().clone();
+        config.router_ping_ms = config.router_ping_ms.or(settings.ping_ms);
         config.quic.connection_window_bytes = window;
         config.quic.stream_window_bytes = config.quic.stream_window_bytes.min(window);
         let connector = if settings.shares_connection {

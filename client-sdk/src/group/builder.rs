@@ -175,8 +175,11 @@ impl GroupConsumerBuilder {
     /// Creates the group if it is missing, and starts to join it in the background. The consumer
     /// gets ranges as other members release them. Fails if a setting is invalid, the topic is
     /// unknown, or the cluster or the group's log is unreachable.
-    pub async fn build(self) -> Result<GroupConsumer, Error> {
+    pub async fn build(mut self) -> Result<GroupConsumer, Error> {
         self.validate()?;
+        // With this interval the member leaves a dead router before its lease ends.
+        let ping_ms = self.session_timeout.as_millis() as u64 / 10 * 3;
+        self.consumer.ping_ms = Some(ping_ms);
         let log_topic = log::topic(&self.group)?;
         let ConsumerBuilder { client, topic, .. } = &self.consumer;
         let reader = TopicReader::connect(&self.consumer, true).await?;
@@ -193,7 +196,7 @@ impl GroupConsumerBuilder {
             snapshot_bytes: log::SNAPSHOT_BYTES,
         };
         let needs = LogNeeds {
-            client: thread::client_for(client, self.session_timeout)?,
+            client: thread::client_for(client, ping_ms)?,
             log: log_topic,
             consumed: topic.clone(),
             expire_ms: self.expire_ms,

@@ -5,7 +5,6 @@
 
 use crate::{Client, Error};
 use std::sync::LazyLock;
-use std::time::Duration;
 use tokio::runtime::{Builder, Handle};
 
 /// Starts with the first member, and sleeps while there is none.
@@ -20,12 +19,9 @@ pub static RUNTIME: LazyLock<Handle> = LazyLock::new(|| {
 });
 
 /// Returns a client with the settings of `client`, whose connections live on [`RUNTIME`].
-pub fn client_for(client: &Client, session_timeout: Duration) -> Result<Client, Error> {
+pub fn client_for(client: &Client, default_ping_ms: u64) -> Result<Client, Error> {
     let mut config = client.config().clone();
-    // Heartbeats reveal a dead router too. With this interval they do so before the lease ends.
-    let ping_ms = *config
-        .router_ping_ms
-        .get_or_insert(session_timeout.as_millis() as u64 / 10 * 3);
+    let ping_ms = *config.router_ping_ms.get_or_insert(default_ping_ms);
     let mut clients = client.inner.for_members.lock();
     if let Some(made) = clients.get(&ping_ms) {
         return Ok(made.clone());

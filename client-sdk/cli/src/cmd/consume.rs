@@ -66,7 +66,9 @@ impl Consume {
         if self.follow && self.group.is_some() {
             // Many members may wait on one machine for days, and pings are most of their cost.
             let mut config = client.config().clone();
-            config.router_ping_ms.get_or_insert(3_000);
+            let session_ms = self.session_timeout.map_or(10_000, |it| it.as_millis());
+            let ping_ms = (session_ms as u64 / 10 * 3).max(1);
+            config.router_ping_ms.get_or_insert(ping_ms);
             client = Client::connect(config)?;
         }
         let (lines, mut dial) = (out.lines(), None::<JoinHandle<bool>>);

@@ -187,12 +187,8 @@ async fn idle_members_stay_in_their_group_at_little_cost() {
         commands.push(Background::start(
             &mut cluster.command("consume events -g idle -f"),
         ));
-        if started % 5 == 0 {
-            eventually("the joins", async || {
-                describe().await.members.len() == started
-            })
-            .await;
-        }
+        let has_joined = async || describe().await.members.len() == started;
+        eventually("the join", has_joined).await;
     }
     let folders = Vec::from_iter(commands.iter().map(|it| format!("/proc/{}", it.0.id())));
     measure("`seam consume` processes", count, &folders).await;
