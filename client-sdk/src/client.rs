@@ -52,7 +52,7 @@ pub(crate) struct ClientShared {
 /// assert_eq!((earliest.until(latest), earliest.plus(4)), (4, Offset(4)));
 /// let mut consumer = client.consumer(topic).build().await?;
 /// assert_eq!(consumer.next().await.unwrap()?.offset, earliest);
-/// assert_eq!(client.metrics().records_acked, 1);
+/// assert_eq!((client.metrics().records_acked, client.tails_stuck_total()), (1, 0));
 /// println!("{:?}", client.groups().list().await?);
 /// # Ok(()) });
 /// ```
@@ -112,6 +112,11 @@ impl Client {
 
     pub fn config(&self) -> &ClientConfig {
         &self.inner.config
+    }
+
+    /// Returns `tails_stuck` of [`Client::metrics`]. A value above 0 points to a faulty router.
+    pub fn tails_stuck_total(&self) -> u64 {
+        self.metrics().tails_stuck
     }
 
     /// Returns the handle that manages topics and nodes.
