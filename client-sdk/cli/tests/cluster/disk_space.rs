@@ -4,7 +4,6 @@ use crate::rig::{Cluster, assert_contains, eventually, short_or_full, until};
 use lab::DiskFault;
 use seamlog::{Record, TopicConfig};
 use std::fs::read_dir;
-use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -55,15 +54,11 @@ async fn without_a_free_byte_a_cluster_says_so_restarts_deletes_and_then_goes_on
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn full_load_over_512_ranges_keeps_the_journal_small_and_few_files_open() {
     let cluster = Cluster::up("--metad 1 --segd 1 --router 1");
-    let (client, (acked, acks)) = (cluster.client(), mpsc::channel());
+    let (client, mut waits) = (cluster.client(), tokio::task::JoinSet::new());
     let mut producers = Vec::new();
     for name in ["a", "b"] {
         cluster.seam(&format!("topic create {name} --ranges 256 --replicas 1"));
-        let acked = acked.clone();
-        let producer = client
-            .producer(name)
-            .on_complete(move |_| _ = acked.send(Instant::now()));
-        producers.push(producer.build().await.expect("a producer"));
+        producers.push(client.producer(name).build().await.expect("a producer"));
     }
     let node = cluster.lab.select("segd-1").expect("a node");
     let fds = format!(
@@ -74,7 +69,8 @@ async fn full_load_over_512_ranges_keeps_the_journal_small_and_few_files_open() 
     let megabytes: usize = short_or_full(64, 6000);
     for key in 0..megabytes * 32 {
         let record = Record::new(value.clone()).key(key.to_string());
-        drop(producers[key % 2].send(record).await.expect("room"));
+        let ack = producers[key % 2].send(record).await.expect("room");
+        waits.spawn(async { ack.await.map(|_| Instant::now()).expect("an ack") });
         if key % 500 == 0 {
             open_files = open_files.max(read_dir(&fds).expect("segd runs").count());
         }
@@ -82,7 +78,8 @@ async fn full_load_over_512_ranges_keeps_the_journal_small_and_few_files_open() 
     for producer in producers {
         producer.close().await.expect("all acknowledged");
     }
-    let acks = Vec::from_iter(acks.try_iter());
+    let mut acks = waits.join_all().await;
+    acks.sort();
     let gap = acks
         .windows(2)
         .map(|two| two[1] - two[0])
