@@ -76,7 +76,7 @@ pub fn switched(stats: &RollStats) -> String {
 
 fn recovered(recovery: &RecoveryStats) -> String {
     let cause = match recovery.cause {
-        Some(RecoveryCause::Suspect) => "its primary's disk hung, or a router could not reach it",
+        Some(RecoveryCause::Suspect) => "its primary's disk hung, or others could not reach it",
         Some(RecoveryCause::Silent) => "its primary's node stopped sending heartbeats",
         Some(RecoveryCause::SessionBroken) => "its primary's node lost its session with metad",
         Some(RecoveryCause::Restarted) => "its primary's process was restarted",
