@@ -97,13 +97,13 @@ async fn show_all(
                 );
                 break;
             }
+            Some(_) if has_said => {}
             Some((unread, false)) => {
-                if !std::mem::replace(&mut has_said, true) {
-                    eprintln!(
-                        "seam: {unread} unread records are with other members; \
-                         waiting until those answer or their sessions time out"
-                    );
-                }
+                has_said = true;
+                eprintln!(
+                    "seam: {unread} unread records are with other members; \
+                     waiting until those answer or their sessions time out"
+                );
             }
         }
     }

@@ -146,7 +146,7 @@ async fn a_group_reads_everything_over_rolls_a_killed_member_and_an_added_one() 
         }
         part += 1;
     }
-    producer.close().await.unwrap();
+    producer.close().await.expect("all acknowledged");
     let has_no_lag = || ranges(&cluster).iter().all(|range| range["lag"] == 0);
     until("everything to be committed", has_no_lag);
     until("the rebalance", || is_balanced(&cluster));

@@ -166,5 +166,5 @@ async fn old_segments_go_from_every_disk_and_readers_go_on() {
         .await_range("a trim by age", |range| range.start.0 == end)
         .await;
     assert_eq!(cluster.seam("consume events"), "");
-    producer.close().await.unwrap();
+    producer.close().await.expect("all acknowledged");
 }

@@ -70,7 +70,7 @@ impl Topic {
         for record in records {
             last = send(&producer, record).await;
         }
-        producer.close().await.unwrap();
+        producer.close().await.expect("all acknowledged");
         last
     }
 
