@@ -279,7 +279,10 @@ pub fn draw_full_disks(plan: &mut Plan, rng: &mut Rng) {
     if !rng.percent(15) {
         return;
     }
-    let (at, percent) = (rng.between(300 * MS, plan.heal_at_us), rng.pick(&[25, 60, 100]));
+    let (at, percent) = (
+        rng.between(300 * MS, plan.heal_at_us),
+        rng.pick(&[25, 60, 100]),
+    );
     for node in 0..plan.sizes.segds {
         if rng.percent(percent) {
             let fill = Fault::FillDisk {

@@ -92,7 +92,11 @@ pub enum Fault {
     },
     /// Another program leaves each directory of the node only `free_bytes`, for `for_us`. Does
     /// nothing unless metad has admitted the running node.
-    FillDisk { node: u8, free_bytes: u64, for_us: u64 },
+    FillDisk {
+        node: u8,
+        free_bytes: u64,
+        for_us: u64,
+    },
     /// Flips `bits` random bits in the journal and crashes the node.
     Rot { node: u8, bits: u8, down_us: u64 },
     /// After `after_operations` disk operations, a write goes to the wrong position. The node

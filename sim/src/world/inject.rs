@@ -78,7 +78,11 @@ pub fn inject(fault: Fault) {
                 DiskFault::Eio
             },
         ),
-        Fault::FillDisk { node, free_bytes, for_us } => {
+        Fault::FillDisk {
+            node,
+            free_bytes,
+            for_us,
+        } => {
             if world(|world| world.node(node).process.admitted_at.is_some()) {
                 host::each_disk(Proc::Segd(node), |dir| dir.leave_free(free_bytes));
                 world(|world| world.reached(Situation::DiskFills, true));

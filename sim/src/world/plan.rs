@@ -244,7 +244,7 @@ impl Plan {
             faults: Vec::new(),
             episodes: Vec::new(),
             rebalance: false,
-segd_limits: BTreeMap::new(),
+            segd_limits: BTreeMap::new(),
             delete_after_us: None,
             heal_at_us,
             settle_us: 60_000 * MS,
@@ -369,7 +369,9 @@ fn draw_small_limits(rng: &mut Rng) -> BTreeMap<String, u64> {
         ("cache_idle_ms", 100),
     ];
     let drawn = limits.into_iter().filter(|_| rng.percent(20));
-    drawn.map(|(name, value)| (name.to_owned(), value)).collect()
+    drawn
+        .map(|(name, value)| (name.to_owned(), value))
+        .collect()
 }
 
 fn draw_net(rng: &mut Rng) -> NetPlan {

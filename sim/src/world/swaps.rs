@@ -47,7 +47,7 @@ pub async fn bring_back(n: u8, kind: OldDisk, age_us: u64) {
     if keeps_writes || world(|world| world.node(n).committed_reach > reach) {
         crash(who, SWAP_US);
         image.restore(&path);
-make_room(n);
+        make_room(n);
         world(|world| world.on_disk_swapped(n, situation));
     }
 }
@@ -78,7 +78,7 @@ pub async fn mount_foreign(n: u8, other_cluster: bool, for_us: u64) {
     let path = host::data_dir(who);
     let own = Image::of(&path);
     Image::of(&host::data_dir(Proc::Segd(donor))).restore(&path);
-make_room(n);
+    make_room(n);
     host::each_disk(who, seam_journal::sim::SimDisk::power_cut);
     if other_cluster {
         (seen.cluster.0, identity.node) = (!seen.cluster.0, id_of(n));
@@ -103,7 +103,7 @@ make_room(n);
         "H6: {who:?} deleted {kept:?} from a foreign disk"
     );
     own.restore(&path);
-make_room(n);
+    make_room(n);
     world(|world| world.node(n).has_foreign_disk = false);
 }
 

@@ -2,8 +2,8 @@
 
 mod clocks;
 mod members;
-mod space;
 mod releases;
+mod space;
 mod survey;
 
 use super::copies_view;
