@@ -19,7 +19,7 @@ use seam_wire::copies::CopyOrder;
 use seam_wire::copies::Fill;
 use seam_wire::frame::Frame;
 use seam_wire::meta::{MetaItem, NodeState};
-use seam_wire::msg::FromSegd;
+use seam_wire::msg::{FromSegd, Peer};
 use seam_wire::{NodeId, Offset, SegmentId, Tick};
 use segd_core::io::{Effect, Input, StreamId};
 use segd_core::node::Node;
@@ -56,6 +56,19 @@ pub enum NodeEvent {
     Flush(oneshot::Sender<()>),
     /// A fill asks for its segment and its sources.
     Fill(Box<Fill>, oneshot::Sender<FillFacts>),
+}
+
+impl NodeEvent {
+    fn is_step_of_append(&self) -> bool {
+        let (NodeEvent::Input(input) | NodeEvent::Traffic(input, _)) = self else {
+            return false;
+        };
+        match input {
+            Input::Append { .. } | Input::Persisted { .. } => true,
+            Input::Peer { msg, .. } => matches!(msg, Peer::Replicate { .. } | Peer::Stored { .. }),
+            _ => false,
+        }
+    }
 }
 
 /// The node loop's end of an append stream.
@@ -143,11 +156,34 @@ impl NodeLoop {
                 Some(event) = self.network.recv(), if !behind => event,
                 () = self.runner.alarm.rings() => NodeEvent::Input(Input::Tick),
             };
+            self.take_burst(event);
+        }
+    }
+
+    /// Handles `first` and the events that wait behind it. Neighbouring steps of appends settle
+    /// together, so that one message to each follower covers them all. Any other event settles
+    /// alone, because it may depend on the effects before it.
+    fn take_burst(&mut self, first: NodeEvent) {
+        let (mut next, mut taken) = (Some(first), 0);
+        while let Some(event) = next {
+            let may_share = event.is_step_of_append();
             self.take(event);
-            for _ in 0..BURST {
-                let Some(event) = self.try_recv() else { break };
-                self.take(event);
+            taken += 1;
+            if !may_share {
+                self.settle();
             }
+            next = (taken < BURST).then(|| self.try_recv()).flatten();
+            if may_share && !next.as_ref().is_some_and(NodeEvent::is_step_of_append) {
+                self.settle();
+            }
+        }
+    }
+
+    fn settle(&mut self) {
+        self.runner.settle(&());
+        while let Some(mut effect) = self.runner.next_effect() {
+            self.traces.on_effect(&mut effect);
+            self.carry_out(effect);
         }
     }
 
@@ -208,11 +244,7 @@ impl NodeLoop {
             _ => {}
         }
         self.traces.on_input(&mut input);
-        self.runner.step(input, &());
-        while let Some(mut effect) = self.runner.next_effect() {
-            self.traces.on_effect(&mut effect);
-            self.carry_out(effect);
-        }
+        self.runner.take(input, &());
     }
 
     fn fill_facts(&self, order: &Fill) -> FillFacts {

@@ -20,7 +20,7 @@ use std::cell::{Cell, RefCell};
 pub enum Seen<'a> {
     /// The machine is about to take this input.
     Input(&'a dyn Any),
-    /// The machine has taken an input and settled.
+    /// The machine has taken one or more inputs and settled.
     Stepped,
     /// The shell is about to carry out this effect. It is dropped if the probe returns false.
     Effect(&'a dyn Any),

@@ -57,13 +57,37 @@ impl<M: Machine + 'static> Runner<M> {
     /// Like [`Runner::step`], for a shell whose clock can pause. Does not set the alarm: the shell
     /// waits for [`Machine::next_deadline`] on its own clock.
     pub fn step_at(&mut self, now: Tick, input: M::Input, shared: &M::Shared) {
-        // Both conversions keep the allocation.
-        let mut out = Vec::from(std::mem::take(&mut self.effects));
+        self.take_at(now, input, shared);
+        self.settle_at(now, shared);
+    }
+
+    /// The first half of [`Runner::step`], for a shell that settles once for several inputs.
+    pub fn take(&mut self, input: M::Input, shared: &M::Shared) {
+        self.take_at(self.alarm.clock.now(), input, shared);
+    }
+
+    /// The second half of [`Runner::step`]. Call it before [`Runner::next_effect`].
+    pub fn settle(&mut self, shared: &M::Shared) {
+        self.settle_at(self.alarm.clock.now(), shared);
+        self.alarm.ring_by(self.machine.next_deadline());
+    }
+
+    fn take_at(&mut self, now: Tick, input: M::Input, shared: &M::Shared) {
         #[cfg(feature = "in-memory")]
         probe(&self.machine, Seen::Input(&input));
-        self.machine.step(now, input, shared, &mut out);
+        self.queue_effects(|machine, out| machine.take(now, input, shared, out));
+    }
+
+    fn settle_at(&mut self, now: Tick, shared: &M::Shared) {
+        self.queue_effects(|machine, out| machine.settle(now, shared, out));
         #[cfg(feature = "in-memory")]
         probe(&self.machine, Seen::Stepped);
+    }
+
+    fn queue_effects(&mut self, call: impl FnOnce(&mut M, &mut Vec<M::Effect>)) {
+        // Both conversions keep the allocation.
+        let mut out = Vec::from(std::mem::take(&mut self.effects));
+        call(&mut self.machine, &mut out);
         self.effects = out.into();
     }
 

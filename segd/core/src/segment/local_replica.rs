@@ -252,7 +252,19 @@ impl LocalReplica {
         }
     }
 
+    /// Sends `Stored`. It replaces one that is the last effect so far, so that a sync of many
+    /// writes costs one message.
     fn send_stored(&self, to: NodeId, epoch: Epoch, cx: &mut Context<'_>) {
+        let same = (to, cx.segment, epoch);
+        cx.out.pop_if(|last| match *last {
+            Effect::Send {
+                to,
+                segment,
+                msg: Peer::Stored { epoch, .. },
+                ..
+            } => (to, segment, epoch) == same,
+            _ => false,
+        });
         let stored = self.state.stored();
         let msg = Peer::Stored {
             epoch,

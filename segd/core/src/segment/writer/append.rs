@@ -24,6 +24,10 @@ impl Writer {
     /// ceiling (the most it may hold without a successor), or holds earlier appends. Drops it
     /// unanswered once the primary has switched or closed.
     pub fn on_append(&mut self, append: PendingAppend, cx: &mut Context<'_>) {
+        // The node settles once for many appends. Switch now if an earlier one filled the segment.
+        if self.marks.urgency(cx.now) >= RollUrgency::Switch {
+            self.advance_roll(cx);
+        }
         match self.primary.phase() {
             Phase::Opening | Phase::Ready => self.window.hold(append, cx),
             Phase::Open if self.has_room(cx) && !self.window.has_held() => self.admit(append, cx),
