@@ -17,6 +17,11 @@ const RECORD_OVERHEAD: usize = 40;
 /// Batches close at this size until a router has announced its limit, because a closed batch cannot
 /// be split.
 const INITIAL_BATCH_BYTES: usize = 128 << 10;
+/// While this many batches are unanswered, the next one goes on gathering records. Most of the cost
+/// of an append belongs to the batch, not to its bytes.
+const EAGER_BATCHES: usize = 2;
+/// The longest such wait. On a longer round trip, more batches are therefore under way.
+const GATHER_US: u64 = 5_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchSettings {
@@ -144,6 +149,13 @@ impl<T> Accumulator<T> {
         self.pop_if(self.batches.len() > 1 || self.open_since.is_none_or(has_lingered))
     }
 
+    /// Returns until when the oldest batch should stay to gather records, while `unanswered`
+    /// batches are under way. `None` if it is closed, or if only its linger time holds it back.
+    pub fn gathers_until(&self, now: Tick, unanswered: usize) -> Option<Tick> {
+        let until = self.open_since?.after_us(GATHER_US);
+        (self.batches.len() == 1 && unanswered >= EAGER_BATCHES && now < until).then_some(until)
+    }
+
     /// Removes the oldest batch, even an open one, if its deadline has passed.
     pub fn take_expired(&mut self, now: Tick) -> Option<ClosedBatch<T>> {
         self.pop_if(self.next_deadline()? <= now)
@@ -224,6 +236,18 @@ mod tests {
             (0, vec!['a', 'b'], at(16_001))
         );
         assert!(acc.is_empty());
+    }
+
+    #[test]
+    fn behind_two_unanswered_batches_an_open_one_gathers_for_a_while() {
+        let mut acc = Accumulator::new(settings(0));
+        acc.push(at(1), &value(b"a"), 'a').unwrap();
+        assert_eq!(acc.gathers_until(at(2), 1), None);
+        assert_eq!(acc.gathers_until(at(2), 2), Some(at(6)));
+        assert_eq!(acc.gathers_until(at(6), 2), None);
+        acc.push(at(2), &value(&[0; 900]), 'b').unwrap();
+        acc.push(at(2), &value(&[0; 900]), 'c').unwrap();
+        assert_eq!(acc.gathers_until(at(2), 2), None, "a full batch waits");
     }
 
     #[test]

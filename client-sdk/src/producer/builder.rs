@@ -97,7 +97,7 @@ impl ProducerBuilder {
     }
 
     /// Sets how many batches of each range may be unacknowledged: 1 to [`MAX_IN_FLIGHT`], default
-    /// 8.
+    /// 8. While two are, a batch that is not full gathers records for up to 5 ms.
     pub fn max_in_flight(mut self, batches: usize) -> Self {
         self.max_in_flight = batches;
         self

@@ -114,6 +114,7 @@ impl ProducerLoop {
         loop {
             let inbox = &self.shared.inboxes[self.range as usize];
             let (mut queue, machine) = (inbox.queue.lock(), &self.runner.machine);
+            let gathers_until = queue.records.gathers_until(now, machine.unanswered());
             // With `stop_on_failure` the machine must see each failure, so it expires all batches.
             if !self.shared.settings.stop_on_failure
                 && let Some(expired) = queue.records.take_expired(now)
@@ -123,6 +124,7 @@ impl ProducerLoop {
                 let error = SendError::retry(ErrorCode::DeadlineExceeded, detail);
                 self.complete(expired.waiters, expired.cost, Err(error));
             } else if machine.room() > 0
+                && gathers_until.is_none()
                 && let Some(batch) = queue.records.take(now)
             {
                 drop(queue);
@@ -134,6 +136,7 @@ impl ProducerLoop {
                 queue.trouble.clone_from(&machine.last_failure);
                 let is_done = queue.closed && queue.records.is_empty() && machine.is_idle();
                 self.runner.alarm.ring_by(queue.records.next_deadline());
+                self.runner.alarm.ring_by(gathers_until);
                 drop(queue);
                 // Notify only while a flush waits.
                 let has_waiters = || inbox.completed_below.receiver_count() > 0;

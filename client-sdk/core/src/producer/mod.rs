@@ -174,6 +174,11 @@ impl<T> RangeProducer<T> {
         self.queue.front().map(|batch| batch.order)
     }
 
+    /// Returns the number of batches without an outcome.
+    pub fn unanswered(&self) -> usize {
+        self.queue.len()
+    }
+
     /// Whether every batch has its outcome.
     pub fn is_idle(&self) -> bool {
         self.queue.is_empty()
