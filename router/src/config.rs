@@ -71,7 +71,8 @@ pub struct RouterLimits {
     pub query_ms: u64,
     /// The most tails that the router serves at once. Further clients are sent to another router.
     pub tails: usize,
-    /// The most bytes that a node may send ahead of a tail's client, from 64 KiB to 1 GiB.
+    /// The most bytes that a node may send ahead of a tail's client, from 64 KiB to 1 GiB. A tail
+    /// that falls further behind others stops sharing their stream from the node.
     pub tail_window_bytes: u64,
     /// A tail leaves a replica that sends nothing for this long although records are due.
     pub tail_stall_ms: u64,

@@ -2,9 +2,10 @@
 //! carries out what `router-core` decides. It stores nothing on disk.
 //!
 //! An append passes `listen`, `produce`, `range` and `upstream`. A tail passes `listen`,
-//! `tail_bounds`, `tail` and `relay`. `server` assembles the parts.
+//! `tail_bounds`, `tail`, `feeds` and `relay`. `server` assembles the parts.
 
 mod config;
+mod feeds;
 mod listen;
 mod metadata;
 mod metrics;

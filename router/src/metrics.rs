@@ -17,6 +17,8 @@ seam_transport::metric_struct! {
         pub produce_streams: Gauge,
         /// Open tails of clients.
         pub tails: Gauge,
+        /// Reads from segd nodes that serve these tails. Tails at the same offset share one.
+        pub feeds: Gauge,
         /// Ranges that this router forwards appends to.
         pub ranges: Gauge,
         /// Established connections to segd nodes: one per node for appends, and one for tails.
@@ -41,8 +43,8 @@ seam_transport::metric_struct! {
         pub tails_failed: Counter,
         /// Tails that ended because retention had deleted their next offset.
         pub tails_trimmed: Counter,
-/// Times that the router, short of memory, dropped what it had read ahead for a slow tail.
-pub tail_buffers_dropped: Counter,
+        /// Times that the router, short of memory, dropped what it had read ahead for a slow tail.
+        pub tail_buffers_dropped: Counter,
         /// Connections refused because the peer is not a client.
         pub not_authorized: Counter,
         /// Produce streams closed because the client did not read its answers.
@@ -130,7 +132,6 @@ impl RouterMetrics {
             &self.tail_order_faults,
             now.order_faults - before.order_faults,
         );
-        add(&self.tails_trimmed, now.trimmed - before.trimmed);
     }
 }
 

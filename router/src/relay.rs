@@ -1,17 +1,15 @@
-//! The shell around one [`TailRelay`]: it reads from segd only as fast as the client takes records.
-//! A slow client thus stops only its own streams, each with `limits.tail_window_bytes` buffered.
+//! The shell around one [`TailRelay`]: it reads from segd only as fast as its feed takes records. A
+//! slow feed thus stops only its own streams, each with `limits.tail_window_bytes` buffered.
 
+use crate::feeds::{Feed, Position, Records};
 use crate::offsets::ReplicaAddress;
 use crate::router::{Router, unavailable};
-use crate::topic_metrics::TopicMetrics;
 use crate::traces::record_span;
-use bytes::Bytes;
 use router_core::tail::{Effect, Input, TailRelay, TailStream};
 use seam_transport::runner::Runner;
-use seam_transport::stream::{FrameReader, FrameWriter};
-use seam_transport::telemetry::OpenSpan;
+use seam_transport::stream::FrameReader;
 use seam_wire::frame::Frame;
-use seam_wire::msg::{FromRouter, FromSegd, ToSegd};
+use seam_wire::msg::{FromSegd, ToSegd};
 use seam_wire::{Offset, RangeId, TraceContext, WireError};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,37 +18,31 @@ use std::time::Duration;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, timeout};
 
-/// After a write to the client that took longer, the relay restarts its silence timers.
-const SLOW_CLIENT: Duration = Duration::from_millis(100);
+/// A client that needs longer to take a message counts as slow.
+pub const SLOW_CLIENT: Duration = Duration::from_millis(100);
 
-/// Makes consecutive tails start at different replicas.
+/// Makes consecutive relays start at different replicas.
 static NEXT_ROTATION: AtomicU64 = AtomicU64::new(0);
 
-/// The exclusive end that a bounded tail reached, or `None` if the client left before that.
-pub type TailResult = Result<Option<Offset>, WireError>;
+/// The exclusive end that a bounded tail has reached, or why the relay has failed. `None` if
+/// nobody reads from it any more.
+pub type RelayEnd = Option<Result<Offset, WireError>>;
 
 /// A new stream from segd and its first frame, or `None` if it ended without one.
 type OpenResult = Result<(FrameReader, Option<Frame<FromSegd>>), WireError>;
 
-/// Writes the records from `start` up to but excluding `until`, or for ever with `None`, to
-/// `client`. Fails if the core gives up or the router stops. The caller sends the last message.
-pub async fn relay(
-    router: &Arc<Router>,
-    range: RangeId,
-    start: Offset,
-    until: Option<Offset>,
-    client: &mut FrameWriter,
-) -> TailResult {
+/// Delivers the records from the position of `feed` on. Fails if the core gives up or the router
+/// stops.
+pub async fn relay(feed: &mut Feed) -> RelayEnd {
+    let (router, Position { range, next, until }) = (&feed.router.clone(), feed.position);
     let rotation = NEXT_ROTATION.fetch_add(1, Ordering::Relaxed);
     let settings = router.limits.tail(until.is_some());
-    let core = TailRelay::new(range, start, until, rotation, settings);
-    let metrics = router.topics.of(router.metadata.read().topic_name(range));
+    let core = TailRelay::new(range, next, until, rotation, settings);
     let relay = RelayLoop {
         router,
-        metrics,
         range,
         runner: Runner::new(core, router.clock),
-        client,
+        feed,
         readers: BTreeMap::new(),
         opening: JoinSet::new(),
         aborts: BTreeMap::new(),
@@ -64,9 +56,8 @@ pub async fn relay(
 struct RelayLoop<'a> {
     router: &'a Arc<Router>,
     range: RangeId,
-    metrics: Arc<TopicMetrics>,
     runner: Runner<TailRelay>,
-    client: &'a mut FrameWriter,
+    feed: &'a mut Feed,
     /// The open streams from segd: the current one and those of candidates.
     readers: BTreeMap<TailStream, FrameReader>,
     /// The tasks that each open a stream and read its first frame.
@@ -82,7 +73,7 @@ struct RelayLoop<'a> {
 }
 
 impl RelayLoop<'_> {
-    async fn run(mut self) -> TailResult {
+    async fn run(mut self) -> RelayEnd {
         let mut metadata = self.router.metadata.subscribe(self.range);
         self.step(Input::ChainChanged);
         loop {
@@ -106,9 +97,9 @@ impl RelayLoop<'_> {
                 Some(Ok(answer)) = self.queries.join_next() => self.step(answer),
                 _ = metadata.changed() => self.step(Input::ChainChanged),
                 () = self.runner.alarm.rings() => self.on_alarm(),
-                _ = self.client.stopped() => return Ok(None),
+                () = self.feed.deserted() => return None,
                 () = self.router.stop.cancelled() => {
-                    return Err(unavailable("this router is stopping; use another one"));
+                    return Some(Err(unavailable("this router is stopping; use another one")));
                 }
             }
         }
@@ -168,8 +159,8 @@ impl RelayLoop<'_> {
         }
     }
 
-    /// Carries out one effect. Returns the tail's result if that ends the tail.
-    async fn carry_out(&mut self, effect: Effect) -> Option<TailResult> {
+    /// Carries out one effect. Returns the relay's result if that ends the relay.
+    async fn carry_out(&mut self, effect: Effect) -> Option<RelayEnd> {
         let replica = |segment, node| ReplicaAddress {
             range: self.range,
             segment,
@@ -201,58 +192,23 @@ impl RelayLoop<'_> {
                 });
             }
             Effect::Deliver { next, payload } => {
-                if !self.deliver(next, payload).await {
-                    return Some(Ok(None));
+                let (since, roll_trace) = (Instant::now(), self.roll_trace.take());
+                let records = Records {
+                    next,
+                    payload,
+                    roll_trace,
+                };
+                if !self.feed.deliver(records).await {
+                    return Some(None);
+                }
+                if since.elapsed() > SLOW_CLIENT {
+                    self.step(Input::Resumed);
                 }
             }
-            Effect::Finished { end } => return Some(Ok(Some(end))),
-            Effect::Failed { error } => return Some(Err(error)),
+            Effect::Finished { end } => return Some(Some(Ok(end))),
+            Effect::Failed { error } => return Some(Some(Err(error))),
         }
         None
-    }
-
-    /// Writes a frame, and returns false if the client has left. If the client is slow while memory
-    /// is short, drops the streams from segd with all that they have buffered. The core opens new
-    /// ones once the client has taken the frame.
-    async fn write(&mut self, frame: &Frame<FromRouter>) -> bool {
-        let mut dropped = Vec::new();
-        let make_room = async {
-            tokio::time::sleep(SLOW_CLIENT).await;
-            self.router.memory.shortage().await;
-            self.router.metrics.tail_buffers_dropped.inc();
-            dropped.extend(std::mem::take(&mut self.readers).into_keys());
-            std::future::pending().await
-        };
-        let written = tokio::select! {
-        biased;
-        written = self.client.write(frame) => written.is_ok(),
-        never = make_room => never,
-        };
-        for stream in dropped {
-            self.step(Input::Broken { stream });
-        }
-        written
-    }
-
-    /// Writes records to the client. Returns false if the client has left.
-    async fn deliver(&mut self, next: Offset, payload: Bytes) -> bool {
-        self.router.metrics.tail_bytes.inc_by(payload.len() as u64);
-        self.metrics.topic_tail_bytes.inc_by(payload.len() as u64);
-        let since = Instant::now();
-        let begin_span = |trace| OpenSpan::child("router.first_delivery", &trace, since.into_std());
-        let span = self.roll_trace.take().and_then(begin_span);
-        let frame = Frame::new(FromRouter::Records { next })
-            .range(self.range)
-            .payload(payload)
-            .trace(span.as_ref().map(OpenSpan::context));
-        let written = self.write(&frame).await;
-        if let Some(span) = span {
-            span.end();
-        }
-        if since.elapsed() > SLOW_CLIENT {
-            self.step(Input::Resumed);
-        }
-        written
     }
 }
 

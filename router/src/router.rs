@@ -1,6 +1,7 @@
 //! The state that all tasks of a router share.
 
 use crate::config::RouterLimits;
+use crate::feeds::Feeds;
 use crate::metadata::MetadataCache;
 use crate::metrics::{ErrorMetrics, RouterMetrics};
 use crate::nodes::NodeConnections;
@@ -28,6 +29,7 @@ pub struct Router {
     pub nodes: NodeConnections,
     /// The connections to segd nodes that carry tails.
     pub tail_nodes: NodeConnections,
+    pub feeds: Feeds,
     /// Holds one permit for each further tail that clients may open.
     pub tail_permits: Semaphore,
     pub metrics: RouterMetrics,

@@ -88,6 +88,7 @@ impl Server {
             ranges: Default::default(),
             nodes: NodeConnections::new(quic::client_endpoint(&tls, quic)?, &config),
             tail_nodes: NodeConnections::new(quic::client_endpoint(&tls, &tail_quic)?, &config),
+            feeds: Default::default(),
             tail_permits: Semaphore::new(limits.tails),
             metrics: RouterMetrics::new(&registry),
             errors: ErrorMetrics {

@@ -40,7 +40,6 @@ impl TailBounds {
             TailFrom::Offset(offset) => offset,
         };
         if start < log.start {
-            router.metrics.tails_trimmed.inc();
             return Err(WireError::trimmed(start, log.start));
         }
         if start > log.end {

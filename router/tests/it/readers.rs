@@ -22,6 +22,33 @@ async fn a_slow_reader_stops_only_its_own_stream() {
     assert_eq!(world.metric("tail_stalls").await, 0);
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn all_readers_at_the_end_share_one_feed_and_a_slow_one_comes_back_to_it() {
+    let world = World::start(|_| {}).await;
+    let narrow = QuicConfig::default().with_independent_streams(64 << 10);
+    let connection = world.dial(Role::Client, &narrow).await;
+    let slow = TestStream::tail(&connection, TailFrom::Earliest, true).await;
+    let (mut slow, mut producer) = (slow.expect_start(0).await, world.producer().await);
+    let mut readers = Vec::new();
+    for seq in 0..20 {
+        // Each reader starts at the beginning, behind the others.
+        let tail = TestStream::tail(&connection, TailFrom::Earliest, true).await;
+        readers.push(tail.expect_start(0).await);
+        readers[seq as usize].expect_records(0..seq).await;
+        producer.commit(seq, batch(1, 200_000, None)).await;
+        for reader in &mut readers {
+            reader.expect_records(seq..seq + 1).await;
+        }
+    }
+    world.await_metric("feeds", 1).await;
+    slow.expect_records(0..20).await;
+    world.await_metric("feeds", 1).await;
+    producer.commit(20, batch(1, 100, None)).await;
+    slow.expect_records(20..21).await;
+    drop((slow, readers));
+    world.await_metric("feeds", 0).await;
+}
+
 /// Tails and appends once shared a connection to the node. Eight paused readers used up its window,
 /// and no more acks arrived.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

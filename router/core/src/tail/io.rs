@@ -115,6 +115,4 @@ pub struct RelayCounters {
     pub breaks: u64,
     /// Messages discarded because they were malformed or unexpected, or left a gap in the offsets.
     pub order_faults: u64,
-    /// 1 if the tail failed because retention had deleted its next offset, else 0.
-    pub trimmed: u64,
 }

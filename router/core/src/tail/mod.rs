@@ -14,7 +14,7 @@ mod successors;
 pub use io::*;
 
 use crate::Chains;
-use seam_wire::{ErrorCode, Machine, NodeId, Offset, RangeId, SegmentId, Tick, WireError};
+use seam_wire::{Machine, NodeId, Offset, RangeId, SegmentId, Tick, WireError};
 use silence::SilenceTimer;
 use std::collections::BTreeMap;
 use successors::Successor;
@@ -208,7 +208,6 @@ impl TailRelay {
     }
 
     fn fail(&mut self, cx: &mut Context<'_>, error: WireError) {
-        self.counters.trimmed += u64::from(matches!(error.code, ErrorCode::Trimmed { .. }));
         self.close(cx, Effect::Failed { error });
     }
 

@@ -143,7 +143,6 @@ fn an_offset_below_the_chain_is_trimmed() {
     let error = WireError::trimmed(Offset(99), Offset(100));
     let effects = step(&mut tail, 0, Input::ChainChanged, &chains);
     assert_eq!(effects, [Effect::Failed { error }]);
-    assert_eq!(tail.counters().trimmed, 1);
 }
 
 /// A searching relay once kept a broken candidate's past deadline, so its timer spun.

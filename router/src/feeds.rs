@@ -1,0 +1,187 @@
+//! Lets all tails that wait for the same record share one read from segd.
+//!
+//! A *feed* is one relay with its readers. A new tail joins the feed that stands at its offset, or
+//! else starts one. A feed that reaches another's offset hands its readers over and ends, so all
+//! tails at the end of a range come to share one feed.
+//!
+//! A feed goes as fast as its fastest reader. It drops a reader that falls more than
+//! `limits.tail_window_bytes` behind, and that reader joins or starts a feed at its own offset.
+
+use crate::relay::relay;
+use crate::router::Router;
+use bytes::Bytes;
+use parking_lot::Mutex;
+use seam_wire::{Offset, RangeId, TraceContext, WireError};
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use tokio::sync::{Notify, mpsc};
+
+/// What a tail or a feed has yet to deliver.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Position {
+    pub range: RangeId,
+    pub next: Offset,
+    /// The exclusive end. With `None` the tail follows the range for ever.
+    pub until: Option<Offset>,
+}
+
+/// Whole batches for the readers of a feed.
+pub struct Records {
+    /// The offset after the last record.
+    pub next: Offset,
+    pub payload: Bytes,
+    /// The trace of a roll, if these are the first records of its new segment.
+    pub roll_trace: Option<TraceContext>,
+}
+
+/// What a feed sends to its readers.
+#[derive(Clone)]
+pub enum FeedItem {
+    Records(Arc<Records>),
+    /// The exclusive end that a bounded tail has reached, or the reason why the feed failed.
+    End(Result<Offset, WireError>),
+}
+
+/// The readers of all feeds of a router, by position. A feed has no entry while it sends.
+#[derive(Default)]
+pub struct Feeds(Mutex<BTreeMap<Position, Audience>>);
+
+struct Audience {
+    readers: Vec<ReaderQueue>,
+    /// The feed's [`Feed::demand`].
+    demand: Arc<Notify>,
+}
+
+/// The feed's end of a reader's queue. Each item comes with its feed's [`Feed::demand`].
+struct ReaderQueue {
+    items: mpsc::UnboundedSender<(FeedItem, Arc<Notify>)>,
+    /// The bytes of records that the reader has not taken yet.
+    backlog: Arc<AtomicU64>,
+}
+
+impl Feeds {
+    /// Gives `readers` to the feed at `position`. If there is none, the feed with this `demand`
+    /// takes that place, and the result is true.
+    fn seat(&self, position: Position, readers: Vec<ReaderQueue>, demand: &Arc<Notify>) -> bool {
+        match self.0.lock().entry(position) {
+            Entry::Occupied(mut other) => {
+                let other = other.get_mut();
+                // Readers that come and go on an idle range must not pile up.
+                if other.readers.len() == other.readers.capacity() {
+                    other.readers.retain(|reader| !reader.items.is_closed());
+                }
+                other.readers.extend(readers);
+                other.demand.notify_one();
+                false
+            }
+            Entry::Vacant(place) => {
+                let demand = demand.clone();
+                place.insert(Audience { readers, demand });
+                true
+            }
+        }
+    }
+}
+
+/// A tail's place in a feed. The feed ends when its last reader is dropped.
+pub struct FeedReader {
+    items: mpsc::UnboundedReceiver<(FeedItem, Arc<Notify>)>,
+    backlog: Arc<AtomicU64>,
+}
+
+impl FeedReader {
+    /// Joins the feed at `position`, and starts one if there is none.
+    pub fn join(router: &Arc<Router>, position: Position) -> Self {
+        let ((sender, items), backlog) = (mpsc::unbounded_channel(), Arc::<AtomicU64>::default());
+        let queue = ReaderQueue {
+            items: sender,
+            backlog: backlog.clone(),
+        };
+        let mut feed = Feed {
+            router: router.clone(),
+            position,
+            demand: Arc::default(),
+        };
+        if router.feeds.seat(position, vec![queue], &feed.demand) {
+            tokio::spawn(async move {
+                feed.router.metrics.feeds.inc();
+                if let Some(end) = relay(&mut feed).await {
+                    feed.send_to_all(FeedItem::End(end), 0);
+                }
+                feed.router.metrics.feeds.dec();
+            });
+        }
+        FeedReader { items, backlog }
+    }
+
+    /// Returns the next item, or `None` if the feed has dropped this reader. Cancel safe.
+    pub async fn next(&mut self) -> Option<FeedItem> {
+        let (item, demand) = self.items.recv().await?;
+        if let FeedItem::Records(records) = &item {
+            let bytes = records.payload.len() as u64;
+            if self.backlog.fetch_sub(bytes, Relaxed) == bytes {
+                demand.notify_one();
+            }
+        }
+        Some(item)
+    }
+}
+
+/// The relay's end of a feed.
+pub struct Feed {
+    pub router: Arc<Router>,
+    pub position: Position,
+    /// Notified when a reader has taken all its records, and when one joins.
+    demand: Arc<Notify>,
+}
+
+impl Feed {
+    /// Sends `records` to the readers, and waits until one wants more. Returns false if the feed
+    /// must end, because its readers have left or now belong to another feed.
+    pub async fn deliver(&mut self, records: Records) -> bool {
+        let (next, bytes) = (records.next, records.payload.len() as u64);
+        let readers = self.send_to_all(FeedItem::Records(Arc::new(records)), bytes);
+        self.position.next = next;
+        let feeds = &self.router.feeds;
+        if readers.is_empty() || !feeds.seat(self.position, readers, &self.demand) {
+            return false;
+        }
+        tokio::select! {
+            biased;
+            () = self.demand.notified() => true,
+            () = self.deserted() => false,
+        }
+    }
+
+    /// Removes the feed's entry, and returns the readers that were sent `item`.
+    fn send_to_all(&self, item: FeedItem, bytes: u64) -> Vec<ReaderQueue> {
+        let audience = self.router.feeds.0.lock().remove(&self.position);
+        let mut readers = audience.expect("a running feed has an entry").readers;
+        readers.retain(|ReaderQueue { items, backlog }| {
+            backlog.fetch_add(bytes, Relaxed) <= self.router.limits.tail_window_bytes
+                && items.send((item.clone(), self.demand.clone())).is_ok()
+        });
+        readers
+    }
+
+    /// Waits until the last reader has left, and removes the feed's entry. Cancel safe.
+    pub async fn deserted(&self) {
+        while let Some(reader) = self.any_reader() {
+            reader.closed().await;
+        }
+    }
+
+    /// Returns the queue of a reader that has not left. Removes the feed's entry if there is none.
+    fn any_reader(&self) -> Option<mpsc::UnboundedSender<(FeedItem, Arc<Notify>)>> {
+        let mut feeds = self.router.feeds.0.lock();
+        let readers = &mut feeds.get_mut(&self.position)?.readers;
+        while readers.pop_if(|last| last.items.is_closed()).is_some() {}
+        let reader = readers.last().map(|last| last.items.clone());
+        if reader.is_none() {
+            feeds.remove(&self.position);
+        }
+        reader
+    }
+}
