@@ -82,10 +82,9 @@ pub fn register(registry: &Registry, engine: Arc<Engine>, log: Log) {
         .map(|state| by_state("candidates", "Candidates by what became of them", state));
     let nodes = [(Live, "live"), (Draining, "draining"), (Dead, "dead")]
         .map(|(state, label)| (state, by_state("nodes", "Registered nodes by state", label)));
-    let round_trips = Vec::from_iter(log.round_trips_us().iter().map(|(peer, _)| {
-        let help = "Latest round-trip time to another member";
-        registry.gauge_with("member_round_trip_us", help, &[("member", peer)])
-    }));
+    let (help, peers) = ("Latest round-trip time to another member", log.clone());
+    let round_trips = move || peers.round_trips_us();
+    registry.gauges_by("member_round_trip_us", help, "member", round_trips);
 
     registry.on_scrape(move || {
         let (metrics, status) = (&engine.metrics, engine.log().status());
@@ -97,9 +96,6 @@ pub fn register(registry: &Registry, engine: Arc<Engine>, log: Log) {
         set(&metrics.disk_level, disk.level as u8);
         set(&metrics.log_bytes, status.log_bytes);
         set(&metrics.snapshot_bytes, status.snapshot_bytes);
-        for (gauge, (_, micros)) in round_trips.iter().zip(log.round_trips_us()) {
-            set(gauge, micros);
-        }
         let guard = engine.lock();
         let (meta, counts) = (guard.meta(), guard.meta().counters());
         set(&metrics.leader, guard.planner().leads());

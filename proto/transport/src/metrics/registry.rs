@@ -85,6 +85,26 @@ impl Registry {
         self.metric(name, help, labels)
     }
 
+    /// Registers the gauge `name` with series that come and go. Before each rendering, `series`
+    /// lists them all, each with its value of `label` and its figure. It must not block.
+    pub fn gauges_by(
+        &self,
+        name: &str,
+        help: &str,
+        label: &'static str,
+        series: impl Fn() -> Vec<(String, u64)> + Send + Sync + 'static,
+    ) {
+        let family = Labelled::<Gauge>::default();
+        self.encoder.lock().register(name, help, family.clone());
+        self.on_scrape(move || {
+            family.clear();
+            for (value, figure) in series() {
+                let gauge = family.get_or_create(&owned(&[(label, &value)]));
+                gauge.set(figure.try_into().unwrap_or(i64::MAX));
+            }
+        });
+    }
+
     /// Runs `refresh` before each rendering, so that it can set gauges. It must not block.
     pub fn on_scrape(&self, refresh: impl Fn() + Send + Sync + 'static) {
         self.on_scrape.lock().push(Box::new(refresh));
@@ -92,7 +112,9 @@ impl Registry {
 
     /// Runs the `on_scrape` callbacks and returns all metrics in the OpenMetrics text format.
     pub fn render(&self) -> String {
-        self.on_scrape.lock().iter().for_each(|refresh| refresh());
+        // The lock keeps another scrape from refreshing while this one encodes.
+        let refreshes = self.on_scrape.lock();
+        refreshes.iter().for_each(|refresh| refresh());
         let mut text = String::new();
         encode(&mut text, &self.encoder.lock()).expect("writing to a String does not fail");
         text
@@ -110,6 +132,20 @@ fn owned(labels: &[(&str, &str)]) -> Vec<(String, String)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// metad once named the other members at its start, when it might know none of them yet.
+    #[test]
+    fn series_may_come_and_go_after_their_registration() {
+        let (registry, members) = (Registry::new("test"), Arc::new(Mutex::new(Vec::new())));
+        let series = members.clone();
+        registry.gauges_by("trip", "A trip", "member", move || series.lock().clone());
+        for (name, former) in [("one", "two"), ("two", "one")] {
+            *members.lock() = vec![(name.to_owned(), 7)];
+            let text = registry.render();
+            assert!(text.contains(&format!("test_trip{{member=\"{name}\"}} 7")));
+            assert!(!text.contains(former), "{text}");
+        }
+    }
 
     #[test]
     fn a_name_asked_twice_is_one_metric() {
