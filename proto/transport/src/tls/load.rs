@@ -1,10 +1,11 @@
 //! Reads, parses and checks the three PEM files of a process.
 
 use crate::crypto::provider;
-use crate::identity::{Identity, IdentityError};
+use crate::identity::{Identity, IdentityError, Role};
 use rustls::RootCertStore;
 use rustls::client::WebPkiServerVerifier;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use rustls::client::danger::ServerCertVerifier;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::sign::CertifiedKey;
@@ -29,11 +30,15 @@ pub struct TlsPaths {
 /// Why the certificate files cannot be used. Each text names the file and the remedy.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
-    /// The file cannot be read, or the key file holds no private key.
     #[error("cannot read {0}: {1}; issue it, or correct the path in the [tls] section")]
     Read(PathBuf, String),
     #[error("{0} is not usable: {1}; it must hold PEM certificates")]
     BadCertificate(PathBuf, String),
+    #[error(
+        "{0} is not usable: {1}; it must hold a PEM key without a password, and of the type \
+             RSA, P-256, P-384 or Ed25519"
+    )]
+    BadKey(PathBuf, String),
     /// The certificate (first path) does not belong to the key (second path).
     #[error("{0} and {1} do not make a pair: {2}; issue both again together")]
     Mismatch(PathBuf, PathBuf, rustls::Error),
@@ -80,7 +85,7 @@ pub(super) struct Credentials {
     pub clients: Arc<dyn ClientCertVerifier>,
     /// Verifies the peers that this process dials.
     pub servers: Arc<WebPkiServerVerifier>,
-    /// When this process's certificate expires, in seconds since 1970.
+    /// When the first certificate of this process's chain expires, in seconds since 1970.
     expires_at: i64,
 }
 
@@ -95,31 +100,49 @@ impl Credentials {
         }
         let roots = Arc::new(roots);
         let chain = certificates(&cert, &files.cert)?;
-        let leaf = X509Certificate::from_der(&chain[0]).map_err(|error| unusable(&cert, error))?;
-        let private = PrivateKeyDer::from_pem_slice(&files.key)
-            .map_err(|error| TlsError::Read(key.clone(), format!("no private key ({error})")))?;
+        let mut expires_at = i64::MAX;
+        for link in &chain {
+            let (_, link) = X509Certificate::from_der(link).map_err(|why| unusable(&cert, why))?;
+            expires_at = expires_at.min(link.validity().not_after.timestamp());
+        }
+        let bad_key = |why: &dyn ToString| TlsError::BadKey(key.clone(), why.to_string());
+        let private = PrivateKeyDer::from_pem_slice(&files.key).map_err(|why| bad_key(&why))?;
         let pair = CertifiedKey::from_der(chain.clone(), private, &provider());
+        let pair = pair.map_err(|why| match why {
+            rustls::Error::General(why) => bad_key(&why),
+            why => TlsError::Mismatch(cert.clone(), key.clone(), why),
+        })?;
         let identity = Identity::from_certificate(&chain[0]);
         let clients = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider());
         Ok(Credentials {
             files,
-            key: Arc::new(pair.map_err(|error| TlsError::Mismatch(cert.clone(), key, error))?),
+            key: Arc::new(pair),
             identity: identity.map_err(|error| TlsError::NoIdentity(cert, error))?,
             clients: clients.build()?,
             servers: WebPkiServerVerifier::builder_with_provider(roots, provider()).build()?,
-            expires_at: leaf.1.validity().not_after.timestamp(),
+            expires_at,
         })
     }
 
-    /// Returns `self` if our own CA accepts our own certificate now, else `NotTrusted`.
+    /// Returns `self` if our own CA accepts our own certificate now, else `NotTrusted`. A service's
+    /// certificate must be valid for both ends of a connection.
     pub fn trusted(self, paths: &TlsPaths) -> Result<Credentials, TlsError> {
-        let (leaf, rest) = (&self.key.cert[0], &self.key.cert[1..]);
-        let verdict = self.clients.verify_client_cert(leaf, rest, UnixTime::now());
-        verdict.map_err(|why| TlsError::NotTrusted(paths.cert.clone(), paths.ca.clone(), why))?;
+        let (leaf, rest, now) = (&self.key.cert[0], &self.key.cert[1..], UnixTime::now());
+        let refused = |why| TlsError::NotTrusted(paths.cert.clone(), paths.ca.clone(), why);
+        self.clients
+            .verify_client_cert(leaf, rest, now)
+            .map_err(refused)?;
+        if self.identity.role != Role::Client {
+            let role = ServerName::try_from(self.identity.role.as_str());
+            let role = role.expect("a role is a DNS name");
+            self.servers
+                .verify_server_cert(leaf, rest, &role, &[], now)
+                .map_err(refused)?;
+        }
         Ok(self)
     }
 
-    /// Returns the seconds until this process's certificate expires; negative once it has.
+    /// Returns the seconds until this process's chain expires; negative once it has.
     pub fn seconds_left(&self) -> i64 {
         self.expires_at - (crate::clock::unix_ms() / 1000) as i64
     }

@@ -5,8 +5,8 @@
 //! find the same contents.
 
 use super::{Credentials, PemFiles, TlsMaterial, TlsPaths};
-use crate::Role;
 use crate::metrics::{Counter, Registry};
+use crate::{Identity, Role};
 use arc_swap::ArcSwap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -93,20 +93,31 @@ crate::metric_struct! {
         tls_reloads: Counter,
         /// Changes of the certificate files that were refused as invalid.
         tls_reload_failures: Counter,
-        /// Seconds until this process's certificate expires.
+        /// Seconds until this process's certificate or one of its intermediates expires.
         tls_certificate_expires_in_seconds: Gauge,
     }
 }
 
-/// Replaces `current` if `files` are valid. A service must keep its name and role, because its
-/// peers know it by them.
+/// Replaces `current` if `files` are valid. A service must keep its role and its names in the
+/// cluster, because its peers know it by them. Host names may change.
 fn reload(current: &ArcSwap<Credentials>, paths: &TlsPaths, files: PemFiles) -> Result<(), String> {
     let new = Credentials::parse(paths, files).and_then(|new| new.trusted(paths));
     let new = new.map_err(|error| error.to_string())?;
     let (us, holder) = (&current.load().identity, &new.identity);
-    if us.role != Role::Client && us != holder {
-        return Err(format!("the certificate names {holder}, but this is {us}"));
+    let (ours, theirs) = (cluster_names(us), cluster_names(holder));
+    if us.role != Role::Client && (us.role, &ours) != (holder.role, &theirs) {
+        let role = holder.role;
+        return Err(format!(
+            "the certificate names the {role} {theirs:?}, but this is {us}"
+        ));
     }
     current.store(Arc::new(new));
     Ok(())
+}
+
+/// Returns the holder's name, and every other name that could be a service of its role.
+fn cluster_names(holder: &Identity) -> Vec<&str> {
+    let is_member = |name: &str| name.starts_with(holder.role.as_str()) && !name.contains('.');
+    let names = holder.names.iter().map(|name| &**name);
+    Vec::from_iter(names.filter(|name| **name == *holder.name || is_member(name)))
 }

@@ -251,3 +251,78 @@ async fn what_is_no_good_is_counted_and_the_old_certificate_stays() {
     let days = left.unwrap().parse::<i64>().unwrap() / 86_400;
     assert!((820..=825).contains(&days), "{days}");
 }
+
+/// Issues the certificates of a company's CA, which differ from those of [`DevCa`].
+struct CompanyCa {
+    root_pem: String,
+    /// The intermediate CA, which expires long before the certificates that it signs.
+    intermediate: rcgen::CertifiedIssuer<'static, rcgen::KeyPair>,
+}
+
+impl CompanyCa {
+    fn new() -> Self {
+        let params = |name: &str| {
+            let mut params = rcgen::CertificateParams::default();
+            params
+                .distinguished_name
+                .push(rcgen::DnType::CommonName, name);
+            params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+            params
+        };
+        let key = || rcgen::KeyPair::generate().unwrap();
+        let root = rcgen::CertifiedIssuer::self_signed(params("root"), key()).unwrap();
+        let mut brief = params("intermediate");
+        brief.not_after = (std::time::SystemTime::now() + Duration::from_secs(3_600)).into();
+        CompanyCa {
+            root_pem: root.pem(),
+            intermediate: rcgen::CertifiedIssuer::signed_by(brief, key(), &root).unwrap(),
+        }
+    }
+
+    /// Returns the contents of the three files, for a holder with these space-separated names.
+    fn files(&self, names: &str, usages: &[rcgen::ExtendedKeyUsagePurpose]) -> [Vec<u8>; 3] {
+        let names = Vec::from_iter(names.split(' ').map(String::from));
+        let mut params = rcgen::CertificateParams::new(names).unwrap();
+        params.extended_key_usages = usages.to_vec();
+        let key = rcgen::KeyPair::generate().unwrap();
+        let chain = params.signed_by(&key, &self.intermediate).unwrap().pem();
+        let chain = chain + &self.intermediate.pem();
+        [self.root_pem.clone(), chain, key.serialize_pem()].map(String::into_bytes)
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_renewal_may_change_host_names_but_must_serve_and_name_no_other_node() {
+    use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
+    let (dir, company) = (TempDir::new().unwrap(), CompanyCa::new());
+    let ca = DevCa::create(dir.path().join("ca")).unwrap();
+    let segd = Process::new(dir.path(), "segd-1", Role::Segd, &ca);
+    let both = [ClientAuth, ServerAuth];
+    replace(
+        segd.link(),
+        company.files("a.example.com segd segd-1", &both),
+    );
+    segd.taken(1).await;
+    let registry = Registry::new("test");
+    segd.watch.show(&registry);
+    registry.render();
+    let left = registry
+        .gauge("tls_certificate_expires_in_seconds", "")
+        .get();
+    assert!(
+        (1..=3_600).contains(&left),
+        "the intermediate expires first, not in {left} s"
+    );
+
+    let refused = [("segd segd-1", &both[..1]), ("segd segd-1 segd-2", &both)];
+    for (failures, (names, usages)) in (1..).zip(refused) {
+        replace(segd.link(), company.files(names, usages));
+        eventually(names, || segd.watch.failures.get() == failures).await;
+    }
+    assert_eq!(segd.watch.reloads.get(), 1);
+
+    let locked = "-----BEGIN ENCRYPTED PRIVATE KEY-----\nAA==\n-----END ENCRYPTED PRIVATE KEY-----";
+    fs::write(&segd.paths.key, locked).unwrap();
+    let why = TlsMaterial::load(&segd.paths).err().unwrap().to_string();
+    assert!(why.contains("without a password"), "{why}");
+}
