@@ -7,12 +7,21 @@ use axum::Router;
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::routing::get;
+use hyper::server::conn::http1;
+use hyper_util::{rt::TokioIo, service::TowerToHyperService};
+use std::collections::VecDeque;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use tokio::task::JoinHandle;
+use std::time::Duration;
+use tokio::task::{JoinHandle, JoinSet};
 
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+/// A further connection closes the oldest. Anybody may connect, and must not take the descriptors
+/// that the service needs for its files.
+const MAX_CONNECTIONS: usize = 32;
+/// The pause after a failed accept, which usually means that the process has no descriptor left.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// A running server. Dropping it stops the server.
 #[derive(Debug)]
@@ -80,10 +89,26 @@ pub async fn serve_health(
             "/status",
             get(async move || ([(CONTENT_TYPE, "application/json")], status())),
         );
-    let task = tokio::spawn(async move {
-        if let Err(error) = axum::serve(listener, routes).await {
-            tracing::error!(%error, "the metrics server ended");
-        }
-    });
+    let task = tokio::spawn(accept_loop(listener, routes));
     Ok(MetricsServer { local_addr, task })
+}
+
+async fn accept_loop(listener: TcpListener, routes: Router) {
+    let (mut tasks, mut open) = (JoinSet::new(), VecDeque::new());
+    loop {
+        let Ok((tcp, _)) = listener.accept().await else {
+            tokio::time::sleep(ACCEPT_PAUSE).await;
+            continue;
+        };
+        let service = TowerToHyperService::new(routes.clone());
+        let serving = http1::Builder::new().serve_connection(TokioIo::new(tcp), service);
+        open.push_back(tasks.spawn(serving));
+        open.retain(|task| !task.is_finished());
+        if open.len() > MAX_CONNECTIONS
+            && let Some(oldest) = open.pop_front()
+        {
+            oldest.abort();
+        }
+        while tasks.try_join_next().is_some() {}
+    }
 }

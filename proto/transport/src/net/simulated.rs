@@ -64,22 +64,6 @@ impl TcpListener {
     }
 }
 
-impl axum::serve::Listener for TcpListener {
-    type Io = TcpStream;
-    type Addr = SocketAddr;
-
-    async fn accept(&mut self) -> (TcpStream, SocketAddr) {
-        self.0
-            .accept()
-            .await
-            .expect("a simulated listener accepts for as long as it lives")
-    }
-
-    fn local_addr(&self) -> io::Result<SocketAddr> {
-        self.0.local_addr()
-    }
-}
-
 /// A datagram and its sender.
 type Received = (Vec<u8>, SocketAddr);
 

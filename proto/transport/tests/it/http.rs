@@ -59,3 +59,23 @@ async fn a_process_that_does_no_work_is_not_healthy() {
         "{told}"
     );
 }
+
+/// A thousand silent connections once left a node no descriptor for its segment files.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn silent_connections_are_bounded_and_keep_no_scraper_out() {
+    let server = serve_metrics(any_port(), Registry::new("x"), String::new);
+    let server = server.await.unwrap();
+    let mut silent = Vec::new();
+    for _ in 0..100 {
+        silent.push(
+            tokio::net::TcpStream::connect(server.local_addr())
+                .await
+                .unwrap(),
+        );
+    }
+    assert!(get(server.local_addr(), "/healthz").await.ends_with("ok\n"));
+    for tcp in &mut silent[..60] {
+        let read = soon("the close", tcp.read(&mut [0])).await;
+        assert_eq!(read.unwrap_or(0), 0);
+    }
+}
