@@ -2,6 +2,7 @@
 
 use super::position::{POSITION_HELP, Position, parse_position};
 use super::record_view::print;
+use super::stdout_pipe::reader_gone;
 use crate::args::Global;
 use crate::cmd::consume_group;
 use crate::narrator::{Awaited, Flow, narrate};
@@ -62,6 +63,8 @@ impl Consume {
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
         let conflict = "a group assigns the ranges itself: leave out --range or --group";
         ensure!(self.range.is_none() || self.group.is_none(), conflict);
+        let no_start = "a group gets no start from --count 0: leave it out";
+        ensure!(self.count != Some(0) || self.group.is_none(), no_start);
         let mut client = session::connect(global).await?;
         if self.follow && self.group.is_some() {
             // Many members may wait on one machine for days, and pings are most of their cost.
@@ -105,13 +108,17 @@ impl Consume {
         }
         let mut consumer = builder.build().await?;
         let mut left = self.count.unwrap_or(u64::MAX);
+        let mut reader_gone = std::pin::pin!(reader_gone());
         while left > 0 {
             let next = match consumer.next().now_or_never() {
                 Some(next) => next,
                 None => {
                     // No record is ready, so show the buffered ones before waiting.
                     out.flush()?;
-                    consumer.next().await
+                    tokio::select! {
+                        next = consumer.next() => next,
+                        closed = &mut reader_gone => return Err(closed),
+                    }
                 }
             };
             let Some(record) = next else { break };

@@ -6,7 +6,7 @@
 
 use super::consume::Consume;
 use super::record_view::print;
-use super::stdout_pipe::{drain, is_pipe};
+use super::stdout_pipe::{drain, is_pipe, reader_gone};
 use crate::interrupt::Signals;
 use crate::output::Out;
 use anyhow::Result;
@@ -19,9 +19,12 @@ const BATCH_RECORDS: u64 = 10_000;
 const COMMIT_EVERY: Duration = Duration::from_millis(200);
 /// How often an idle member without `--follow` checks whether it has reached the end.
 const END_POLL: Duration = Duration::from_millis(20);
+/// After a signal, the member has this long to leave its group.
+const LEAVE_LIMIT: Duration = Duration::from_secs(3);
 
 /// Joins `group` and prints the records of the ranges assigned to this member, until `--count`, a
 /// signal or, without `--follow`, the ends that they had at the start. Then leaves the group.
+/// A signal is an error, unless the member follows.
 pub async fn run(client: &Client, group: &str, asked: &Consume, out: &mut Out) -> Result<()> {
     let builder = client.consumer(&asked.topic).group(group);
     let mut builder = builder
@@ -36,10 +39,18 @@ pub async fn run(client: &Client, group: &str, asked: &Consume, out: &mut Out) -
     let label = format!("seam consume, pid {}", std::process::id());
     let mut consumer = builder.label(label).build().await?;
     let mut signals = Signals::watch()?;
+    let (interrupt, interrupted) = tokio::sync::oneshot::channel();
+    // A full pipe blocks this task, so another one listens.
+    tokio::spawn(async move {
+        let signal = signals.next().await;
+        let _ = interrupt.send(signal);
+        tokio::time::sleep(LEAVE_LIMIT).await;
+        std::process::exit(signal.exit_status.into())
+    });
     tokio::select! {
         biased;
         // Dropping the consumer, as after an error, commits all but the batch that is under way.
-        _ = signals.next() => return Ok(()),
+        Ok(signal) = interrupted => return asked.follow.then_some(()).ok_or(signal.into()),
         shown = show_all(client, group, asked, &mut consumer, out) => shown?,
     }
     match consumer.close().await {
@@ -63,6 +74,7 @@ async fn show_all(
         }
     }
     let (mut printed, count, mut has_said) = (0, asked.count.unwrap_or(u64::MAX), false);
+    let mut reader_gone = std::pin::pin!(reader_gone());
     while printed < count {
         let max = if printed < SINGLE_RECORDS && is_pipe() {
             1
@@ -73,6 +85,7 @@ async fn show_all(
             biased;
             next = consumer.next_batch(max.min(count - printed) as usize) => next,
             () = tokio::time::sleep(END_POLL), if !asked.follow => None,
+            closed = &mut reader_gone => return Err(closed),
         };
         match next {
             Some(Ok(batch)) => printed += show(batch, out).await?,

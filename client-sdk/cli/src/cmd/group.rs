@@ -45,7 +45,7 @@ waits until its session times out.")]
         topic: String,
         /// The new position of the group.
         #[arg(long, value_name = "WHERE", value_parser = parse_position)]
-        #[arg(help = format!("The new position: {POSITION_HELP}"))]
+        #[arg(allow_hyphen_values = true, help = format!("The new position: {POSITION_HELP}"))]
         to: Position,
         /// Move only this range; may be repeated. By default all ranges move.
         #[arg(long, value_name = "INDEX")]

@@ -6,6 +6,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{FileType, fstat};
 use std::io::stdout;
 use std::time::{Duration, Instant};
+use tokio::io::{Interest, unix::AsyncFd};
 
 /// No system call waits until a pipe is empty, so the command looks. For this long it only yields
 /// the processor in between, because a waiting reader needs microseconds.
@@ -14,6 +15,17 @@ const MAX_PAUSE: Duration = Duration::from_millis(200);
 
 pub fn is_pipe() -> bool {
     fstat(stdout()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode) == FileType::Fifo)
+}
+
+/// Returns when the reader of the pipe has ended, and never if the output is no pipe.
+pub async fn reader_gone() -> anyhow::Error {
+    if is_pipe()
+        && let Ok(pipe) = AsyncFd::with_interest(stdout(), Interest::ERROR)
+        && pipe.ready(Interest::ERROR).await.is_ok()
+    {
+        return StdoutClosed.into();
+    }
+    std::future::pending().await
 }
 
 /// Flushes `out` and, if it is a pipe, waits until it is empty. Fails if the reader ends before.

@@ -5,6 +5,7 @@ use crate::rig::{
 };
 use rustix::process::Signal;
 use std::fs;
+use std::os::fd::AsFd;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -31,6 +32,7 @@ fn follower(cluster: &Cluster, name: &str, flags: &str) -> Background {
 fn groups_in_scripts_lose_nothing_and_leave_nothing_behind() {
     let cluster = Cluster::up(SMALL);
     head_commits_what_it_has_shown(&cluster);
+    a_follower_ends_with_its_reader_and_a_stalled_one_at_a_signal(&cluster);
     a_batch_run_names_a_live_owner_and_outwaits_a_dead_one(&cluster);
     a_member_ends_when_its_topic_is_made_again(&cluster);
     a_group_forgets_deleted_topics_and_is_as_safe_as_its_safest(&cluster);
@@ -63,6 +65,32 @@ fn head_commits_what_it_has_shown(cluster: &Cluster) {
             .seam("consume head -g head")
             .ends_with(&lines(1_503..2_000))
     );
+}
+
+fn a_follower_ends_with_its_reader_and_a_stalled_one_at_a_signal(cluster: &Cluster) {
+    let head = |flags: &str, lines: u32| {
+        let mut command = cluster.command(&format!("consume long {flags}"));
+        let mut seam = Background::start(command.stdout(Stdio::piped()));
+        let pipe = seam.0.stdout.take().expect("a pipe");
+        let mut head = Command::new("head");
+        head.arg(format!("-{lines}")).stdout(Stdio::null());
+        head.stdin(pipe.as_fd().try_clone_to_owned().expect("cloned"));
+        assert!(head.status().expect("head runs").success());
+        (seam, pipe)
+    };
+    cluster.seam("topic create long");
+    cluster.feed("produce long", &("x".repeat(1_000) + "\n").repeat(3_000));
+    let (mut stalled, _unread) = head("-g long", 1_200);
+    stalled.signal(Signal::TERM);
+    assert_eq!(stalled.exit_code(), Some(143));
+
+    cluster.refuses("consume long -g quiet --count 0", &["--count 0"]);
+    cluster.seam("consume long -g quiet --count 1");
+    cluster.seam("group reset quiet --topic long --to -1");
+    for flags in ["--from -1 -f", "-g quiet -f"] {
+        let (mut follower, _) = head(flags, 1);
+        assert_eq!(follower.exit_code(), Some(0));
+    }
 }
 
 fn a_batch_run_names_a_live_owner_and_outwaits_a_dead_one(cluster: &Cluster) {

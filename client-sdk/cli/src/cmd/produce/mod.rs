@@ -57,7 +57,7 @@ pub struct Produce {
     #[arg(long, value_name = "SHARE", default_value_t = 0.0)]
     trace_share: f64,
     /// The largest batch, 1KiB to 8MiB; routers may allow less. Each line must fit into one batch,
-    /// and may take at most 1 MB (1000000 bytes) with its key and headers.
+    /// and may take at most 1 MiB with its key and headers.
     #[arg(long, value_name = "SIZE", value_parser = units::parse_bytes, default_value = "1028KiB")]
     max_batch_bytes: u64,
     /// Compress batches with LZ4.
