@@ -200,6 +200,7 @@ impl GroupConsumerBuilder {
             log: log_topic,
             consumed: topic.clone(),
             expire_ms: self.expire_ms,
+            session_ms: self.session_timeout.as_millis() as u64,
         };
         let connecting = thread::RUNTIME.spawn(MemberLoop::connect(needs, settings));
         let member = connecting.await.expect("the members' thread never ends")?;

@@ -24,6 +24,8 @@ pub struct LogNeeds {
     pub consumed: String,
     /// The log's `expire_ms`. `None` keeps it, or takes the default.
     pub expire_ms: Option<u64>,
+    /// The member's session timeout. With a shorter expiry, metad could delete the log under it.
+    pub session_ms: u64,
 }
 
 impl LogNeeds {
@@ -65,10 +67,11 @@ impl LogNeeds {
         let admin = self.client.admin();
         let model = admin.describe_topic(&self.consumed).await?.config;
         let old = admin.describe_topic(&self.log).await?.config;
+        let is_too_short = (1..self.session_ms).contains(&old.expire_ms);
         let patch = AlterTopic {
             replicas: Some(old.replicas.max(model.replicas)),
             ack_quorum: Some(old.ack_quorum.max(model.ack_quorum)),
-            expire_ms: self.expire_ms,
+            expire_ms: self.expire_ms.or(is_too_short.then_some(self.session_ms)),
             ..AlterTopic::default()
         };
         if patch.applied_to(&old) != old {

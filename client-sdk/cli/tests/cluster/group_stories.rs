@@ -141,6 +141,16 @@ fn only_an_unused_group_expires(cluster: &Cluster) {
     }
     until("the expiry", || !cluster.seam("group list").contains("ci"));
     assert_contains(&cluster.seam("group list"), &["used", "jobs"]);
+
+    let alter = "topic alter seam.group.jobs --yes";
+    cluster.refuses(&format!("{alter} --retention-age 5s"), &["commits"]);
+    cluster.seam(&format!("{alter} --expire-after 100s"));
+    cluster.seam("consume jobs -g jobs --session-timeout 120s");
+    let config = cluster.json("topic describe seam.group.jobs")["config"].take();
+    assert_eq!(
+        config["expire_ms"], 120_000,
+        "the group could expire under its member"
+    );
 }
 
 /// Returns the processor time of the live threads of these `/proc` folders.

@@ -6,7 +6,7 @@ use crate::{Command, Departure, Meta, Refusal};
 use seam_wire::admin::AdminChange;
 use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::meta::{NodeState, RollReason, TopicView};
-use seam_wire::topic::{AlterTopic, TopicConfig, validate_name};
+use seam_wire::topic::{AlterTopic, TopicConfig, is_internal, validate_name};
 use seam_wire::{SegmentId, TopicId};
 
 impl Planner {
@@ -129,7 +129,8 @@ impl Planner {
 }
 
 /// Returns the topic's settings with `patch` applied. An ack quorum that was a majority stays one,
-/// unless the patch sets it. Fails if the replica count rises above the number of nodes.
+/// unless the patch sets it. Fails if the replica count rises above the number of nodes, or if
+/// the retention of a group's log changes.
 fn altered_config(
     meta: &Meta,
     topic: &TopicView,
@@ -141,6 +142,11 @@ fn altered_config(
         new.ack_quorum = majority(&new);
     }
     new.validate().map_err(invalid)?;
+    let retention = |config: &TopicConfig| (config.retention_bytes, config.retention_ms);
+    if is_internal(&topic.name) && retention(&new) != retention(old) {
+        let why = "another retention could delete this group's commits; set --expire-after instead";
+        return Err(invalid(why));
+    }
     let (replicas, left) = (new.replicas, meta.staying_nodes().count());
     if replicas > old.replicas && usize::from(replicas) > left {
         let topic = topic.name.clone();
