@@ -102,12 +102,12 @@ impl Planner {
     }
 
     fn condition(&self, cx: Context<'_>, health: &NodeLiveness) -> Condition {
-        let (Some(beat), timing) = (health.heartbeat, &self.timing) else {
-            return Condition::Doubtful;
-        };
         if cx.now < health.unreachable_until {
             return Condition::Bad;
         }
+        let (Some(beat), timing) = (health.heartbeat, &self.timing) else {
+            return Condition::Doubtful;
+        };
         // A node waits for each answer, so a distant one sends fewer heartbeats.
         let two_round_trips = beat.round_trip_us / 500 / timing.node_heartbeat_ms.max(1);
         let missed = health.missed_checks.saturating_sub(two_round_trips);

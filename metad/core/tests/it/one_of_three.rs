@@ -45,6 +45,20 @@ fn the_other_two_nodes_take_over_and_create_topics_within_a_second() {
     }
 }
 
+/// A machine may run both the leader and a node. The next leader once waited three seconds for that
+/// node's first heartbeat, whatever the routers said.
+#[test]
+fn a_new_leader_believes_a_router_about_a_node_that_it_has_never_heard() {
+    let mut rig = cluster(TopicConfig::default());
+    let broken = rig.primary(1);
+    rig.stop(broken);
+    rig.new_leader();
+    rig.input(Input::Unreachable {
+        nodes: vec![NodeId(broken)],
+    });
+    rig.run_until(1_100, |rig| rig.view(1).recovery.is_some());
+}
+
 #[test]
 fn disks_that_stall_together_cause_no_recovery() {
     let mut rig = cluster(TopicConfig::default());
