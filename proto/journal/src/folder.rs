@@ -1,7 +1,8 @@
 //! The file `format` in a data folder, which says which releases can read the folder.
 //!
 //! It holds one line of text, such as `format 2 seamlog 0.1.0`: the format level, and the first
-//! release that used this level here. Every release must keep this layout.
+//! release that used this level here. Every release must keep this layout. `format.copy` has the same
+//! line, so that one bad sector keeps no service down.
 
 use std::io;
 use std::ops::RangeInclusive;
@@ -11,6 +12,7 @@ use seam_wire::codec::{NEWEST_LEVEL, OLDEST_LEVEL, RELEASE};
 use crate::{Disk, whole};
 
 const NAME: &str = "format";
+const COPY: &str = "format.copy";
 
 /// Each build from before the file `format` left one of these files in its data folder.
 const UNVERSIONED_FILES: [&str; 3] = ["incarnation", "member", "on-etcd"];
@@ -48,8 +50,16 @@ pub fn claim(home: &dyn Disk) -> Result<(), FolderError> {
 
 fn claim_for(home: &dyn Disk, levels: RangeInclusive<u32>) -> Result<(), FolderError> {
     match read(home)? {
-        // An earlier start may have died between the rename and its sync.
-        Some((format, _)) if levels.contains(&format) => home.sync_dir().map_err(FolderError::Io),
+        Some(mark) if levels.contains(&mark.0) => {
+            for name in [NAME, COPY] {
+                if !read_file(home, name).is_ok_and(|own| own.as_ref() == Some(&mark)) {
+                    // One sound file is enough to go on, for example on a full disk.
+                    let _ = write(home, name, mark.0, &mark.1);
+                }
+            }
+            // An earlier start may have died between the rename and its sync.
+            home.sync_dir().map_err(FolderError::Io)
+        }
         Some((format, release)) => Err(FolderError::OtherFormat { format, release }),
         None => {
             let names = home.list().map_err(FolderError::Io)?;
@@ -70,12 +80,28 @@ pub fn raise(home: &dyn Disk, level: u32) -> Result<(), FolderError> {
     if read(home)?.is_some_and(|(marked, _)| marked >= level) {
         return Ok(());
     }
-    let line = format!("format {level} seamlog {RELEASE}\n");
-    whole::replace(home, NAME, &[line.as_bytes()]).map_err(FolderError::Io)
+    write(home, NAME, level, RELEASE)?;
+    write(home, COPY, level, RELEASE)
 }
 
+fn write(home: &dyn Disk, name: &str, level: u32, release: &str) -> Result<(), FolderError> {
+    let line = format!("format {level} seamlog {release}\n");
+    whole::replace(home, name, &[line.as_bytes()]).map_err(FolderError::Io)
+}
+
+/// Returns the level and the release in `format`, or in its copy if that file is missing or bad.
 fn read(home: &dyn Disk) -> Result<Option<(u32, String)>, FolderError> {
-    let text = whole::read(home, NAME).map_err(FolderError::Io)?;
+    match read_file(home, NAME) {
+        sound @ Ok(Some(_)) => sound,
+        bad => read_file(home, COPY)
+            .ok()
+            .flatten()
+            .map_or(bad, |mark| Ok(Some(mark))),
+    }
+}
+
+fn read_file(home: &dyn Disk, name: &str) -> Result<Option<(u32, String)>, FolderError> {
+    let text = whole::read(home, name).map_err(FolderError::Io)?;
     text.map(|text| parse(&text).ok_or(FolderError::Damaged))
         .transpose()
 }
@@ -101,6 +127,20 @@ mod tests {
         claim(&home).unwrap();
         let line = format!("format 2 seamlog {RELEASE}\n");
         assert_eq!(home.contents(NAME).unwrap(), line.as_bytes());
+    }
+
+    #[test]
+    fn a_damaged_or_deleted_file_is_made_again_from_the_other() {
+        let home = SimDisk::new(1);
+        claim(&home).unwrap();
+        let line = home.contents(NAME).unwrap();
+        for name in [NAME, COPY] {
+            whole::replace(&home, name, &[b"forbat"]).unwrap();
+            claim(&home).unwrap();
+            whole::remove(&home, name).unwrap();
+            claim(&home).unwrap();
+            assert_eq!(home.contents(name).unwrap(), line);
+        }
     }
 
     #[test]
