@@ -91,7 +91,10 @@ pub fn node_activity(node: &NodeInfo) -> Option<String> {
             bytes_rough(copies.held_bytes)
         )
     } else if node.state == "dead" {
-        format!("{name} is dead and holds {held}: start it, or run `seam nodes remove {name}`")
+        format!(
+            "{name} is dead and holds {held}: start it, or see its log. If it is gone for good, \
+             add a node and run `seam nodes remove {name}`"
+        )
     } else if node.disk_failed {
         format!("the disk of {name} has failed: repair or replace it, and restart the node")
     } else if copies.to_fill > 0 {

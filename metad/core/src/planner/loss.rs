@@ -27,11 +27,15 @@ impl Planner {
         let problems: Vec<String> = head.replicas.iter().filter_map(problem).collect();
         let (needed, all) = (head.quorum().recovery(), head.replicas.len());
         (self.needs_recovery(cx, id) && all - problems.len() < needed).then(|| {
+            let range = &meta.ranges[&range];
+            let topic = meta.topic(range.topic).map(|topic| topic.name);
             format!(
                 "the end of {id} cannot be decided: {needed} of its {all} replicas must answer, \
                  and {}; bring them back, or give up the lost records with \
-                 `seam range accept-loss`",
-                problems.join(", ")
+                 `seam range accept-loss {} --range {}`",
+                problems.join(", "),
+                topic.unwrap_or_default(),
+                range.index
             )
         })
     }

@@ -243,9 +243,15 @@ impl Chains {
         let view = self.may_lack_copies(range, from)?;
         let end = view.state.decision().map(|sealed| sealed.end);
         let rest = end.map_or("later ones".to_owned(), |end| format!("others below {end}"));
+        let topic = self.topics.get(&self.ranges.get(&range)?.topic?)?;
+        let (name, index) = (
+            &topic.name,
+            topic.ranges.iter().position(|id| *id == range)?,
+        );
         let detail = format!(
             "no live node can serve offset {from}, and perhaps {rest}: {}; bring these nodes or \
-             their disks back, or give the records up with `seam range accept-loss`",
+             their disks back, or give the records up with \
+             `seam range accept-loss {name} --range {index}`",
             self.describe(view.spec.id)
         );
         Some(WireError::retry(ErrorCode::NoCopy { from, end }, detail))
