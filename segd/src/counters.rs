@@ -51,8 +51,6 @@ seam_transport::metric_struct! {
         pub writes_fenced: Counter,
         /// New segments that became free to commit after a roll
         pub gate_opened: Counter,
-        /// Candidates whose predecessor chose another successor
-        pub gate_elsewhere: Counter,
         /// Times a primary sent records to a follower again
         pub resends: Counter,
         /// Appends refused: a queue was full
@@ -88,7 +86,6 @@ impl NodeMetrics {
             io::Counter::ProducerFenced => &self.producer_fenced,
             io::Counter::WritesFenced => &self.writes_fenced,
             io::Counter::GateOpened => &self.gate_opened,
-            io::Counter::GateElsewhere => &self.gate_elsewhere,
             io::Counter::Resends => &self.resends,
             io::Counter::Overloaded => &self.overloaded,
             io::Counter::DiskFull => &self.appends_disk_full,

@@ -285,8 +285,6 @@ pub enum Counter {
     WritesFenced,
     /// A new segment learnt that the old one is decided, and so became free to commit.
     GateOpened,
-    /// Reserved for a candidate that learns it was not chosen. The node does not emit this.
-    GateElsewhere,
     /// A primary went back to an earlier offset to resend to a follower.
     Resends,
     /// An append was refused because too many bytes were held back or unacknowledged.
