@@ -1,6 +1,7 @@
 //! Lists, describes, resets and deletes consumer groups, without joining them.
 
 use super::log::{self, GroupLog};
+use super::upkeep::LogNeeds;
 use super::{GroupInfo, GroupMember, GroupRange, GroupTopic};
 use crate::consumer::{ReadFrom, TopicReader, resolve};
 use crate::error::{Error, GroupAdminError, require_range};
@@ -136,6 +137,14 @@ impl Groups {
         let mut ranges = Vec::from_iter(0..subscription.ranges);
         ranges.retain(|range| only.is_empty() || only.contains(range));
         let offsets = self.resolve(topic, to.0, ranges).await?;
+        let needs = LogNeeds {
+            client: self.client.clone(),
+            log: topic_of(group),
+            consumed: topic.to_owned(),
+            expire_ms: None,
+            session_ms: 0,
+        };
+        needs.raise().await;
         let reset = GroupEntry::Reset {
             ticket: rand::random(),
             force,

@@ -120,16 +120,22 @@ fn a_member_ends_when_its_topic_is_made_again(cluster: &Cluster) {
 }
 
 fn a_group_forgets_deleted_topics_and_is_as_safe_as_its_safest(cluster: &Cluster) {
-    for (n, (replicas, of_log)) in [(1, 1), (3, 3), (1, 3)].into_iter().enumerate() {
+    let copies_of_log = |group| {
+        cluster.json(&format!("topic describe seam.group.{group}"))["config"]["replicas"].take()
+    };
+    // A group once refused its 65th topic.
+    for n in 0..short_or_full(3, 70) {
+        let replicas = if n == 1 { 3 } else { 1 };
         cluster.seam(&format!("topic create t{n} --replicas {replicas}"));
         cluster.seam(&format!("consume t{n} -g ci"));
         cluster.seam(&format!("topic delete t{n} --yes"));
         assert_eq!(array(&cluster.json("group describe ci")["topics"]).len(), 1);
-        assert_eq!(
-            cluster.json("topic describe seam.group.ci")["config"]["replicas"],
-            of_log
-        );
+        assert_eq!(copies_of_log("ci"), if n == 0 { 1 } else { 3 });
     }
+    cluster.seam("topic create single --replicas 1");
+    cluster.seam("consume single -g moved");
+    cluster.seam("group reset moved --topic head --to 10");
+    assert_eq!(copies_of_log("moved"), 3);
 }
 
 fn only_an_unused_group_expires(cluster: &Cluster) {
