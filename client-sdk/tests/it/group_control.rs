@@ -83,11 +83,13 @@ async fn a_restart_without_close_reads_at_once_from_the_unfinished_batch() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_blocking_handler_makes_progress() {
+    const SESSION: Duration = Duration::from_secs(3);
     let (cluster, client) = filled(1, 2).await;
     let (config, (unblock, blocked)) = (cluster.config(), std::sync::mpsc::channel::<()>());
     let (started, has_started) = tokio::sync::oneshot::channel();
     let program = async move {
-        let mut consumer = join(&Client::connect(config).unwrap()).await;
+        let member = member(&Client::connect(config).unwrap()).session_timeout(SESSION);
+        let mut consumer = member.build().await.unwrap();
         take(&mut consumer).await;
         let record = StreamExt::next(&mut consumer).await.unwrap().unwrap();
         record.ack();
@@ -97,6 +99,13 @@ async fn a_blocking_handler_makes_progress() {
     let ended = tokio::task::spawn_blocking(|| own_runtime().block_on(program));
     has_started.await.unwrap();
     await_commit(&client, 2).await;
+    // Another member would evict the blocked one if its heartbeats stopped.
+    let _other = join(&client).await;
+    tokio::time::sleep(2 * SESSION).await;
+    assert_eq!(
+        client.groups().describe("g").await.unwrap().members.len(),
+        2
+    );
     drop(unblock);
     ended.await.unwrap();
 }

@@ -53,7 +53,9 @@ async fn without_a_free_byte_a_cluster_says_so_restarts_deletes_and_then_goes_on
 /// With `SEAM_FULL` this writes 6 GB, and also judges the longest time without an ack.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn full_load_over_512_ranges_keeps_the_journal_small_and_few_files_open() {
-    let cluster = Cluster::up("--metad 1 --segd 1 --router 1");
+    let small = "--set segd.limits.journal_files=4 --set segd.limits.journal_file_bytes=24MiB";
+    let (limits, journal_mib) = short_or_full((small, 96), ("", 1024));
+    let cluster = Cluster::up(&format!("--metad 1 --segd 1 --router 1 {limits}"));
     let (client, mut waits) = (cluster.client(), tokio::task::JoinSet::new());
     let mut producers = Vec::new();
     for name in ["a", "b"] {
@@ -66,7 +68,7 @@ async fn full_load_over_512_ranges_keeps_the_journal_small_and_few_files_open() 
         node[0].pid().expect("readable").expect("running")
     );
     let (value, mut open_files) = (bytes::Bytes::from(vec![7; 32 << 10]), 0);
-    let megabytes: usize = short_or_full(64, 6000);
+    let megabytes: usize = short_or_full(200, 6000);
     for key in 0..megabytes * 32 {
         let record = Record::new(value.clone()).key(key.to_string());
         let ack = producers[key % 2].send(record).await.expect("room");
@@ -96,6 +98,6 @@ async fn full_load_over_512_ranges_keeps_the_journal_small_and_few_files_open() 
          without an ack",
         acks[acks.len() - 1] - acks[0]
     );
-    assert!(journal <= 1024 && open_files < 400);
+    assert!(journal <= journal_mib && open_files < 400);
     assert!(gap < short_or_full(Duration::MAX, Duration::from_secs(1)));
 }

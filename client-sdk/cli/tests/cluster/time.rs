@@ -38,6 +38,12 @@ async fn quiet_topics_expire_and_seeks_go_by_arrival() {
         cluster.seam(&format!("consume clocks --from {between}ms")),
         "new\n".repeat(15)
     );
+    cluster.seam("consume clocks --group late");
+    cluster.seam(&format!("group reset late --topic clocks --to {between}ms"));
+    assert_eq!(
+        cluster.seam("consume clocks --group late"),
+        "new\n".repeat(15)
+    );
     assert_eq!(
         cluster.seam("consume clocks --from 10m").lines().count(),
         30
