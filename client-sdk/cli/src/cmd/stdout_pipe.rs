@@ -5,8 +5,9 @@ use anyhow::Result;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{FileType, fstat};
 use std::io::stdout;
+use std::os::fd::AsFd;
 use std::time::{Duration, Instant};
-use tokio::io::{Interest, unix::AsyncFd};
+use tokio::{io::Interest, net::unix::pipe};
 
 /// No system call waits until a pipe is empty, so the command looks. For this long it only yields
 /// the processor in between, because a waiting reader needs microseconds.
@@ -20,7 +21,9 @@ pub fn is_pipe() -> bool {
 /// Returns when the reader of the pipe has ended, and never if the output is no pipe.
 pub async fn reader_gone() -> anyhow::Error {
     if is_pipe()
-        && let Ok(pipe) = AsyncFd::with_interest(stdout(), Interest::ERROR)
+        && let Ok(fd) = stdout().as_fd().try_clone_to_owned()
+        // The checked variant would make the output non-blocking.
+        && let Ok(pipe) = pipe::Sender::from_owned_fd_unchecked(fd)
         && pipe.ready(Interest::ERROR).await.is_ok()
     {
         return StdoutClosed.into();
