@@ -1,4 +1,4 @@
-//! Relays one client's tail across any number of segments, each record once and in order (invariant
+//! Relays one tail across any number of segments, each record once and in order (invariant
 //! R6). The shell turns `Earliest` and `Latest` into offsets beforehand.
 //!
 //! The relay reads from one replica at a time. It also holds a stream open on each ready candidate,
@@ -55,7 +55,7 @@ impl RelayState {
     }
 }
 
-/// One client's tail at one router.
+/// One tail at one router. The shell may pass its records to several clients.
 #[derive(Clone, Debug)]
 pub struct TailRelay {
     range: RangeId,
