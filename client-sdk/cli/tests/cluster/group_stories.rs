@@ -149,7 +149,7 @@ fn only_an_unused_group_expires(cluster: &Cluster) {
     assert_contains(&cluster.seam("group list"), &["used", "jobs"]);
 
     let alter = "topic alter seam.group.jobs --yes";
-    cluster.refuses(&format!("{alter} --retention-age 5s"), &["commits"]);
+    cluster.refuses(&format!("{alter} --retention-bytes 1KiB"), &["commits"]);
     cluster.seam(&format!("{alter} --expire-after 100s"));
     cluster.seam("consume jobs -g jobs --session-timeout 120s");
     let config = cluster.json("topic describe seam.group.jobs")["config"].take();
