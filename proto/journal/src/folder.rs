@@ -1,8 +1,8 @@
 //! The file `format` in a data folder, which says which releases can read the folder.
 //!
 //! It holds one line of text, such as `format 2 seamlog 0.1.0`: the format level, and the first
-//! release that used this level here. Every release must keep this layout. `format.copy` has the same
-//! line, so that one bad sector keeps no service down.
+//! release that used this level here. Every release must keep this layout. `format.copy` has
+//! the same line, so that one bad sector keeps no service down.
 
 use std::io;
 use std::ops::RangeInclusive;
