@@ -1,5 +1,5 @@
-//! Relays one tail across any number of segments, each record once and in order (invariant
-//! R6). The shell turns `Earliest` and `Latest` into offsets beforehand.
+//! Relays one tail across any number of segments, each record once and in order (invariant R6).
+//! The shell turns `Earliest` and `Latest` into offsets beforehand.
 //!
 //! The relay reads from one replica at a time. It also holds a stream open on each ready candidate,
 //! so that it continues in the new segment after a roll without a round trip.
