@@ -228,3 +228,14 @@ fn a_full_disk_is_tried_for_five_seconds() {
     }
     assert!(rig.machine.is_idle());
 }
+
+/// An old primary fell silent after `Moved` and owed one ack. The producer went on, and segd had
+/// forgotten that batch when it was resent.
+#[test]
+fn acks_behind_an_unanswered_batch_make_no_room() {
+    let mut rig = Rig::with_in_flight(8);
+    (1..8).for_each(|seq| rig.ack(seq));
+    assert_eq!(rig.machine.room(), 0);
+    rig.ack(0);
+    assert_eq!(rig.machine.room(), 8);
+}

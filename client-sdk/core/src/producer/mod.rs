@@ -50,6 +50,8 @@ pub struct RangeProducer<T> {
     stopped_at: u64,
     /// The batches without an outcome, oldest first.
     queue: VecDeque<PendingBatch<T>>,
+    /// The number after that of the newest accepted batch, which may have its outcome already.
+    next_order: u64,
     /// Batches accepted minus outcomes reported. Only the invariant check reads it.
     outcomes_owed: usize,
     /// The state of the stream to the router.
@@ -81,10 +83,10 @@ impl<T> Machine for RangeProducer<T> {
         match input {
             Input::Connect => self.open_link(now, out),
             Input::Batch(batch) => {
-                let newest = self.queue.back().map(|newest| newest.order);
-                assert!(newest < Some(batch.order), "batch numbers must rise");
+                assert!(self.next_order <= batch.order, "batch numbers must rise");
                 assert!(self.room() > 0, "the window has no room for the batch");
                 self.outcomes_owed += 1;
+                self.next_order = batch.order + 1;
                 self.queue.push_back(PendingBatch::new(batch));
             }
             Input::Opened { stream } => self.on_opened(now, stream),
@@ -148,6 +150,7 @@ impl<T> RangeProducer<T> {
             needs_new_id: false,
             stopped_at: u64::MAX,
             queue: VecDeque::new(),
+            next_order: 0,
             outcomes_owed: 0,
             link: Link::Idle,
             next_stream: 0,
@@ -162,10 +165,9 @@ impl<T> RangeProducer<T> {
     }
 
     /// Returns how many more batches fit into the window of `max_in_flight`. Completed batches
-    /// still count while they lie between two batches without an outcome.
+    /// still count while an older batch has no outcome.
     pub fn room(&self) -> usize {
-        let ends = self.queue.front().zip(self.queue.back());
-        let span = ends.map_or(0, |(oldest, newest)| newest.order - oldest.order + 1);
+        let span = self.next_order - self.first_order().unwrap_or(self.next_order);
         self.settings.max_in_flight.saturating_sub(span as usize)
     }
 

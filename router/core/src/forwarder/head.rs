@@ -106,12 +106,14 @@ impl RangeForwarder {
             let chosen = successor.or(self.moved_to.get(&segment).copied());
             drained || chosen.is_some_and(|chosen| chosen != next)
         } else if sealed {
-            let view = chains.segment(segment);
-            drained || view.is_some_and(|view| view.recovery.is_some())
+            drained
         } else {
             drained && stream.usable() && !needed.contains(&segment)
         };
+        let view = chains.segment(segment);
+        let is_fenced = sealed && view.is_some_and(|view| view.recovery.is_some());
         if obsolete
+            || is_fenced
             || chains.discarded(segment)
             || stream.give_up_at.is_some_and(|at| at <= cx.now)
             || (sealed && chains.primary_is_lost(segment))

@@ -124,6 +124,18 @@ fn a_break_after_the_move_resends_only_idempotent_batches() {
     assert_eq!(world.core.counters().resends, 1);
 }
 
+/// The router waited two more seconds for the acks of a primary that had fallen silent.
+#[test]
+fn a_recovery_that_confirms_a_move_ends_the_wait_for_the_old_primary() {
+    let mut world = World::with_appends(&[0, 0]);
+    world.roll_after_two_appends();
+    world.recover(0, true, 1);
+    world.publish();
+    assert_eq!(world.ups[&NEW].to.len(), 2);
+    world.finish();
+    world.check_idempotent_appends_succeed();
+}
+
 #[test]
 fn an_overruled_move_keeps_the_order_of_what_the_old_head_had_accepted() {
     let mut world = World::with_appends(&[0, 0]);

@@ -296,7 +296,8 @@ fn remove_abandoned() {
 
 /// Asserts that a program has succeeded, and returns its standard output.
 fn stdout_of(output: Output) -> Vec<u8> {
-    let stderr = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{}: {stderr}", output.status);
+    let [stdout, stderr] = [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
+    let status = output.status;
+    assert!(status.success(), "{status}: {stderr}{stdout:.8000}");
     output.stdout
 }
