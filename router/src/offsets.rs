@@ -1,8 +1,10 @@
 //! Finds a range's log start in the metadata, and asks the head's primary for the committed end.
 
 use crate::router::{Router, unavailable};
+use router_core::Chains;
 use seam_transport::stream::FrameReader;
 use seam_wire::frame::Frame;
+use seam_wire::meta::BeginRight;
 use seam_wire::msg::{Decision, FromRouter, FromSegd, ToSegd};
 use seam_wire::{ErrorCode, NodeId, Offset, RangeId, SegmentId, WireError};
 use std::ops::Range;
@@ -78,9 +80,11 @@ async fn ask_current_head(router: &Router, range: RangeId) -> Result<Option<Offs
 /// Asks metad's head, then each successor that metad has not recorded yet. Returns `None` if the
 /// metadata lacks one of these segments.
 async fn ask_head(router: &Router, range: RangeId) -> Result<Option<Offset>, WireError> {
-    let (mut head, mut floor) = {
+    let (mut head, mut floor, mut owes_gap) = {
         let chains = router.metadata.read();
-        (chains.head(range), chains.decided_end(range))
+        let floor = chains.decided_end(range);
+        let owes_gap = chains.head_starts_with_gap(range, floor);
+        (chains.head(range), floor, owes_gap)
     };
     let primary = |segment| router.metadata.read().primary(segment);
     while let Some((segment, node)) = head.zip(head.and_then(primary)) {
@@ -89,10 +93,18 @@ async fn ask_head(router: &Router, range: RangeId) -> Result<Option<Offset>, Wir
             segment,
             node,
         };
+        let view = |chains: &Chains| Some(chains.segment(segment)?.spec.begin_right);
+        owes_gap |= matches!(view(&router.metadata.read()), Some(BeginRight::Loss(_)));
         let decision = match replica.committed(router).await? {
+            // An accepted loss lowers the end below offsets that readers have seen, until its gap
+            // entry is committed.
+            (committed, None) if owes_gap && committed <= floor => {
+                return Err(unavailable("the gap of an accepted loss is being written"));
+            }
             (committed, None) => return Ok(Some(committed.max(floor))),
             (_, Some(end)) => replica.decision(router, end).await?,
         };
+        owes_gap &= decision.end == floor;
         (head, floor) = (Some(decision.next), decision.end);
     }
     Ok(None)

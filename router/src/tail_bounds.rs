@@ -1,7 +1,7 @@
 //! Turns a client's `earliest`, `latest` or offset into the offsets where its tail starts and ends.
 
 use crate::offsets;
-use crate::router::{Router, unavailable};
+use crate::router::Router;
 use router_core::Chains;
 use seam_wire::msg::TailFrom;
 use seam_wire::{ErrorCode, Offset, RangeId, WireError};
@@ -43,11 +43,6 @@ impl TailBounds {
             return Err(WireError::trimmed(start, log.start));
         }
         if start > log.end {
-            // An accepted loss lowers the end below offsets that readers have seen, until its gap
-            // entry is committed.
-            if router.metadata.read().head_starts_with_gap(range, log.end) {
-                return Err(unavailable("the gap of an accepted loss is being written"));
-            }
             let detail = format!("offset {start} is outside of {}..={}", log.start, log.end);
             return Err(WireError::refused(ErrorCode::OffsetOutOfRange, detail));
         }

@@ -8,7 +8,8 @@
 //! | trailer | 16 bytes, little-endian: the summary's byte position, and the file's tag |
 //!
 //! The trailer is written only after everything before it is synced. A file that has one therefore
-//! needs nothing from the journal.
+//! needs nothing from the journal. A start may find a trailer that is not synced yet. If a power
+//! cut takes that one, the file is a complete replica again, and the node closes it once more.
 //!
 //! An open file ends in bytes that a client chose, and these could imitate a footer. So the trailer
 //! repeats the file's *tag*, a number in its first envelope that no client sees.

@@ -8,6 +8,7 @@ use segd_core::io::{Durability, StreamId, Token, Write};
 use segd_core::node::Node;
 use segd_core::primary::Primary;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Range;
 
 /// A summary of a replica's writes up to some point.
 #[derive(Clone, Copy, Debug, Default)]
@@ -48,8 +49,11 @@ pub struct NodeShadow {
     /// The newest replica of which a corrupted journal has lost something since metad last admitted
     /// the node.
     pub newest_loss: Option<SegmentId>,
-    /// The closed copies that the oracle has found whole on this disk.
-    pub closed: BTreeSet<SegmentId>,
+    /// The closed copies that the oracle has found whole on this disk, with their offsets.
+    pub closed: BTreeMap<SegmentId, Range<Offset>>,
+    /// The copies that a start found closed, although no earlier process had listed them so. Their
+    /// records are synced, but a power cut may still take their trailer.
+    unsynced_trailers: BTreeSet<SegmentId>,
     /// The segments whose file a fault has ever changed or deleted.
     pub tampered: BTreeSet<SegmentId>,
     /// Whether the node runs on a disk that is not its own. This record describes its own.
@@ -138,13 +142,22 @@ impl NodeShadow {
     /// with a description. Panics if a closed copy is gone. Harmed files are excused.
     pub fn restart(&mut self, node: &Node) -> Option<(SegmentId, String)> {
         let is_closed = |id| matches!(node.copy_state(id), CopyState::Closed(_));
-        for id in self.closed.difference(&self.tampered) {
+        self.closed.retain(|id, offsets| {
+            if is_closed(*id) || self.tampered.contains(id) {
+                return true;
+            }
+            let end = node.replica(*id).map(|replica| replica.durable_end());
+            let has_records = end >= Some(offsets.end) || offsets.is_empty();
             assert!(
-                is_closed(*id),
+                has_records && self.unsynced_trailers.remove(id),
                 "H1: {} restarts without its closed {id}",
                 node.id()
             );
-        }
+            false
+        });
+        let ids = node.copy_states().map(|(id, _)| id);
+        let unlisted = ids.filter(|id| is_closed(*id) && !self.closed.contains_key(id));
+        self.unsynced_trailers.extend(unlisted);
         for (id, _) in node.copy_states().filter(|(id, _)| !is_closed(*id)) {
             self.replicas.entry(id).or_default();
         }

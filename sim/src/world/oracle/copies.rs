@@ -87,7 +87,8 @@ impl World {
         {
             let found = digest_on(node, &view);
             assert_eq!(found, Some(digest), "H1: {node} lists {segment} as closed");
-            self.node(n).closed.insert(segment);
+            let offsets = sealed_offsets(&view).map(|offsets| (segment, offsets));
+            self.node(n).closed.extend(offsets);
         }
     }
 
