@@ -48,6 +48,9 @@ pub struct RouterLimits {
     pub max_uncompressed_bytes: usize,
     /// The most unanswered appends for one range, of all clients of this router together.
     pub range_inflight_batches: usize,
+    /// The number of threads that serve the network, up to 1024. 0 means one for each core, but
+    /// only one on a machine with two cores.
+    pub threads: usize,
     /// The memory that the router may use, in bytes; at least 64 MiB. Unanswered appends share a
     /// quarter of it. Near the limit, the router drops what it has read ahead for slow readers.
     pub memory_bytes: usize,
@@ -94,6 +97,7 @@ impl Default for RouterLimits {
             max_batch_bytes: MAX_BATCH_BYTES,
             max_uncompressed_bytes: MAX_UNCOMPRESSED_BYTES,
             range_inflight_batches: 16_384,
+            threads: 0,
             memory_bytes: 2 << 30,
             room_wait_ms: 3_000,
             append_deadline_ms: 60_000,
@@ -183,6 +187,7 @@ impl Settings for RouterConfig {
         let (batch, window) = (limits.max_batch_bytes, limits.tail_window_bytes);
         let (batches, bytes) = (limits.range_inflight_batches, limits.memory_bytes);
         mistakes.within("limits.max_batch_bytes", batch, 1..=MAX_BATCH_BYTES);
+        mistakes.within("limits.threads", limits.threads, 0..=1024);
         mistakes.within("limits.memory_bytes", bytes, MIN_MEMORY_BYTES..=1 << 50);
         mistakes.within("limits.tail_window_bytes", window, 64 << 10..=1 << 30);
         mistakes.positive("limits.range_inflight_batches", batches as u64);

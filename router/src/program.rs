@@ -19,14 +19,17 @@ struct Args {
 }
 
 /// Parses the command line and runs a router until SIGTERM or SIGINT.
-#[tokio::main]
-pub async fn main() -> anyhow::Result<()> {
+pub fn main() -> anyhow::Result<()> {
     let args = Args::parse();
     let config: RouterConfig = seam_transport::config::load_settings(&args.config)?;
     if args.check_config {
         println!("{} has no mistakes", args.config.display());
         return Ok(());
     }
+    seam_transport::service::runtime(config.limits.threads)?.block_on(serve(config))
+}
+
+async fn serve(config: RouterConfig) -> anyhow::Result<()> {
     let (telemetry, stop) =
         seam_transport::service::init("router", &config.name, seam_transport::service::STOP_LIMIT)?;
     let failure = format!("{} cannot start", config.name);

@@ -82,6 +82,9 @@ pub struct SegdLimits {
     /// Milliseconds that a clean stop may take after SIGTERM. Then the process exits anyway, which
     /// counts as a crash.
     pub stop_ms: u64,
+    /// The number of threads that serve the network, up to 1024. 0 means one for each core, but
+    /// only one on a machine with two cores.
+    pub threads: usize,
     /// The memory that the node may use, in bytes; at least 64 MiB. A quarter caches records. The
     /// node first frees those of the segments that were not written or read for the longest time.
     pub memory_bytes: usize,
@@ -130,7 +133,7 @@ pub struct SegdLimits {
     /// The number of segments that the node copies at once, from 1 to 256. They share the rate.
     pub repair_parallel: usize,
     /// The node copies at a quarter of the rate while its journal's syncs take more than this many
-    /// milliseconds on average.
+    /// milliseconds on average. With 0, it does so whenever it takes appends.
     pub repair_slow_sync_ms: u64,
     /// How many milliseconds a repair waits for another node's answer before it asks the next node.
     pub repair_timeout_ms: u64,
@@ -160,6 +163,7 @@ impl Default for SegdLimits {
             history_sync_ms: 5000,
             journal_retry_ms: 2000,
             stop_ms: 20_000,
+            threads: 0,
             memory_bytes: 2 << 30,
             cache_idle_ms: 10_000,
             roll_spacing_ms: 25,
@@ -177,7 +181,7 @@ impl Default for SegdLimits {
             part_keep_ms: 3_600_000,
             repair_bytes_per_s: 32 << 20,
             repair_parallel: 4,
-            repair_slow_sync_ms: 20,
+            repair_slow_sync_ms: 0,
             repair_timeout_ms: 5_000,
             repair_reserve_bytes: 1 << 30,
             inventory_copies: seam_wire::copies::MAX_INVENTORY_COPIES,

@@ -28,8 +28,7 @@ struct Args {
 
 /// Runs a node until a signal stops it (`Ok`) or metad refuses it permanently (`Err`). Shuts down
 /// cleanly in both cases.
-#[tokio::main]
-pub async fn main() -> anyhow::Result<()> {
+pub fn main() -> anyhow::Result<()> {
     let args = Args::parse();
     let mut config: SegdConfig = load_settings(&args.config)?;
     if args.check_config {
@@ -37,6 +36,10 @@ pub async fn main() -> anyhow::Result<()> {
         return Ok(());
     }
     config.without_journal |= args.without_journal;
+    seam_transport::service::runtime(config.limits.threads)?.block_on(serve(config))
+}
+
+async fn serve(config: SegdConfig) -> anyhow::Result<()> {
     let stop_limit = std::time::Duration::from_millis(config.limits.stop_ms);
     let (telemetry, stop) = seam_transport::service::init("segd", &config.name, stop_limit)?;
     let name = config.name.clone();

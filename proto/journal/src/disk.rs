@@ -80,6 +80,11 @@ pub trait DiskFile: Send + Sync {
     /// Writes `pieces` back to back at the byte position `offset`, extending the file if needed.
     /// The slices in `pieces` may be advanced, so the caller must not reuse them.
     fn write_all_at(&self, pieces: &mut [IoSlice<'_>], offset: u64) -> io::Result<()>;
+    /// Like [`DiskFile::write_all_at`], for whole blocks of 4 KiB that the caller syncs next. They
+    /// may bypass the page cache, so the call may wait for the disk. It makes nothing durable.
+    fn write_blocks_at(&self, pieces: &mut [IoSlice<'_>], offset: u64) -> io::Result<()> {
+        self.write_all_at(pieces, offset)
+    }
     /// Fills `buf` from `offset`; `UnexpectedEof` if the file ends before.
     fn read_exact_at(&self, buf: &mut [u8], offset: u64) -> io::Result<()>;
     /// Makes all earlier writes to this file durable.

@@ -34,7 +34,7 @@ impl JournalEngine {
     /// file if no spare is ready. The caller must keep each entry within `max_entry_bytes`. Fails
     /// if there is no room for a file.
     pub fn write(&mut self, entries: &[Entry]) -> io::Result<()> {
-        if self.writer.write(entries)? < entries.len() {
+        if self.writer.write(entries, true)? < entries.len() {
             return Err(io::ErrorKind::StorageFull.into());
         }
         Ok(())

@@ -16,7 +16,8 @@
 //! failed sync the kernel may have marked unwritten pages as clean. Lack of room for a new file is
 //! no failure: the writer waits until there is room, or until the owner releases a file.
 
-pub mod disk;
+pub mod direct;
+mod disk;
 pub mod engine;
 pub mod folder;
 pub mod format;

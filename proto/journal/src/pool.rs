@@ -291,7 +291,7 @@ impl Pool {
     fn fill(&self, filling: &mut Filling) -> io::Result<Option<JournalFile>> {
         let (file, file_bytes) = (&filling.file, self.config.file_bytes);
         let step = vec![0; FILL_STEP_BYTES.min((file_bytes - filling.filled_bytes) as usize)];
-        file.write_all_at(&mut [IoSlice::new(&step)], filling.filled_bytes)?;
+        file.write_blocks_at(&mut [IoSlice::new(&step)], filling.filled_bytes)?;
         file.sync_data()?;
         filling.filled_bytes += step.len() as u64;
         if filling.filled_bytes < file_bytes {

@@ -4,10 +4,11 @@ use std::fs::File;
 use std::io::{self, IoSlice};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use rustix::fs::FlockOperation;
 
+use crate::direct::DirectFile;
 use crate::disk::{Disk, DiskFile};
 use crate::error::OpenError;
 
@@ -47,7 +48,9 @@ impl RealDisk {
     fn open_file(&self, name: &str, create_new: bool) -> io::Result<Arc<dyn DiskFile>> {
         let mut options = File::options();
         options.read(true).write(true).create_new(create_new);
-        Ok(Arc::new(RealFile(options.open(self.path.join(name))?)))
+        let file = options.open(self.path.join(name))?;
+        let direct = OnceLock::new();
+        Ok(Arc::new(RealFile { file, direct }))
     }
 }
 
@@ -114,11 +117,15 @@ impl Disk for RealDisk {
     }
 }
 
-struct RealFile(File);
+struct RealFile {
+    file: File,
+    /// A second descriptor, opened by the first write of blocks. `None` if that has failed.
+    direct: OnceLock<Option<DirectFile>>,
+}
 
 impl DiskFile for RealFile {
     fn bytes(&self) -> io::Result<u64> {
-        Ok(self.0.metadata()?.len())
+        Ok(self.file.metadata()?.len())
     }
 
     fn write_all_at(&self, mut pieces: &mut [IoSlice<'_>], mut offset: u64) -> io::Result<()> {
@@ -126,7 +133,7 @@ impl DiskFile for RealFile {
         IoSlice::advance_slices(&mut pieces, 0);
         while !pieces.is_empty() {
             let most = pieces.len().min(MAX_PIECES_PER_WRITE);
-            match rustix::io::pwritev(&self.0, &pieces[..most], offset) {
+            match rustix::io::pwritev(&self.file, &pieces[..most], offset) {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
                 Ok(written) => {
                     IoSlice::advance_slices(&mut pieces, written);
@@ -139,18 +146,25 @@ impl DiskFile for RealFile {
         Ok(())
     }
 
+    fn write_blocks_at(&self, pieces: &mut [IoSlice<'_>], offset: u64) -> io::Result<()> {
+        match self.direct.get_or_init(|| DirectFile::reopen(&self.file)) {
+            Some(direct) if direct.write(pieces, offset)? => Ok(()),
+            _ => self.write_all_at(pieces, offset),
+        }
+    }
+
     fn read_exact_at(&self, buf: &mut [u8], offset: u64) -> io::Result<()> {
-        self.0.read_exact_at(buf, offset)
+        self.file.read_exact_at(buf, offset)
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.0.sync_data()
+        self.file.sync_data()
     }
 
     #[cfg(target_os = "linux")]
     #[allow(unsafe_code)] // Neither std nor rustix has this call.
     fn start_write_out(&self, bytes: std::ops::Range<u64>) {
-        let fd = std::os::fd::AsRawFd::as_raw_fd(&self.0);
+        let fd = std::os::fd::AsRawFd::as_raw_fd(&self.file);
         let (start, len) = (bytes.start as i64, (bytes.end - bytes.start) as i64);
         // SAFETY: the call takes no pointer, and `self` keeps the descriptor open. Without a flag
         // to wait, it leaves write errors for the next sync.

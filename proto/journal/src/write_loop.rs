@@ -87,7 +87,8 @@ impl WriteLoop {
     ) -> Result<Next, JournalError> {
         let take_entry = |append: &mut QueuedAppend| std::mem::take(&mut append.entry);
         let mut entries: Vec<_> = batch.iter_mut().map(take_entry).collect();
-        let written = self.writer.write(&entries);
+        let syncs_next = batch.iter().any(|it| it.durability == CompleteWhen::Synced);
+        let written = self.writer.write(&entries, syncs_next);
         if let Ok(count) = written
             && count < batch.len()
         {

@@ -41,6 +41,8 @@ pub(crate) struct GroupWriter {
     pub unsynced_bytes: u64,
     /// True if the last group holds entries, so that no later header records them as synced.
     needs_closing_group: bool,
+    /// When the write began that belongs to the next sync; `None` if there is none.
+    sync_began: Option<Instant>,
 }
 
 impl GroupWriter {
@@ -53,6 +55,7 @@ impl GroupWriter {
             unsynced: Vec::new(),
             unsynced_bytes: 0,
             needs_closing_group: false,
+            sync_began: None,
         }
     }
 
@@ -85,7 +88,9 @@ impl GroupWriter {
     /// to create a file if no spare is ready. After an error the writer must not be used again.
     ///
     /// Returns the number of written entries. The others need a file for which there is no room.
-    pub fn write(&mut self, mut entries: &[Entry]) -> io::Result<usize> {
+    /// With `syncs_next` the write may wait for the disk, and its time counts for that sync.
+    pub fn write(&mut self, mut entries: &[Entry], syncs_next: bool) -> io::Result<usize> {
+        self.sync_began = syncs_next.then(Instant::now);
         let total = entries.len();
         while let Some(first) = entries.first() {
             if !self.has_room(1, first.len as u64) && !self.rotate()? {
@@ -167,7 +172,10 @@ impl GroupWriter {
         let mut slices = vec![IoSlice::new(&header_bytes), IoSlice::new(&lengths)];
         slices.extend(pieces().map(|piece| IoSlice::new(piece)));
         slices.push(IoSlice::new(&ZEROES[..padding]));
-        file.write_all_at(&mut slices, active.position)?;
+        match self.sync_began {
+            Some(_) => file.write_blocks_at(&mut slices, active.position)?,
+            None => file.write_all_at(&mut slices, active.position)?,
+        }
 
         active.position += padded;
         self.next_lsn = header.end_lsn();
@@ -189,10 +197,10 @@ impl GroupWriter {
     /// Makes all written entries durable and tells the ledger, which may recycle files. Does
     /// nothing if all are synced. After an error the writer must not be used again.
     pub fn sync(&mut self) -> io::Result<()> {
+        let started = self.sync_began.take().unwrap_or_else(Instant::now);
         if self.unsynced.is_empty() {
             return Ok(());
         }
-        let started = Instant::now();
         for file in self.unsynced.drain(..) {
             file.sync_data()?;
         }

@@ -4,6 +4,7 @@
 //! endpoint each. Keep and share connections: a handshake costs a millisecond, a stream nothing.
 
 mod accept;
+mod acks;
 #[cfg_attr(feature = "in-memory", expect(dead_code))]
 mod config;
 mod connect;

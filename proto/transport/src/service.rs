@@ -16,6 +16,19 @@ static STARTED: AtomicBool = AtomicBool::new(false);
 /// A signal has arrived.
 static STOPPING: AtomicBool = AtomicBool::new(false);
 
+/// Builds a runtime with `threads` workers. With 0 it has one for each core, but only one on two
+/// cores: there, a second worker costs more in wake-ups than it adds.
+pub fn runtime(threads: usize) -> std::io::Result<tokio::runtime::Runtime> {
+    let cores = std::thread::available_parallelism()?.get();
+    let workers = match (threads, cores) {
+        (0, ..=2) => 1,
+        (0, _) => cores,
+        _ => threads,
+    };
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    builder.worker_threads(workers).enable_all().build()
+}
+
 /// Sets up logs, traces, TLS and the limit of open files for the service `program` (`segd`) whose
 /// name in the cluster is `instance` (`segd-3`). Returns the telemetry guard, and a future that
 /// completes on the first SIGTERM or SIGINT from now on.

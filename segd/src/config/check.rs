@@ -62,6 +62,7 @@ fn check_limits(limits: &SegdLimits, mistakes: &mut Mistakes) {
         limits.repair_bytes_per_s,
         1024..=u64::MAX,
     );
+    mistakes.within("limits.threads", limits.threads, 0..=1024);
     mistakes.within("limits.repair_parallel", limits.repair_parallel, 1..=256);
     mistakes.positive("limits.repair_timeout_ms", limits.repair_timeout_ms);
     mistakes.within(

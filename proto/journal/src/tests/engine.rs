@@ -45,7 +45,7 @@ pub fn reopen(disk: &SimDisk) -> (JournalEngine, OpenReport, Replayed) {
 impl JournalEngine {
     /// Makes `entries` durable. Panics on an error.
     pub fn write_and_sync(&mut self, entries: &[Entry]) {
-        self.writer.write(entries).unwrap();
+        self.writer.write(entries, true).unwrap();
         self.writer.sync().unwrap();
     }
 }

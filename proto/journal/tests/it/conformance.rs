@@ -55,6 +55,16 @@ fn a_disk_keeps_its_contract() {
         file.read_exact_at(&mut read, 0).unwrap();
         assert_eq!(read, many.concat());
 
+        // Blocks replace cached bytes for every handle, also where they cannot bypass the cache.
+        for offset in [4096, 100] {
+            let pieces: [&[u8]; 2] = [&[1; 5], &read[..8187]];
+            file.write_blocks_at(&mut pieces.map(IoSlice::new), offset)
+                .unwrap();
+            let mut blocks = vec![0; 8192];
+            other.read_exact_at(&mut blocks, offset).unwrap();
+            assert_eq!(blocks, pieces.concat());
+        }
+
         file.sync_data().unwrap();
         disk.sync_dir().unwrap();
         assert_eq!(disk.list().unwrap(), ["one"]);

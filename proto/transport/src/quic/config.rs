@@ -168,6 +168,7 @@ impl QuicConfig {
             discovery
         });
         transport.mtu_discovery_config(discovery);
+        super::acks::configure(&mut transport);
         Ok(Arc::new(transport))
     }
 
