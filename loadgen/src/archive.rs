@@ -1,4 +1,4 @@
-//! A topic of old records for repairs to work on. A record's content follows from its offset, so
+//! A topic of old records for repairs and reads. A record's content follows from its offset, so
 //! any amount can be read back and compared without keeping it in memory.
 
 use crate::record::RecordMaker;
@@ -15,6 +15,7 @@ const WINDOW: usize = 1024;
 /// The time limit for one ack or one delivery.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
+#[derive(Clone)]
 pub struct Archive<T> {
     /// The cluster that has the topic.
     target: T,
@@ -52,6 +53,15 @@ impl<T: Target> Archive<T> {
             self.records += 1;
         }
         Ok(())
+    }
+
+    /// Reads all records through `target` without comparing them. Returns their size in bytes.
+    pub async fn read(&self, target: &T) -> Result<u64> {
+        let mut consumer = target.consumer(&self.topic, 0, false).await?;
+        for _ in 0..self.records {
+            consumer.next().await?.context("the archive ends early")?;
+        }
+        Ok(self.records * RECORD_BYTES)
     }
 
     /// Reads the topic, and claims that every acked record is there, unchanged and in its place.

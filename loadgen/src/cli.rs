@@ -1,7 +1,8 @@
 //! The command line, and the arguments that several commands share. Each command's own arguments
 //! are in its module. The doc comments of the arguments are the help texts.
 
-use crate::commands::{bench, repair, replay, roll, soak, verify};
+use crate::commands::{bench, compare, ranges, reads, repair, replay, roll, soak, verify};
+use crate::drive::topic::OpenLoop;
 use crate::{clock::RunClock, cluster::ProducerArgs, report::contract::RunConfig};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Parser};
@@ -28,6 +29,12 @@ pub enum Cli {
     Bench(bench::BenchArgs),
     /// Measure how long the repair of a lost disk takes, and how much writers notice it.
     Repair(repair::RepairArgs),
+    /// Measure what many tails cost, how fast old records are read, and whether writers notice.
+    Reads(reads::ReadsArgs),
+    /// Measure what the same load costs on few ranges and on many, and what idle ranges cost.
+    Ranges(ranges::RangesArgs),
+    /// Put the same load on Seamlog and on NATS, Redis or Kafka.
+    Compare(compare::CompareArgs),
     /// Write a file to a topic, read it back, and compare it byte for byte.
     Replay(replay::ReplayArgs),
     /// Check that every acked record is kept, once and in order, optionally under faults.
@@ -121,7 +128,33 @@ impl TopicArgs {
     }
 }
 
-/// The shape of the load of `roll`, `bench` and `repair`.
+/// How `repair`, `reads`, `ranges` and `compare` alternate the things that they compare.
+#[derive(Args)]
+pub struct PairArgs {
+    /// How many times each of the compared loads has its turn.
+    #[arg(long, value_name = "N", default_value_t = 5)]
+    pub pairs: u32,
+    /// The measured length of each turn.
+    #[arg(long, value_name = "S", default_value_t = 10.0)]
+    duration_s: f64,
+    /// Records a second in each turn.
+    #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u64).range(1..))]
+    pub rate: u64,
+}
+
+impl PairArgs {
+    /// Returns the load of one turn, which is measured after `settle_us`.
+    pub fn turn(&self, load: &LoadArgs, settle_us: u64) -> OpenLoop {
+        OpenLoop {
+            rate_per_s: self.rate,
+            poisson_seed: load.poisson.then_some(load.seed),
+            duration_us: settle_us + (self.duration_s.max(0.1) * 1e6) as u64,
+            settle_us,
+        }
+    }
+}
+
+/// The shape of the load of the commands that measure.
 #[derive(Args)]
 pub struct LoadArgs {
     /// The size of a record's value; smaller sizes are raised to 32 bytes.

@@ -24,4 +24,12 @@ impl RunClock {
     pub fn at(&self, us: u64) -> Instant {
         self.start + Duration::from_micros(us)
     }
+
+    /// Blocks the thread until the clock reads `due_us`. It sleeps and does not spin, because the
+    /// cluster may share these cores.
+    pub fn block_until(&self, due_us: u64) {
+        while let wait_us @ 1.. = due_us.saturating_sub(self.now_us()) {
+            std::thread::sleep(std::time::Duration::from_micros(wait_us));
+        }
+    }
 }

@@ -168,13 +168,16 @@ impl TargetProducer for seamlog::Producer {
     type Ack = Map<seamlog::SendHandle, fn(Result<Ack, SendError>) -> AppendResult>;
 
     fn submit(&self, value: Bytes) -> Self::Ack {
-        seamlog::Producer::submit(self, seamlog::Record::new(value)).map(|result| {
-            result.map(|ack| ack.offset.0).map_err(|error| AppendError {
-                certainty: error.certainty,
-                detail: error.to_string(),
-            })
-        })
+        seamlog::Producer::submit(self, seamlog::Record::new(value)).map(append_result)
     }
+}
+
+/// Converts the SDK's outcome of an append.
+pub fn append_result(result: Result<Ack, SendError>) -> AppendResult {
+    result.map(|ack| ack.offset.0).map_err(|error| AppendError {
+        certainty: error.certainty,
+        detail: error.to_string(),
+    })
 }
 
 impl TargetConsumer for seamlog::Consumer {

@@ -50,6 +50,7 @@ pub fn survey(dir: &Path, allow_memory: bool) -> Result<Environment, Environment
     let sync = probe_sync(&dir_found).map_err(fail)?;
     let read = |path| fs::read_to_string(path).unwrap_or_default();
     Ok(Environment {
+        data_dir: dir_found,
         file_system,
         fdatasync_p50_us: sync.p50_us,
         fdatasync_p99_us: sync.p99_us,

@@ -5,6 +5,7 @@
 //! [`report`] and [`html`] present the results.
 
 pub mod archive;
+pub mod bare;
 pub mod cli;
 pub mod clock;
 pub mod cluster;
@@ -14,6 +15,7 @@ pub mod environment;
 pub mod errors;
 pub mod html;
 pub mod measure;
+pub mod peers;
 pub mod program;
 pub mod progress;
 pub mod record;

@@ -2,9 +2,9 @@
 //! cleans up, and writes the report.
 
 use crate::cli::{Cli, ClusterArgs};
-use crate::commands::{CommandError, bench, repair, replay, roll, soak};
+use crate::commands::{CommandError, bench, compare, ranges, reads, repair, replay, roll, soak};
 use crate::report::contract::{Environment, RunReport};
-use crate::report::{self, roll_table, verify_table};
+use crate::report::{self, ratio, roll_table, verify_table};
 use crate::verify::{self, FaultTarget, faults::open_lab};
 use crate::{cluster::ClusterTarget, environment, html, target::TargetError};
 use anyhow::{Context, Result, anyhow};
@@ -112,12 +112,39 @@ async fn dispatch(cli: Cli) -> Result<u8> {
         }
         Cli::Repair(args) => {
             let (cluster, machine) = Connection::open(&args.cluster).await?;
-            let lab = open_lab(cluster.dir.as_deref(), &[])?;
-            let work = repair::run(&cluster.target, args, lab, machine);
+            let work = repair::run(&cluster.target, args, cluster.lab()?, machine);
             (
                 &args.cluster,
                 cluster.run(work, report::repair::render).await?,
             )
+        }
+        Cli::Reads(args) => {
+            let (cluster, machine) = Connection::open(&args.cluster).await?;
+            let work = reads::run(&cluster.target, args, cluster.lab()?, machine);
+            (&args.cluster, cluster.run(work, ratio::render).await?)
+        }
+        Cli::Ranges(args) => {
+            let (cluster, machine) = Connection::open(&args.cluster).await?;
+            let work = ranges::run(&cluster.target, args, cluster.lab()?, machine);
+            (&args.cluster, cluster.run(work, ratio::render).await?)
+        }
+        Cli::Compare(args) => {
+            ensure_writable(&args.svg)?;
+            let (cluster, machine) = Connection::open(&args.cluster).await?;
+            let mut deletions = Vec::new();
+            let work = compare::run(&cluster.target, args, &mut deletions, machine);
+            let report = cluster.run(work, report::compare::render).await;
+            for (stream, deletion) in deletions {
+                if let Err(error) = deletion.await {
+                    eprintln!("loadgen: {error:#}; delete the stream {stream} by hand");
+                }
+            }
+            let report = report?;
+            if let Some(path) = &args.svg {
+                write(path, &html::comparison(&report))?;
+                println!("Picture: {}", path.display());
+            }
+            (&args.cluster, report)
         }
         Cli::Replay(args) => {
             let (mut cluster, machine) = Connection::open(&args.cluster).await?;
@@ -200,6 +227,12 @@ impl Connection {
             json: args.json.clone(),
         };
         Ok((connection, machine))
+    }
+
+    /// Returns the local cluster, and fails if the client's cluster is another kind.
+    fn lab(&self) -> Result<lab::Lab> {
+        let remedy = "this command needs a local cluster, started with `seam dev up`";
+        open_lab(Some(self.dir.as_deref().context(remedy)?), &[])
     }
 
     /// Runs `work` until it ends or a signal arrives, and then deletes the topics that need not be

@@ -49,7 +49,7 @@ pub enum RecordError {
 }
 
 /// Makes record values of one size, at the cost of one copy and one checksum each.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct RecordMaker {
     /// Random bytes from which the filler is copied, so that records do not compress.
     pool: Vec<u8>,

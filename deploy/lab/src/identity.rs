@@ -83,6 +83,13 @@ impl UniqueProcess {
         }
     }
 
+    /// Returns the processor time that all its threads have used, in steps of 10 ms.
+    pub fn processor_time(&self) -> Option<Duration> {
+        let text = fs::read_to_string(format!("/proc/{}/stat", self.pid())).ok()?;
+        let ticks = |number| stat_field(&text, number)?.parse::<u64>().ok();
+        Some(Duration::from_millis((ticks(14)? + ticks(15)?) * 10))
+    }
+
     /// Blocks until the process is in `state`. Returns `false` on timeout.
     pub fn wait_for(&self, state: ProcessState, timeout: Duration) -> bool {
         wait_until(timeout, || self.state() == state)
@@ -93,11 +100,15 @@ fn read_stat(pid: Pid) -> Option<(ProcessState, u64)> {
     parse_stat(&fs::read_to_string(format!("/proc/{}/stat", pid.as_raw_pid())).ok()?)
 }
 
+/// Returns a field of `/proc/PID/stat`, from number 3 on.
+fn stat_field(text: &str, number: usize) -> Option<&str> {
+    // Field 2, the program's name in parentheses, may itself contain spaces and parentheses.
+    text.rsplit_once(')')?.1.split_whitespace().nth(number - 3)
+}
+
 /// Returns the state and the start time in ticks from the text of `/proc/PID/stat`.
 fn parse_stat(text: &str) -> Option<(ProcessState, u64)> {
-    // Field 2, the program's name in parentheses, may itself contain spaces and parentheses.
-    let after_name = text.rsplit_once(')')?.1;
-    let field = |number: usize| after_name.split_whitespace().nth(number - 3);
+    let field = |number| stat_field(text, number);
     let threads: u32 = field(20)?.parse().ok()?;
     let state = match field(3)? {
         // The main thread has exited, but a thread in a sync still holds sockets and file locks.

@@ -132,6 +132,16 @@ impl Lab {
         );
         Ok(found)
     }
+
+    /// Returns the processor time that the selected processes have used since they started. Fails
+    /// if one of them does not run.
+    pub fn processor_time(&self, pattern: &str) -> Result<Duration> {
+        let time = |process: Process| {
+            let time = process.live()?.and_then(|live| live.processor_time());
+            time.with_context(|| format!("{} does not run", process.name))
+        };
+        self.select(pattern)?.into_iter().map(time).sum()
+    }
 }
 
 impl Process {

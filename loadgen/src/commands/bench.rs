@@ -2,13 +2,15 @@
 //! loop.
 
 use super::{CommandError, micros, topic_prefix};
+use crate::bare;
 use crate::cli::{ClusterArgs, LoadArgs, TopicArgs};
 use crate::drive::topic::{LoadedTopic, OpenLoop};
-use crate::measure::{latency::Summary, sample::Side};
+use crate::measure::{latency::Summary, sample::Block, sample::Side};
 use crate::report::claim::{self, JudgedClaim};
 use crate::report::contract::{Bench, Environment, RunReport};
 use crate::{clock::RunClock, progress, report::text::duration, rolls::RollLog, target::Target};
 use seam_wire::units::parse_bytes;
+use tokio::task::spawn_blocking;
 
 /// The open loop's default rate, as a share of the closed loop's throughput. It leaves processor
 /// time for a generator that shares its cores with the cluster.
@@ -18,18 +20,22 @@ const AFTER_HELP: &str = "\
 A closed loop measures the throughput. Then an open loop at a fixed rate measures the latency.
 Every acked record is read back and compared.
 
+With --bare-s, a bare program then makes the same syncs at the same rate. The open loop's p99.9 may
+be ten times its median, or twice the bare program's p99.9.
+
 Examples:
   loadgen bench
   loadgen bench --json bench.json --window 64 --record-bytes 1024 --duration-s 20
-  loadgen bench --json bench.json --rate 1000 --poisson --segment-bytes 16MiB";
+  loadgen bench --json bench.json --rate 1000 --poisson --segment-bytes 16MiB
+  loadgen bench --window 0 --rate 1000 --duration-s 600 --bare-s 600";
 
 #[derive(clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub struct BenchArgs {
     #[command(flatten)]
     pub cluster: ClusterArgs,
-    /// Appends in flight in the closed loop, over all producers.
-    #[arg(long, default_value_t = 256)]
+    /// Appends in flight in the closed loop, over all producers. 0 skips that loop.
+    #[arg(long, default_value_t = 256, requires_if("0", "rate"))]
     window: u32,
     /// The measured length of each loop.
     #[arg(long, value_name = "S", default_value_t = 10.0)]
@@ -37,6 +43,9 @@ pub struct BenchArgs {
     /// Records a second in the open loop [default: a quarter of the closed loop's throughput].
     #[arg(long)]
     rate: Option<u64>,
+    /// How long the bare program runs after the open loop [default: it does not run].
+    #[arg(long, value_name = "S")]
+    bare_s: Option<f64>,
     /// The size at which a segment rolls.
     #[arg(long, value_name = "SIZE", value_parser = parse_bytes, default_value = "64MiB")]
     segment_bytes: u64,
@@ -62,12 +71,13 @@ pub async fn run(
     let measured_us = micros(args.duration_s.max(0.1));
     let duration_us = args.settle_us + measured_us;
 
-    let activity = format!("closed loop, {} in flight", args.window);
-    progress::announce(&activity, Some(2 * duration_us));
-    let closed = topic.closed_loop(args.window as usize, duration_us).await;
-    let measured = closed.span.start_us + args.settle_us..closed.span.end_us;
-    let ack_times = closed.appends.iter().map(|sample| sample.done_us);
-    let acked = ack_times.filter(|us| measured.contains(us)).count() as u64;
+    let mut closed = Block::default();
+    if args.window > 0 {
+        let activity = format!("closed loop, {} in flight", args.window);
+        progress::announce(&activity, Some(2 * duration_us));
+        closed = topic.closed_loop(args.window as usize, duration_us).await;
+    }
+    let acked = closed.acks_after(args.settle_us);
 
     let default_rate = acked as f64 / (measured_us as f64 / 1e6) * OPEN_LOOP_SHARE;
     let rate_per_s = args.rate.unwrap_or(default_rate as u64).max(1);
@@ -95,7 +105,18 @@ pub async fn run(
         JudgedClaim::verified("verified", integrity, topic.errors.count),
         JudgedClaim::generator_on_time(&report.environment, args.load.allow_late),
     ];
+    let mut bare_syncs = None;
+    if let Some(bare_us) = args.bare_s.map(micros) {
+        progress::announce("the same syncs by a bare program", Some(bare_us));
+        let (dir, load) = (report.environment.data_dir.clone(), report.config.clone());
+        let timed = move || bare::syncs(&dir, &load, bare_us).map_err(CommandError::file(&dir));
+        let bare = spawn_blocking(timed).await.expect("it does not panic")?;
+        report.claims.push(no_stalls(append.summary(), bare));
+        bare_syncs = Some(bare);
+    }
     report.bench = Some(Bench {
+        machine_pauses: topic.pauses,
+        bare_syncs,
         window: args.window,
         closed_loop: closed.latencies(Side::Append).summary(),
         open_loop_rate_per_s: rate_per_s,
@@ -111,6 +132,14 @@ pub async fn run(
     Ok(report)
 }
 
+/// Claims that the p99.9 of `ours` is at most ten times its median, or twice that of `bare`.
+fn no_stalls(ours: Summary, bare: Summary) -> JudgedClaim {
+    let limit_us = (10 * ours.p50_us).max(2 * bare.p999_us);
+    let [found, limit] = [ours.p999_us, limit_us].map(duration);
+    let evidence = format!("the p99.9 is {found} (limit {limit})");
+    JudgedClaim::new("no_stalls_of_our_own", ours.p999_us <= limit_us, evidence)
+}
+
 /// Formats a `bench` report for the terminal. Returns an empty text for any other report.
 pub fn render(report: &RunReport) -> String {
     let Some(bench) = &report.bench else {
@@ -120,14 +149,21 @@ pub fn render(report: &RunReport) -> String {
         format!("  {name:<28}{p50:>12}{p99:>12}{p999:>12}{max:>12}\n")
     };
     let cells = |of: Summary| [of.p50_us, of.p99_us, of.p999_us, of.max_us].map(duration);
-    let mut out = format!(
-        "Closed loop, {} in flight: {:.0} records/s, {:.2} MiB/s\n",
-        bench.window, report.throughput.records_per_s, report.throughput.mib_per_s
-    );
-    out += &row("", ["p50", "p99", "p99.9", "max"].map(String::from));
-    out += &row("append (closed loop)", cells(bench.closed_loop));
+    let mut out = row("", ["p50", "p99", "p99.9", "max"].map(String::from));
+    if bench.window > 0 {
+        out += &format!(
+            "Closed loop, {} in flight: {:.0} records/s, {:.2} MiB/s\n",
+            bench.window, report.throughput.records_per_s, report.throughput.mib_per_s
+        );
+        out += &row("append (closed loop)", cells(bench.closed_loop));
+    }
     out += &format!("Open loop, {} records/s\n", bench.open_loop_rate_per_s);
     out += &row("append, from due to ack", cells(bench.append));
     out += &row("tail, from due to delivery", cells(bench.tail));
+    out += "The machine by itself\n";
+    out += &row("a timer's delay, meanwhile", cells(bench.machine_pauses));
+    if let Some(bare) = bench.bare_syncs {
+        out += &row("bare syncs, afterwards", cells(bare));
+    }
     out + &claim::render(&report.claims)
 }

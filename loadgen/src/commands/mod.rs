@@ -1,6 +1,9 @@
 //! The subcommands of `loadgen`. Each has its arguments, and a function that runs it.
 
 pub mod bench;
+pub mod compare;
+pub mod ranges;
+pub mod reads;
 pub mod repair;
 pub mod replay;
 pub mod roll;

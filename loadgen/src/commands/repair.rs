@@ -2,9 +2,9 @@
 //! that slows its writers down. A block is a period of load at a fixed rate. A pair is one block
 //! without a repair and one during a repair.
 
-use super::{micros, topic_prefix};
-use crate::cli::{ClusterArgs, LoadArgs, TopicArgs};
-use crate::drive::topic::{LoadedTopic, OpenLoop};
+use super::topic_prefix;
+use crate::cli::{ClusterArgs, LoadArgs, PairArgs, TopicArgs};
+use crate::drive::topic::LoadedTopic;
 use crate::measure::{latency::Summary, sample::Side};
 use crate::report::claim::JudgedClaim;
 use crate::report::contract::{Environment, RunReport};
@@ -43,15 +43,8 @@ pub struct RepairArgs {
     /// How much the lost disk holds. Its repair must last longer than one block.
     #[arg(long, value_name = "SIZE", value_parser = parse_bytes, default_value = "640MiB")]
     disk_bytes: u64,
-    /// How many pairs of blocks to measure.
-    #[arg(long, value_name = "N", default_value_t = 5)]
-    pairs: u32,
-    /// The measured length of each block.
-    #[arg(long, value_name = "S", default_value_t = 10.0)]
-    duration_s: f64,
-    /// Records a second in each block.
-    #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u64).range(1..))]
-    rate: u64,
+    #[command(flatten)]
+    turns: PairArgs,
     /// The size at which a segment rolls.
     #[arg(long, value_name = "SIZE", value_parser = parse_bytes, default_value = "64MiB")]
     segment_bytes: u64,
@@ -99,24 +92,19 @@ pub async fn run(
     let mut block = async || {
         // A new head has all its replicas, so the two blocks differ only in the repair.
         victim.admin.roll_topic(&name, None).await?;
-        let block = topic.open_loop(OpenLoop {
-            rate_per_s: args.rate,
-            poisson_seed: args.load.poisson.then_some(args.load.seed),
-            duration_us: SETTLE_US + micros(args.duration_s.max(0.1)),
-            settle_us: SETTLE_US,
-        });
+        let block = topic.open_loop(args.turns.turn(&args.load, SETTLE_US));
         Ok(block.await.latencies(Side::Append).summary())
     };
-    for pair in 1..=args.pairs {
-        progress::announce(&format!("pair {pair} of {}", args.pairs), None);
+    for pair in 1..=args.turns.pairs {
+        progress::announce(&format!("pair {pair} of {}", args.turns.pairs), None);
         figures.pairs.push(victim.measure_pair(&mut block).await?);
     }
 
     progress::announce("reading everything back", None);
-    let load = args.load.describe(args.rate, clock);
+    let load = args.load.describe(args.turns.rate, clock);
     let mut report = RunReport::new("repair", &config, load, machine);
     report.claims = figures.claims();
-    if args.pairs > 0 {
+    if args.turns.pairs > 0 {
         topic.report_generator(&mut report.environment);
         let on_time = JudgedClaim::generator_on_time(&report.environment, args.load.allow_late);
         let busy = || (!on_time.holds).then(|| "the load was late".to_owned());

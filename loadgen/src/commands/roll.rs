@@ -29,7 +29,7 @@ struct ModeTopic<'a, T: Target> {
     mode: Mode,
     /// The topic's name.
     name: String,
-    topic: LoadedTopic<T>,
+    topic: LoadedTopic<T::Producer>,
     /// The rolls of all round trips so far.
     rolls: RollLog,
     /// What was recorded at the current round trip.

@@ -5,7 +5,7 @@
 
 use crate::drive::acks::{Observations, completion};
 use crate::record::{RecordHeader, RecordMaker};
-use crate::{clock::RunClock, measure::lateness::Lateness, target::TargetProducer};
+use crate::{clock::RunClock, target::TargetProducer};
 use bytes::Bytes;
 use futures::{StreamExt, stream::FuturesUnordered};
 use std::time::Duration;
@@ -39,25 +39,22 @@ impl<P: TargetProducer> Generator<P> {
 
     /// Submits a record at each time of `schedule_us` and sends its pending ack to `collector`.
     /// Blocks the calling thread until the schedule ends or the collector is dropped. Overdue
-    /// records are submitted at once, not skipped; the result says how late they were.
+    /// records are submitted at once, not skipped; the result says how late each was, in us.
     pub fn open_loop(
         &mut self,
         schedule_us: impl Iterator<Item = u64>,
         collector: UnboundedSender<(RecordHeader, P::Ack)>,
-    ) -> Lateness {
-        let (clock, mut lateness) = (self.clock, Lateness::default());
+    ) -> Vec<u64> {
+        let (clock, mut delays_us) = (self.clock, Vec::new());
         for due_us in schedule_us {
-            // Sleep instead of spinning, because the cluster may share these cores.
-            while let wait_us @ 1.. = due_us.saturating_sub(clock.now_us()) {
-                std::thread::sleep(Duration::from_micros(wait_us));
-            }
+            clock.block_until(due_us);
             let (record, value, producer) = self.next_record(due_us);
-            lateness.record(due_us, clock.now_us());
+            delays_us.push(clock.now_us().saturating_sub(due_us));
             if collector.send((record, producer.submit(value))).is_err() {
                 break;
             }
         }
-        lateness
+        delays_us
     }
 
     /// Keeps `window` appends in flight until the clock reads `end_us`, then waits for the rest. If

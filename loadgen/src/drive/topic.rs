@@ -5,8 +5,9 @@ use crate::drive::acks::{self, Observations};
 use crate::drive::priority::{self, Priority};
 use crate::drive::{generator::Generator, tails::TailRecorder};
 use crate::measure::integrity::{Integrity, SeenRecord};
+use crate::measure::latency::Summary;
 use crate::measure::{lateness::Lateness, sample::Block, schedule::due_times, window::Window};
-use crate::target::{Target, TargetError};
+use crate::target::{Target, TargetConsumer, TargetError, TargetProducer};
 use crate::{cli::LoadArgs, report::contract::Environment};
 use crate::{clock::RunClock, errors::ErrorLog, record::RecordMaker};
 use std::{sync::Arc, time::Duration};
@@ -18,6 +19,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const START_DELAY_US: u64 = 50_000;
 
 /// The open-loop load of one block.
+#[derive(Clone, Copy)]
 pub struct OpenLoop {
     /// Records a second, over all producers.
     pub rate_per_s: u64,
@@ -30,16 +32,18 @@ pub struct OpenLoop {
 }
 
 /// One topic under load.
-pub struct LoadedTopic<T: Target> {
+pub struct LoadedTopic<P> {
     clock: RunClock,
     /// Shared with the thread that runs an open loop.
-    generator: Arc<Mutex<Generator<T::Producer>>>,
+    generator: Arc<Mutex<Generator<P>>>,
     /// One for each consumer.
     tails: Vec<TailRecorder>,
     /// The acked records of all blocks.
     pub acked: Vec<SeenRecord>,
     /// The generator's lateness over all open loops.
     lateness: Lateness,
+    /// How late the generator's thread woke in the latest open loop: the machine's own pauses.
+    pub pauses: Summary,
     /// The priority of the generator's thread in the latest open loop.
     priority: Priority,
     /// The offset after the highest one acked; 0 at first. Updated at the end of each block.
@@ -48,34 +52,32 @@ pub struct LoadedTopic<T: Target> {
     pub errors: ErrorLog,
 }
 
-impl<T: Target> LoadedTopic<T> {
+impl<P: TargetProducer> LoadedTopic<P> {
     /// Opens producers and consumers, at least one of each, on the existing empty topic `name`.
     pub async fn open(
-        target: &T,
+        target: &impl Target<Producer = P>,
         name: &str,
         clock: RunClock,
         load: &LoadArgs,
     ) -> Result<Self, TargetError> {
-        let (mut producers, mut tails) = (Vec::new(), Vec::new());
+        let mut producers = Vec::new();
         for _ in 0..load.producers.max(1) {
             producers.push(target.producer(name, None).await?);
         }
+        let mut topic = LoadedTopic::without_consumers(producers, clock, load);
         for _ in 0..load.consumers.max(1) {
-            let consumer = target.consumer(name, 0, true).await?;
-            tails.push(TailRecorder::start(clock, consumer));
+            topic.add_consumer(target.consumer(name, 0, true).await?);
         }
-        Ok(LoadedTopic {
-            tails,
-            ..LoadedTopic::without_consumers(producers, clock, load)
-        })
+        Ok(topic)
+    }
+
+    /// Adds a consumer that reads the topic from offset 0.
+    pub fn add_consumer(&mut self, consumer: impl TargetConsumer) {
+        self.tails.push(TailRecorder::start(self.clock, consumer));
     }
 
     /// Shares the load among `producers`, at least one, which may write to different topics.
-    pub fn without_consumers(
-        producers: Vec<T::Producer>,
-        clock: RunClock,
-        load: &LoadArgs,
-    ) -> Self {
+    pub fn without_consumers(producers: Vec<P>, clock: RunClock, load: &LoadArgs) -> Self {
         LoadedTopic {
             clock,
             generator: Arc::new(Mutex::new(Generator {
@@ -87,6 +89,7 @@ impl<T: Target> LoadedTopic<T> {
             tails: Vec::new(),
             acked: Vec::new(),
             lateness: Lateness::default(),
+            pauses: Summary::default(),
             priority: Priority::default(),
             end: 0,
             errors: ErrorLog::default(),
@@ -111,8 +114,9 @@ impl<T: Target> LoadedTopic<T> {
         let timeout = TIMEOUT.max(Duration::from_micros(load.duration_us));
         let acks = acks::collect(self.clock, submitted, timeout).await;
         match thread.map(std::thread::JoinHandle::join) {
-            Ok(Ok((priority, lateness))) => {
-                self.lateness.add(&lateness);
+            Ok(Ok((priority, delays_us))) => {
+                delays_us.iter().for_each(|us| self.lateness.record(0, *us));
+                self.pauses = Summary::exact(delays_us);
                 self.priority = priority;
             }
             Ok(Err(_)) => self.errors.add("the generator panicked".to_owned()),

@@ -74,6 +74,13 @@ impl Block {
         samples.filter(|sample| self.span.contains(sample.due_us))
     }
 
+    /// Counts the acks that arrived within `span`, leaving out its first `settle_us`.
+    pub fn acks_after(&self, settle_us: u64) -> u64 {
+        let measured = self.span.start_us + settle_us..self.span.end_us;
+        let ack_times = self.appends.iter().map(|sample| sample.done_us);
+        ack_times.filter(|us| measured.contains(us)).count() as u64
+    }
+
     /// Returns the latencies of the [`measured`](Self::measured) samples.
     pub fn latencies(&self, side: Side) -> Latencies {
         self.measured(side).map(Sample::latency_us).collect()

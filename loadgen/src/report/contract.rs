@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 pub struct RunReport {
     /// The version of the format. It rises when the meaning of a key changes.
     pub schema: u32,
-    /// `roll`, `bench`, `repair`, `replay` or `verify`. `soak` reports its last round as `verify`.
+    /// The name of the command. `soak` reports its last round as `verify`.
     pub command: String,
     pub config: RunConfig,
     pub environment: Environment,
@@ -29,6 +29,12 @@ pub struct RunReport {
     pub bench: Option<Bench>,
     #[serde(skip_serializing_if = "Option::is_none", skip_deserializing)]
     pub repair: Option<RepairFigures>,
+    /// The paired measurements of `reads` and `ranges`.
+    #[serde(skip_serializing_if = "Vec::is_empty", skip_deserializing)]
+    pub ratios: Vec<super::ratio::PairedRatio>,
+    /// The systems of `compare`, Seamlog first.
+    #[serde(skip_serializing_if = "Vec::is_empty", skip_deserializing)]
+    pub systems: Vec<super::compare::SystemFigures>,
     /// Set by `roll --topics`, which leaves `runs` empty.
     #[serde(skip_serializing_if = "Option::is_none", skip_deserializing)]
     pub crowd: Option<super::crowd::CrowdFigures>,
@@ -112,6 +118,9 @@ pub struct RunConfig {
 /// The machine and the conditions of the run.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Environment {
+    /// The directory in which the run times syncs. Reports leave it out.
+    #[serde(skip)]
+    pub data_dir: std::path::PathBuf,
     /// The type of the data directory's file system, such as `ext4`.
     pub file_system: String,
     /// The time to write and sync 4 KiB in the data directory, measured before the run.
@@ -157,6 +166,11 @@ pub struct Bench {
     pub append: Summary,
     /// Latency from due time to delivery in the open loop.
     pub tail: Summary,
+    /// How late the generator's timer fired in the open loop. Its thread has a raised priority, so
+    /// this shows when the machine itself stood still.
+    pub machine_pauses: Summary,
+    /// The latency of a bare program that makes the same syncs; `None` without `--bare-s`.
+    pub bare_syncs: Option<Summary>,
     /// The open loop's percentile curves: (share of records that were slower, latency in us).
     pub append_curve: Vec<(f64, u64)>,
     pub tail_curve: Vec<(f64, u64)>,

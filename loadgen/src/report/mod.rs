@@ -1,8 +1,10 @@
 //! The result of a run: the JSON report, the claims judged on it, and the printed tables.
 
 pub mod claim;
+pub mod compare;
 pub mod contract;
 pub mod crowd;
+pub mod ratio;
 pub mod repair;
 pub mod roll;
 pub mod roll_claims;

@@ -3,6 +3,7 @@
 
 use crate::measure::latency::Summary;
 use crate::report::claim::{self, JudgedClaim};
+use crate::report::ratio::{Bound, PairedRatio};
 use crate::report::{contract::RunReport, text::duration};
 use seam_wire::units::bytes_rough;
 use serde::Serialize;
@@ -49,16 +50,14 @@ impl RepairFigures {
     }
 
     /// Claims that the median of the pairs' ratios is at most `limit`.
-    fn claim(&self, name: &str, limit: f64, us: fn(Summary) -> u64) -> Option<JudgedClaim> {
-        let ratio = |of: &RepairPair| us(of.with_repair) as f64 / us(of.without_repair) as f64;
-        let mut ratios = Vec::from_iter(self.pairs.iter().map(ratio));
-        ratios.sort_by(f64::total_cmp);
-        let median = *ratios.get(ratios.len() / 2)?;
-        let evidence = format!("{median:.2} times that without (limit {limit}), of {ratios:.2?}");
+    fn claim(&self, name: &'static str, limit: f64, us: fn(Summary) -> u64) -> Option<JudgedClaim> {
+        let mut ratio = PairedRatio::new(name, "", Bound::AtMost(limit));
+        let pair = |of: &RepairPair| (us(of.with_repair) as f64, us(of.without_repair) as f64);
+        ratio.pairs.extend(self.pairs.iter().map(pair));
         let is_covered = |pair: &RepairPair| pair.repair_lasted && pair.filled_bytes > 0;
         let blind = "a repair did not run for its whole block: raise --disk-bytes".to_owned();
         let blind = (!self.pairs.iter().all(is_covered)).then_some(blind);
-        Some(JudgedClaim::new(name, median <= limit, evidence).unless_blind(blind))
+        Some(ratio.claim()?.unless_blind(blind))
     }
 }
 

@@ -24,7 +24,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// Topics with one producer each. A producer's number is its topic's index in `names`.
 struct Crowd<T: Target> {
     names: Vec<String>,
-    load: LoadedTopic<T>,
+    load: LoadedTopic<T::Producer>,
 }
 
 impl<T: Target> Crowd<T> {

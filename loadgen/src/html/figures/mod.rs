@@ -2,6 +2,7 @@
 //! returns one `<svg>` element. Lengths and positions are in SVG user units.
 
 pub mod close_up;
+pub mod compare;
 pub mod growth;
 pub mod percentiles;
 pub mod silence;
@@ -75,6 +76,14 @@ impl Plot {
             svg.vertical("axis", self.x(tick), y, y + 4.0);
             svg.text("tick middle", at(self.x(tick), y + 17.0), &label(tick));
         }
+    }
+
+    /// Draws an x axis whose values are shares of slower records, from 1 down to `rarest`.
+    fn percentile_axis(&self, svg: &mut Svg, rarest: f64) {
+        const TICKS: [f64; 5] = [1.0, 0.1, 0.01, 0.001, 0.0001];
+        let ticks = &TICKS[..TICKS.partition_point(|share| *share >= rarest * 0.99)];
+        self.rules(svg, "grid", ticks);
+        self.x_axis(svg, ticks, |share| format!("{} %", 100.0 - share * 100.0));
     }
 
     /// Writes a title above the plot. `colour` is the CSS class of a mode, or empty.

@@ -11,8 +11,6 @@ const LEFT_MARGIN: f64 = 64.0;
 const COLUMN_GAP: f64 = 44.0;
 const ROW_HEIGHT: f64 = 246.0;
 const PLOT_HEIGHT: f64 = 176.0;
-/// The ticks of the x axis, as shares of records that were slower.
-const TICKS: [f64; 5] = [1.0, 0.1, 0.01, 0.001, 0.0001];
 
 pub fn draw(runs: &[Run]) -> String {
     let mut svg = Svg::new(2.0 * ROW_HEIGHT + 4.0, "Latency percentiles in three modes");
@@ -28,16 +26,12 @@ pub fn draw(runs: &[Run]) -> String {
         let shares = runs.iter().flat_map(curves).map(|(share, _)| share);
         let rarest = shares.fold(0.1, f64::min);
         let x = Scale::logarithmic(1.0, rarest);
-        let ticks = &TICKS[..TICKS.partition_point(|share| *share >= rarest * 0.99)];
         for (column, run) in runs.iter().enumerate() {
             let left = LEFT_MARGIN + column as f64 * column_width;
             let right = left + column_width - COLUMN_GAP;
             let plot = Plot::new(left..right, top..top + PLOT_HEIGHT, x);
             plot.latency_grid(&mut svg, y, column == 0);
-            plot.rules(&mut svg, "grid", ticks);
-            plot.x_axis(&mut svg, ticks, |share| {
-                format!("{} %", 100.0 - share * 100.0)
-            });
+            plot.percentile_axis(&mut svg, rarest);
             // The first line is broad, so that it stays visible where the last line covers it.
             for (mode, weight) in Mode::ALL.into_iter().zip(["broad", "bold", "bold"]) {
                 let point = |(share, us)| at(plot.x(share), plot.y(y, us as f64));

@@ -1,0 +1,185 @@
+//! `loadgen reads`: measures what many tails cost segd, how fast old records are read, and how much
+//! that slows writers down.
+
+use super::topic_prefix;
+use crate::cli::{ClusterArgs, LoadArgs, PairArgs, TopicArgs};
+use crate::drive::topic::{LoadedTopic, OpenLoop};
+use crate::report::claim::JudgedClaim;
+use crate::report::contract::{Environment, RunReport};
+use crate::report::ratio::{Bound, PairedRatio};
+use crate::{archive::Archive, bare, clock::RunClock, cluster::ClusterTarget};
+use crate::{measure::sample::Side, progress, target::Target};
+use anyhow::Result;
+use lab::Lab;
+use rustix::fs::{Advice, fadvise};
+use seam_wire::units::parse_bytes;
+use std::time::{Duration, Instant};
+use tokio::sync::oneshot;
+
+const SETTLE_US: u64 = 1_000_000;
+const SEGMENT_BYTES: u64 = 64 << 20;
+const MIB: f64 = (1 << 20) as f64;
+
+const AFTER_HELP: &str = "\
+The run measures three things in pairs, on a cluster from `seam dev up --router 1`:
+  - what segd spends on a topic with --tails consumers, and on a topic with one;
+  - how fast one consumer reads old records from the disk, and a bare QUIC stream from memory;
+  - the writers' p99 while another client reads old records as fast as it can, and without it.
+
+Examples:
+  loadgen reads --json reads.json
+  loadgen reads --tails 100 --old-bytes 1GiB --pairs 3";
+
+#[derive(clap::Args)]
+#[command(after_help = AFTER_HELP)]
+pub struct ReadsArgs {
+    #[command(flatten)]
+    pub cluster: ClusterArgs,
+    /// The number of consumers at the end of one topic.
+    #[arg(long, value_name = "N", default_value_t = 1000)]
+    tails: u32,
+    /// Records a second on that topic. Each record is delivered to every tail.
+    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..))]
+    tail_rate: u64,
+    /// The size of the old records.
+    #[arg(long, value_name = "SIZE", value_parser = parse_bytes, default_value = "512MiB")]
+    old_bytes: u64,
+    #[command(flatten)]
+    turns: PairArgs,
+    #[command(flatten)]
+    load: LoadArgs,
+    #[command(flatten)]
+    topic: TopicArgs,
+}
+
+type Topic = LoadedTopic<seamlog::Producer>;
+
+/// Runs the measurements on the cluster of `lab`. `machine` becomes the report's environment.
+pub async fn run(
+    target: &ClusterTarget,
+    args: &ReadsArgs,
+    lab: Lab,
+    machine: Environment,
+) -> Result<RunReport> {
+    let (clock, config) = (RunClock::start(), args.topic.config(SEGMENT_BYTES));
+    let open = async |tails| {
+        let name = topic_prefix() + "-tails";
+        target.create_topic(&name, &config).await?;
+        let mut topic = LoadedTopic::open(target, &name, clock, &args.load).await?;
+        for _ in args.load.consumers..tails {
+            topic.add_consumer(target.consumer(&name, 0, true).await?);
+        }
+        anyhow::Ok(topic)
+    };
+    let (mut single, mut crowd) = (open(1).await?, open(args.tails).await?);
+    let mut ratios = vec![tails(args, &lab, [&mut crowd, &mut single]).await?];
+    let tails_verified = JudgedClaim::verified("tails", crowd.integrity(), crowd.errors.count);
+    drop(crowd);
+
+    progress::announce("writing old records", None);
+    let mut archive = Archive::create(target, topic_prefix() + "-archive", &config).await?;
+    archive.grow(args.old_bytes).await?;
+    ratios.push(old_records(args, target, &lab, &archive).await?);
+    ratios.push(writers(args, &lab, &archive, &mut single).await?);
+
+    let load = args.load.describe(args.turns.rate, clock);
+    let mut report = RunReport::new("reads", &config, load, machine);
+    report.claims = ratios.iter().filter_map(PairedRatio::claim).collect();
+    report.claims.extend([
+        tails_verified,
+        JudgedClaim::verified("verified", single.integrity(), single.errors.count),
+        archive.verify().await,
+    ]);
+    report.ratios = ratios;
+    Ok(report)
+}
+
+async fn tails(args: &ReadsArgs, lab: &Lab, topics: [&mut Topic; 2]) -> Result<PairedRatio> {
+    let figures = format!("segd's processor ms, {} tails : one tail", args.tails);
+    let mut ratio = PairedRatio::new("tails_share_a_read", figures, Bound::AtMost(1.2));
+    progress::announce(&format!("{} tails against one", args.tails), None);
+    let load = OpenLoop {
+        rate_per_s: args.tail_rate,
+        ..args.turns.turn(&args.load, 0)
+    };
+    let cost_ms = async |topic: &mut Topic| {
+        let before = lab.processor_time("segd")?;
+        topic.open_loop(load).await;
+        anyhow::Ok((lab.processor_time("segd")? - before).as_millis() as f64)
+    };
+    let [crowd, single] = topics;
+    for _ in 0..args.turns.pairs {
+        let pair = (cost_ms(crowd).await?, cost_ms(single).await?);
+        ratio.pairs.push(pair);
+    }
+    Ok(ratio)
+}
+
+async fn old_records(
+    args: &ReadsArgs,
+    target: &ClusterTarget,
+    lab: &Lab,
+    archive: &Archive<ClusterTarget>,
+) -> Result<PairedRatio> {
+    let figures = "MiB/s, old records : a bare QUIC stream";
+    let mut ratio = PairedRatio::new("old_records_read_fast", figures, Bound::AtLeast(0.5));
+    progress::announce("old records against a bare QUIC stream", None);
+    for _ in 0..args.turns.pairs {
+        evict_segment_files(lab)?;
+        let began = Instant::now();
+        let (bytes, took) = (archive.read(target).await?, began.elapsed());
+        let rate = |took: Duration| bytes as f64 / MIB / took.as_secs_f64();
+        let bare = bare::quic_stream(lab, bytes).await?;
+        ratio.pairs.push((rate(took), rate(bare)));
+    }
+    Ok(ratio)
+}
+
+/// Drops the segment files from the page cache, where old records would not be.
+fn evict_segment_files(lab: &Lab) -> Result<()> {
+    for node in lab.select("segd")? {
+        for file in lab.segment_files(&node.name)? {
+            fadvise(std::fs::File::open(file.path)?, 0, None, Advice::DontNeed)?;
+        }
+    }
+    Ok(())
+}
+
+async fn writers(
+    args: &ReadsArgs,
+    lab: &Lab,
+    archive: &Archive<ClusterTarget>,
+    topic: &mut Topic,
+) -> Result<PairedRatio> {
+    let figures = "The writers' p99 in ms, beside a reader of old records : alone";
+    let mut ratio = PairedRatio::new("reads_spare_p99", figures, Bound::AtMost(1.5));
+    progress::announce("writers with and without a reader of old records", None);
+    let mut p99_ms = async || {
+        let block = topic.open_loop(args.turns.turn(&args.load, SETTLE_US));
+        block.await.latencies(Side::Append).summary().p99_us as f64 / 1e3
+    };
+    for _ in 0..args.turns.pairs {
+        let alone = p99_ms().await;
+        let (stop, stopped) = oneshot::channel::<()>();
+        let (lab, archive, producer) = (lab.clone(), archive.clone(), args.cluster.producer);
+        // The reader has its own thread and connection, as another program would.
+        let reader = tokio::task::spawn_blocking(move || {
+            seam_transport::service::runtime(1)?.block_on(async {
+                let client = seamlog::Client::connect(lab.client_config()?)?;
+                let target = ClusterTarget::new(client, producer);
+                let mut stopped = std::pin::pin!(stopped);
+                loop {
+                    evict_segment_files(&lab)?;
+                    tokio::select! {
+                        read = archive.read(&target) => read?,
+                        _ = &mut stopped => return anyhow::Ok(()),
+                    };
+                }
+            })
+        });
+        ratio.pairs.push((p99_ms().await, alone));
+        drop(stop);
+        reader.await??;
+    }
+    Ok(ratio)
+}

@@ -1,0 +1,58 @@
+//! A Kafka topic with one partition, written with `acks=all` and without compression.
+
+use super::{Peer, PeerConsumer, PeerProducer, PeerUrl};
+use anyhow::Result;
+use bytes::Bytes;
+use futures::FutureExt;
+use rskafka::client::ClientBuilder;
+use rskafka::client::partition::{Compression, UnknownTopicHandling};
+use rskafka::record::{Record, RecordAndOffset};
+use std::sync::Arc;
+
+const TIMEOUT_MS: i32 = 10_000;
+
+pub async fn open(url: &PeerUrl, name: String) -> Result<Peer> {
+    // A broker answers a connection's requests in order, so the waiting fetch needs its own.
+    let connect = async || ClientBuilder::new(vec![url.addr.clone()]).build().await;
+    let (writing, reading) = (connect().await?, connect().await?);
+    let admin = writing.controller_client()?;
+    let created = admin.create_topic(&name, 1, url.replicas.into(), TIMEOUT_MS);
+    created.await?;
+    let writer = writing.partition_client(&name, 0, UnknownTopicHandling::Retry);
+    let reader = reading.partition_client(&name, 0, UnknownTopicHandling::Retry);
+    let (writer, reader) = (Arc::new(writer.await?), Arc::new(reader.await?));
+
+    let producer = PeerProducer::batching(move |values| {
+        let record = |value: Bytes| Record {
+            key: None,
+            value: Some(value.into()),
+            headers: Default::default(),
+            timestamp: std::time::SystemTime::now().into(),
+        };
+        let (records, writer) = (values.into_iter().map(record).collect(), writer.clone());
+        async move {
+            let offsets = writer.produce(records, Compression::NoCompression).await?;
+            Ok(offsets.into_iter().map(i64::unsigned_abs).collect())
+        }
+    });
+    let consumer = PeerConsumer::fetching(move |next| {
+        let reader = reader.clone();
+        async move {
+            let (records, _) = reader.fetch_records(next as i64, 1..1 << 20, 500).await?;
+            let pair = |RecordAndOffset { offset, record }| {
+                (offset as u64, record.value.unwrap_or_default().into())
+            };
+            Ok(records.into_iter().map(pair).collect())
+        }
+    });
+    Ok(Peer {
+        name: "Kafka".to_owned(),
+        durability: format!(
+            "received by all in-sync replicas of {}; on disk only with flush.messages=1",
+            url.replicas
+        ),
+        producer,
+        consumer,
+        deletion: async move { Ok(admin.delete_topic(name, TIMEOUT_MS).await?) }.boxed(),
+    })
+}

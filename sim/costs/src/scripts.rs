@@ -1,0 +1,183 @@
+//! The fixed inputs. Each step of a script takes one append through one part of the data path, and
+//! asserts its outcome.
+
+use crate::node_rig::{AS_FOLLOWER, AS_PRIMARY, OLD, Rig, old, open};
+use crate::router_rig;
+use bytes::Bytes;
+use client_core::accumulate::{Accumulator, BatchSettings};
+use seam_wire::batch::{self, BatchBuilder, BatchHeader, BatchLimits, Compression};
+use seam_wire::meta::SegmentState;
+use seam_wire::msg::{FromSegd, Peer, ToSegd};
+use seam_wire::{Machine, NodeId, Offset, ProducerId, Tick, frame::Frame};
+use std::collections::VecDeque;
+
+/// Carries out the append with the given number. The numbers count from 0.
+pub type Step = Box<dyn FnMut(u64)>;
+/// A script's name, and the function that sets it up.
+type Script = (&'static str, fn() -> Step);
+
+pub const SCRIPTS: [Script; 5] = [
+    ("batches", batches),
+    ("frames", frames),
+    ("producer", producer),
+    ("router", router),
+    ("segd", segd),
+];
+
+const VALUE: &[u8] = &[7; 1024];
+
+/// Returns a producer's batch number `seq`, with `records` records.
+fn batch_of(seq: u64, records: u64) -> Bytes {
+    let stamp = (ProducerId(5), 0, (seq * records) as i32);
+    let mut builder = BatchBuilder::new(Compression::None, Some(stamp));
+    for _ in 0..records {
+        builder.push(1, None, Some(VALUE), &[]).expect("it fits");
+    }
+    builder.build().expect("it has records")
+}
+
+/// Steps `core`, 100 us after the last append, and returns its effects.
+fn step<M: Machine>(core: &mut M, seq: u64, input: M::Input, shared: &M::Shared) -> Vec<M::Effect> {
+    let mut effects = Vec::new();
+    core.step(Tick(1000 + seq * 100), input, shared, &mut effects);
+    effects
+}
+
+/// Builds, verifies and decodes a batch of 16 records.
+fn batches() -> Step {
+    Box::new(|seq| {
+        let batch = batch_of(seq, 16);
+        batch::verify_with(&batch, &BatchLimits::default()).expect("valid");
+        assert_eq!(batch::records(&batch).expect("valid").len(), 16);
+    })
+}
+
+/// Encodes and decodes an append's frame.
+fn frames() -> Step {
+    let batch = batch_of(0, 1);
+    Box::new(move |seq| {
+        let frame = Frame::new(ToSegd::Append { seq }).payload(batch.clone());
+        let decoded = Frame::from_bytes(frame.encode().expect("it fits").to_bytes());
+        assert_eq!(decoded.map(|it| it.msg), Ok(frame.msg));
+    })
+}
+
+/// Takes a record from the application to its batch, and its ack back.
+fn producer() -> Step {
+    use client_core::producer::{Effect, Input, RangeProducer};
+    let mut records = Accumulator::new(BatchSettings {
+        linger_us: 0,
+        deadline_us: 30_000_000,
+        max_batch_bytes: 1 << 20,
+        compression: Compression::None,
+    });
+    let mut core = RangeProducer::new(ProducerId(5), Default::default());
+    let [Effect::Open { stream, .. }] = step(&mut core, 0, Input::Connect, &())[..] else {
+        panic!("the producer opens no stream");
+    };
+    step(&mut core, 0, Input::Opened { stream }, &());
+    let record = client_core::Record::new(VALUE);
+    Box::new(move |seq| {
+        records.push(Tick(0), &record, ()).expect("it fits");
+        let batch = records.take(Tick(0)).expect("it does not linger");
+        step(&mut core, seq, Input::Batch(batch), &());
+        let ack = Input::Ack {
+            stream,
+            seq,
+            base_offset: Offset(seq),
+        };
+        let effects = step(&mut core, seq, ack, &());
+        assert!(matches!(effects[..], [Effect::Done { result: Ok(_), .. }]));
+    })
+}
+
+/// Forwards an append to the primary, and its ack to the client.
+fn router() -> Step {
+    use router_core::forwarder::*;
+    let chains = router_rig::chains([router_rig::segment(1, None, router_rig::open(0))]);
+    let mut core = RangeForwarder::new(router_rig::RANGE, Default::default());
+    let (up, msg, batch) = (UpstreamId(0), FromSegd::AppendOpened, batch_of(0, 1));
+    step(&mut core, 0, Input::ChainChanged, &chains);
+    step(&mut core, 0, Input::FromSegd { up, msg }, &chains);
+    Box::new(move |seq| {
+        let append = ClientAppend {
+            client: ClientStream(0),
+            seq,
+            producer: Some(ProducerSeq {
+                id: ProducerId(5),
+                epoch: 0,
+                base_sequence: seq as i32,
+            }),
+            payload: batch.clone(),
+            received: Tick(0),
+            deadline: Tick(60_000_000),
+            trace: None,
+        };
+        step(&mut core, seq, Input::Append(append), &chains);
+        let base_offset = Offset(seq);
+        let msg = FromSegd::AppendAck { seq, base_offset };
+        let effects = step(&mut core, seq, Input::FromSegd { up, msg }, &chains);
+        assert!(matches!(effects[..], [Effect::AckClient { .. }]));
+    })
+}
+
+/// Takes an append through a primary and its two followers, with disks that sync at once.
+fn segd() -> Step {
+    use segd_core::io::{Effect, Input, StreamId};
+    let view = |replicas, state| {
+        let mut view = old(replicas, state);
+        view.spec.config.segment_bytes = 1 << 30;
+        view
+    };
+    // Each rig calls itself node 2. The primary calls its followers 1 and 3, and they call it 1.
+    let mut rigs = [(); 3].map(|()| Rig::new(Vec::new()));
+    rigs[1].start_head(view(AS_PRIMARY, SegmentState::Planned));
+    for follower in [0, 2] {
+        rigs[follower].see([view(AS_FOLLOWER, SegmentState::Planned)]);
+        rigs[follower].receive(1, OLD, Peer::Open);
+        rigs[follower].see([view(AS_FOLLOWER, open(Offset(0)))]);
+    }
+    rigs[1].sync();
+    let mut inputs = VecDeque::new();
+    Box::new(move |seq| {
+        let (batch, mut acks) = (batch_of(seq, 1), 0);
+        let append = Input::Append {
+            stream: StreamId(OLD.0),
+            seq,
+            header: BatchHeader::parse(&batch).expect("valid"),
+            batch,
+            trace: None,
+        };
+        inputs.push_back((1, append));
+        while let Some((index, input)) = inputs.pop_front() {
+            for effect in step(&mut rigs[index].node, seq, input, &()) {
+                match effect {
+                    Effect::Persist { token, .. } => {
+                        inputs.push_back((index, Input::Persisted { token }));
+                    }
+                    Effect::Send {
+                        to, msg, payload, ..
+                    } => {
+                        let (receiver, from) = match index {
+                            1 => (to.0 as usize - 1, NodeId(1)),
+                            _ => (1, NodeId(index as u32 + 1)),
+                        };
+                        let message = Input::Peer {
+                            from,
+                            segment: OLD,
+                            msg,
+                            payload,
+                            trace: None,
+                        };
+                        inputs.push_back((receiver, message));
+                    }
+                    Effect::Reply { reply, .. } => {
+                        acks += u32::from(matches!(reply, FromSegd::AppendAck { .. }));
+                    }
+                    _ => {}
+                }
+            }
+        }
+        assert_eq!(acks, 1);
+    })
+}
