@@ -53,7 +53,7 @@ pub struct NodeShadow {
     pub closed: BTreeMap<SegmentId, Range<Offset>>,
     /// The copies that a start found closed, although no earlier process had listed them so. Their
     /// records are synced, but a power cut may still take their trailer.
-    unsynced_trailers: BTreeSet<SegmentId>,
+    pub unsynced_trailers: BTreeSet<SegmentId>,
     /// The segments whose file a fault has ever changed or deleted.
     pub tampered: BTreeSet<SegmentId>,
     /// Whether the node runs on a disk that is not its own. This record describes its own.
