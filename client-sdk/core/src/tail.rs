@@ -147,6 +147,8 @@ pub struct Tail {
     next: Option<Offset>,
     /// The reader asked for `Earliest` and has no record yet, so a trim makes it miss nothing.
     at_earliest: bool,
+    /// A router has opened a stream, so `next` is not above the committed end.
+    has_opened: bool,
     /// Stream failures since the last batch or trim. The first is retried at once, and each further
     /// one doubles the backoff.
     failures: u32,
@@ -186,6 +188,7 @@ impl Machine for Tail {
             TailInput::Start => self.open(false, out),
             TailInput::Opened { start } => {
                 self.next.get_or_insert(start);
+                self.has_opened = true;
                 self.unknown_since = None;
                 self.wait_for_batch(now, self.settings.silence_us);
             }
@@ -232,6 +235,7 @@ impl Tail {
             phase: TailPhase::New,
             next,
             at_earliest: from == TailFrom::Earliest,
+            has_opened: false,
             failures: 0,
             strikes: 0,
             unknown_since: None,
@@ -309,7 +313,9 @@ impl Tail {
             let since = *self.unknown_since.get_or_insert(now);
             now.since(since) < self.settings.unknown_patience_us
         };
-        if router_may_lag || error.retryable {
+        // A router that is cut off together with an old primary knows only an earlier end.
+        let router_is_behind = self.has_opened && error.code == ErrorCode::OffsetOutOfRange;
+        if router_may_lag || router_is_behind || error.retryable {
             return self.retry(now, !router_may_lag, error, out);
         }
         self.stop(TailEffect::Fail(TailFailure::Refused(error)), out);

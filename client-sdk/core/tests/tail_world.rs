@@ -408,3 +408,20 @@ fn a_missing_copy_is_reported_once_after_a_second_router_confirms_it() {
         );
     }
 }
+
+/// Seed 19941: the router was cut off together with an old primary.
+#[test]
+fn a_tail_that_has_been_open_does_not_believe_an_earlier_end() {
+    let (from, now) = (TailFrom::Offset(Offset(4)), Tick(0));
+    let error = WireError::refused(ErrorCode::OffsetOutOfRange, "the end is 2");
+    let (mut tail, mut out) = (Tail::new(from, TailSettings::default()), Vec::new());
+    let (opened, refused) = (
+        TailInput::Opened { start: Offset(4) },
+        TailInput::Refused { error },
+    );
+    for input in [TailInput::Start, opened, refused, TailInput::Tick] {
+        tail.step(now, input, &(), &mut out);
+    }
+    let elsewhere = true;
+    assert_eq!(out.pop(), Some(TailEffect::Open { from, elsewhere }));
+}
