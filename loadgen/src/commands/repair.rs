@@ -41,7 +41,7 @@ pub struct RepairArgs {
     #[command(flatten)]
     pub cluster: ClusterArgs,
     /// How much the lost disk holds. Its repair must last longer than one block.
-    #[arg(long, value_name = "SIZE", value_parser = parse_bytes, default_value = "640MiB")]
+    #[arg(long, value_name = "SIZE", value_parser = parse_bytes, default_value = "256MiB")]
     disk_bytes: u64,
     #[command(flatten)]
     turns: PairArgs,
@@ -181,14 +181,24 @@ impl Victim {
         let without_repair = block().await?;
         self.replace_disk().await?;
         let with_repair = block().await?;
-        let copies = self.info().await?.copies;
+        let (filled_bytes, copies) = (self.filled_bytes()?, self.info().await?.copies);
         self.await_healthy().await?;
         Ok(RepairPair {
             without_repair,
             with_repair,
-            filled_bytes: copies.held_bytes.saturating_sub(copies.bytes_left),
+            filled_bytes,
             repair_lasted: copies.bytes_left > 0,
         })
+    }
+
+    /// Returns what repairs have written since the node's start, also to unfinished copies.
+    fn filled_bytes(&self) -> Result<u64> {
+        let service = self.lab.select(&self.node)?.remove(0).service;
+        let page = service.context("it is no node")?.scrape_metrics(PATIENCE)?;
+        let (_, rest) = page
+            .split_once("\nsegd_fill_bytes_total ")
+            .context("no such metric")?;
+        Ok(rest.lines().next().unwrap_or_default().parse()?)
     }
 
     /// Replaces the disk, or fails if metad forbids that. Returns the time of the node's start.

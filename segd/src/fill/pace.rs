@@ -32,6 +32,11 @@ impl Pacer {
         self.throttle.lock().step_bytes()
     }
 
+    /// Returns whether the node copies at the lower rate, to spare its writers.
+    pub fn is_slow(&self) -> bool {
+        self.throttle.lock().is_slow()
+    }
+
     /// Waits until a step may begin, and charges its minimum cost. Steps may overlap. Cancel safe.
     pub async fn begin_step(&self) {
         let _turn = self.turn.lock().await;

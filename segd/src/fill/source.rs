@@ -9,17 +9,23 @@ use crate::store::{ReadError, Store};
 use seam_transport::quic::{RecvStream, SendStream};
 use seam_transport::stream::{FrameReader, FrameWriter};
 use seam_wire::fetch::{Fetch, Fetched, Wanted};
-use seam_wire::frame::Frame;
+use seam_wire::frame::{EncodedFrame, Frame};
 use seam_wire::{ErrorCode, NodeId, WireError};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+/// A step has at least one batch, which may be megabytes long. Sent at once, it would hold up the
+/// appends of both nodes for milliseconds.
+const PIECE_BYTES: usize = 128 << 10;
+const PIECE_PAUSE: Duration = Duration::from_millis(1);
 
 impl Fills {
     /// Answers the one request on a stream that the node `from` opened. A request for batches waits
     /// for the rate limit, and gets one step's worth at most, or a single batch. A failed read
     /// becomes a retryable [`Fetched::Error`].
     pub async fn serve(from: NodeId, send: SendStream, recv: RecvStream, shared: StreamContext) {
-        let (mut reader, mut writer) = (FrameReader::new(recv), FrameWriter::new(send));
+        let (mut reader, writer) = (FrameReader::new(recv), FrameWriter::new(send));
         let mut request = match reader.read::<Fetch>().await {
             Ok(Some(request)) => request,
             Ok(None) => return,
@@ -47,9 +53,7 @@ impl Fills {
             .counters
             .fill_served_bytes
             .inc_by(answer.payload.len() as u64);
-        if writer.write(&answer).await.is_ok() {
-            let _ = writer.finish(); // This fails only if the other node has left.
-        }
+        let _ = send_answer(writer, &answer, pacer.is_slow()).await; // The other node may have left.
     }
 
     /// Answers a request from this node's disk, without a rate limit. Data with another range or
@@ -62,6 +66,25 @@ impl Fills {
         let store = Arc::clone(&self.store);
         Ok(seam_work::blocking(move || read(&store, request)).await??)
     }
+}
+
+/// Sends `answer` and ends the stream. With `in_pieces` it pauses after each piece.
+async fn send_answer(
+    writer: FrameWriter,
+    answer: &Frame<Fetched>,
+    in_pieces: bool,
+) -> anyhow::Result<()> {
+    let (mut stream, EncodedFrame { head, mut payload }) = (writer.into_inner(), answer.encode()?);
+    stream.write_all_chunks(&mut [head]).await?;
+    while in_pieces && payload.len() > PIECE_BYTES {
+        let piece = payload.split_to(PIECE_BYTES);
+        stream.write_all_chunks(&mut [piece]).await?;
+        tokio::time::sleep(PIECE_PAUSE).await;
+    }
+    if !payload.is_empty() {
+        stream.write_all_chunks(&mut [payload]).await?;
+    }
+    Ok(stream.finish()?)
 }
 
 fn read(store: &Store, request: Frame<Fetch>) -> Result<Frame<Fetched>, ReadError> {

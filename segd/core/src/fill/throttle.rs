@@ -45,6 +45,11 @@ impl Throttle {
         (self.bytes_per_s / STEPS_PER_S).clamp(MIN_STEP_BYTES, MAX_STEP_BYTES) as u32
     }
 
+    /// Returns whether the rate is lowered.
+    pub fn is_slow(&self) -> bool {
+        self.is_slow
+    }
+
     /// Begins a step and charges its minimum cost, or returns the time at which to try again.
     pub fn begin_step(&mut self, now: Tick) -> Result<(), Tick> {
         if now < self.ready_at {
