@@ -53,7 +53,7 @@ impl Fills {
             .counters
             .fill_served_bytes
             .inc_by(answer.payload.len() as u64);
-        let _ = send_answer(writer, &answer, pacer.is_slow()).await; // The other node may have left.
+        let _ = send_answer(writer, &answer, pacer.is_slow()).await; // The asker may have left.
     }
 
     /// Answers a request from this node's disk, without a rate limit. Data with another range or
