@@ -9,7 +9,7 @@ use crate::store::{ReadError, Store};
 use seam_transport::quic::{RecvStream, SendStream};
 use seam_transport::stream::{FrameReader, FrameWriter};
 use seam_wire::fetch::{Fetch, Fetched, Wanted};
-use seam_wire::frame::{EncodedFrame, Frame};
+use seam_wire::frame::Frame;
 use seam_wire::{ErrorCode, NodeId, WireError};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -74,16 +74,14 @@ async fn send_answer(
     answer: &Frame<Fetched>,
     in_pieces: bool,
 ) -> anyhow::Result<()> {
-    let (mut stream, EncodedFrame { head, mut payload }) = (writer.into_inner(), answer.encode()?);
-    stream.write_all_chunks(&mut [head]).await?;
+    let (mut stream, frame) = (writer.into_inner(), answer.encode()?);
+    let (mut head, mut payload) = (frame.head, frame.payload);
     while in_pieces && payload.len() > PIECE_BYTES {
-        let piece = payload.split_to(PIECE_BYTES);
-        stream.write_all_chunks(&mut [piece]).await?;
+        let mut piece = [std::mem::take(&mut head), payload.split_to(PIECE_BYTES)];
+        stream.write_all_chunks(&mut piece).await?;
         tokio::time::sleep(PIECE_PAUSE).await;
     }
-    if !payload.is_empty() {
-        stream.write_all_chunks(&mut [payload]).await?;
-    }
+    stream.write_all_chunks(&mut [head, payload]).await?;
     Ok(stream.finish()?)
 }
 
