@@ -409,7 +409,7 @@ fn a_missing_copy_is_reported_once_after_a_second_router_confirms_it() {
     }
 }
 
-/// Seed 19941: the router was cut off together with an old primary.
+/// The router may be cut off together with an old primary.
 #[test]
 fn a_tail_that_has_been_open_does_not_believe_an_earlier_end() {
     let (from, now) = (TailFrom::Offset(Offset(4)), Tick(0));
