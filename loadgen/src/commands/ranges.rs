@@ -132,7 +132,7 @@ pub async fn run(
     let turn = Duration::from_micros(args.turns.turn(&args.load, 0).duration_us);
     let idle_percent = async || {
         progress::announce("measuring the idle cluster", None);
-        // The first wait lets the nodes finish what the last load has left.
+        // Wait before measuring: the nodes are still writing the last records to their files.
         tokio::time::sleep(turn).await;
         let before = lab.processor_time("all")?;
         tokio::time::sleep(turn).await;

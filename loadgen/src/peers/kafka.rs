@@ -12,7 +12,7 @@ use std::sync::Arc;
 const TIMEOUT_MS: i32 = 10_000;
 
 pub async fn open(url: &PeerUrl, name: String) -> Result<Peer> {
-    // A broker answers a connection's requests in order, so the waiting fetch needs its own.
+    // The consumer gets its own connection, because a waiting fetch would hold up the appends.
     let connect = async || ClientBuilder::new(vec![url.addr.clone()]).build().await;
     let (writing, reading) = (connect().await?, connect().await?);
     let admin = writing.controller_client()?;

@@ -8,7 +8,7 @@ use std::collections::HashMap;
 
 pub async fn open(url: &PeerUrl, name: String) -> Result<Peer> {
     let client = redis::Client::open(format!("redis://{}", url.addr))?;
-    // A read blocks until there are records, so it has its own connection and no time limit.
+    // `XREAD` blocks until records arrive, so the consumer gets its own connection and no timeout.
     let config = redis::AsyncConnectionConfig::new().set_response_timeout(None);
     let connect = || client.get_multiplexed_async_connection_with_config(&config);
     let (mut admin, writer, reader) = (connect().await?, connect().await?, connect().await?);

@@ -88,7 +88,7 @@ impl GroupWriter {
     /// to create a file if no spare is ready. After an error the writer must not be used again.
     ///
     /// Returns the number of written entries. The others need a file for which there is no room.
-    /// With `syncs_next` the write may wait for the disk, and its time counts for that sync.
+    /// With `syncs_next` the write bypasses the page cache, and the sync metric includes its time.
     pub fn write(&mut self, mut entries: &[Entry], syncs_next: bool) -> io::Result<usize> {
         self.sync_began = syncs_next.then(Instant::now);
         let total = entries.len();

@@ -50,7 +50,7 @@ pub struct RangeProducer<T> {
     stopped_at: u64,
     /// The batches without an outcome, oldest first.
     queue: VecDeque<PendingBatch<T>>,
-    /// The number after that of the newest accepted batch, which may have its outcome already.
+    /// The number of the newest accepted batch, plus one. That batch may have left `queue`.
     next_order: u64,
     /// Batches accepted minus outcomes reported. Only the invariant check reads it.
     outcomes_owed: usize,
