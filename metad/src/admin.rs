@@ -106,9 +106,14 @@ fn find_topic(guard: &EngineGuard<'_>, name: &str) -> Result<TopicView, Status> 
 #[tonic::async_trait]
 impl Admin for AdminService {
     async fn call(&self, request: Request<AdminMessage>) -> Result<Response<AdminMessage>, Status> {
-        authorize(&self.engine, &request, &[Role::Client])?;
-        let request = request.into_inner().unpack();
-        let request = request.map_err(|status| bad_request(&self.engine, status.message()))?;
+        let body = request.get_ref().clone().unpack();
+        let roles: &[Role] = match body {
+            // A router checks the head before it refuses an offset as too high.
+            Ok(AdminRequest::DescribeHeads(_)) => &[Role::Client, Role::Router],
+            _ => &[Role::Client],
+        };
+        authorize(&self.engine, &request, roles)?;
+        let request = body.map_err(|status| bad_request(&self.engine, status.message()))?;
         let mut response = Response::new(match request {
             AdminRequest::Change(change) => self.change(change).await?,
             AdminRequest::Members(request) => self.serve_members(request).await?,

@@ -9,7 +9,9 @@ use crate::ranges::ActiveRanges;
 use crate::topic_metrics::TopicLabels;
 use seam_transport::clock::Clock;
 use seam_transport::memory_limit::MemoryLimit;
+use seam_transport::meta_client::MetaClient;
 use seam_wire::{ErrorCode, WireError};
+use std::sync::OnceLock;
 use std::sync::atomic::AtomicUsize;
 use tokio::sync::Semaphore;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
@@ -23,6 +25,8 @@ pub struct Router {
     /// The bytes of the unanswered appends of all ranges.
     pub inflight_bytes: AtomicUsize,
     pub metadata: MetadataCache,
+    /// Empty if the updates do not come from metad.
+    pub metad: OnceLock<MetaClient>,
     /// The ranges that clients produce to.
     pub ranges: ActiveRanges,
     /// The connections to segd nodes that carry appends and queries.

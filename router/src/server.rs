@@ -31,8 +31,6 @@ pub struct Server {
     tasks: JoinSet<()>,
     /// Serves `/metrics`, `/healthz` and `/status` until it is dropped.
     metrics: MetricsServer,
-    /// `None` if the updates do not come from metad.
-    metad: Option<MetaClient>,
 }
 
 impl Server {
@@ -45,14 +43,14 @@ impl Server {
         let mut server = Server::start_with(config, tls, updates).await?;
         let pings = crate::pings::run(server.router.clone(), metad.clone());
         server.tasks.spawn(pings);
-        server.metad = Some(metad);
+        server.router.metad.get_or_init(|| metad);
         Ok(server)
     }
 
     /// Waits until the cluster was founded again. The chains that this router knows are then wrong,
     /// so the caller must replace it with a new one.
     pub async fn founded_again(&self) {
-        let Some(metad) = &self.metad else {
+        let Some(metad) = self.router.metad.get() else {
             return std::future::pending().await;
         };
         let lineage = metad.founded_again().await.lineage;
@@ -61,7 +59,7 @@ impl Server {
 
     /// Waits until metad refuses this release, and returns why. The router must then stop.
     pub async fn refused(&self) -> String {
-        match &self.metad {
+        match self.router.metad.get() {
             Some(metad) => metad.release_refused().await,
             None => std::future::pending().await,
         }
@@ -85,6 +83,7 @@ impl Server {
             memory: MemoryLimit::start(limits.memory_bytes, reaction, &registry),
             inflight_bytes: Default::default(),
             metadata: Default::default(),
+            metad: Default::default(),
             ranges: Default::default(),
             nodes: NodeConnections::new(quic::client_endpoint(&tls, quic)?, &config),
             tail_nodes: NodeConnections::new(quic::client_endpoint(&tls, &tail_quic)?, &config),
@@ -120,7 +119,6 @@ impl Server {
             endpoint,
             tasks,
             metrics,
-            metad: None,
         })
     }
 

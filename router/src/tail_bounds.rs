@@ -1,10 +1,11 @@
 //! Turns a client's `earliest`, `latest` or offset into the offsets where its tail starts and ends.
 
 use crate::offsets;
-use crate::router::Router;
+use crate::router::{Router, unavailable};
 use router_core::Chains;
+use seam_wire::admin::{AdminRequest, RangeInfo, TopicInfo};
 use seam_wire::msg::TailFrom;
-use seam_wire::{ErrorCode, Offset, RangeId, WireError};
+use seam_wire::{ErrorCode, Offset, RangeId, SegmentId, WireError};
 
 /// The offsets that a tail delivers.
 pub struct TailBounds {
@@ -22,7 +23,8 @@ impl TailBounds {
     ///
     /// # Errors
     /// `Trimmed` below the log start, `OffsetOutOfRange` above the committed end, or the failure to
-    /// reach the head.
+    /// reach the head. Only metad's leader can confirm that an offset is above the end; without
+    /// that, the error is a retryable `Unavailable`.
     pub async fn find(
         router: &Router,
         range: RangeId,
@@ -32,6 +34,7 @@ impl TailBounds {
         if let Some(bounds) = Self::from_metadata(&router.metadata.read(), range, from, follow) {
             return Ok(bounds);
         }
+        let head = router.metadata.read().head(range);
         let log = offsets::readable(router, range).await;
         let log = log.map_err(|error| explain(router, range, from, error))?;
         let start = match from {
@@ -44,6 +47,10 @@ impl TailBounds {
         }
         if start > log.end {
             let detail = format!("offset {start} is outside of {}..={}", log.start, log.end);
+            if !is_still_head(router, range, head).await {
+                let doubt = "but metad does not confirm that this end is current";
+                return Err(unavailable(format!("{detail}, {doubt}; try again shortly")));
+            }
             return Err(WireError::refused(ErrorCode::OffsetOutOfRange, detail));
         }
         Ok(TailBounds {
@@ -79,6 +86,24 @@ impl TailBounds {
             sealed_only: !follow,
         })
     }
+}
+
+/// Returns whether metad's leader says in time that `head` is the range's head, and that no
+/// recovery has begun. A router that is cut off together with an old primary knows too low an end.
+async fn is_still_head(router: &Router, range: RangeId, head: Option<SegmentId>) -> bool {
+    let Some(metad) = router.metad.get() else {
+        return true;
+    };
+    let Some(topic) = router.metadata.read().topic_name(range).map(str::to_owned) else {
+        return false;
+    };
+    let question = metad.admin::<TopicInfo>(AdminRequest::DescribeHeads(topic));
+    let Ok(Ok(topic)) = tokio::time::timeout(router.limits.query(), question).await else {
+        return false;
+    };
+    let current = topic.ranges.iter().find(|it| it.id == range.0);
+    let current = current.and_then(RangeInfo::head);
+    current.is_some_and(|it| Some(SegmentId(it.id)) == head && it.recovery.is_none())
 }
 
 /// Replaces a retryable `error` of a query for the committed end with `NoCopy`, if `from` lies in a

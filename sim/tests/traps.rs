@@ -15,7 +15,7 @@ fn sim(command_line: &str) -> Output {
 #[test]
 fn the_campaign_catches_a_sample_of_the_traps() {
     let sample = "old-inventory-counts,inclusive-end,begin-sent-once,ack-before-sync,\
-                  early-reclaim,table-dropped,off-by-one-start,retried-as-new,\
+                  early-reclaim,id-reused,table-dropped,off-by-one-start,retried-as-new,\
                   placement-in-apply,trim-before-start,short-quorum";
     let output = sim(&format!(
         "traps --only {sample} --seeds 600 --jobs 1 --campaign-only --json"
@@ -51,12 +51,4 @@ fn every_name_selects_its_own_trap() {
         }
     }
     assert!(Trap::ALL.len() >= 51);
-}
-
-/// Seed 3 does not end with this trap, for a reason that is not known. The search starts behind it.
-#[test]
-fn the_campaign_catches_a_reused_id() {
-    let output = sim("run --from 4 --seeds 600 --jobs 1 --trap id-reused");
-    let printed = String::from_utf8_lossy(&output.stderr);
-    assert!(printed.contains("violated a rule"), "{printed}");
 }

@@ -31,6 +31,10 @@ async fn a_caller_may_act_only_in_its_own_role_and_name() {
     assert_denied(router.register(registration(NodeId(9))).await);
     assert_denied(client.open_session(rpc::HeartbeatRequest::default()).await);
     assert_denied(segd.admin::<()>(AdminRequest::ListTopics).await);
+    assert_denied(router.admin::<()>(AdminRequest::ListTopics).await);
+    let heads = AdminRequest::DescribeHeads("none".to_owned());
+    let unknown = router.admin::<()>(heads).await.unwrap_err();
+    assert_eq!(unknown.code(), Some(Code::NotFound));
     assert_denied(router.status(rpc::StatusRequest {}).await);
 
     // A node cannot act as another node.

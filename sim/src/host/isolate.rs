@@ -11,6 +11,12 @@ use std::sync::{Once, OnceLock};
 /// Enough for the services' futures, even in a debug build.
 const STACK_BYTES: usize = 32 << 20;
 
+/// The kernel ends a child after 600 s of processor time, so that an endless loop fails its seed.
+const CPU_LIMIT: libc::rlimit = libc::rlimit {
+    rlim_cur: 600,
+    rlim_max: 600,
+};
+
 /// Where the child writes its result, as one line of JSON. Unset in the parent.
 static TO_PARENT: OnceLock<PipeWriter> = OnceLock::new();
 
@@ -33,7 +39,7 @@ pub fn in_child<T: Serialize + DeserializeOwned>(
         forking.join().expect("the parent does not panic")
     });
     let result = serde_json::from_str(&line.expect("cannot fork a simulation"));
-    result.map_err(|error| format!("the simulation died without a result: {error}"))?
+    result.map_err(|error| format!("the simulation died or never ended: {error}"))?
 }
 
 fn fork<T: Serialize>(work: impl FnOnce() -> T) -> std::io::Result<String> {
@@ -42,7 +48,11 @@ fn fork<T: Serialize>(work: impl FnOnce() -> T) -> std::io::Result<String> {
     // library resets the allocator's, and this thread holds that of the standard output.
     let (_, child) = (std::io::stdout().lock(), unsafe { libc::fork() });
     match child {
-        0 => exit_with(TO_PARENT.get_or_init(|| writer), Ok(work())),
+        0 => {
+            // SAFETY: `setrlimit` only reads the limit.
+            unsafe { libc::setrlimit(libc::RLIMIT_CPU, &CPU_LIMIT) };
+            exit_with(TO_PARENT.get_or_init(|| writer), Ok(work()))
+        }
         -1 => return Err(std::io::Error::last_os_error()),
         _ => drop(writer),
     }

@@ -98,9 +98,12 @@ impl World {
                 missing.push(format!("{range} has no head that writes: {head:?}"));
                 continue;
             };
+            let start = self.meta.range(*range).map(|range| range.start);
             for (n, consumer) in self.consumers.iter().enumerate() {
                 let next = consumer.next;
-                let is_done = next >= Some(end) && !consumer.in_final_read;
+                // A reader from the log start that has no record yet passes a trim in silence.
+                let passed = start.filter(|_| consumer.first.is_none() && next.is_some());
+                let is_done = next.max(passed) >= Some(end) && !consumer.in_final_read;
                 if consumer.range as usize == index && !is_done {
                     missing.push(format!("consumer {n} is at {next:?} of {end} in {range}"));
                 }

@@ -128,6 +128,7 @@ impl Chains {
     pub fn head_starts_with_gap(&self, range: RangeId, offset: Offset) -> bool {
         let head = self.head(range).and_then(|head| self.segment(head));
         std::iter::successors(head, |view| self.segment(view.spec.prior?))
+            .take(self.segments.len()) // Wrong metadata may contain a cycle.
             .filter_map(|view| Some((view, view.state.decision()?)))
             .take_while(|(_, decision)| decision.end == offset)
             .any(|(view, _)| view.lost())

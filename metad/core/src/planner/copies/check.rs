@@ -8,6 +8,7 @@ use crate::Meta;
 use crate::planner::{Context, Planner};
 use seam_wire::health::CopyCondition::{self, *};
 use seam_wire::health::{CheckAnswer, CheckFor, NodeCheck};
+use seam_wire::meta::SegmentState;
 use seam_wire::{NodeId, SegmentId, Tick};
 
 impl Survey<'_> {
@@ -37,12 +38,12 @@ impl Survey<'_> {
 
 impl Planner {
     /// Checks whether the cluster can do without `node` now, by the inventories alone. Answers
-    /// `Unknown` while the leader awaits or counts copies, or another node is late or suspect. A
-    /// topic with a single copy on the node forbids a wipe, but not a stop.
+    /// `Unknown` while the leader awaits or counts copies, or a node is late or suspect; only for
+    /// a stop may `node` itself be. A topic with a single copy on the node forbids only a wipe.
     pub fn check_node(&self, now: Tick, meta: &Meta, node: NodeId, purpose: CheckFor) -> NodeCheck {
         let cx = Context { now, meta };
         let unprotected = unprotected_on(meta, node);
-        let (answer, reasons) = match self.doubt(cx, node) {
+        let (answer, reasons) = match self.doubt(cx, node, purpose) {
             Some(doubt) => (CheckAnswer::Unknown, vec![doubt]),
             None => match self.objections(cx, node, purpose, &unprotected) {
                 none if none.is_empty() => (CheckAnswer::Yes, none),
@@ -59,11 +60,12 @@ impl Planner {
     }
 
     /// Returns why the leader cannot answer yet, if it cannot.
-    fn doubt(&self, cx: Context<'_>, node: NodeId) -> Option<String> {
+    fn doubt(&self, cx: Context<'_>, node: NodeId, purpose: CheckFor) -> Option<String> {
         let unheard = cx.meta.nodes().find(|other| {
             let standing = self.standing(other.id);
             let is_late = standing.is_present() && !self.is_prompt(cx, other.id);
-            standing.is_unknown() || (is_late && other.id != node)
+            // A late node may hold replicas that it has not listed yet.
+            standing.is_unknown() || (is_late && (other.id != node || purpose != CheckFor::Stop))
         });
         let what = match unheard {
             Some(other) => format!("cannot tell whether {} serves its copies", other.name),
@@ -135,9 +137,10 @@ impl Planner {
         else {
             return false;
         };
-        // The planner replaces a candidate with failed replicas, so only reservations count there.
+        // A ready candidate may already take records. A planned one has none, and the planner
+        // replaces it if its replicas fail, so only reservations count there.
         let stays = |(other, condition): &&(NodeId, CopyCondition)| {
-            let is_good = condition.is_good() || segment.state.is_candidate();
+            let is_good = condition.is_good() || segment.state == SegmentState::Planned;
             *other != node && is_good && !self.standing(*other).reserved
         };
         let left = replicas.iter().filter(stays).count();

@@ -3,9 +3,10 @@
 use super::fleet::*;
 use metad_core::Answer;
 use seam_wire::admin::AdminChange;
+use seam_wire::copies::CopyState;
 use seam_wire::health::CheckAnswer::{self, *};
 use seam_wire::health::CheckFor::{self, *};
-use seam_wire::{Incarnation, NodeId};
+use seam_wire::{Incarnation, NodeId, SegmentId};
 
 fn reserve(node: u32, purpose: CheckFor) -> AdminChange {
     AdminChange::CheckNode {
@@ -82,6 +83,23 @@ fn no_other_node_may_go_while_one_is_suspect() {
         .rig
         .run_until(3000, |rig| !rig.planner.suspects().is_empty());
     assert_eq!(answers(&fleet, 1), [Unknown, Unknown]);
+    // Seed 64025 wiped a paused primary that had not listed its new head yet.
+    assert_eq!(answers(&fleet, 3), [Yes, Unknown]);
+}
+
+/// Seed 40363 wiped two replicas of a segment that took records before metad heard of the roll.
+#[test]
+fn a_ready_successor_that_has_lost_a_replica_forbids_the_wipe_of_another() {
+    let mut fleet = Fleet::new(3, 3, 0);
+    fleet.rig.prepare_successor(1);
+    fleet.step();
+    assert_eq!(answers(&fleet, 1), [Yes, Yes]);
+    fleet
+        .disk(3)
+        .copies
+        .insert(SegmentId(2), CopyState::Damaged);
+    fleet.exchange(3);
+    assert_eq!(answers(&fleet, 1), [No, No]);
 }
 
 #[test]
