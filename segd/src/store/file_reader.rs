@@ -132,10 +132,8 @@ impl FileReader {
     pub fn skip_damage(&mut self) {
         // A sound header tells the length. That keeps the search out of the records' values, which
         // may look like envelopes.
-        if let Some(header) = self.buffer.get(..ENVELOPE_HEADER_LEN)
-            && let Err(EnvelopeError::Truncated { need, .. }) = envelope::decode(header)
-        {
-            return self.advance(need as u64);
+        if let Some(len) = self.next_len() {
+            return self.advance(len as u64);
         }
         self.advance(1);
         while self.position < self.end {
@@ -155,6 +153,19 @@ impl FileReader {
                 Some(at) => return self.advance(at as u64),
                 None => self.advance(self.buffer.len() as u64),
             }
+        }
+    }
+
+    /// Returns whether the next envelope has been read from the disk in full.
+    pub fn has_buffered(&self) -> bool {
+        self.next_len().is_some_and(|len| len <= self.buffer.len())
+    }
+
+    /// Returns the length of the next envelope, if the buffer has a sound header for it.
+    fn next_len(&self) -> Option<usize> {
+        match envelope::decode(self.buffer.get(..ENVELOPE_HEADER_LEN)?) {
+            Err(EnvelopeError::Truncated { need, .. }) => Some(need),
+            _ => None,
         }
     }
 

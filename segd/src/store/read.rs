@@ -7,7 +7,6 @@ use super::folder::file_name;
 use super::footer::{self, Layout, Summary};
 use super::log::{Batches, SegmentLog};
 use crate::entry::Content;
-use bytes::BytesMut;
 use seam_journal::DiskFile;
 use seam_wire::Offset;
 use seam_wire::table::TableSnapshot;
@@ -87,7 +86,7 @@ impl SegmentLog {
         let segment = self.id;
         let position = self.position_before(open, from)?;
         let mut reader = FileReader::new(segment, Arc::clone(&open.file), position, open.data_end);
-        let (mut found, mut payload) = (None::<(Offset, Offset)>, BytesMut::new());
+        let (mut found, mut batches, mut bytes) = (None::<(Offset, Offset)>, Vec::new(), 0);
         let mut last_seen = None;
         loop {
             let item = reader.next();
@@ -106,14 +105,19 @@ impl SegmentLog {
                 Some(None) | None => break,
             };
             last_seen = Some((base, at));
-            let is_full = payload.len() + batch.len() > max_bytes;
+            let is_full = bytes + batch.len() > max_bytes;
             if found.is_some_and(|(_, end)| is_full || end != base)
                 || until.is_some_and(|until| next > until)
             {
                 break;
             }
-            payload.extend_from_slice(&batch);
+            bytes += batch.len();
+            batches.push(batch);
             found = Some((found.map_or(base, |(first, _)| first), next));
+            // The next batch may not fit, and the next call would then read it a second time.
+            if bytes > max_bytes / 2 && !reader.has_buffered() {
+                break;
+            }
         }
         let first_seen = found
             .map(|(base, _)| base)
@@ -131,7 +135,12 @@ impl SegmentLog {
             // The index may end at the damage. This lets the next read go on from here.
             state.contents.add_to_index(base, at);
         }
-        Ok(found.map(|(base, next)| (base, next, payload.freeze())))
+        drop(state);
+        let payload = match &batches[..] {
+            [only] if only.len() > max_bytes / 2 => only.clone(),
+            several => several.concat().into(),
+        };
+        Ok(found.map(|(base, next)| (base, next, payload)))
     }
 
     /// Looks `offset` up in the index, which it first loads from the footer if necessary.
