@@ -4,9 +4,11 @@ use super::{Peer, PeerConsumer, PeerProducer, PeerUrl};
 use anyhow::Result;
 use bytes::Bytes;
 use futures::FutureExt;
+use rskafka::chrono::DateTime;
 use rskafka::client::ClientBuilder;
 use rskafka::client::partition::{Compression, UnknownTopicHandling};
 use rskafka::record::{Record, RecordAndOffset};
+use seam_transport::clock::unix_ms;
 use std::sync::Arc;
 
 const TIMEOUT_MS: i32 = 10_000;
@@ -27,7 +29,7 @@ pub async fn open(url: &PeerUrl, name: String) -> Result<Peer> {
             key: None,
             value: Some(value.into()),
             headers: Default::default(),
-            timestamp: std::time::SystemTime::now().into(),
+            timestamp: DateTime::from_timestamp_millis(unix_ms() as i64).unwrap_or_default(),
         };
         let (records, writer) = (values.into_iter().map(record).collect(), writer.clone());
         async move {
