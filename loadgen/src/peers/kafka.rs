@@ -9,7 +9,7 @@ use rskafka::client::ClientBuilder;
 use rskafka::client::partition::{Compression, UnknownTopicHandling};
 use rskafka::record::{Record, RecordAndOffset};
 use seam_transport::clock::unix_ms;
-use std::sync::Arc;
+use std::{mem::ManuallyDrop, net::TcpStream, os::fd::FromRawFd, sync::Arc};
 
 const TIMEOUT_MS: i32 = 10_000;
 
@@ -23,6 +23,7 @@ pub async fn open(url: &PeerUrl, name: String) -> Result<Peer> {
     let writer = writing.partition_client(&name, 0, UnknownTopicHandling::Retry);
     let reader = reading.partition_client(&name, 0, UnknownTopicHandling::Retry);
     let (writer, reader) = (Arc::new(writer.await?), Arc::new(reader.await?));
+    disable_nagle()?;
 
     let producer = PeerProducer::batching(move |values| {
         let record = |value: Bytes| Record {
@@ -57,4 +58,18 @@ pub async fn open(url: &PeerUrl, name: String) -> Result<Peer> {
         consumer,
         deletion: async move { Ok(admin.delete_topic(name, TIMEOUT_MS).await?) }.boxed(),
     })
+}
+
+/// Sets `TCP_NODELAY` on all sockets of this process, because the client hides its own. It sends a
+/// large request in two writes, and the second would wait 40 ms for the broker's delayed TCP ack.
+#[allow(unsafe_code)] // Safe code cannot borrow a descriptor by its number.
+fn disable_nagle() -> std::io::Result<()> {
+    for entry in std::fs::read_dir("/dev/fd")? {
+        if let Ok(number) = entry?.file_name().to_string_lossy().parse() {
+            // SAFETY: the descriptor is neither closed nor used for data.
+            let socket = ManuallyDrop::new(unsafe { TcpStream::from_raw_fd(number) });
+            let _ = socket.set_nodelay(true); // This fails for all that is not a TCP socket.
+        }
+    }
+    Ok(())
 }
