@@ -89,7 +89,7 @@ impl TailBounds {
 }
 
 /// Returns whether metad's leader says in time that `head` is the range's head, and that no
-/// recovery has begun. A router that is cut off together with an old primary knows too low an end.
+/// recovery has begun. Otherwise an old primary may have answered, whose committed end is stale.
 async fn is_still_head(router: &Router, range: RangeId, head: Option<SegmentId>) -> bool {
     let Some(metad) = router.metad.get() else {
         return true;

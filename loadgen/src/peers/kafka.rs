@@ -60,8 +60,8 @@ pub async fn open(url: &PeerUrl, name: String) -> Result<Peer> {
     })
 }
 
-/// Sets `TCP_NODELAY` on all sockets of this process, because the client hides its own. It sends a
-/// large request in two writes, and the second would wait 40 ms for the broker's delayed TCP ack.
+/// Sets `TCP_NODELAY` on all sockets of this process, because rskafka has no such setting. rskafka
+/// sends a large request in two writes, and the second would wait 40 ms for the broker's TCP ack.
 #[allow(unsafe_code)] // Safe code cannot borrow a descriptor by its number.
 fn disable_nagle() -> std::io::Result<()> {
     for entry in std::fs::read_dir("/dev/fd")? {

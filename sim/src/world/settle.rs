@@ -101,7 +101,7 @@ impl World {
             let start = self.meta.range(*range).map(|range| range.start);
             for (n, consumer) in self.consumers.iter().enumerate() {
                 let next = consumer.next;
-                // A reader from the log start that has no record yet passes a trim in silence.
+                // The SDK reports no trim to a reader from `Earliest` that has no record yet.
                 let passed = start.filter(|_| consumer.first.is_none() && next.is_some());
                 let is_done = next.max(passed) >= Some(end) && !consumer.in_final_read;
                 if consumer.range as usize == index && !is_done {

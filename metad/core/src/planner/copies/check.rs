@@ -38,8 +38,9 @@ impl Survey<'_> {
 
 impl Planner {
     /// Checks whether the cluster can do without `node` now, by the inventories alone. Answers
-    /// `Unknown` while the leader awaits or counts copies, or a node is late or suspect; only for
-    /// a stop may `node` itself be. A topic with a single copy on the node forbids only a wipe.
+    /// `Unknown` while the leader awaits or counts copies, or a node is late or suspect. If
+    /// only `node` itself is late, a stop still gets an answer. A topic with a single copy on the
+    /// node forbids a wipe, but not a stop.
     pub fn check_node(&self, now: Tick, meta: &Meta, node: NodeId, purpose: CheckFor) -> NodeCheck {
         let cx = Context { now, meta };
         let unprotected = unprotected_on(meta, node);
@@ -137,8 +138,8 @@ impl Planner {
         else {
             return false;
         };
-        // A ready candidate may already take records. A planned one has none, and the planner
-        // replaces it if its replicas fail, so only reservations count there.
+        // A ready candidate may already take records. A planned candidate has none yet, so the
+        // check ignores its failed replicas and counts only reserved nodes as absent.
         let stays = |(other, condition): &&(NodeId, CopyCondition)| {
             let is_good = condition.is_good() || segment.state == SegmentState::Planned;
             *other != node && is_good && !self.standing(*other).reserved
