@@ -55,13 +55,15 @@ impl<T: Target> Archive<T> {
         Ok(())
     }
 
-    /// Reads all records through `target` without comparing them. Returns their size in bytes.
-    pub async fn read(&self, target: &T) -> Result<u64> {
+    /// Reads all records through `target` without comparing them, and adds their size to `bytes`
+    /// as they arrive.
+    pub async fn read(&self, target: &T, bytes: &mut u64) -> Result<()> {
         let mut consumer = target.consumer(&self.topic, 0, false).await?;
         for _ in 0..self.records {
             consumer.next().await?.context("the archive ends early")?;
+            *bytes += RECORD_BYTES;
         }
-        Ok(self.records * RECORD_BYTES)
+        Ok(())
     }
 
     /// Reads the topic, and claims that every acked record is there, unchanged and in its place.

@@ -54,7 +54,13 @@ pub fn main() -> ExitCode {
 /// Returns the exit status.
 fn run(cli: Cli) -> Result<u8> {
     activity::enable();
-    let runtime = tokio::runtime::Runtime::new().context("starting the runtime")?;
+    let runtime = match cli {
+        // On two cores, further threads would take processor time from the cluster under test.
+        Cli::Bench(_) => seam_transport::service::runtime(0),
+        // The other commands make calls that block.
+        _ => tokio::runtime::Runtime::new(),
+    };
+    let runtime = runtime.context("starting the runtime")?;
     let result = runtime.block_on(async {
         let traces = start_logs()?;
         let result = dispatch(cli).await;

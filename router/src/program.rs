@@ -3,6 +3,10 @@
 use crate::{RouterConfig, Server};
 use anyhow::Context;
 use clap::Parser;
+use std::time::Duration;
+
+/// The time in which the closed connections tell their peers, who would otherwise wait for them.
+const CLOSE_GRACE: Duration = Duration::from_millis(50);
 
 /// A Seamlog router. It connects producers and consumers to the segd nodes that hold their data.
 ///
@@ -40,6 +44,7 @@ async fn serve(config: RouterConfig) -> anyhow::Result<()> {
         why = server.refused() => Err(anyhow::anyhow!("metad refuses this router: {why}")),
     };
     server.shutdown().await;
+    tokio::time::sleep(CLOSE_GRACE).await;
     telemetry.shutdown().await;
     if start_again? {
         return Err(seam_transport::service::start_again());

@@ -99,6 +99,9 @@ pub struct SegdLimits {
     pub cache_bytes: usize,
     /// The most bytes of records in one message to a reader. A larger batch is still sent whole.
     pub tail_chunk_bytes: u32,
+    /// While the node takes 100 batches a second or more, all readers of uncached records share
+    /// this many bytes per second, plus twice the bytes that it takes. 0 means 4 MiB for each core.
+    pub old_read_bytes_per_s: u64,
     /// A segment file is synced once it has this many unsynced bytes. This frees journal space;
     /// acknowledgements never wait for it.
     pub sync_bytes: u64,
@@ -119,7 +122,7 @@ pub struct SegdLimits {
     /// to find damage. It reads as fast as that requires. 0 turns the scrub off.
     pub scrub_period_ms: u64,
     /// The scrub reads at least this many bytes per second, so a small node needs less than the
-    /// period.
+    /// period. A file counts as at least 512 KiB.
     pub scrub_bytes_per_s: u64,
     /// The pause before each pass of the scrub over all copies, in milliseconds.
     pub scrub_pause_ms: u64,
@@ -169,6 +172,7 @@ impl Default for SegdLimits {
             roll_spacing_ms: 25,
             cache_bytes: 8 << 20,
             tail_chunk_bytes: 256 << 10,
+            old_read_bytes_per_s: 0,
             sync_bytes: 16 << 20,
             sync_age_ms: 10_000,
             sync_pause_ms: 200,

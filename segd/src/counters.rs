@@ -13,6 +13,8 @@ seam_transport::metric_struct! {
         pub tails: Gauge,
         /// Bytes sent to tails
         pub tail_bytes: Counter,
+        /// Pauses of readers of old records, in favour of appends
+        pub old_read_pauses: Counter,
         /// Tails ended with an error
         pub tail_errors: Counter,
         /// Tails ended because retention deleted their records

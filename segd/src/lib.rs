@@ -20,6 +20,7 @@ pub mod listen;
 pub mod meta;
 pub mod meta_backup;
 pub mod node_loop;
+mod old_reads;
 pub mod program;
 pub mod reach;
 mod registration;

@@ -9,6 +9,7 @@ use crate::fill::Fills;
 use crate::health::NodeHealth;
 use crate::meta_backup::MetaBackup;
 use crate::node_loop::{Inbox, NodeEvent};
+use crate::old_reads::OldReadPace;
 use crate::store::Store;
 use crate::tails;
 use seam_transport::Role;
@@ -30,6 +31,7 @@ pub struct StreamContext {
     pub inbox: Inbox,
     /// The replicas' records, which tails (read streams) and queries read directly.
     pub store: Arc<Store>,
+    pub old_reads: Arc<parking_lot::Mutex<OldReadPace>>,
     pub fills: Arc<Fills>,
     pub counters: Arc<NodeMetrics>,
     pub limits: SegdLimits,

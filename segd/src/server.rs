@@ -11,6 +11,7 @@ use crate::listen::{StreamContext, accept_loop};
 use crate::meta::MetadLink;
 use crate::meta_backup::MetaBackup;
 use crate::node_loop::{Inbox, NodeEvent, NodeLoop};
+use crate::old_reads::OldReadPace;
 use crate::registration::{Exit, Registration};
 use crate::status;
 use crate::store::Store;
@@ -31,6 +32,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinHandle, JoinSet};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 /// The advice that is logged when the journal fails.
@@ -152,9 +154,11 @@ impl Server {
         let reaction = "this node caches no records";
         let memory = MemoryLimit::start(config.limits.memory_bytes, reaction, &registry);
         let trim = Arc::clone(&store).keep_cache_trimmed(config.limits.clone(), memory.clone());
+        let old_reads = OldReadPace::new(config.limits.old_read_bytes_per_s, Instant::now());
         let shared = StreamContext {
             memory,
             queue_room: Arc::new(tokio::sync::Semaphore::new(config.limits.input_bytes())),
+            old_reads: Arc::new(old_reads.into()),
             max_streams: config.quic.max_bidi_streams,
             fills: Arc::clone(&fills),
             meta_backup,

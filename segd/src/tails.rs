@@ -231,13 +231,28 @@ async fn read(
     } else {
         let log = Arc::clone(log);
         let cold = seam_work::blocking(move || log.read(from, Some(end), max_bytes));
-        match cold.await {
+        let batches = match cold.await {
             Ok(outcome) => outcome?,
             Err(panic) => std::panic::resume_unwind(panic.into_panic()),
-        }
+        };
+        yield_to_appends(batches.2.len(), shared).await;
+        batches
     };
     shared.counters.tail_bytes.inc_by(payload.len() as u64);
     Ok((next, payload))
+}
+
+async fn yield_to_appends(read_bytes: usize, shared: &StreamContext) {
+    let pause = {
+        // Under the lock, no reader can report an older time or total than the one before it.
+        let mut pace = shared.old_reads.lock();
+        let journal = shared.store.journal().stats();
+        pace.pause_after(tokio::time::Instant::now(), read_bytes, &journal)
+    };
+    if !pause.is_zero() {
+        shared.counters.old_read_pauses.inc();
+        tokio::time::sleep(pause).await;
+    }
 }
 
 /// Returns the segment's bounds. During a switch it waits for the decision, because the successor

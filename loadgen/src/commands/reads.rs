@@ -25,6 +25,7 @@ The run measures three things in pairs, on a cluster from `seam dev up --router 
   - what segd spends on a topic with --tails consumers, and on a topic with one;
   - how fast one consumer reads old records from the disk, and a bare QUIC stream from memory;
   - the writers' p99 while another client reads old records as fast as it can, and without it.
+    The nodes slow that reader down (limits.old_read_bytes_per_s), so the run shows its rate too.
 
 Examples:
   loadgen reads --json reads.json
@@ -80,7 +81,7 @@ pub async fn run(
     let mut archive = Archive::create(target, topic_prefix() + "-archive", &config).await?;
     archive.grow(args.old_bytes).await?;
     ratios.push(old_records(args, target, &lab, &archive).await?);
-    ratios.push(writers(args, &lab, &archive, &mut single).await?);
+    ratios.extend(writers(args, &lab, &archive, &mut single).await?);
 
     let load = args.load.describe(args.turns.rate, clock);
     let mut report = RunReport::new("reads", &config, load, machine);
@@ -126,8 +127,9 @@ async fn old_records(
     progress::announce("old records against a bare QUIC stream", None);
     for _ in 0..args.turns.pairs {
         evict_segment_files(lab)?;
-        let began = Instant::now();
-        let (bytes, took) = (archive.read(target).await?, began.elapsed());
+        let (began, mut bytes) = (Instant::now(), 0);
+        archive.read(target, &mut bytes).await?;
+        let took = began.elapsed();
         let rate = |took: Duration| bytes as f64 / MIB / took.as_secs_f64();
         let bare = bare::quic_stream(lab, bytes).await?;
         ratio.pairs.push((rate(took), rate(bare)));
@@ -145,12 +147,16 @@ fn evict_segment_files(lab: &Lab) -> Result<()> {
     Ok(())
 }
 
+/// Returns the writers' p99 beside a reader, and what the reader gets meanwhile.
 async fn writers(
     args: &ReadsArgs,
     lab: &Lab,
     archive: &Archive<ClusterTarget>,
     topic: &mut Topic,
-) -> Result<PairedRatio> {
+) -> Result<[PairedRatio; 2]> {
+    let figures = "MiB/s meanwhile, that reader : the writers";
+    let mut gain = PairedRatio::new("the_reader_catches_up", figures, Bound::AtLeast(2.0));
+    let written = args.turns.rate as f64 * args.load.record_bytes as f64 / MIB;
     let figures = "The writers' p99 in ms, beside a reader of old records : alone";
     let mut ratio = PairedRatio::new("reads_spare_p99", figures, Bound::AtMost(1.5));
     progress::announce("writers with and without a reader of old records", None);
@@ -168,18 +174,20 @@ async fn writers(
                 let client = seamlog::Client::connect(lab.client_config()?)?;
                 let target = ClusterTarget::new(client, producer);
                 let mut stopped = std::pin::pin!(stopped);
+                let (began, mut bytes) = (Instant::now(), 0);
                 loop {
                     evict_segment_files(&lab)?;
                     tokio::select! {
-                        read = archive.read(&target) => read?,
-                        _ = &mut stopped => return anyhow::Ok(()),
+                        read = archive.read(&target, &mut bytes) => read?,
+                        _ = &mut stopped => break,
                     };
                 }
+                anyhow::Ok(bytes as f64 / MIB / began.elapsed().as_secs_f64())
             })
         });
         ratio.pairs.push((p99_ms().await, alone));
         drop(stop);
-        reader.await??;
+        gain.pairs.push((reader.await??, written));
     }
-    Ok(ratio)
+    Ok([ratio, gain])
 }

@@ -47,8 +47,8 @@ pub struct JournalConfig {
     /// Unsynced bytes of `Written` entries after which a sync starts without waiting. Default 4
     /// MiB.
     pub lazy_sync_bytes: u64,
-    /// Pause between the 1 MiB steps of zero-filling a spare file, so that filling does not delay
-    /// the writer's syncs. Skipped while no spare is ready. Default 5 ms.
+    /// Shortest pause between the 1 MiB steps of zero-filling a spare file, so that filling does
+    /// not delay the writer's syncs. Skipped while no spare is ready. Default 5 ms.
     pub fill_pause: Duration,
 }
 

@@ -20,6 +20,8 @@ use crate::stats::JournalCounters;
 use crate::{JournalError, Lsn, OpenError, whole};
 
 const FILL_STEP_BYTES: usize = 1 << 20;
+/// While a spare is ready, filling another pauses this many times as long as its last step took.
+const PAUSE_PER_STEP: u32 = 9;
 /// How often a journal that lacks a file looks whether the disk has room again.
 pub(crate) const ROOM_POLL: Duration = Duration::from_millis(500);
 
@@ -349,13 +351,15 @@ impl Work for SpareFileLoop {
                 }
             }
         };
+        let began = Instant::now();
         if let Some(made) = pool.fill(&mut filling).transpose() {
             return next(pool.add_spare(&filling.name, made));
         }
         self.filling = Some(filling);
+        let pause = pool.config.fill_pause.max(began.elapsed() * PAUSE_PER_STEP);
         match pool.ready_count() {
             0 => Next::Again,
-            _ => Next::Wait(Some(Instant::now() + pool.config.fill_pause)),
+            _ => Next::Wait(Some(Instant::now() + pause)),
         }
     }
 }

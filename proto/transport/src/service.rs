@@ -4,6 +4,7 @@ use crate::telemetry::{self, TelemetryGuard};
 use std::os::unix::process::CommandExt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{SignalKind, signal};
 
 /// The time that a clean stop may take in a service that loses nothing by a crash.
@@ -16,16 +17,18 @@ static STARTED: AtomicBool = AtomicBool::new(false);
 /// A signal has arrived.
 static STOPPING: AtomicBool = AtomicBool::new(false);
 
-/// Builds a runtime with `threads` workers. With 0 it has one for each core, but only one on two
-/// cores: there, a second worker costs more in wake-ups than it adds.
-pub fn runtime(threads: usize) -> std::io::Result<tokio::runtime::Runtime> {
+/// Builds a runtime that runs its tasks on `threads` threads. With 0 it has one for each core, but
+/// only one on two cores: there, a second thread costs more in wake-ups than it adds.
+///
+/// A single thread is the one that calls `block_on`, so the future given to that must not block.
+pub fn runtime(threads: usize) -> std::io::Result<Runtime> {
     let cores = std::thread::available_parallelism()?.get();
     let workers = match (threads, cores) {
-        (0, ..=2) => 1,
+        (0, ..=2) | (1, _) => return Builder::new_current_thread().enable_all().build(),
         (0, _) => cores,
         _ => threads,
     };
-    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    let mut builder = Builder::new_multi_thread();
     builder.worker_threads(workers).enable_all().build()
 }
 
@@ -52,9 +55,7 @@ pub fn init(
 
 /// Waits for signals on a thread of its own, because a hanging disk may block all others.
 fn watch_signals(stop_limit: Duration) -> std::io::Result<impl Future<Output = ()>> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_io()
-        .build()?;
+    let runtime = Builder::new_current_thread().enable_io().build()?;
     let (mut terminate, mut interrupt) = {
         let _entered = runtime.enter();
         // Log rotation sends SIGHUP. The handler outlives its listener, so the signal does nothing.

@@ -8,6 +8,8 @@ use std::time::Duration;
 
 /// The pause after an error that says nothing about the copy, such as a lack of descriptors.
 const RETRY: Duration = Duration::from_secs(1);
+/// What a small file counts as. It is little, because an operator waits for the result.
+const MIN_STEP_BYTES: u64 = 32 << 10;
 
 impl Fills {
     /// Queues the segments. The leader sends no more until the node has read them.
@@ -28,7 +30,7 @@ impl Fills {
                 continue;
             };
             if let Some(log) = self.store.log(segment)
-                && let Err(error) = CopyCheck::new(log).run(rate).await
+                && let Err(error) = CopyCheck::new(log).run(rate, MIN_STEP_BYTES).await
             {
                 self.warn(format_args!("cannot verify {segment} for now: {error}"));
                 tokio::time::sleep(RETRY).await;

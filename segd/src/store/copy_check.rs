@@ -1,7 +1,6 @@
 //! Reads one segment file in small steps, compares it with the digest that it should have, and
 //! records any damage. For a replica without a footer, it reads what was written when it began.
 
-use super::contents::STEP_BYTES;
 use super::file_reader::{FileReader, ReadError};
 use super::folder::file_name;
 use super::scan::Scan;
@@ -10,9 +9,6 @@ use seam_wire::copies::Digest;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
-
-/// A step counts as at least this much, because small files cost seeks.
-pub const MIN_STEP_BYTES: u64 = STEP_BYTES / 16;
 
 pub struct CopyCheck {
     log: Arc<SegmentLog>,
@@ -31,13 +27,14 @@ impl CopyCheck {
         }
     }
 
-    /// Takes all steps, at no more than `bytes_per_s`. Fails like [`Self::step`].
-    pub async fn run(mut self, bytes_per_s: u64) -> anyhow::Result<()> {
+    /// Takes all steps, at no more than `bytes_per_s`. Each counts as at least `min_step_bytes`,
+    /// because small files cost seeks. Fails like [`Self::step`].
+    pub async fn run(mut self, bytes_per_s: u64, min_step_bytes: u64) -> anyhow::Result<()> {
         while !self.is_finished() {
             let began = Instant::now();
             let (bytes, rest) = seam_work::blocking(move || (self.step(), self)).await?;
             self = rest;
-            let cost_us = bytes?.max(MIN_STEP_BYTES) * 1_000_000 / bytes_per_s.max(1);
+            let cost_us = bytes?.max(min_step_bytes) * 1_000_000 / bytes_per_s.max(1);
             sleep_until(began + Duration::from_micros(cost_us)).await;
         }
         Ok(())

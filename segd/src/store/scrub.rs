@@ -4,7 +4,8 @@
 //! A closed copy is the complete, synced file of a sealed segment, with a footer. A part is the
 //! file `ID.part`, in which a repair (a fill) builds a copy.
 
-use super::copy_check::{CopyCheck, MIN_STEP_BYTES};
+use super::contents::STEP_BYTES;
+use super::copy_check::CopyCheck;
 use super::file_reader::ReadError;
 use super::folder::{file_name, segment_of};
 use super::{SegmentLog, Store};
@@ -60,7 +61,8 @@ async fn read_copies(store: &Arc<Store>, limits: &SegdLimits) {
             store.segments.read().keys().next_back().copied(),
             Instant::now(),
         );
-        let cost = |log: Arc<SegmentLog>| log.state.lock().file_bytes + MIN_STEP_BYTES;
+        // A small file costs a whole step, or many idle ranges would keep the node busy.
+        let cost = |log: Arc<SegmentLog>| log.state.lock().file_bytes + STEP_BYTES;
         let bytes: u64 = store.logs_from(SegmentId(0)).map(cost).sum();
         let rate = bytes.saturating_mul(2500).div_ceil(limits.scrub_period_ms);
         let logs = store.logs_from(std::mem::take(&mut first));
@@ -70,7 +72,7 @@ async fn read_copies(store: &Arc<Store>, limits: &SegdLimits) {
                 store_position(store, log.id).await;
             }
             if let Err(error) = CopyCheck::new(log)
-                .run(rate.max(limits.scrub_bytes_per_s))
+                .run(rate.max(limits.scrub_bytes_per_s), STEP_BYTES)
                 .await
             {
                 tracing::warn!(%error, "cannot check a copy; the next pass tries again");

@@ -24,6 +24,7 @@ mod metad_paused;
 mod moves;
 mod names;
 mod observe;
+mod old_reads;
 mod on_etcd;
 mod pipes;
 mod recoveries;

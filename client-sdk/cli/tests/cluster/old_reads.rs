@@ -1,0 +1,27 @@
+//! A reader of old records yields to writers, and loses nothing by that.
+
+use crate::rig::{Cluster, SMALL, array};
+
+/// The latencies are for `loadgen` to judge, on a quiet machine.
+#[test]
+fn a_reader_of_old_records_is_held_to_the_set_rate_only_beside_writers() {
+    let limits = "--set segd.limits.old_read_bytes_per_s=4MiB --set segd.limits.cache_bytes=1MiB";
+    let cluster = Cluster::up(&format!("{SMALL} {limits}"));
+    let line = "reads --tails 2 --pairs 1 --duration-s 3 --old-bytes 128MiB --no-fail";
+    let report = cluster.loadgen(line);
+    let mib_per_s = |name: &str| {
+        let mut ratios = array(&report["ratios"]).iter();
+        let found = ratios.find(|ratio| ratio["name"] == name);
+        found.and_then(|ratio| ratio["pairs"][0][0].as_f64())
+    };
+    let [alone, beside_writers] = ["old_records_read_fast", "the_reader_catches_up"]
+        .map(|name| mib_per_s(name).expect("the report has it"));
+    assert!(beside_writers > 0.0, "{report}");
+    assert!(alone > 2.0 * beside_writers, "{report}");
+    assert!(cluster.metric("segd", "old_read_pauses", "") > 0.0);
+    for name in ["verified", "old_records_kept"] {
+        let mut claims = array(&report["claims"]).iter();
+        let holds = claims.any(|claim| claim["name"] == name && claim["holds"] == true);
+        assert!(holds, "{report}");
+    }
+}

@@ -1,0 +1,117 @@
+//! Slows readers of old records down while the node takes appends (ADR 38). Such a reader would
+//! otherwise take all the processor and disk time that it can get.
+
+use seam_journal::JournalStats;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// The default rate is this for each core.
+const BYTES_PER_S_PER_CORE: u64 = 4 << 20;
+/// Each appended byte lets readers have this many more, so that they gain on the writers.
+const READ_PER_APPENDED: f64 = 2.0;
+/// With fewer appends a second, readers go at full speed. A reader's own commits stay below this.
+const BUSY_APPENDS_PER_S: f64 = 100.0;
+/// The shortest time over which the node counts appends.
+const WINDOW: Duration = Duration::from_millis(100);
+/// The most allowance that readers may save up.
+const BURST_BYTES: f64 = (1 << 20) as f64;
+/// The longest pause of one reader. A router leaves a replica that is silent for a second.
+const MAX_PAUSE: Duration = Duration::from_millis(200);
+
+/// The allowance that all readers of uncached records on a node share.
+pub struct OldReadPace {
+    bytes_per_s: f64,
+    /// The bytes that readers may have without a pause. Negative while they pause.
+    allowance: f64,
+    /// The time of the last read, and the journal's total of bytes then.
+    last_read: (Instant, u64),
+    /// The start of the current window, and the journal's total of appends then.
+    window: (Instant, u64),
+    /// The last finished window reached [`BUSY_APPENDS_PER_S`].
+    is_busy: bool,
+}
+
+impl OldReadPace {
+    /// Takes the setting `old_read_bytes_per_s`, in which 0 stands for the default.
+    pub fn new(bytes_per_s: u64, now: Instant) -> Self {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        let bytes_per_s = match bytes_per_s {
+            0 => BYTES_PER_S_PER_CORE * cores as u64,
+            set => set,
+        };
+        OldReadPace {
+            bytes_per_s: bytes_per_s as f64,
+            allowance: BURST_BYTES,
+            last_read: (now, 0),
+            window: (now, 0),
+            is_busy: false,
+        }
+    }
+
+    /// Counts a read of `bytes`, and returns how long its reader must pause. The totals in
+    /// `journal` must not fall from call to call.
+    pub fn pause_after(&mut self, now: Instant, bytes: usize, journal: &JournalStats) -> Duration {
+        let (since, appends) = self.window;
+        if now - since >= WINDOW {
+            let rate = (journal.appends - appends) as f64 / (now - since).as_secs_f64();
+            (self.window, self.is_busy) = ((now, journal.appends), rate >= BUSY_APPENDS_PER_S);
+        }
+        let (then, written) = std::mem::replace(&mut self.last_read, (now, journal.bytes));
+        if !self.is_busy {
+            return Duration::ZERO;
+        }
+        let earned = (now - then).as_secs_f64() * self.bytes_per_s
+            + (journal.bytes - written) as f64 * READ_PER_APPENDED;
+        let lowest = -self.bytes_per_s * MAX_PAUSE.as_secs_f64();
+        self.allowance = (self.allowance + earned - bytes as f64).clamp(lowest, BURST_BYTES);
+        Duration::from_secs_f64((-self.allowance).max(0.0) / self.bytes_per_s)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const CHUNK_BYTES: usize = 256 << 10;
+
+    fn journal(appends: u64, bytes_each: u64) -> JournalStats {
+        JournalStats {
+            appends,
+            bytes: appends * bytes_each,
+            ..JournalStats::default()
+        }
+    }
+
+    /// Returns the MiB/s of a reader that could read 1,000, beside appends of this rate and size.
+    fn read_rate(appends_per_s: f64, bytes_each: u64) -> f64 {
+        let (began, mut elapsed, mut chunks) = (Instant::now(), Duration::ZERO, 0.0);
+        let mut pace = OldReadPace::new(8 << 20, began);
+        while elapsed.as_secs() < 600 {
+            let journal = journal((elapsed.as_secs_f64() * appends_per_s) as u64, bytes_each);
+            elapsed += pace.pause_after(began + elapsed, CHUNK_BYTES, &journal);
+            elapsed += Duration::from_micros(250);
+            chunks += 1.0;
+        }
+        chunks / 4.0 / elapsed.as_secs_f64()
+    }
+
+    #[test]
+    fn a_reader_yields_only_to_many_appends_and_still_gains_on_them() {
+        for (appends_per_s, bytes_each, expected) in [
+            (20.0, 1 << 10, 1000.0),
+            (1024.0, 1 << 10, 8.0 + 2.0),
+            (200.0, 1 << 20, 8.0 + 400.0),
+        ] {
+            let share = read_rate(appends_per_s, bytes_each) / expected;
+            assert!((0.95..1.05).contains(&share), "{appends_per_s}: {share}");
+        }
+    }
+
+    #[test]
+    fn no_reader_of_a_crowd_pauses_until_its_router_leaves() {
+        let (began, busy) = (Instant::now(), journal(1000, 1));
+        let mut pace = OldReadPace::new(1 << 20, began);
+        let pauses = (0..10_000).map(|_| pace.pause_after(began + WINDOW, CHUNK_BYTES, &busy));
+        assert_eq!(pauses.max(), Some(MAX_PAUSE));
+    }
+}
