@@ -42,6 +42,19 @@ need_etcd() {
     PATH=$tools/usr/bin:$PATH
 }
 
+# need_cargo_tool NAME: installs a subcommand of cargo if it is missing. Takes conda-forge's build
+# where micromamba is at hand, because compiling it takes minutes.
+need_cargo_tool() {
+    local tools=$target/tools/$1
+    PATH=$PATH:$tools/bin
+    if ! has "$1" && has micromamba; then
+        say "installing conda-forge's $1 into $tools"
+        micromamba create --yes --quiet --prefix "$tools" --override-channels -c conda-forge "$1" ||
+            say "cannot get conda-forge's $1: compiling it instead"
+    fi
+    has "$1" || cargo install --locked "$1"
+}
+
 # Finds cargo, also in rustup's usual folder, and checks its version.
 need_cargo() {
     if ! has cargo && [ -x "$HOME/.cargo/bin/cargo" ]; then PATH=$HOME/.cargo/bin:$PATH; fi

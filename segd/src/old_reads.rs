@@ -13,22 +13,20 @@ const READ_PER_APPENDED: f64 = 2.0;
 const BUSY_APPENDS_PER_S: f64 = 100.0;
 /// The shortest time over which the node counts appends.
 const WINDOW: Duration = Duration::from_millis(100);
-/// The most allowance that readers may save up.
-const BURST_BYTES: f64 = (1 << 20) as f64;
+/// How far readers may run ahead of their rate. Timers fire up to two milliseconds late.
+const SLACK: Duration = Duration::from_millis(4);
 /// The longest pause of one reader. A router leaves a replica that is silent for a second.
 const MAX_PAUSE: Duration = Duration::from_millis(200);
 
-/// The allowance that all readers of uncached records on a node share.
+/// The rate that all readers of uncached records on a node share.
 pub struct OldReadPace {
-    bytes_per_s: f64,
-    /// The bytes that readers may have without a pause. Negative while they pause.
-    allowance: f64,
-    /// The time of the last read, and the journal's total of bytes then.
-    last_read: (Instant, u64),
-    /// The start of the current window, and the journal's total of appends then.
-    window: (Instant, u64),
-    /// The last finished window reached [`BUSY_APPENDS_PER_S`].
-    is_busy: bool,
+    base_bytes_per_s: f64,
+    /// The rate that follows from the last finished window. `None` if that had few appends.
+    bytes_per_s: Option<f64>,
+    /// The start of the current window, and the journal's totals of appends and bytes then.
+    window: (Instant, u64, u64),
+    /// When the rate has covered all reads so far.
+    covered_at: Instant,
 }
 
 impl OldReadPace {
@@ -40,31 +38,30 @@ impl OldReadPace {
             set => set,
         };
         OldReadPace {
-            bytes_per_s: bytes_per_s as f64,
-            allowance: BURST_BYTES,
-            last_read: (now, 0),
-            window: (now, 0),
-            is_busy: false,
+            base_bytes_per_s: bytes_per_s as f64,
+            bytes_per_s: None,
+            window: (now, 0, 0),
+            covered_at: now,
         }
     }
 
     /// Counts a read of `bytes`, and returns how long its reader must pause. The totals in
     /// `journal` must not fall from call to call.
     pub fn pause_after(&mut self, now: Instant, bytes: usize, journal: &JournalStats) -> Duration {
-        let (since, appends) = self.window;
+        let (since, appends, written) = self.window;
         if now - since >= WINDOW {
-            let rate = (journal.appends - appends) as f64 / (now - since).as_secs_f64();
-            (self.window, self.is_busy) = ((now, journal.appends), rate >= BUSY_APPENDS_PER_S);
+            let per_s = |count: u64| count as f64 / (now - since).as_secs_f64();
+            let rate = self.base_bytes_per_s + READ_PER_APPENDED * per_s(journal.bytes - written);
+            let is_busy = per_s(journal.appends - appends) >= BUSY_APPENDS_PER_S;
+            self.bytes_per_s = is_busy.then_some(rate);
+            self.window = (now, journal.appends, journal.bytes);
         }
-        let (then, written) = std::mem::replace(&mut self.last_read, (now, journal.bytes));
-        if !self.is_busy {
+        let Some(rate) = self.bytes_per_s else {
             return Duration::ZERO;
-        }
-        let earned = (now - then).as_secs_f64() * self.bytes_per_s
-            + (journal.bytes - written) as f64 * READ_PER_APPENDED;
-        let lowest = -self.bytes_per_s * MAX_PAUSE.as_secs_f64();
-        self.allowance = (self.allowance + earned - bytes as f64).clamp(lowest, BURST_BYTES);
-        Duration::from_secs_f64((-self.allowance).max(0.0) / self.bytes_per_s)
+        };
+        let cost = Duration::from_secs_f64(bytes as f64 / rate);
+        self.covered_at = (self.covered_at.max(now) + cost).min(now + SLACK + MAX_PAUSE);
+        self.covered_at.saturating_duration_since(now + SLACK)
     }
 }
 
