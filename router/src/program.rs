@@ -5,7 +5,7 @@ use anyhow::Context;
 use clap::Parser;
 use std::time::Duration;
 
-/// The time in which the closed connections tell their peers, who would otherwise wait for them.
+/// How long the router stays up to send its close packets. Without them, peers wait for a timeout.
 const CLOSE_GRACE: Duration = Duration::from_millis(50);
 
 /// A Seamlog router. It connects producers and consumers to the segd nodes that hold their data.

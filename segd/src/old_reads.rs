@@ -5,13 +5,13 @@ use seam_journal::JournalStats;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The default rate is this for each core.
+/// By default, readers get this many bytes a second for each of the node's cores.
 const BYTES_PER_S_PER_CORE: u64 = 4 << 20;
 /// Each appended byte lets readers have this many more, so that they gain on the writers.
 const READ_PER_APPENDED: f64 = 2.0;
 /// With fewer appends a second, readers go at full speed. A reader's own commits stay below this.
 const BUSY_APPENDS_PER_S: f64 = 100.0;
-/// The shortest time over which the node counts appends.
+/// The node counts appends for at least this long before it sets the readers' rate again.
 const WINDOW: Duration = Duration::from_millis(100);
 /// How far readers may run ahead of their rate. Timers fire up to two milliseconds late.
 const SLACK: Duration = Duration::from_millis(4);
@@ -21,11 +21,11 @@ const MAX_PAUSE: Duration = Duration::from_millis(200);
 /// The rate that all readers of uncached records on a node share.
 pub struct OldReadPace {
     base_bytes_per_s: f64,
-    /// The rate that follows from the last finished window. `None` if that had few appends.
+    /// The rate that readers share now. `None` while the node takes too few appends to limit them.
     bytes_per_s: Option<f64>,
-    /// The start of the current window, and the journal's totals of appends and bytes then.
+    /// When the node last set that rate, and how many appends and bytes its journal had taken.
     window: (Instant, u64, u64),
-    /// When the rate has covered all reads so far.
+    /// The time at which all reads so far would end if they ran at that rate.
     covered_at: Instant,
 }
 

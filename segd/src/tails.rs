@@ -244,7 +244,7 @@ async fn read(
 
 async fn yield_to_appends(read_bytes: usize, shared: &StreamContext) {
     let pause = {
-        // Under the lock, no reader can report an older time or total than the one before it.
+        // Take the lock first: `pause_after` needs times and totals that never go backwards.
         let mut pace = shared.old_reads.lock();
         let journal = shared.store.journal().stats();
         pace.pause_after(tokio::time::Instant::now(), read_bytes, &journal)

@@ -20,7 +20,7 @@ use crate::stats::JournalCounters;
 use crate::{JournalError, Lsn, OpenError, whole};
 
 const FILL_STEP_BYTES: usize = 1 << 20;
-/// While a spare is ready, filling another pauses this many times as long as its last step took.
+/// While a spare is ready, the loop rests this many times as long as each step of zeroes took.
 const PAUSE_PER_STEP: u32 = 9;
 /// How often a journal that lacks a file looks whether the disk has room again.
 pub(crate) const ROOM_POLL: Duration = Duration::from_millis(500);
