@@ -5,14 +5,13 @@ use crate::listen::StreamContext;
 use crate::store::{Published, ReadError, SegmentLog};
 use bytes::Bytes;
 use seam_transport::quic::SendStream;
-use seam_transport::stream::{
-    FrameReader, FrameSender, FrameWriter, WriterLimits, spawn_writer_with,
-};
+use seam_transport::stream::{FrameReader, FrameWriter};
 use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::frame::Frame;
 use seam_wire::msg::{FromSegd, ToSegd};
 use seam_wire::{Offset, RangeId, SegmentId};
 use segd_core::io::Input;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -21,11 +20,6 @@ use tokio::sync::watch;
 const SWITCH_TIMEOUT: Duration = Duration::from_millis(100);
 /// The most bytes of records in one message while the node is short of memory.
 const SMALL_CHUNK_BYTES: usize = 16 << 10;
-/// The size of one tail's send queue, which a paused reader keeps full.
-const REPLIES: WriterLimits = WriterLimits {
-    frames: 256,
-    bytes: 256 << 10,
-};
 
 /// What a router asks to read.
 #[derive(Clone, Copy)]
@@ -48,12 +42,12 @@ pub async fn serve(
     mut reader: FrameReader,
     shared: StreamContext,
 ) {
-    let sender = spawn_writer_with::<FromSegd>(send, REPLIES);
+    let (stopped, mut writer) = (send.stopped(), FrameWriter::new(send));
     shared.counters.tails.inc();
+    // A write may be cut short here, but only when the router has left.
     let outcome = tokio::select! {
-        outcome = follow(tail, &sender, &shared) => outcome,
-        // The router stopped the stream, or its connection was lost.
-        _ = sender.closed() => Ok(()),
+        outcome = follow(tail, &mut writer, &shared) => outcome,
+        _ = stopped => Ok(()),
         _ = until_reset(&mut reader) => Ok(()),
     };
     if let Err(mut error) = outcome {
@@ -71,10 +65,10 @@ pub async fn serve(
         }
         // If this send fails too, the router sees the stream end and retries.
         let frame = Frame::new(FromSegd::Error { error }).segment(tail.segment);
-        let _ = sender.send(frame).await;
+        let _ = writer.write(&frame).await;
     }
     shared.counters.tails.dec();
-    let _ = sender.finish().await;
+    let _ = writer.finish();
 }
 
 /// Returns only if the stream breaks. A router may finish its side after the first frame.
@@ -86,7 +80,7 @@ async fn until_reset(reader: &mut FrameReader) {
 
 async fn follow(
     tail: TailRequest,
-    sender: &FrameSender<FromSegd>,
+    writer: &mut FrameWriter,
     shared: &StreamContext,
 ) -> Result<(), WireError> {
     let (segment, from, until) = (tail.segment, tail.from, tail.until);
@@ -96,7 +90,7 @@ async fn follow(
     check_serves(segment, from, &published.borrow_and_update())?;
     let start = published.borrow().start;
     let opened = Frame::new(FromSegd::TailOpened { start }).segment(segment);
-    if sender.send(opened).await.is_err() {
+    if writer.write(&opened).await.is_err() {
         return Ok(());
     }
     let is_begun = |p: &Published| p.start.is_some() || p.deleted.is_some() || !p.serves;
@@ -118,14 +112,22 @@ async fn follow(
         check_not_deleted(segment, Some(next), &bounds)?;
         let end = until.unwrap_or(bounds.committed).min(bounds.committed);
         if next < end {
-            let (through, payload) = read(&log, next, end, shared)
+            let is_old = !log.is_cached(next);
+            let (through, payload) = read(&log, next..end, is_old, shared)
                 .await
                 .map_err(|error| cannot_read(segment, &error))?;
             next = through;
             let records = Frame::new(FromSegd::Records { next })
                 .segment(segment)
-                .payload(payload);
-            if sender.send(records.trace(fresh.take())).await.is_err() {
+                .payload(payload)
+                .trace(fresh.take());
+            let written = if is_old {
+                let pause = |bytes| old_read_pause(bytes, shared);
+                writer.write_paced(&records, pause).await
+            } else {
+                writer.write(&records).await
+            };
+            if written.is_err() {
                 return Ok(());
             }
             if log.first_delivery() {
@@ -143,7 +145,7 @@ async fn follow(
                 end: decision.end,
                 next: decision.next,
             };
-            let _ = sender.send(Frame::new(end).segment(segment)).await;
+            let _ = writer.write(&Frame::new(end).segment(segment)).await;
             return Ok(());
         }
         let now = wait(&mut published, |p| *p != bounds).await?;
@@ -215,44 +217,42 @@ fn cannot_read(segment: SegmentId, error: &ReadError) -> WireError {
     WireError::retry(ErrorCode::Unavailable, error.to_string())
 }
 
-/// Reads one chunk, from the cache or on a blocking thread. Returns its end offset and its bytes.
+/// Reads the first chunk of `offsets`, and returns its end offset and its bytes. `is_old` says that
+/// the cache lacks them, so that the read needs a blocking thread.
 async fn read(
     log: &Arc<SegmentLog>,
-    from: Offset,
-    end: Offset,
+    offsets: Range<Offset>,
+    is_old: bool,
     shared: &StreamContext,
 ) -> Result<(Offset, Bytes), ReadError> {
+    let (from, end) = (offsets.start, Some(offsets.end));
     let mut max_bytes = shared.limits.tail_chunk_bytes as usize;
     if shared.memory.is_short() {
         max_bytes = max_bytes.min(SMALL_CHUNK_BYTES);
     }
-    let (_, next, payload) = if log.is_cached(from) {
-        log.read(from, Some(end), max_bytes)?
-    } else {
+    let (_, next, payload) = if is_old {
         let log = Arc::clone(log);
-        let cold = seam_work::blocking(move || log.read(from, Some(end), max_bytes));
-        let batches = match cold.await {
+        match seam_work::blocking(move || log.read(from, end, max_bytes)).await {
             Ok(outcome) => outcome?,
             Err(panic) => std::panic::resume_unwind(panic.into_panic()),
-        };
-        yield_to_appends(batches.2.len(), shared).await;
-        batches
+        }
+    } else {
+        log.read(from, end, max_bytes)?
     };
     shared.counters.tail_bytes.inc_by(payload.len() as u64);
     Ok((next, payload))
 }
 
-async fn yield_to_appends(read_bytes: usize, shared: &StreamContext) {
-    let pause = {
-        // Take the lock first: `pause_after` needs times and totals that never go backwards.
-        let mut pace = shared.old_reads.lock();
-        let journal = shared.store.journal().stats();
-        pace.pause_after(tokio::time::Instant::now(), read_bytes, &journal)
-    };
+/// Returns how long `bytes` of old records must wait, so that the node's appends go first.
+fn old_read_pause(bytes: usize, shared: &StreamContext) -> Duration {
+    // Take the lock first: `pause_after` needs times and totals that never go backwards.
+    let mut pace = shared.old_reads.lock();
+    let journal = shared.store.journal().stats();
+    let pause = pace.pause_after(tokio::time::Instant::now(), bytes, &journal);
     if !pause.is_zero() {
         shared.counters.old_read_pauses.inc();
-        tokio::time::sleep(pause).await;
     }
+    pause
 }
 
 /// Returns the segment's bounds. During a switch it waits for the decision, because the successor

@@ -40,6 +40,10 @@ pub struct RangesArgs {
     /// The number of ranges to compare it with.
     #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(1..))]
     many: u32,
+    /// How long the cluster rests before its idle time is measured. An append leaves work behind
+    /// for a minute, such as the timer for its deadline.
+    #[arg(long, value_name = "S", default_value_t = 65)]
+    rest_s: u64,
     #[command(flatten)]
     turns: PairArgs,
     #[command(flatten)]
@@ -132,8 +136,7 @@ pub async fn run(
     let turn = Duration::from_micros(args.turns.turn(&args.load, 0).duration_us);
     let idle_percent = async || {
         progress::announce("measuring the idle cluster", None);
-        // Wait before measuring: the nodes are still writing the last records to their files.
-        tokio::time::sleep(turn).await;
+        tokio::time::sleep(Duration::from_secs(args.rest_s)).await;
         let before = lab.processor_time("all")?;
         tokio::time::sleep(turn).await;
         anyhow::Ok(100.0 * (lab.processor_time("all")? - before).div_duration_f64(turn))

@@ -7,7 +7,6 @@
 //! A bad frame ends its stream, never the connection: the reader stops the stream with
 //! `code::BAD_FRAME` and the other streams go on.
 
-mod coalesce;
 mod error;
 mod open;
 mod reader;

@@ -15,9 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// A step has at least one batch, which may be megabytes long. Sent at once, it would hold up the
-/// appends of both nodes for milliseconds.
-const PIECE_BYTES: usize = 128 << 10;
+/// While the node spares its writers, each piece of an answer waits this long.
 const PIECE_PAUSE: Duration = Duration::from_millis(1);
 
 impl Fills {
@@ -25,7 +23,7 @@ impl Fills {
     /// for the rate limit, and gets one step's worth at most, or a single batch. A failed read
     /// becomes a retryable [`Fetched::Error`].
     pub async fn serve(from: NodeId, send: SendStream, recv: RecvStream, shared: StreamContext) {
-        let (mut reader, writer) = (FrameReader::new(recv), FrameWriter::new(send));
+        let (mut reader, mut writer) = (FrameReader::new(recv), FrameWriter::new(send));
         let mut request = match reader.read::<Fetch>().await {
             Ok(Some(request)) => request,
             Ok(None) => return,
@@ -53,7 +51,10 @@ impl Fills {
             .counters
             .fill_served_bytes
             .inc_by(answer.payload.len() as u64);
-        let _ = send_answer(writer, &answer, pacer.is_slow()).await; // The asker may have left.
+        let pause = PIECE_PAUSE * u32::from(pacer.is_slow());
+        if writer.write_paced(&answer, |_| pause).await.is_ok() {
+            let _ = writer.finish(); // This fails only if the asker has left.
+        }
     }
 
     /// Answers a request from this node's disk, without a rate limit. Data with another range or
@@ -66,23 +67,6 @@ impl Fills {
         let store = Arc::clone(&self.store);
         Ok(seam_work::blocking(move || read(&store, request)).await??)
     }
-}
-
-/// Sends `answer` and ends the stream. With `in_pieces` it pauses after each piece.
-async fn send_answer(
-    writer: FrameWriter,
-    answer: &Frame<Fetched>,
-    in_pieces: bool,
-) -> anyhow::Result<()> {
-    let (mut stream, frame) = (writer.into_inner(), answer.encode()?);
-    let (mut head, mut payload) = (frame.head, frame.payload);
-    while in_pieces && payload.len() > PIECE_BYTES {
-        let mut piece = [std::mem::take(&mut head), payload.split_to(PIECE_BYTES)];
-        stream.write_all_chunks(&mut piece).await?;
-        tokio::time::sleep(PIECE_PAUSE).await;
-    }
-    stream.write_all_chunks(&mut [head, payload]).await?;
-    Ok(stream.finish()?)
 }
 
 fn read(store: &Store, request: Frame<Fetch>) -> Result<Frame<Fetched>, ReadError> {

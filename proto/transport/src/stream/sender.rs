@@ -1,43 +1,78 @@
-//! Lets many tasks send on one stream. An owner task takes frames from a bounded queue, and writes
-//! all that have queued up in one call.
+//! Lets many tasks send on one stream without waiting for the network.
+//!
+//! The task that has a frame writes it to the stream itself. Only what the stream cannot take at
+//! once waits in a bounded queue, and an owner task writes that later.
 
-use super::coalesce::coalesce;
-use super::{FrameWriter, StreamError, TrySendError};
+use super::{StreamError, TrySendError};
 use crate::quic::{SendStream, code};
 use bytes::Bytes;
+use parking_lot::Mutex;
 use seam_wire::frame::{EncodedFrame, Frame, Message};
+use std::collections::VecDeque;
 use std::marker::PhantomData;
+use std::pin::pin;
 use std::sync::Arc;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, TryAcquireError, mpsc, watch};
+use std::task::{Context, Poll, Waker, ready};
+use tokio::sync::{Notify, mpsc, watch};
 
-/// The most frames in one write.
-const BATCH_FRAMES: usize = 256;
 const DEFAULT_QUEUE_BYTES: u32 = 32 << 20;
 
 /// Bounds of a sender's queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WriterLimits {
-    /// The most frames that may wait. At least 1.
+    /// The most frames that may wait behind the one that is being written. At least 1.
     pub frames: usize,
-    /// The most encoded bytes that may be queued or in a write. A larger frame passes alone.
+    /// The most encoded bytes of frames that are not yet fully written. A larger frame passes
+    /// alone.
     pub bytes: u32,
 }
 
-/// The owner task's result. It is `None` while the task writes.
-type Outcome = Option<Result<(), StreamError>>;
+/// A stream with the frames that it has not taken yet.
+#[derive(Debug)]
+struct Outbox {
+    stream: SendStream,
+    /// Each frame's full size and its unwritten bytes, oldest first. While there is a frame here,
+    /// only the owner task writes: the stream wakes only the task that tried last.
+    queue: VecDeque<(usize, [Bytes; 2])>,
+    /// The sum of those sizes.
+    bytes: usize,
+    limits: WriterLimits,
+}
 
-/// A frame in the queue, and its share of the byte budget. Dropping it returns the share.
-type Queued = (EncodedFrame, OwnedSemaphorePermit);
+impl Outbox {
+    fn has_room_for(&self, bytes: usize) -> bool {
+        let fits = self.bytes + bytes <= self.limits.bytes as usize;
+        self.queue.is_empty() || (fits && self.queue.len() <= self.limits.frames)
+    }
 
-/// Queues frames with messages of type `M` for a stream's owner task. Cheap to clone. When the last
-/// clone is dropped, the owner writes the queued frames and finishes the stream.
+    /// Writes the queued frames, and is pending while the stream takes no more.
+    fn poll_flush(&mut self, context: &mut Context<'_>) -> Poll<Result<(), StreamError>> {
+        while let Some((size, rest)) = self.queue.front_mut() {
+            // The call removes what it has written from `rest`, so the next call goes on there.
+            ready!(pin!(self.stream.write_all_chunks(rest)).poll(context))?;
+            self.bytes -= *size;
+            self.queue.pop_front();
+        }
+        Poll::Ready(Ok(()))
+    }
+}
+
+#[derive(Debug)]
+struct Shared {
+    outbox: Mutex<Outbox>,
+    /// Wakes the senders that wait for room in the queue.
+    room: Notify,
+}
+
+/// Sends frames with messages of type `M` on one stream. Cheap to clone. When the last clone is
+/// dropped, the owner task writes the queued frames and finishes the stream.
 #[derive(Clone, Debug)]
 pub struct FrameSender<M> {
-    queue: mpsc::Sender<Queued>,
-    /// Holds one permit for each byte that may still be queued.
-    budget: Arc<Semaphore>,
-    limits: WriterLimits,
-    outcome: watch::Receiver<Outcome>,
+    shared: Arc<Shared>,
+    /// Tells the owner task that frames wait. The task closes this channel when the stream fails.
+    owner: mpsc::Sender<()>,
+    /// The owner task's result. It is `None` while the task runs.
+    outcome: watch::Receiver<Option<Result<(), StreamError>>>,
     _family: PhantomData<fn(M)>,
 }
 
@@ -54,84 +89,87 @@ pub fn spawn_writer_with<M: Message>(stream: SendStream, limits: WriterLimits) -
         limits.frames > 0 && limits.bytes > 0,
         "a queue without room sends nothing: {limits:?}"
     );
-    let (queue, mut waiting) = mpsc::channel(limits.frames);
-    let (report, outcome) = watch::channel(None);
+    let outbox = Mutex::new(Outbox {
+        stream,
+        queue: VecDeque::new(),
+        bytes: 0,
+        limits,
+    });
+    let room = Notify::new();
+    let shared = Arc::new(Shared { outbox, room });
+    let ((owner, mut calls), (report, outcome)) = (mpsc::channel(1), watch::channel(None));
+    let owned = Arc::clone(&shared);
     tokio::spawn(async move {
-        let mut batch = Vec::new();
-        let result = write_until_dropped(FrameWriter::new(stream), &mut waiting, &mut batch).await;
-        // The order matters. Senders must find the error when the queue closes. The queue must
-        // close before `batch` returns its budget, or a waiting sender would queue a lost frame.
-        report.send_replace(Some(result));
-        waiting.close();
+        // Senders must find the error when `calls` closes.
+        report.send_replace(Some(write_until_dropped(&owned, &mut calls).await));
+        calls.close();
+        owned.outbox.lock().queue.clear();
     });
     FrameSender {
-        queue,
-        budget: Arc::new(Semaphore::new(limits.bytes as usize)),
-        limits,
+        shared,
+        owner,
         outcome,
         _family: PhantomData,
     }
 }
 
 impl<M: Message> FrameSender<M> {
-    /// Queues a frame, and waits for room if needed. `Ok` means queued, not sent. The frames of one
-    /// task leave in order. Cancel safe: a cancelled call queues nothing.
-    pub async fn send(&self, frame: Frame<M>) -> Result<(), StreamError> {
-        let encoded = frame.encode()?;
-        let permit = Arc::clone(&self.budget).acquire_many_owned(self.cost(&encoded));
-        let budget = tokio::select! {
-            biased;
-            error = self.closed() => return Err(error),
-            budget = permit => budget.expect("the budget is never closed"),
-        };
-        let place = self.queue.reserve().await.map_err(|_| self.failure())?;
-        place.send((encoded, budget));
-        Ok(())
+    /// Writes or queues a frame, and waits for room if needed. `Ok` does not mean that the frame
+    /// arrives. The frames of one task leave in order. Cancel safe: a cancelled call sends nothing.
+    pub async fn send(&self, mut frame: Frame<M>) -> Result<(), StreamError> {
+        loop {
+            // `room` is created before the attempt, so that it misses no notification.
+            let room = self.shared.room.notified();
+            frame = match self.try_send(frame) {
+                Ok(()) => return Ok(()),
+                Err(TrySendError::Stream(error)) => return Err(error),
+                Err(TrySendError::Full(frame)) => frame,
+            };
+            tokio::select! {
+                biased;
+                error = self.closed() => return Err(error),
+                () = room => {}
+            }
+        }
     }
 
-    /// Queues a frame if there is room now. After an error no part of the frame is sent.
+    /// Writes or queues a frame if there is room now. After an error no part of the frame is sent.
     pub fn try_send(&self, frame: Frame<M>) -> Result<(), TrySendError<Frame<M>>> {
-        let encoded = match frame.encode() {
-            Ok(encoded) => encoded,
-            Err(error) => return Err(TrySendError::Stream(error.into())),
-        };
-        let place = match self.queue.try_reserve() {
-            Ok(place) => place,
-            Err(mpsc::error::TrySendError::Full(())) => return Err(TrySendError::Full(frame)),
-            Err(mpsc::error::TrySendError::Closed(())) => {
-                return Err(TrySendError::Stream(self.failure()));
-            }
-        };
-        match Arc::clone(&self.budget).try_acquire_many_owned(self.cost(&encoded)) {
-            Ok(budget) => place.send((encoded, budget)),
-            Err(TryAcquireError::NoPermits) => return Err(TrySendError::Full(frame)),
-            Err(TryAcquireError::Closed) => unreachable!("the budget is never closed"),
+        if self.is_closed() {
+            return Err(TrySendError::Stream(self.failure()));
+        }
+        let encoded = frame.encode();
+        let encoded = encoded.map_err(|error| TrySendError::Stream(error.into()))?;
+        let (size, EncodedFrame { head, payload }) = (encoded.len(), encoded);
+        let mut outbox = self.shared.outbox.lock();
+        if !outbox.has_room_for(size) {
+            return Err(TrySendError::Full(frame));
+        }
+        outbox.queue.push_back((size, [head, payload]));
+        outbox.bytes += size;
+        let context = &mut Context::from_waker(Waker::noop());
+        if outbox.queue.len() == 1 && outbox.poll_flush(context) != Poll::Ready(Ok(())) {
+            // The owner task writes the rest, or meets the same error and reports it.
+            let _ = self.owner.try_send(());
         }
         Ok(())
     }
 
-    /// Returns a frame's share of the byte budget. A frame larger than the budget takes all of it.
-    fn cost(&self, frame: &EncodedFrame) -> u32 {
-        u32::try_from(frame.len())
-            .unwrap_or(u32::MAX)
-            .min(self.limits.bytes)
-    }
-
     /// Returns true once the peer has stopped the stream or the connection is lost.
     pub fn is_closed(&self) -> bool {
-        self.queue.is_closed()
+        self.owner.is_closed()
     }
 
     /// Waits until the stream is closed, and returns the reason. Cancel safe.
     pub async fn closed(&self) -> StreamError {
-        self.queue.closed().await;
+        self.owner.closed().await;
         self.failure()
     }
 
-    /// Drops this sender and waits until the peer has received all queued frames. It also waits for
-    /// all clones to be dropped. Call it before closing a connection, which discards unsent data.
+    /// Drops this sender and waits until the peer has received all frames. It also waits for all
+    /// clones to be dropped. Call it before closing a connection, which discards unsent data.
     pub async fn finish(mut self) -> Result<(), StreamError> {
-        drop(self.queue);
+        drop(self.owner);
         // The outcome stays `None` only if the runtime shuts down.
         let _ = self.outcome.wait_for(Option::is_some).await;
         self.outcome.borrow().clone().unwrap_or(Ok(()))
@@ -143,30 +181,29 @@ impl<M: Message> FrameSender<M> {
     }
 }
 
-/// Writes the frames from `waiting` until all senders are dropped, then finishes the stream.
-/// `batch` holds the frames of the write in progress.
+/// Empties the queue after each of the `calls`. Finishes the stream when all senders are dropped.
 async fn write_until_dropped(
-    mut writer: FrameWriter,
-    waiting: &mut mpsc::Receiver<Queued>,
-    batch: &mut Vec<Queued>,
+    shared: &Shared,
+    calls: &mut mpsc::Receiver<()>,
 ) -> Result<(), StreamError> {
-    let mut stopped = std::pin::pin!(writer.stream().stopped());
-    let mut chunks: Vec<Bytes> = Vec::new();
+    let mut stopped = pin!(shared.outbox.lock().stream.stopped());
     loop {
-        // The write stays outside `select!` because it is not cancel safe.
-        let taken = tokio::select! {
-            taken = waiting.recv_many(batch, BATCH_FRAMES) => taken,
+        tokio::select! {
+            biased;
             why = &mut stopped => return Err(stopped_error(why)),
-        };
-        if taken == 0 {
-            break;
+            call = calls.recv() => if call.is_none() {
+                break;
+            },
         }
-        chunks.clear();
-        coalesce(batch.iter().map(|(frame, _)| frame.clone()), &mut chunks);
-        writer.write_chunks(&mut chunks).await?;
-        batch.clear();
+        std::future::poll_fn(|context| {
+            let flushed = shared.outbox.lock().poll_flush(context);
+            shared.room.notify_waiters();
+            flushed
+        })
+        .await?;
     }
-    writer.finish()?;
+    let finished = shared.outbox.lock().stream.finish();
+    finished.map_err(|_| StreamError::Finished)?;
     match stopped.await {
         Ok(None) => Ok(()),
         why => Err(stopped_error(why)),

@@ -4,6 +4,10 @@ use super::StreamError;
 use crate::quic::SendStream;
 use quinn::VarInt;
 use seam_wire::frame::{EncodedFrame, Frame, Message};
+use std::time::Duration;
+
+/// A payload may be megabytes long. Sent at once, it would hold up appends for milliseconds.
+const PIECE_BYTES: usize = 128 << 10;
 
 /// The writing end of a stream of frames. Belongs to one task.
 ///
@@ -22,16 +26,34 @@ impl FrameWriter {
 
     /// Writes one frame; waits while the peer's window or our send window is full. Not cancel safe.
     pub async fn write<M: Message>(&mut self, frame: &Frame<M>) -> Result<(), StreamError> {
-        let EncodedFrame { head, payload } = frame.encode()?;
-        self.write_chunks(&mut [head, payload]).await
+        self.write_paced(frame, |_| Duration::ZERO).await
     }
 
-    /// Writes encoded frames as they are.
-    pub(super) async fn write_chunks(
+    /// Like `write`, but slower. The payload leaves in pieces of at most 128 KiB. `pause_before` is
+    /// given the size of each piece, and returns how long that piece must wait.
+    pub async fn write_paced<M: Message>(
         &mut self,
-        chunks: &mut [bytes::Bytes],
+        frame: &Frame<M>,
+        mut pause_before: impl FnMut(usize) -> Duration,
     ) -> Result<(), StreamError> {
-        Ok(self.stream.write_all_chunks(chunks).await?)
+        let EncodedFrame {
+            mut head,
+            mut payload,
+        } = frame.encode()?;
+        loop {
+            let piece = payload.split_to(payload.len().min(PIECE_BYTES));
+            let pause = pause_before(piece.len());
+            if !pause.is_zero() {
+                tokio::time::sleep(pause).await;
+            }
+            let mut chunks = [std::mem::take(&mut head), piece];
+            self.stream.write_all_chunks(&mut chunks).await?;
+            if payload.is_empty() {
+                return Ok(());
+            }
+            // This lets the runtime look at its sockets between the pieces.
+            tokio::task::yield_now().await;
+        }
     }
 
     /// Ends the stream without waiting. The peer still receives all written frames, if the
@@ -52,10 +74,5 @@ impl FrameWriter {
     /// Gives the stream back.
     pub fn into_inner(self) -> SendStream {
         self.stream
-    }
-
-    /// Returns the underlying QUIC stream.
-    pub fn stream(&self) -> &SendStream {
-        &self.stream
     }
 }

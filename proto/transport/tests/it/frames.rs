@@ -7,7 +7,10 @@ use seam_transport::stream::{FrameReader, FrameWriter, StreamError, open_bi, ope
 use seam_wire::frame::{Frame, FrameError, HEADER_LEN, MAX_PAYLOAD_BYTES};
 use seam_wire::msg::{FromSegd, ToSegd};
 use seam_wire::{Epoch, Offset, RangeId, SegmentId, TraceContext};
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::{Context, Waker};
+use std::time::Duration;
 use tokio::sync::Semaphore;
 
 fn append(seq: u64, payload: impl Into<Bytes>) -> Frame<ToSegd> {
@@ -260,4 +263,31 @@ async fn a_slow_reader_blocks_only_its_own_stream() {
     }
     assert_eq!(slow_reader.read::<ToSegd>().await.unwrap(), None);
     sending.await.unwrap().unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_paced_frame_leaves_piece_by_piece() {
+    const PIECE: usize = 128 << 10;
+    let pair = pair(&QuicConfig::default()).await;
+    let mut writer = FrameWriter::new(open_uni(&pair.client, PATIENCE).await.unwrap());
+    let frame = append(0, pattern(2 * PIECE + 5, 0));
+    let mut sizes = Vec::new();
+    let at_once = |size| {
+        sizes.push(size);
+        Duration::ZERO
+    };
+    writer.write_paced(&frame, at_once).await.unwrap();
+    assert_eq!(sizes, [PIECE, PIECE, 5]);
+    let mut reader = pair.accept().await;
+    assert!(read(&mut reader).await.unwrap().as_ref() == Some(&frame));
+
+    // The last piece waits for an hour. The others must not wait for it.
+    let last_waits = |size| Duration::from_secs(if size < PIECE { 3600 } else { 0 });
+    tokio::spawn(async move { writer.write_paced(&frame, last_waits).await });
+    eventually("two pieces arrive", || {
+        let context = &mut Context::from_waker(Waker::noop());
+        assert!(pin!(reader.read::<ToSegd>()).poll(context).is_pending());
+        reader.buffered_bytes() >= 2 * PIECE
+    })
+    .await;
 }

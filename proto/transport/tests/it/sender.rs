@@ -30,6 +30,47 @@ async fn stuck(pair: &Pair, frames: usize, bytes: u32) -> (FrameSender<ToSegd>, 
     (sender, pair.accept().await)
 }
 
+/// The test has one thread and does not yield, so the owner task cannot empty the queue.
+#[tokio::test]
+async fn frames_pass_the_queue_by_while_the_stream_has_room() {
+    let pair = narrow().await;
+    let sender = spawn_writer::<ToSegd>(open_uni(&pair.client, PATIENCE).await.unwrap(), 1);
+    for seq in 0..100 {
+        sender.try_send(append(seq, 20)).unwrap();
+    }
+    let mut reader = pair.accept().await;
+    for seq in 0..100 {
+        expect_append(&mut reader, seq).await;
+    }
+}
+
+/// The narrow window makes the senders and the owner task take turns in the middle of frames.
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn frames_of_many_tasks_stay_whole_and_in_order() {
+    const TASKS: u64 = 4;
+    const FRAMES: u64 = 2000;
+    let size = |seq: u64| (seq * 7919 % 20_000) as usize;
+    let pair = narrow().await;
+    let sender = spawn_writer::<ToSegd>(open_uni(&pair.client, PATIENCE).await.unwrap(), 2);
+    for (task, sender) in (0..TASKS).zip(std::iter::repeat_n(sender, TASKS as usize)) {
+        tokio::spawn(async move {
+            for seq in (task..FRAMES).step_by(TASKS as usize) {
+                sender.send(append(seq, size(seq))).await.unwrap();
+            }
+        });
+    }
+    let (mut reader, mut next) = (pair.accept().await, Vec::from_iter(0..TASKS));
+    while let Some(frame) = read(&mut reader).await.unwrap() {
+        let ToSegd::Append { seq } = frame.msg else {
+            panic!("{:?} is no append", frame.msg);
+        };
+        let expected = &mut next[(seq % TASKS) as usize];
+        assert!(frame == append(*expected, size(*expected)), "{seq}");
+        *expected += TASKS;
+    }
+    assert_eq!(next, Vec::from_iter(FRAMES..FRAMES + TASKS));
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn frames_that_queue_behind_a_write_arrive_in_order() {
     let pair = narrow().await;
