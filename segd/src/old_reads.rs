@@ -2,6 +2,7 @@
 //! otherwise take all the processor and disk time that it can get.
 
 use seam_journal::JournalStats;
+use seam_transport::stream::FrameWriter;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -15,8 +16,6 @@ const BUSY_APPENDS_PER_S: f64 = 100.0;
 const WINDOW: Duration = Duration::from_millis(100);
 /// How far readers may run ahead of their rate. Timers fire up to two milliseconds late.
 const SLACK: Duration = Duration::from_millis(4);
-/// The longest pause of one reader. A router leaves a replica that is silent for a second.
-const MAX_PAUSE: Duration = Duration::from_millis(200);
 
 /// The rate that all readers of uncached records on a node share.
 pub struct OldReadPace {
@@ -45,9 +44,9 @@ impl OldReadPace {
         }
     }
 
-    /// Counts a read of `bytes`, and returns how long its reader must pause. The totals in
-    /// `journal` must not fall from call to call.
-    pub fn pause_after(&mut self, now: Instant, bytes: usize, journal: &JournalStats) -> Duration {
+    /// Counts `bytes` of old records, and returns how long they must wait. The totals in `journal`
+    /// must not fall from call to call.
+    pub fn pause_for(&mut self, now: Instant, bytes: usize, journal: &JournalStats) -> Duration {
         let (since, appends, written) = self.window;
         if now - since >= WINDOW {
             let per_s = |count: u64| count as f64 / (now - since).as_secs_f64();
@@ -60,7 +59,8 @@ impl OldReadPace {
             return Duration::ZERO;
         };
         let cost = Duration::from_secs_f64(bytes as f64 / rate);
-        self.covered_at = (self.covered_at.max(now) + cost).min(now + SLACK + MAX_PAUSE);
+        self.covered_at =
+            (self.covered_at.max(now) + cost).min(now + SLACK + FrameWriter::MAX_PAUSE);
         self.covered_at.saturating_duration_since(now + SLACK)
     }
 }
@@ -85,7 +85,7 @@ mod tests {
         let mut pace = OldReadPace::new(8 << 20, began);
         while elapsed.as_secs() < 600 {
             let journal = journal((elapsed.as_secs_f64() * appends_per_s) as u64, bytes_each);
-            elapsed += pace.pause_after(began + elapsed, CHUNK_BYTES, &journal);
+            elapsed += pace.pause_for(began + elapsed, CHUNK_BYTES, &journal);
             elapsed += Duration::from_micros(250);
             chunks += 1.0;
         }
@@ -108,7 +108,7 @@ mod tests {
     fn no_reader_of_a_crowd_pauses_until_its_router_leaves() {
         let (began, busy) = (Instant::now(), journal(1000, 1));
         let mut pace = OldReadPace::new(1 << 20, began);
-        let pauses = (0..10_000).map(|_| pace.pause_after(began + WINDOW, CHUNK_BYTES, &busy));
-        assert_eq!(pauses.max(), Some(MAX_PAUSE));
+        let pauses = (0..10_000).map(|_| pace.pause_for(began + WINDOW, CHUNK_BYTES, &busy));
+        assert_eq!(pauses.max(), Some(FrameWriter::MAX_PAUSE));
     }
 }

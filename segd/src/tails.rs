@@ -44,7 +44,7 @@ pub async fn serve(
 ) {
     let (stopped, mut writer) = (send.stopped(), FrameWriter::new(send));
     shared.counters.tails.inc();
-    // A write may be cut short here, but only when the router has left.
+    // A write may be cut short here, but only if the router has left or sent a bad frame.
     let outcome = tokio::select! {
         outcome = follow(tail, &mut writer, &shared) => outcome,
         _ = stopped => Ok(()),
@@ -217,8 +217,8 @@ fn cannot_read(segment: SegmentId, error: &ReadError) -> WireError {
     WireError::retry(ErrorCode::Unavailable, error.to_string())
 }
 
-/// Reads the first chunk of `offsets`, and returns its end offset and its bytes. `is_old` says that
-/// the cache lacks them, so that the read needs a blocking thread.
+/// Reads the first chunk of `offsets`, and returns its end offset and its bytes. With `is_old` the
+/// records are not in the cache, and the read runs on a blocking thread.
 async fn read(
     log: &Arc<SegmentLog>,
     offsets: Range<Offset>,
@@ -245,10 +245,10 @@ async fn read(
 
 /// Returns how long `bytes` of old records must wait, so that the node's appends go first.
 fn old_read_pause(bytes: usize, shared: &StreamContext) -> Duration {
-    // Take the lock first: `pause_after` needs times and totals that never go backwards.
+    // Take the lock first: `pause_for` needs times and totals that never go backwards.
     let mut pace = shared.old_reads.lock();
     let journal = shared.store.journal().stats();
-    let pause = pace.pause_after(tokio::time::Instant::now(), bytes, &journal);
+    let pause = pace.pause_for(tokio::time::Instant::now(), bytes, &journal);
     if !pause.is_zero() {
         shared.counters.old_read_pauses.inc();
     }

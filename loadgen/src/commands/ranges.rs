@@ -40,8 +40,8 @@ pub struct RangesArgs {
     /// The number of ranges to compare it with.
     #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(1..))]
     many: u32,
-    /// How long the cluster rests before its idle time is measured. An append leaves work behind
-    /// for a minute, such as the timer for its deadline.
+    /// How long the cluster rests before its idle time is measured. A router looks at a range
+    /// once more when the deadline of its last append passes, after a minute.
     #[arg(long, value_name = "S", default_value_t = 65)]
     rest_s: u64,
     #[command(flatten)]

@@ -7,14 +7,17 @@
 //! A bad frame ends its stream, never the connection: the reader stops the stream with
 //! `code::BAD_FRAME` and the other streams go on.
 
+mod coalesce;
 mod error;
 mod open;
+mod outbox;
 mod reader;
 mod sender;
 mod writer;
 
 pub use error::{StreamError, TrySendError};
 pub use open::{open_bi, open_uni};
+pub use outbox::WriterLimits;
 pub use reader::FrameReader;
-pub use sender::{FrameSender, WriterLimits, spawn_writer, spawn_writer_with};
+pub use sender::{FrameSender, spawn_writer, spawn_writer_with};
 pub use writer::FrameWriter;

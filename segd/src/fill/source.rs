@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// While the node spares its writers, each piece of an answer waits this long.
+/// While the node takes appends, each piece of an answer waits this long, so that they go first.
 const PIECE_PAUSE: Duration = Duration::from_millis(1);
 
 impl Fills {

@@ -145,7 +145,8 @@ impl Packet {
         matches!(self.signal, Signal::Dial)
     }
 
-    /// Returns whether this packet carries a write. A write always holds whole frames.
+    /// Returns whether this packet carries a write. A write holds whole frames, unless a
+    /// payload has more than 128 KiB.
     pub fn is_data(&self) -> bool {
         matches!(self.signal, Signal::Data(..))
     }

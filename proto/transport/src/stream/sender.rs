@@ -1,75 +1,24 @@
 //! Lets many tasks send on one stream without waiting for the network.
-//!
-//! The task that has a frame writes it to the stream itself. Only what the stream cannot take at
-//! once waits in a bounded queue, and an owner task writes that later.
 
+use super::outbox::{Offered, Outbox, WriterLimits};
 use super::{StreamError, TrySendError};
 use crate::quic::{SendStream, code};
-use bytes::Bytes;
-use parking_lot::Mutex;
-use seam_wire::frame::{EncodedFrame, Frame, Message};
-use std::collections::VecDeque;
+use seam_wire::frame::{Frame, Message};
 use std::marker::PhantomData;
-use std::pin::pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker, ready};
-use tokio::sync::{Notify, mpsc, watch};
+use tokio::sync::{mpsc, watch};
 
 const DEFAULT_QUEUE_BYTES: u32 = 32 << 20;
 
-/// Bounds of a sender's queue.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct WriterLimits {
-    /// The most frames that may wait behind the one that is being written. At least 1.
-    pub frames: usize,
-    /// The most encoded bytes of frames that are not yet fully written. A larger frame passes
-    /// alone.
-    pub bytes: u32,
-}
-
-/// A stream with the frames that it has not taken yet.
-#[derive(Debug)]
-struct Outbox {
-    stream: SendStream,
-    /// Each frame's full size and its unwritten bytes, oldest first. While there is a frame here,
-    /// only the owner task writes: the stream wakes only the task that tried last.
-    queue: VecDeque<(usize, [Bytes; 2])>,
-    /// The sum of those sizes.
-    bytes: usize,
-    limits: WriterLimits,
-}
-
-impl Outbox {
-    fn has_room_for(&self, bytes: usize) -> bool {
-        let fits = self.bytes + bytes <= self.limits.bytes as usize;
-        self.queue.is_empty() || (fits && self.queue.len() <= self.limits.frames)
-    }
-
-    /// Writes the queued frames, and is pending while the stream takes no more.
-    fn poll_flush(&mut self, context: &mut Context<'_>) -> Poll<Result<(), StreamError>> {
-        while let Some((size, rest)) = self.queue.front_mut() {
-            // The call removes what it has written from `rest`, so the next call goes on there.
-            ready!(pin!(self.stream.write_all_chunks(rest)).poll(context))?;
-            self.bytes -= *size;
-            self.queue.pop_front();
-        }
-        Poll::Ready(Ok(()))
-    }
-}
-
-#[derive(Debug)]
-struct Shared {
-    outbox: Mutex<Outbox>,
-    /// Wakes the senders that wait for room in the queue.
-    room: Notify,
-}
+/// The code with which the peer has stopped a stream, or `None` once it has received all of it.
+type Stopped = Result<Option<quinn::VarInt>, quinn::StoppedError>;
 
 /// Sends frames with messages of type `M` on one stream. Cheap to clone. When the last clone is
 /// dropped, the owner task writes the queued frames and finishes the stream.
 #[derive(Clone, Debug)]
 pub struct FrameSender<M> {
-    shared: Arc<Shared>,
-    /// Tells the owner task that frames wait. The task closes this channel when the stream fails.
+    outbox: Arc<Outbox>,
+    /// Wakes the owner task when a frame is queued. The task closes it when the stream fails.
     owner: mpsc::Sender<()>,
     /// The owner task's result. It is `None` while the task runs.
     outcome: watch::Receiver<Option<Result<(), StreamError>>>,
@@ -89,24 +38,18 @@ pub fn spawn_writer_with<M: Message>(stream: SendStream, limits: WriterLimits) -
         limits.frames > 0 && limits.bytes > 0,
         "a queue without room sends nothing: {limits:?}"
     );
-    let outbox = Mutex::new(Outbox {
-        stream,
-        queue: VecDeque::new(),
-        bytes: 0,
-        limits,
-    });
-    let room = Notify::new();
-    let shared = Arc::new(Shared { outbox, room });
-    let ((owner, mut calls), (report, outcome)) = (mpsc::channel(1), watch::channel(None));
-    let owned = Arc::clone(&shared);
+    let (stopped, outbox) = (stream.stopped(), Arc::new(Outbox::new(stream, limits)));
+    let ((owner, mut wake_ups), (report, outcome)) = (mpsc::channel(1), watch::channel(None));
+    let owned = Arc::clone(&outbox);
     tokio::spawn(async move {
-        // Senders must find the error when `calls` closes.
-        report.send_replace(Some(write_until_dropped(&owned, &mut calls).await));
-        calls.close();
-        owned.outbox.lock().queue.clear();
+        let result = write_until_dropped(&owned, &mut wake_ups, stopped).await;
+        // Report first: a sender looks for the error as soon as it sees the channel close.
+        report.send_replace(Some(result));
+        wake_ups.close();
+        owned.close();
     });
     FrameSender {
-        shared,
+        outbox,
         owner,
         outcome,
         _family: PhantomData,
@@ -115,11 +58,13 @@ pub fn spawn_writer_with<M: Message>(stream: SendStream, limits: WriterLimits) -
 
 impl<M: Message> FrameSender<M> {
     /// Writes or queues a frame, and waits for room if needed. `Ok` does not mean that the frame
-    /// arrives. The frames of one task leave in order. Cancel safe: a cancelled call sends nothing.
+    /// arrives. The frames of one task leave in order, but other tasks may overtake one that waits.
+    /// Cancel safe: a cancelled call sends nothing.
     pub async fn send(&self, mut frame: Frame<M>) -> Result<(), StreamError> {
+        tokio::task::coop::consume_budget().await;
         loop {
             // `room` is created before the attempt, so that it misses no notification.
-            let room = self.shared.room.notified();
+            let room = self.outbox.room.notified();
             frame = match self.try_send(frame) {
                 Ok(()) => return Ok(()),
                 Err(TrySendError::Stream(error)) => return Err(error),
@@ -140,17 +85,10 @@ impl<M: Message> FrameSender<M> {
         }
         let encoded = frame.encode();
         let encoded = encoded.map_err(|error| TrySendError::Stream(error.into()))?;
-        let (size, EncodedFrame { head, payload }) = (encoded.len(), encoded);
-        let mut outbox = self.shared.outbox.lock();
-        if !outbox.has_room_for(size) {
-            return Err(TrySendError::Full(frame));
-        }
-        outbox.queue.push_back((size, [head, payload]));
-        outbox.bytes += size;
-        let context = &mut Context::from_waker(Waker::noop());
-        if outbox.queue.len() == 1 && outbox.poll_flush(context) != Poll::Ready(Ok(())) {
-            // The owner task writes the rest, or meets the same error and reports it.
-            let _ = self.owner.try_send(());
+        match self.outbox.offer(encoded) {
+            Offered::Written => {}
+            Offered::Queued => _ = self.owner.try_send(()), // A full channel wakes the task too.
+            Offered::Full => return Err(TrySendError::Full(frame)),
         }
         Ok(())
     }
@@ -181,36 +119,31 @@ impl<M: Message> FrameSender<M> {
     }
 }
 
-/// Empties the queue after each of the `calls`. Finishes the stream when all senders are dropped.
+/// Empties the queue after each wake-up. Finishes the stream when all senders are dropped.
 async fn write_until_dropped(
-    shared: &Shared,
-    calls: &mut mpsc::Receiver<()>,
+    outbox: &Outbox,
+    wake_ups: &mut mpsc::Receiver<()>,
+    stopped: impl Future<Output = Stopped>,
 ) -> Result<(), StreamError> {
-    let mut stopped = pin!(shared.outbox.lock().stream.stopped());
+    let mut stopped = std::pin::pin!(stopped);
     loop {
         tokio::select! {
             biased;
             why = &mut stopped => return Err(stopped_error(why)),
-            call = calls.recv() => if call.is_none() {
-                break;
+            wake_up = wake_ups.recv() => match wake_up {
+                Some(()) => outbox.write_queued().await?,
+                None => break,
             },
         }
-        std::future::poll_fn(|context| {
-            let flushed = shared.outbox.lock().poll_flush(context);
-            shared.room.notify_waiters();
-            flushed
-        })
-        .await?;
     }
-    let finished = shared.outbox.lock().stream.finish();
-    finished.map_err(|_| StreamError::Finished)?;
+    outbox.close();
     match stopped.await {
         Ok(None) => Ok(()),
         why => Err(stopped_error(why)),
     }
 }
 
-fn stopped_error(why: Result<Option<quinn::VarInt>, quinn::StoppedError>) -> StreamError {
+fn stopped_error(why: Stopped) -> StreamError {
     match why {
         Ok(peer_code) => {
             StreamError::Write(quinn::WriteError::Stopped(peer_code.unwrap_or(code::DONE)))

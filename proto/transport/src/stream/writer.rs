@@ -6,31 +6,36 @@ use quinn::VarInt;
 use seam_wire::frame::{EncodedFrame, Frame, Message};
 use std::time::Duration;
 
-/// A payload may be megabytes long. Sent at once, it would hold up appends for milliseconds.
+/// The most bytes of a payload that leave in one piece. Megabytes at once would hold up the other
+/// streams of the process for milliseconds.
 const PIECE_BYTES: usize = 128 << 10;
 
 /// The writing end of a stream of frames. Belongs to one task.
 ///
 /// No write is cancel safe: one that is dropped half way leaves half a frame on the stream.
-/// Keep writes out of `select!`, or use `spawn_writer`.
+/// Where the stream must go on after a cancelled write, use `spawn_writer`.
 #[derive(Debug)]
 pub struct FrameWriter {
     stream: SendStream,
 }
 
 impl FrameWriter {
+    /// The longest time that all pauses of one frame take together. Readers leave a silent peer.
+    pub const MAX_PAUSE: Duration = Duration::from_millis(200);
+
     /// Takes over a stream from its current position.
     pub fn new(stream: SendStream) -> FrameWriter {
         FrameWriter { stream }
     }
 
-    /// Writes one frame; waits while the peer's window or our send window is full. Not cancel safe.
+    /// Writes one frame; waits while the peer's window or our send window is full. Other tasks run
+    /// between the pieces of a large payload. Not cancel safe.
     pub async fn write<M: Message>(&mut self, frame: &Frame<M>) -> Result<(), StreamError> {
         self.write_paced(frame, |_| Duration::ZERO).await
     }
 
-    /// Like `write`, but slower. The payload leaves in pieces of at most 128 KiB. `pause_before` is
-    /// given the size of each piece, and returns how long that piece must wait.
+    /// Like `write`, with a pause before each piece. `pause_before` is given the piece's size, at
+    /// most 128 KiB, and returns the pause. Pauses beyond [`Self::MAX_PAUSE`] are left out.
     pub async fn write_paced<M: Message>(
         &mut self,
         frame: &Frame<M>,
@@ -40,9 +45,11 @@ impl FrameWriter {
             mut head,
             mut payload,
         } = frame.encode()?;
+        let mut pause_left = Self::MAX_PAUSE;
         loop {
             let piece = payload.split_to(payload.len().min(PIECE_BYTES));
-            let pause = pause_before(piece.len());
+            let pause = pause_before(piece.len()).min(pause_left);
+            pause_left -= pause;
             if !pause.is_zero() {
                 tokio::time::sleep(pause).await;
             }

@@ -7,10 +7,8 @@ use seam_transport::stream::{FrameReader, FrameWriter, StreamError, open_bi, ope
 use seam_wire::frame::{Frame, FrameError, HEADER_LEN, MAX_PAYLOAD_BYTES};
 use seam_wire::msg::{FromSegd, ToSegd};
 use seam_wire::{Epoch, Offset, RangeId, SegmentId, TraceContext};
-use std::pin::pin;
 use std::sync::Arc;
-use std::task::{Context, Waker};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
 
 fn append(seq: u64, payload: impl Into<Bytes>) -> Frame<ToSegd> {
@@ -265,29 +263,24 @@ async fn a_slow_reader_blocks_only_its_own_stream() {
     sending.await.unwrap().unwrap();
 }
 
+/// Regression: each of the 64 pieces could pause for 200 ms, until the reader gave up.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_paced_frame_leaves_piece_by_piece() {
+async fn a_paced_frame_leaves_in_pieces_whose_pauses_share_one_limit() {
     const PIECE: usize = 128 << 10;
     let pair = pair(&QuicConfig::default()).await;
     let mut writer = FrameWriter::new(open_uni(&pair.client, PATIENCE).await.unwrap());
-    let frame = append(0, pattern(2 * PIECE + 5, 0));
-    let mut sizes = Vec::new();
-    let at_once = |size| {
+    let frame = append(0, pattern(63 * PIECE + 5, 0));
+    let (mut sizes, mut asked_at) = (Vec::new(), Vec::new());
+    let an_hour = |size| {
         sizes.push(size);
-        Duration::ZERO
+        asked_at.push(Instant::now());
+        Duration::from_secs(3600)
     };
-    writer.write_paced(&frame, at_once).await.unwrap();
-    assert_eq!(sizes, [PIECE, PIECE, 5]);
-    let mut reader = pair.accept().await;
-    assert!(read(&mut reader).await.unwrap().as_ref() == Some(&frame));
-
-    // The last piece waits for an hour. The others must not wait for it.
-    let last_waits = |size| Duration::from_secs(if size < PIECE { 3600 } else { 0 });
-    tokio::spawn(async move { writer.write_paced(&frame, last_waits).await });
-    eventually("two pieces arrive", || {
-        let context = &mut Context::from_waker(Waker::noop());
-        assert!(pin!(reader.read::<ToSegd>()).poll(context).is_pending());
-        reader.buffered_bytes() >= 2 * PIECE
-    })
-    .await;
+    let written = soon("the write ends", writer.write_paced(&frame, an_hour));
+    written.await.unwrap();
+    assert_eq!(sizes, [vec![PIECE; 63], vec![5]].concat());
+    let pauses = asked_at.windows(2).map(|two| two[1] - two[0]);
+    let long = pauses.filter(|pause| *pause >= FrameWriter::MAX_PAUSE);
+    assert!((1..32).contains(&long.count()), "{asked_at:?}");
+    assert!(read(&mut pair.accept().await).await.unwrap() == Some(frame));
 }

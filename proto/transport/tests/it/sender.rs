@@ -32,16 +32,17 @@ async fn stuck(pair: &Pair, frames: usize, bytes: u32) -> (FrameSender<ToSegd>, 
 
 /// The test has one thread and does not yield, so the owner task cannot empty the queue.
 #[tokio::test]
-async fn frames_pass_the_queue_by_while_the_stream_has_room() {
+async fn frames_bypass_the_queue_except_in_a_long_burst() {
     let pair = narrow().await;
     let sender = spawn_writer::<ToSegd>(open_uni(&pair.client, PATIENCE).await.unwrap(), 1);
-    for seq in 0..100 {
-        sender.try_send(append(seq, 20)).unwrap();
-    }
+    let burst = || (0..1000).take_while(|seq| sender.try_send(append(*seq, 20)).is_ok());
+    let taken = burst().count();
+    assert!((10..100).contains(&taken), "{taken}");
     let mut reader = pair.accept().await;
-    for seq in 0..100 {
-        expect_append(&mut reader, seq).await;
+    for seq in 0..taken {
+        expect_append(&mut reader, seq as u64).await;
     }
+    assert_eq!(burst().count(), taken, "the next burst bypasses it again");
 }
 
 /// The narrow window makes the senders and the owner task take turns in the middle of frames.
@@ -109,7 +110,7 @@ async fn both_bounds_of_the_queue_hold() {
     let pair = narrow().await;
     let (by_frames, _unread) = stuck(&pair, 3, 8 << 20).await;
     for seq in 1..=3 {
-        by_frames.try_send(append(seq, 10)).unwrap();
+        by_frames.send(append(seq, 10)).await.unwrap();
     }
     let error = by_frames.try_send(append(4, 10)).unwrap_err();
     assert!(
@@ -117,7 +118,7 @@ async fn both_bounds_of_the_queue_hold() {
         "{error}"
     );
 
-    let (by_bytes, mut reader) = stuck(&pair, 100, 300 << 10).await;
+    let (by_bytes, mut reader) = stuck(&pair, 100, 250 << 10).await;
     let error = by_bytes.try_send(append(1, 100 << 10)).unwrap_err();
     assert!(matches!(error, TrySendError::Full(_)), "{error}");
     let waiting = tokio::spawn(async move { by_bytes.send(append(1, 100 << 10)).await });
