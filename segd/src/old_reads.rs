@@ -12,6 +12,8 @@ const BYTES_PER_S_PER_CORE: u64 = 4 << 20;
 const READ_PER_APPENDED: f64 = 2.0;
 /// With fewer appends a second, readers go at full speed. A reader's own commits stay below this.
 const BUSY_APPENDS_PER_S: f64 = 100.0;
+/// The limit outlasts the appends by this long. Writers that wait for a stalled disk send few.
+const STAYS_BUSY: Duration = Duration::from_secs(1);
 /// The node counts appends for at least this long before it sets the readers' rate again.
 const WINDOW: Duration = Duration::from_millis(100);
 /// How far readers may run ahead of their rate. Timers fire up to two milliseconds late.
@@ -20,9 +22,10 @@ const SLACK: Duration = Duration::from_millis(4);
 /// The rate that all readers of uncached records on a node share.
 pub struct OldReadPace {
     base_bytes_per_s: f64,
-    /// The rate that readers share now. `None` while the node takes too few appends to limit them.
-    bytes_per_s: Option<f64>,
-    /// When the node last set that rate, and how many appends and bytes its journal had taken.
+    /// The rate that readers share until `busy_until`.
+    bytes_per_s: f64,
+    busy_until: Instant,
+    /// When the node last counted appends, and how many appends and bytes its journal had taken.
     window: (Instant, u64, u64),
     /// The time at which all reads so far would end if they ran at that rate.
     covered_at: Instant,
@@ -38,7 +41,8 @@ impl OldReadPace {
         };
         OldReadPace {
             base_bytes_per_s: bytes_per_s as f64,
-            bytes_per_s: None,
+            bytes_per_s: bytes_per_s as f64,
+            busy_until: now,
             window: (now, 0, 0),
             covered_at: now,
         }
@@ -50,15 +54,17 @@ impl OldReadPace {
         let (since, appends, written) = self.window;
         if now - since >= WINDOW {
             let per_s = |count: u64| count as f64 / (now - since).as_secs_f64();
-            let rate = self.base_bytes_per_s + READ_PER_APPENDED * per_s(journal.bytes - written);
-            let is_busy = per_s(journal.appends - appends) >= BUSY_APPENDS_PER_S;
-            self.bytes_per_s = is_busy.then_some(rate);
+            if per_s(journal.appends - appends) >= BUSY_APPENDS_PER_S {
+                let extra = READ_PER_APPENDED * per_s(journal.bytes - written);
+                self.bytes_per_s = self.base_bytes_per_s + extra;
+                self.busy_until = now + STAYS_BUSY;
+            }
             self.window = (now, journal.appends, journal.bytes);
         }
-        let Some(rate) = self.bytes_per_s else {
+        if now >= self.busy_until {
             return Duration::ZERO;
-        };
-        let cost = Duration::from_secs_f64(bytes as f64 / rate);
+        }
+        let cost = Duration::from_secs_f64(bytes as f64 / self.bytes_per_s);
         self.covered_at =
             (self.covered_at.max(now) + cost).min(now + SLACK + FrameWriter::MAX_PAUSE);
         self.covered_at.saturating_duration_since(now + SLACK)
@@ -102,6 +108,16 @@ mod tests {
             let share = read_rate(appends_per_s, bytes_each) / expected;
             assert!((0.95..1.05).contains(&share), "{appends_per_s}: {share}");
         }
+    }
+
+    /// Regression: the reader went at full speed just when the writers were stalled.
+    #[test]
+    fn a_stall_of_the_writers_does_not_lift_the_limit() {
+        let (began, stalled) = (Instant::now(), journal(1000, 1));
+        let mut pace = OldReadPace::new(8 << 20, began);
+        let pauses = [100, 400, 900, 2000]
+            .map(|ms| pace.pause_for(began + Duration::from_millis(ms), CHUNK_BYTES, &stalled));
+        assert_eq!(pauses.map(|it| it.is_zero()), [false, false, false, true]);
     }
 
     #[test]
