@@ -101,6 +101,7 @@ pub struct SegdLimits {
     pub tail_chunk_bytes: u32,
     /// While the node takes 100 batches a second or more, all readers of uncached records share
     /// this many bytes per second, plus twice the bytes that it takes. 0 means 4 MiB for each core.
+    /// Each reader still gets about five messages a second, however large their batches are.
     pub old_read_bytes_per_s: u64,
     /// A segment file is synced once it has this many unsynced bytes. This frees journal space;
     /// acknowledgements never wait for it.
