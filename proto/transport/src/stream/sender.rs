@@ -25,6 +25,16 @@ pub struct FrameSender<M> {
     _family: PhantomData<fn(M)>,
 }
 
+/// Frees the stream when its owner task ends, even if the runtime drops that task. A sender may
+/// outlive the runtime, and the stream would keep the UDP port bound.
+struct CloseOnDrop(Arc<Outbox>);
+
+impl Drop for CloseOnDrop {
+    fn drop(&mut self) {
+        self.0.close();
+    }
+}
+
 /// Spawns an owner task for `stream`, with a queue of `frames` frames and 32 MiB. Must be called
 /// inside a tokio runtime.
 pub fn spawn_writer<M: Message>(stream: SendStream, frames: usize) -> FrameSender<M> {
@@ -40,13 +50,13 @@ pub fn spawn_writer_with<M: Message>(stream: SendStream, limits: WriterLimits) -
     );
     let (stopped, outbox) = (stream.stopped(), Arc::new(Outbox::new(stream, limits)));
     let ((owner, mut wake_ups), (report, outcome)) = (mpsc::channel(1), watch::channel(None));
-    let owned = Arc::clone(&outbox);
+    let owned = CloseOnDrop(Arc::clone(&outbox));
     tokio::spawn(async move {
-        let result = write_until_dropped(&owned, &mut wake_ups, stopped).await;
+        let result = write_until_dropped(&owned.0, &mut wake_ups, stopped).await;
         // Report first: a sender looks for the error as soon as it sees the channel close.
         report.send_replace(Some(result));
         wake_ups.close();
-        owned.close();
+        drop(owned);
     });
     FrameSender {
         outbox,
