@@ -4,16 +4,19 @@ use crate::measure::{integrity::SeenRecord, sample::Sample};
 use crate::target::AppendResult;
 use crate::{clock::RunClock, errors::ErrorLog, record::RecordHeader};
 use futures::{StreamExt, stream::FuturesUnordered};
-use std::time::Duration;
+use std::{collections::LinkedList, time::Duration};
 use tokio::sync::mpsc::UnboundedReceiver;
 
 /// The acks that producers got, or the deliveries that one consumer got, in order of arrival.
+///
+/// They are in lists because a growing `Vec` copies itself. In a long run that stops the thread for
+/// tens of milliseconds, and the report would blame the cluster.
 #[derive(Default)]
 pub struct Observations {
     /// The times of each record, for latencies.
-    pub samples: Vec<Sample>,
+    pub samples: LinkedList<Sample>,
     /// The identity of each record, for the integrity check.
-    pub records: Vec<SeenRecord>,
+    pub records: LinkedList<SeenRecord>,
     pub errors: ErrorLog,
 }
 
@@ -28,13 +31,13 @@ pub struct FinishedAppend {
 impl Observations {
     /// Adds a record that was acked or delivered at the time `done_us`.
     pub fn add(&mut self, record: RecordHeader, offset: u64, done_us: u64) {
-        self.samples.push(Sample {
+        self.samples.push_back(Sample {
             due_us: record.due_us,
             done_us,
             offset,
         });
         let (id, hash) = ((record.producer, record.seq), record.hash);
-        self.records.push(SeenRecord { offset, id, hash });
+        self.records.push_back(SeenRecord { offset, id, hash });
     }
 
     /// Adds an append's ack, or its error.
@@ -94,4 +97,24 @@ pub async fn collect(
         }
     }
     acks
+}
+
+#[test]
+fn a_long_run_never_copies_its_observations() {
+    let record = RecordHeader {
+        producer: 0,
+        seq: 0,
+        due_us: 0,
+        hash: 0,
+    };
+    let first_addresses = |seen: &Observations| {
+        let (mut samples, mut records) = (seen.samples.iter(), seen.records.iter());
+        let sample = samples.next().map(std::ptr::from_ref);
+        (sample, records.next().map(std::ptr::from_ref))
+    };
+    let mut seen = Observations::default();
+    seen.add(record, 0, 0);
+    let before = first_addresses(&seen);
+    (1..600_000).for_each(|offset| seen.add(record, offset, 0));
+    assert_eq!(first_addresses(&seen), before);
 }

@@ -8,7 +8,7 @@ use crate::record::{RecordHeader, RecordMaker};
 use crate::{clock::RunClock, target::TargetProducer};
 use bytes::Bytes;
 use futures::{StreamExt, stream::FuturesUnordered};
-use std::time::Duration;
+use std::{collections::LinkedList, time::Duration};
 use tokio::sync::mpsc::UnboundedSender;
 
 /// Makes records and gives them to the producers in turn.
@@ -44,12 +44,12 @@ impl<P: TargetProducer> Generator<P> {
         &mut self,
         schedule_us: impl Iterator<Item = u64>,
         collector: UnboundedSender<(RecordHeader, P::Ack)>,
-    ) -> Vec<u64> {
-        let (clock, mut delays_us) = (self.clock, Vec::new());
+    ) -> LinkedList<u64> {
+        let (clock, mut delays_us) = (self.clock, LinkedList::new());
         for due_us in schedule_us {
             clock.block_until(due_us);
             let (record, value, producer) = self.next_record(due_us);
-            delays_us.push(clock.now_us().saturating_sub(due_us));
+            delays_us.push_back(clock.now_us().saturating_sub(due_us));
             if collector.send((record, producer.submit(value))).is_err() {
                 break;
             }

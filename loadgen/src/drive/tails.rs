@@ -4,7 +4,7 @@ use crate::measure::integrity::{self, Integrity, SeenRecord};
 use crate::{clock::RunClock, drive::acks::Observations, errors::ErrorLog, record};
 use crate::{measure::sample::Sample, target::TargetConsumer};
 use parking_lot::Mutex;
-use std::{mem::take, sync::Arc, time::Duration};
+use std::{collections::LinkedList, mem::take, sync::Arc, time::Duration};
 use tokio::{sync::watch, task::JoinHandle};
 
 /// What a consumer got.
@@ -69,7 +69,7 @@ impl TailRecorder {
         end: u64,
         timeout: Duration,
         errors: &mut ErrorLog,
-    ) -> Vec<Sample> {
+    ) -> LinkedList<Sample> {
         while *self.end.borrow_and_update() < end {
             let Ok(Ok(())) = tokio::time::timeout(timeout, self.end.changed()).await else {
                 errors.add(format!("a consumer did not reach offset {end}"));

@@ -161,3 +161,16 @@ async fn senders_learn_that_the_connection_is_lost() {
     assert!(matches!(&error, StreamError::Connection(_)), "{error}");
     assert!(error.to_string().contains("going down"), "{error}");
 }
+
+#[test]
+fn a_sender_that_outlives_its_runtime_frees_the_udp_port() {
+    let runtime = seam_transport::service::runtime(1).unwrap();
+    let (_sender, address) = runtime.block_on(async {
+        let pair = narrow().await;
+        let sender = spawn_writer::<ToSegd>(open_uni(&pair.client, PATIENCE).await.unwrap(), 8);
+        (sender, pair.server.remote_address())
+    });
+    assert!(std::net::UdpSocket::bind(address).is_err(), "it is in use");
+    drop(runtime);
+    std::net::UdpSocket::bind(address).expect("the port is free");
+}
