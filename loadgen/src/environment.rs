@@ -111,9 +111,47 @@ fn cpu_model(cpuinfo: &str) -> String {
     model.map_or_else(|| "unknown".to_owned(), |(_, name)| name.trim().to_owned())
 }
 
+/// The processor time of all cores since the machine started, in clock ticks.
+#[derive(Clone, Copy)]
+pub struct ProcessorTicks {
+    all: u64,
+    /// The time in which a virtual machine had work, but its host ran something else.
+    stolen: u64,
+}
+
+impl ProcessorTicks {
+    /// Reads `/proc/stat`. Returns `None` if the system does not have it.
+    pub fn now() -> Option<Self> {
+        Self::parse(&fs::read_to_string("/proc/stat").ok()?)
+    }
+
+    fn parse(stat: &str) -> Option<Self> {
+        // The eighth figure is the steal time. The later ones repeat parts of the first two.
+        let figures = stat.strip_prefix("cpu ")?.split_whitespace().take(8);
+        let ticks: Vec<u64> = figures.map_while(|text| text.parse().ok()).collect();
+        let (all, stolen) = (ticks.iter().sum(), *ticks.get(7)?);
+        Some(ProcessorTicks { all, stolen })
+    }
+
+    /// Returns the share of the time since `earlier` that the host took, 0 to 1.
+    pub fn steal_share_since(self, earlier: Self) -> f64 {
+        let all = self.all.saturating_sub(earlier.all).max(1);
+        self.stolen.saturating_sub(earlier.stolen) as f64 / all as f64
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_steal_share_covers_the_time_between_two_readings() {
+        let ticks = |stat| ProcessorTicks::parse(stat).expect("eight figures");
+        let earlier = ticks("cpu  10 0 10 900 0 0 0 80 5 0\ncpu0 1");
+        let later = ticks("cpu  60 0 30 1000 5 0 5 100 45 0\ncpu0 1");
+        assert_eq!(later.steal_share_since(earlier), 0.1);
+        assert!(ProcessorTicks::parse("cpu  10 0 10 900\ncpu0 1 2 3 4 5").is_none());
+    }
 
     const MOUNTS: &str = "\
 22 1 254:0 / / rw,relatime - ext4 /dev/vda rw

@@ -2,12 +2,12 @@
 //! loop.
 
 use super::{CommandError, micros, topic_prefix};
-use crate::bare;
 use crate::cli::{ClusterArgs, LoadArgs, TopicArgs};
 use crate::drive::topic::{LoadedTopic, OpenLoop};
 use crate::measure::{latency::Summary, sample::Block, sample::Side};
 use crate::report::claim::{self, JudgedClaim};
 use crate::report::contract::{Bench, Environment, RunReport};
+use crate::{bare, environment::ProcessorTicks};
 use crate::{clock::RunClock, progress, report::text::duration, rolls::RollLog, target::Target};
 use seam_wire::units::parse_bytes;
 use tokio::task::spawn_blocking;
@@ -16,12 +16,16 @@ use tokio::task::spawn_blocking;
 /// time for a generator that shares its cores with the cluster.
 const OPEN_LOOP_SHARE: f64 = 0.25;
 
+/// With more steal time than this, a run cannot tell the cluster's stalls from the host's.
+const STEAL_SHARE_MAX: f64 = 0.05;
+
 const AFTER_HELP: &str = "\
 A closed loop measures the throughput. Then an open loop at a fixed rate measures the latency.
 Every acked record is read back and compared.
 
 With --bare-s, a bare program then makes the same syncs at the same rate. The open loop's p99.9 may
-be ten times its median, or twice the bare program's p99.9.
+be ten times its median, or twice the bare program's p99.9. A miss is inconclusive if the host of a
+virtual machine took more than 5 % of the processor time.
 
 Examples:
   loadgen bench
@@ -90,7 +94,10 @@ pub async fn run(
         duration_us,
         settle_us: args.settle_us,
     };
+    let ticks_before = ProcessorTicks::now();
     let open = topic.open_loop(load).await;
+    let ticks = ProcessorTicks::now().zip(ticks_before);
+    let steal_share = ticks.map(|(after, before)| after.steal_share_since(before));
 
     let mut rolls = RollLog::default();
     rolls.finish(target, &name).await?;
@@ -111,11 +118,13 @@ pub async fn run(
         let (dir, load) = (report.environment.data_dir.clone(), report.config.clone());
         let timed = move || bare::syncs(&dir, &load, bare_us).map_err(CommandError::file(&dir));
         let bare = spawn_blocking(timed).await.expect("it does not panic")?;
-        report.claims.push(no_stalls(append.summary(), bare));
+        let claim = no_stalls(append.summary(), bare, steal_share);
+        report.claims.push(claim);
         bare_syncs = Some(bare);
     }
     report.bench = Some(Bench {
         machine_pauses: topic.pauses,
+        steal_share,
         bare_syncs,
         window: args.window,
         closed_loop: closed.latencies(Side::Append).summary(),
@@ -133,11 +142,16 @@ pub async fn run(
 }
 
 /// Claims that the p99.9 of `ours` is at most ten times its median, or twice that of `bare`.
-fn no_stalls(ours: Summary, bare: Summary) -> JudgedClaim {
+fn no_stalls(ours: Summary, bare: Summary, steal_share: Option<f64>) -> JudgedClaim {
     let limit_us = (10 * ours.p50_us).max(2 * bare.p999_us);
     let [found, limit] = [ours.p999_us, limit_us].map(duration);
     let evidence = format!("the p99.9 is {found} (limit {limit})");
     JudgedClaim::new("no_stalls_of_our_own", ours.p999_us <= limit_us, evidence)
+        .excused_by(steal_share.filter(|it| *it > STEAL_SHARE_MAX).map(stolen))
+}
+
+fn stolen(share: f64) -> String {
+    format!("its host took {:.1} % of the processor time", share * 100.0)
 }
 
 /// Formats a `bench` report for the terminal. Returns an empty text for any other report.
@@ -165,5 +179,23 @@ pub fn render(report: &RunReport) -> String {
     if let Some(bare) = bench.bare_syncs {
         out += &row("bare syncs, afterwards", cells(bare));
     }
+    if let Some(share) = bench.steal_share {
+        out += &format!("  during the open loop, {}\n", stolen(share));
+    }
     out + &claim::render(&report.claims)
+}
+
+#[test]
+fn only_a_busy_host_excuses_a_stall_and_the_claim_still_does_not_hold() {
+    let summary = |p50_us, p999_us| Summary {
+        p50_us,
+        p999_us,
+        ..Summary::default()
+    };
+    let bare = summary(462, 20_100);
+    let status = |p999_us, steal| no_stalls(summary(2_180, p999_us), bare, steal).status();
+    assert_eq!(status(57_400, Some(0.08)), "inconclusive");
+    assert_eq!(status(57_400, Some(0.02)), "FAILS");
+    assert_eq!(status(57_400, None), "FAILS");
+    assert_eq!(status(40_200, Some(0.08)), "holds");
 }
