@@ -37,7 +37,7 @@ fn sigterm_ends_each_service_while_its_start_hangs() {
         let mut command = Command::new(lab::program_dir().expect("a path").join(role));
         let config = cluster.lab.root().join(format!("conf/{role}-1.toml"));
         let mut service = Background::start(command.arg("--config").arg(config));
-        // The check of the settings reads the file first, while any signal still kills.
+        // The check of the settings opens the file first, and only once. Any signal still kills.
         let mut first = await_reader();
         make_pipe();
         first.write_all(&certificate).expect("written");

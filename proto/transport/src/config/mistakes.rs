@@ -152,6 +152,16 @@ impl Mistakes {
 
     /// Requires that `[tls]` names a valid certificate for this `name` and `role`.
     pub fn tls(&mut self, paths: &TlsPaths, name: &str, role: Role) {
+        let unusable = match TlsMaterial::load(paths).map(|tls| tls.identity()) {
+            Ok(identity) => {
+                let why =
+                    format!("this is {name} by its settings and {identity} by its certificate");
+                let agree = *identity.name == *name && identity.role == role;
+                return self.require("name", agree, format!("{why}; make them agree"));
+            }
+            Err(why) => why,
+        };
+        // The loader stops at the first file that it cannot read. Name them all.
         let before = self.found.len();
         for (key, path) in [
             ("tls.ca", &paths.ca),
@@ -166,15 +176,8 @@ impl Mistakes {
                 );
             }
         }
-        match TlsMaterial::load(paths).map(|tls| tls.identity()) {
-            Ok(identity) => {
-                let why =
-                    format!("this is {name} by its settings and {identity} by its certificate");
-                let agree = *identity.name == *name && identity.role == role;
-                self.require("name", agree, format!("{why}; make them agree"));
-            }
-            Err(why) if self.found.len() == before => self.add("tls", why),
-            Err(_) => {}
+        if self.found.len() == before {
+            self.add("tls", unusable);
         }
     }
 
