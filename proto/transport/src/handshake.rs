@@ -45,7 +45,7 @@ impl HandshakeFailures {
                 listener,
                 %peer,
                 %error,
-                "handshake failed; check the dates and the CA of the peer's certificate"
+                "handshake failed; if the error names a certificate, check its dates and its CA"
             );
         }
     }

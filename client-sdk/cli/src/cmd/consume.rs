@@ -86,7 +86,7 @@ impl Consume {
             }
             let awaited = match &self.group {
                 _ if answer != Some(true) => Awaited::Cluster("a router".into()),
-                _ if self.follow => Awaited::Source("new records"),
+                _ if self.follow => Awaited::Source("records"),
                 Some(_) => Awaited::Cluster("the group, or the reader of the output".into()),
                 None => Awaited::Cluster("the nodes to send records".into()),
             };

@@ -23,9 +23,10 @@ const PROTOCOLS: [&str; 2] = [
     "OTEL_EXPORTER_OTLP_PROTOCOL",
 ];
 /// The default log levels of libraries. They log every packet, and tracing them would trace the
-/// export of traces without end.
+/// export of traces without end. quinn's token log warns whenever a client shows an old token.
 const QUIET: &str = "h2=warn,hyper=warn,quinn=warn,quinn_proto=warn,quinn_udp=error,tonic=warn,\
-                     tower=warn,rustls=warn,openraft=error,opentelemetry=warn";
+                     tower=warn,rustls=warn,openraft=error,opentelemetry=warn,\
+                     quinn_proto::bloom_token_log=error";
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Why logs and traces could not be set up.
