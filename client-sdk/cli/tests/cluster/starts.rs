@@ -37,7 +37,8 @@ fn sigterm_ends_each_service_while_its_start_hangs() {
         let mut command = Command::new(lab::program_dir().expect("a path").join(role));
         let config = cluster.lab.root().join(format!("conf/{role}-1.toml"));
         let mut service = Background::start(command.arg("--config").arg(config));
-        // The check of the settings opens the file first, and only once. Any signal still kills.
+        // The service reads the file once to check its settings, before it handles signals. Let
+        // that read pass, and make the next one hang.
         let mut first = await_reader();
         make_pipe();
         first.write_all(&certificate).expect("written");

@@ -161,7 +161,7 @@ impl Mistakes {
             }
             Err(why) => why,
         };
-        // The loader stops at the first file that it cannot read. Name them all.
+        // `load` reports only the first unreadable file. Try each, so that the user sees them all.
         let before = self.found.len();
         for (key, path) in [
             ("tls.ca", &paths.ca),
