@@ -173,7 +173,7 @@ impl TargetProducer for seamlog::Producer {
 }
 
 /// Converts the SDK's outcome of an append.
-pub fn append_result(result: Result<Ack, SendError>) -> AppendResult {
+fn append_result(result: Result<Ack, SendError>) -> AppendResult {
     result.map(|ack| ack.offset.0).map_err(|error| AppendError {
         certainty: error.certainty,
         detail: error.to_string(),

@@ -2,7 +2,7 @@
 //! cleans up, and writes the report.
 
 use crate::cli::{Cli, ClusterArgs};
-use crate::commands::{CommandError, bench, compare, ranges, reads, repair, replay, roll, soak};
+use crate::commands::{CommandError, bench, compare, reads, repair, replay, roll, soak};
 use crate::report::contract::{Environment, RunReport};
 use crate::report::{self, ratio, roll_table, verify_table};
 use crate::verify::{self, FaultTarget, faults::open_lab};
@@ -127,11 +127,6 @@ async fn dispatch(cli: Cli) -> Result<u8> {
         Cli::Reads(args) => {
             let (cluster, machine) = Connection::open(&args.cluster).await?;
             let work = reads::run(&cluster.target, args, cluster.lab()?, machine);
-            (&args.cluster, cluster.run(work, ratio::render).await?)
-        }
-        Cli::Ranges(args) => {
-            let (cluster, machine) = Connection::open(&args.cluster).await?;
-            let work = ranges::run(&cluster.target, args, cluster.lab()?, machine);
             (&args.cluster, cluster.run(work, ratio::render).await?)
         }
         Cli::Compare(args) => {

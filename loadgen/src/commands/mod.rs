@@ -2,7 +2,6 @@
 
 pub mod bench;
 pub mod compare;
-pub mod ranges;
 pub mod reads;
 pub mod repair;
 pub mod replay;

@@ -29,7 +29,7 @@ pub struct RunReport {
     pub bench: Option<Bench>,
     #[serde(skip_serializing_if = "Option::is_none", skip_deserializing)]
     pub repair: Option<RepairFigures>,
-    /// The paired measurements of `reads` and `ranges`.
+    /// The paired measurements of `reads`.
     #[serde(skip_serializing_if = "Vec::is_empty", skip_deserializing)]
     pub ratios: Vec<super::ratio::PairedRatio>,
     /// The systems of `compare`, Seamlog first.

@@ -1,7 +1,7 @@
 //! Copies that a node has missed, lost or damaged come back by themselves. Until then commands,
 //! exit statuses and metrics say what is lacking.
 
-use crate::rig::{Cluster, SMALL, TOPIC, assert_contains, number, read_all, until};
+use crate::rig::{Cluster, SMALL, TOPIC, array, assert_contains, number, read_all, until};
 use seamlog::TopicConfig;
 use serde_json::json;
 use std::os::unix::fs::FileExt;
@@ -207,4 +207,25 @@ async fn the_wipe_check_finds_damage_that_no_node_has_noticed() {
     cluster.seam("dev replace-disk segd-1");
     cluster.audit().await;
     assert_eq!(read_all(&topic).await, records);
+}
+
+/// This test ignores the claims about latency, which need a quiet machine.
+#[test]
+fn loadgen_repair_destroys_a_disk_and_finds_every_record_and_copy_again() {
+    let cluster = Cluster::up(SMALL);
+    let report = cluster.loadgen(
+        "repair --disk-bytes 1MiB --segment-bytes 256KiB --pairs 1 --duration-s 0.5 --rate 50 \
+         --no-fail",
+    );
+    for name in ["verified", "fully_replicated", "old_records_kept"] {
+        let mut claims = array(&report["claims"]).iter();
+        let holds = claims.any(|claim| claim["name"] == name && claim["holds"] == true);
+        assert!(holds, "{name}: {report}");
+    }
+    let repair = &report["repair"];
+    assert!(number(&repair["lost_bytes"]) >= 1 << 20, "{repair}");
+    for block in ["without_repair", "with_repair"] {
+        assert!(number(&repair["pairs"][0][block]["count"]) > 0, "{repair}");
+    }
+    assert!(cluster.metric("metad", "repair_copies", "") > 0.0);
 }
