@@ -1,7 +1,7 @@
 //! The command line, and the arguments that several commands share. Each command's own arguments
 //! are in its module. The doc comments of the arguments are the help texts.
 
-use crate::commands::{bench, compare, reads, repair, replay, roll, soak, verify};
+use crate::commands::{bench, compare, demo, reads, repair, replay, roll, soak, verify};
 use crate::drive::topic::OpenLoop;
 use crate::{clock::RunClock, cluster::ProducerArgs, report::contract::RunConfig};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
@@ -16,13 +16,15 @@ Start a local cluster with `seam dev up`. It writes ./.seam/client.toml, the def
 A run deletes the topics that it created, unless --keep-topics is given.
 
 Exit status: 0 if all claims hold, 1 if one fails, 2 if the run was not possible, and 3 if none
-fails but the machine was too busy, or the run too short, to judge.
+fails but the machine was too busy, or the run too short, to judge. `demo` then exits with 0.
 ";
 
 /// Puts load on a Seamlog cluster, measures it, and checks every record.
 #[derive(Parser)]
 #[command(name = "loadgen", version, after_help = AFTER_HELP)]
 pub enum Cli {
+    /// Measure rolls for half a minute, send a file over many rolls, and give one verdict.
+    Demo(demo::DemoArgs),
     /// Test whether clients notice a roll: compare no rolls, reactive rolls and anticipatory rolls.
     Roll(roll::RollArgs),
     /// Measure the throughput and the latency of one topic.
@@ -39,7 +41,7 @@ pub enum Cli {
     Verify(verify::VerifyArgs),
     /// Repeat `verify` for minutes or hours, with random faults.
     Soak(soak::SoakArgs),
-    /// Render the HTML page of an earlier `roll` report.
+    /// Render the HTML page of an earlier `roll` or `demo` report.
     Page {
         /// A report written by `loadgen roll --json`.
         report: PathBuf,
@@ -102,7 +104,7 @@ pub struct TopicArgs {
     placement: Placement,
     /// When the next segment is prepared: at the soft mark, or as soon as a segment opens.
     #[arg(long, default_value_t, value_parser = anticipating_modes())]
-    anticipation: Anticipation,
+    pub anticipation: Anticipation,
 }
 
 /// Accepts every mode but `off`, which `loadgen roll` reserves for its reactive topic.

@@ -13,6 +13,10 @@ use seamlog::{Ack, AlterTopic, Certainty, ErrorCode, Offset, ReadFrom, SendError
 use std::time::{Duration, Instant};
 use std::{fmt::Display, ops::Range, sync::Arc};
 
+/// How long a requested roll may take.
+const ROLL_TIMEOUT: Duration = Duration::from_secs(60);
+const ROLL_POLL_INTERVAL: Duration = Duration::from_millis(10);
+
 /// The SDK settings of every producer in a run.
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub struct ProducerArgs {
@@ -138,6 +142,23 @@ impl Target for ClusterTarget {
             next: segment.next,
         });
         Ok(chain.collect())
+    }
+
+    async fn roll(&self, topic: &str) -> Result<(), TargetError> {
+        let heads = self.client.admin().roll_topic(topic, Some(0)).await;
+        let mut heads = heads.map_err(failed("rolling", topic))?;
+        let asked = Instant::now();
+        while !heads.is_empty() {
+            if asked.elapsed() > ROLL_TIMEOUT {
+                return Err(TargetError(format!(
+                    "topic {topic} did not roll in {ROLL_TIMEOUT:?}"
+                )));
+            }
+            tokio::time::sleep(ROLL_POLL_INTERVAL).await;
+            let rolls = self.roll_history(topic).await?;
+            heads.retain(|head| rolls.iter().all(|roll| roll.segment != *head));
+        }
+        Ok(())
     }
 
     async fn roll_history(&self, topic: &str) -> Result<Vec<Roll>, TargetError> {

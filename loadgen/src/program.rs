@@ -2,9 +2,9 @@
 //! cleans up, and writes the report.
 
 use crate::cli::{Cli, ClusterArgs};
-use crate::commands::{CommandError, bench, compare, reads, repair, replay, roll, soak};
+use crate::commands::{CommandError, bench, compare, demo, reads, repair, replay, roll, soak};
 use crate::report::contract::{Environment, RunReport};
-use crate::report::{self, ratio, roll_table, verify_table};
+use crate::report::{self, demo_screen, demo_verdict::Verdict, ratio, roll_table, verify_table};
 use crate::verify::{self, FaultTarget, faults::open_lab};
 use crate::{cluster::ClusterTarget, environment, html, target::TargetError};
 use anyhow::{Context, Result, anyhow};
@@ -91,6 +91,7 @@ fn start_logs() -> Result<Option<telemetry::TelemetryGuard>> {
 
 async fn dispatch(cli: Cli) -> Result<u8> {
     let (args, report) = match &cli {
+        Cli::Demo(args) => return run_demo(args).await,
         Cli::Roll(args) if let Some(topics) = args.topics => {
             let (cluster, machine) = Connection::open(&args.cluster).await?;
             let work = roll::crowd::run(&cluster.target, args, topics, machine);
@@ -187,6 +188,30 @@ async fn dispatch(cli: Cli) -> Result<u8> {
         eprintln!("loadgen: no verdict; run it again on a quiet machine, or as the claims say");
     }
     Ok(if args.no_fail { 0 } else { status })
+}
+
+/// Returns 1 if the demo fails, and 0 if it passes or the machine was too busy to judge.
+async fn run_demo(args: &demo::DemoArgs) -> Result<u8> {
+    ensure_writable(&args.html)?;
+    ensure_writable(&args.svg)?;
+    let (mut cluster, machine) = Connection::open(&args.cluster).await?;
+    let json = cluster.json.take();
+    let work = demo::run(&cluster.target, args, cluster.rtt_file.as_deref(), machine);
+    let report = cluster.run(work, |_| String::new()).await?;
+    print!("{}", demo_screen::render(&report, &args.input));
+    if let Some(path) = &args.svg {
+        write(path, &html::overview(&report.runs[0]))?;
+        println!("Picture: {}", path.display());
+    }
+    if let Some(path) = &args.html {
+        write(path, &html::render(&report))?;
+        println!("Report:  {}", path.display());
+    }
+    if let Some(path) = &json {
+        write(path, &serde_json::to_string(&report)?)?;
+    }
+    let failed = matches!(Verdict::of(&report.claims), Verdict::Failed(_));
+    Ok(u8::from(failed && !args.cluster.no_fail))
 }
 
 /// A client of the cluster, and what to do when the command ends.

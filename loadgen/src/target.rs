@@ -52,6 +52,9 @@ pub trait Target: Clone + Send + Sync + 'static {
     /// Returns the open and sealed segments, in order.
     fn chain(&self, topic: &str) -> impl Call<Vec<ChainSegment>>;
 
+    /// Asks the head segment to roll now, and waits until metad has recorded that roll.
+    fn roll(&self, topic: &str) -> impl Call<()>;
+
     /// Returns the rolls that metad still has a record of, oldest first.
     fn roll_history(&self, topic: &str) -> impl Call<Vec<Roll>>;
 

@@ -2,6 +2,7 @@
 
 pub mod bench;
 pub mod compare;
+pub mod demo;
 pub mod reads;
 pub mod repair;
 pub mod replay;

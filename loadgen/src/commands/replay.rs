@@ -6,13 +6,13 @@ use super::{CommandError, topic_prefix};
 use crate::cli::{ClusterArgs, TopicArgs};
 use crate::report::claim::{self, JudgedClaim};
 use crate::report::contract::{Environment, ReplayFigures, RunConfig, RunReport};
-use crate::target::{Target, TargetConsumer, TargetProducer};
+use crate::target::{Target, TargetConsumer, TargetError, TargetProducer};
 use crate::{clock::RunClock, errors::ErrorLog, progress, rolls::RollLog};
 use bytes::Bytes;
-use futures::{StreamExt, stream::FuturesUnordered};
+use futures::{FutureExt, StreamExt, stream::FuturesUnordered};
 use seam_wire::units::{bytes_rough, parse_bytes};
 use std::time::{Duration, Instant};
-use std::{io::Read, ops::Range, path::PathBuf};
+use std::{io::Read, ops::Range, path::Path, path::PathBuf};
 use tokio::sync::mpsc;
 
 /// The comparison fails if no record is delivered for this long.
@@ -36,7 +36,7 @@ Examples:
 #[command(after_help = AFTER_HELP)]
 pub struct ReplayArgs {
     /// The file to send.
-    input: PathBuf,
+    pub(super) input: PathBuf,
     #[command(flatten)]
     pub cluster: ClusterArgs,
     /// The topic to append to; it is created if needed. Nobody else may write to it during the run
@@ -52,28 +52,39 @@ pub struct ReplayArgs {
     /// Appends in flight.
     #[arg(long, default_value_t = 256)]
     window: usize,
+    /// Also request this many rolls, spread evenly over the file. A small file is written before
+    /// its first segment has rolled.
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    request_rolls: u32,
     /// Fail if the topic rolls fewer times during the run.
     #[arg(long, default_value_t = 0)]
     min_rolls: u64,
     #[command(flatten)]
-    new_topic: TopicArgs,
+    pub(super) new_topic: TopicArgs,
 }
 
 /// The file's content, one record at a time.
 type Chunks = mpsc::Receiver<std::io::Result<Bytes>>;
 
+/// Returns the size of the file. Fails unless it is a regular file that this process may read.
+pub(super) fn file_bytes(path: &Path) -> Result<u64, CommandError> {
+    let metadata = std::fs::metadata(path).map_err(CommandError::file(path))?;
+    if !metadata.is_file() {
+        let problem = format!("{} is not a regular file", path.display());
+        return Err(CommandError::Arguments(problem));
+    }
+    std::fs::File::open(path).map_err(CommandError::file(path))?;
+    Ok(metadata.len())
+}
+
 impl ReplayArgs {
     /// Checks the arguments and returns the size of the file.
     fn input_bytes(&self) -> Result<u64, CommandError> {
-        let metadata = std::fs::metadata(&self.input).map_err(CommandError::file(&self.input))?;
-        let problem = if !metadata.is_file() {
-            format!("{} is not a regular file", self.input.display())
-        } else if self.record_bytes == 0 {
-            "--record-bytes must be at least 1".to_owned()
-        } else {
-            return Ok(metadata.len());
-        };
-        Err(CommandError::Arguments(problem))
+        if self.record_bytes == 0 {
+            let problem = "--record-bytes must be at least 1".to_owned();
+            return Err(CommandError::Arguments(problem));
+        }
+        file_bytes(&self.input)
     }
 
     /// Starts reading the file on a blocking thread. The stream ends after the first error.
@@ -158,13 +169,25 @@ pub async fn run(
     let end = start + input_bytes.div_ceil(args.record_bytes);
     let producer = target.producer(&topic, None).await?;
     let consumer = target.consumer(&topic, start, true).await?;
-    let sending = send(&producer, args.read_input()?, args.window);
+    let sending = send(
+        target,
+        &topic,
+        &producer,
+        args.read_input()?,
+        end - start,
+        args,
+    );
     let receiving = read_back(target, &topic, consumer, start..end, args.read_input()?);
     let started = Instant::now();
-    let (mut sent, (received, mut rolls)) = tokio::join!(sending, receiving);
+    let (mut sent, (received, mut rolls)) = tokio::try_join!(sending, receiving.map(Ok))?;
     let took_s = started.elapsed().as_secs_f64();
     rolls.finish(target, &topic).await?;
     sent.errors.merge(received.errors);
+    // The comparison stops at the file's end, so it would miss a doubled last record.
+    if let extra @ 1.. = target.offsets(&topic).await?.end.saturating_sub(end) {
+        sent.errors
+            .add(format!("the topic has {extra} more records than the file"));
+    }
     let replay = ReplayFigures {
         topic,
         input_bytes: sent.bytes,
@@ -194,12 +217,46 @@ pub async fn run(
     Ok(report)
 }
 
-/// Appends the whole file, with at most `window` appends in flight.
-async fn send(producer: &impl TargetProducer, mut file: Chunks, window: usize) -> Transfer {
+/// Appends the whole file, which has `records` records. Sends it in equal parts, and requests a
+/// roll during each part but the last.
+async fn send(
+    target: &impl Target,
+    topic: &str,
+    producer: &impl TargetProducer,
+    mut file: Chunks,
+    records: u64,
+    args: &ReplayArgs,
+) -> Result<Transfer, TargetError> {
     let mut sent = Transfer::default();
+    let parts = records.min(u64::from(args.request_rolls) + 1);
+    for part in 1..parts {
+        // The first record goes ahead of the request, so that no segment stays empty.
+        send_until(sent.records + 1, producer, &mut file, 1, &mut sent).await;
+        let rest = send_until(
+            records * part / parts,
+            producer,
+            &mut file,
+            args.window,
+            &mut sent,
+        );
+        tokio::try_join!(target.roll(topic), rest.map(Ok))?;
+    }
+    send_until(u64::MAX, producer, &mut file, args.window, &mut sent).await;
+    Ok(sent)
+}
+
+/// Appends until `sent` counts `records` records or the file ends, with at most `window` appends in
+/// flight. Returns when all appends have returned.
+async fn send_until(
+    records: u64,
+    producer: &impl TargetProducer,
+    file: &mut Chunks,
+    window: usize,
+    sent: &mut Transfer,
+) {
     let mut in_flight = FuturesUnordered::new();
     loop {
-        while in_flight.len() < window.max(1) {
+        while in_flight.len() < window.max(1) && sent.records < records {
             match file.recv().await {
                 Some(Ok(chunk)) => {
                     sent.count(&chunk);
@@ -212,7 +269,7 @@ async fn send(producer: &impl TargetProducer, mut file: Chunks, window: usize) -
         match in_flight.next().await {
             Some(Ok(_offset)) => {}
             Some(Err(error)) => sent.errors.add(format!("append: {error}")),
-            None => return sent,
+            None => return,
         }
     }
 }

@@ -1,11 +1,13 @@
 //! Renders a `roll` report as one self-contained HTML page with inline SVG pictures. The page
-//! depends only on the JSON report, so it can be rendered again later. Also draws `compare`.
+//! depends only on the JSON report, so it can be rendered again later. Also draws the SVG files of
+//! `compare` and `demo`.
 
 mod figures;
 mod page;
 mod scale;
 mod svg;
 
+pub use figures::overview::draw as overview;
 pub use page::render;
 
 const STYLE: &str = include_str!("style.css");

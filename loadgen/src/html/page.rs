@@ -4,13 +4,13 @@ use super::STYLE;
 use super::figures::{close_up, growth, percentiles, silence, timeline};
 use super::svg::escape;
 use crate::measure::sample::Side;
-use crate::report::claim::{JudgedClaim, tally};
+use crate::report::claim::{JudgedClaim, UNDECIDED, exit_status, tally};
 use crate::report::roll::{Mode, Run};
 use crate::report::text::{difference, duration, p_value, signed};
 use crate::report::{contract::RunReport, roll_claims::SIGNIFICANCE};
 use seam_wire::units::bytes_rough;
 
-/// Returns the whole page for a `roll` report.
+/// Returns the whole page for a `roll` or `demo` report.
 pub fn render(report: &RunReport) -> String {
     let sections = [header, pictures, tables, claims, method, environment];
     let body = sections.map(|section| section(report)).concat();
@@ -18,7 +18,8 @@ pub fn render(report: &RunReport) -> String {
         "<!doctype html><html lang='en'><head><meta charset='utf-8'>\
          <meta name='viewport' content='width=device-width, initial-scale=1'>\
          <title>Seamlog: is a roll felt?</title><style>{STYLE}</style></head><body><main>{body}\
-         <footer>Made by <code>loadgen roll</code>.</footer></main></body></html>\n"
+         <footer>Made by <code>loadgen {}</code>.</footer></main></body></html>\n",
+        escape(&report.command)
     )
 }
 
@@ -30,7 +31,7 @@ fn header(report: &RunReport) -> String {
         "A roll is not felt"
     } else if report.claims.iter().any(felt) {
         "A roll is felt"
-    } else if report.claims.iter().any(|claim| claim.inconclusive) {
+    } else if exit_status(&report.claims) == UNDECIDED {
         "This run cannot tell whether a roll is felt"
     } else {
         "Some claims do not hold"
@@ -161,6 +162,22 @@ fn table_row(run: &Run, mode: Mode, side: Side) -> String {
 }
 
 fn claims(report: &RunReport) -> String {
+    let mut html = format!(
+        "<h2>The claims</h2><p class='note'>Each claim is judged on this run alone.</p>{}",
+        claim_table(&report.claims, !report.all_hold())
+    );
+    if !report.strict_claims.is_empty() {
+        html += &format!(
+            "<p class='note'>The demo calls a roll felt if its silence is significantly longer \
+             than the placebo's, and twice as long. <code>loadgen roll</code> makes the stricter \
+             claims below. They need a quiet machine, and do not decide the demo.</p>{}",
+            claim_table(&report.strict_claims, false)
+        );
+    }
+    html
+}
+
+fn claim_table(claims: &[JudgedClaim], open: bool) -> String {
     let row = |claim: &JudgedClaim| {
         format!(
             "<tr><td class='{}'>{}</td><td>{}</td><td>{}</td><td>{}</td></tr>",
@@ -174,12 +191,11 @@ fn claims(report: &RunReport) -> String {
         )
     };
     format!(
-        "<h2>The claims</h2><p class='note'>Each claim is judged on this run alone.</p>\
-         <details{}><summary>{}</summary><div class='scroll'><table><tr><th></th>\
+        "<details{}><summary>{}</summary><div class='scroll'><table><tr><th></th>\
          <th>round trip</th><th>claim</th><th>evidence</th></tr>{}</table></div></details>",
-        if report.all_hold() { "" } else { " open" },
-        tally(&report.claims),
-        String::from_iter(report.claims.iter().map(row)),
+        if open { " open" } else { "" },
+        tally(claims),
+        String::from_iter(claims.iter().map(row)),
     )
 }
 
@@ -193,8 +209,8 @@ fn method(report: &RunReport) -> String {
          before the new segment's first record is due. It ends 200 ms after that time, or later \
          when the roll's backlog has drained. Placebo windows are equally long and lie at random \
          in the same turns, away from rolls. Latencies have three significant digits, and \
-         silences are exact. Every acked record is compared with what was delivered. A run fails \
-         if the generator submits over 1 % of the records more than 1 ms late. No claim rests on \
+         silences are exact. Every acked record is compared with what was delivered. The strict \
+         claims allow the generator to submit 1 % of the records over 1 ms late. No claim uses \
          a maximum.</p><p class='note'>The protocol allows a roll to cost one round trip between \
          router and segd ({} on this cluster). A smaller difference of medians counts as none.</p>",
         duration(report.environment.data_round_trip_us),

@@ -45,13 +45,14 @@ impl Window {
     }
 }
 
-/// The extent of a boundary window around the due time of the new segment's first record. Only
-/// tests change the default.
+/// The extent of a boundary window around the due time of the new segment's first record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WindowShape {
     pub before_us: u64,
     /// The minimum; a backlog can extend the window.
     pub after_us: u64,
+    /// A backlog extends the window no further than this.
+    pub after_max_us: u64,
     /// The backlog counts as drained when all records due in a period of this length have an
     /// ordinary latency: at most three times the median, or at most 1 ms above it.
     pub calm_us: u64,
@@ -69,6 +70,7 @@ impl Default for WindowShape {
         WindowShape {
             before_us: 50_000,
             after_us: 200_000,
+            after_max_us: u64::MAX,
             calm_us: 10_000,
         }
     }
@@ -83,7 +85,7 @@ pub struct Boundary {
     /// The latency of the new segment's first record.
     pub first_latency_us: u64,
     /// Whether the block of load ended before the backlog had drained. The window then reaches at
-    /// least to the block's last due time.
+    /// least to the block's last due time, unless its shape limits it.
     pub undrained: bool,
 }
 
@@ -103,10 +105,14 @@ pub fn boundary(samples: &[Sample], successor_start: u64, shape: WindowShape) ->
     let drained_us = drained(&samples[first..], ordinary_us(samples), shape.calm_us);
     let block_end_us = samples.last().map_or(0, |s| s.due_us);
     let nominal_end_us = first_due_us + shape.after_us;
+    let latest_end_us = first_due_us.saturating_add(shape.after_max_us);
     Some(Boundary {
         window: Window {
             start_us: first_due_us.saturating_sub(shape.before_us),
-            end_us: drained_us.unwrap_or(block_end_us).max(nominal_end_us),
+            end_us: drained_us
+                .unwrap_or(block_end_us)
+                .min(latest_end_us)
+                .max(nominal_end_us),
         },
         first_due_us,
         first_latency_us: samples[first].latency_us(),

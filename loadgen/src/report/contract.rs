@@ -19,12 +19,15 @@ pub struct RunReport {
     pub command: String,
     pub config: RunConfig,
     pub environment: Environment,
-    /// For `roll`, one entry for each metadata round trip. Empty for other commands.
+    /// For `roll` and `demo`, one entry for each metadata round trip. Empty for other commands.
     pub runs: Vec<Run>,
     pub throughput: Throughput,
     /// The statements that decide whether the run passed.
     #[serde(default)]
     pub claims: Vec<JudgedClaim>,
+    /// For `demo`, the claims that `roll` makes about the same figures. They decide nothing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub strict_claims: Vec<JudgedClaim>,
     #[serde(skip_serializing_if = "Option::is_none", skip_deserializing)]
     pub bench: Option<Bench>,
     #[serde(skip_serializing_if = "Option::is_none", skip_deserializing)]

@@ -4,6 +4,8 @@ pub mod claim;
 pub mod compare;
 pub mod contract;
 pub mod crowd;
+pub mod demo_screen;
+pub mod demo_verdict;
 pub mod ratio;
 pub mod repair;
 pub mod roll;

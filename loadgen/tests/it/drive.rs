@@ -24,6 +24,7 @@ async fn roll_compares_three_modes_at_two_round_trips() {
         before_us: 10_000,
         after_us: 40_000,
         calm_us: 5_000,
+        ..WindowShape::default()
     };
     let report = roll::run(&target, &args, Some(&path), Environment::default()).await;
     let report = report.expect("runs");

@@ -2,6 +2,7 @@
 //! real time, and `simulated` generates the data of a whole run at once.
 
 mod contract;
+mod demo;
 mod drive;
 mod report;
 mod simulated;

@@ -29,7 +29,7 @@ fn normal(rng: &mut StdRng) -> f64 {
     (-2.0 * u.ln()).sqrt() * (std::f64::consts::TAU * v).cos()
 }
 
-fn mode_data(mode: Mode, rtt_ms: u64, behaviour: Behaviour) -> ModeData {
+pub fn mode_data(mode: Mode, rtt_ms: u64, behaviour: Behaviour) -> ModeData {
     let mut rng = StdRng::seed_from_u64(behaviour.seed ^ (rtt_ms << 8) ^ mode as u64);
     let mut data = ModeData::default();
     let (mut offset, mut at_us, mut busy_until_us) = (0u64, 1_000_000u64, 0u64);

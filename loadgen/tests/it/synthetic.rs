@@ -148,6 +148,13 @@ impl Target for Synthetic {
         Ok((0..=rolls.len()).map(segment).collect())
     }
 
+    async fn roll(&self, topic: &str) -> Result<(), TargetError> {
+        let mut topics = self.topics.lock();
+        let topic = topics.get_mut(topic).expect("the topic was created");
+        topic.roll(self.rtt());
+        Ok(())
+    }
+
     async fn roll_history(&self, topic: &str) -> Result<Vec<Roll>, TargetError> {
         Ok(self.topics.lock()[topic].rolls.clone())
     }

@@ -82,7 +82,7 @@ pub struct RollArgs {
     pub load: LoadArgs,
     #[command(flatten)]
     pub topic: TopicArgs,
-    /// The extent of the window around a roll. It has no flag; tests shorten it.
+    /// The extent of the window around a roll. It has no flag; the demo and tests shorten it.
     #[arg(skip)]
     pub shape: WindowShape,
 }

@@ -4,6 +4,7 @@
 pub mod close_up;
 pub mod compare;
 pub mod growth;
+pub mod overview;
 pub mod percentiles;
 pub mod silence;
 pub mod timeline;
