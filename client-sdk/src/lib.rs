@@ -99,6 +99,6 @@ pub use seam_wire::{Certainty, ErrorCode, Offset, WireError};
 /// Compiles the Rust examples of these pages as doctests.
 #[cfg(doctest)]
 #[doc = include_str!("../../README.md")]
-#[doc = include_str!("../../docs/produce.md")]
-#[doc = include_str!("../../docs/consume.md")]
+#[doc = include_str!("../../docs/guides/produce.md")]
+#[doc = include_str!("../../docs/guides/consume.md")]
 struct DocPages;

@@ -194,7 +194,7 @@ impl LoadArgs {
 }
 
 #[cfg(test)]
-#[path = "../../deploy/quoted_commands.rs"]
+#[path = "../../tests/cluster/tests/pages/quoted_commands.rs"]
 mod quoted_commands;
 
 #[cfg(test)]

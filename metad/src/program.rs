@@ -11,14 +11,14 @@ use std::process::ExitCode;
 #[derive(Parser)]
 #[command(version, about)]
 struct Args {
-    /// This member's settings file (TOML). See docs/settings.md.
+    /// This member's settings file (TOML). See docs/reference/settings.md.
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
     /// List all mistakes in the settings, and exit with 1 if there are any. Changes nothing.
     #[arg(long)]
     check_config: bool,
     /// After a majority of the members is lost for good: start a new log from the newest state that
-    /// this member or any node has, and exit. Stop all members first. See docs/metad-members.md.
+    /// this member or any node has, and exit. Stop all members first. See docs/operating/metad-members.md.
     #[arg(long)]
     found_again: bool,
     /// The address of any running segd node. Needed if this member's data folder is empty, or the

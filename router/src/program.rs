@@ -14,7 +14,7 @@ const CLOSE_GRACE: Duration = Duration::from_millis(50);
 #[derive(Parser)]
 #[command(version)]
 struct Args {
-    /// The router's settings, in TOML. docs/settings.md explains them.
+    /// The router's settings, in TOML. docs/reference/settings.md explains them.
     #[arg(long, value_name = "FILE")]
     config: std::path::PathBuf,
     /// List all mistakes in the settings, and exit with 1 if there are any. Changes nothing.

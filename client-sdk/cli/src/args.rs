@@ -91,7 +91,7 @@ pub enum CliCommand {
 }
 
 #[cfg(test)]
-#[path = "../../../deploy/quoted_commands.rs"]
+#[path = "../../../tests/cluster/tests/pages/quoted_commands.rs"]
 mod quoted_commands;
 
 #[cfg(test)]

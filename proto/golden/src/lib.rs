@@ -2,7 +2,7 @@
 //!
 //! A test only names its types. This crate makes up values that cover all their fields and
 //! variants, so none can be added or changed unnoticed. With `SEAM_RECORD=1` the tests write the
-//! files. `docs/formats.md` says when that is right.
+//! files. `docs/internals/formats.md` says when that is right.
 
 mod sample;
 
@@ -127,7 +127,7 @@ impl Golden {
         let labels = Vec::from_iter(changed.map(|(label, _)| label));
         assert!(
             labels.is_empty(),
-            "{path}: the format changed; see docs/formats.md: {labels:#?}"
+            "{path}: the format changed; see docs/internals/formats.md: {labels:#?}"
         );
     }
 }

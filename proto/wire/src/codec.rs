@@ -7,7 +7,7 @@
 //!
 //! Stored bytes name their fields and variants, so a type may reorder them, and may gain a field
 //! that has a default. Messages live only for a moment, so they are compact and go by position.
-//! `docs/formats.md` says which change needs a new format level.
+//! `docs/internals/formats.md` says which change needs a new format level.
 
 use std::fmt::Display;
 

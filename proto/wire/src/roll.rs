@@ -2,7 +2,7 @@
 //!
 //! Each measure is declared once, here, in the struct of the process that measures it. Reports and
 //! commands carry these structs unchanged into the [`RollRecord`] that metad stores and the SDK
-//! returns. `docs/settings.md` shows the comments of the fields.
+//! returns. `docs/reference/settings.md` shows the comments of the fields.
 //!
 //! Each duration is measured on one clock, in microseconds. It is 0 if the phase did not happen or
 //! if the measurement was lost in a change of metad's leader.

@@ -149,7 +149,7 @@ mod state {
     use std::sync::atomic::{AtomicU8, Ordering};
 
     static ACTIVE: AtomicU8 = AtomicU8::new(0);
-    /// `deploy/tidy` checks that `sim` contains these bytes and that no shipped program does.
+    /// `tests/scripts/tidy` checks that `sim` contains these bytes and that no shipped program does.
     static MARKER: &[u8] = b"seamlog: built with known ways to break it";
 
     thread_local! {

@@ -11,7 +11,7 @@ use serde_json::json;
 #[derive(Clone, Debug, Subcommand)]
 pub enum ClusterCommand {
     /// Switch on the formats of the new release, once every process runs it. After that, a release
-    /// that does not know these formats cannot start. See docs/upgrade.md.
+    /// that does not know these formats cannot start. See docs/operating/upgrade.md.
     #[command(after_help = "Example:\n  seam cluster finish-upgrade")]
     FinishUpgrade(Consent),
 }

@@ -60,7 +60,7 @@ pub enum DevCommand {
     },
     /// Change settings of all services of a role, and restart these services one by one.
     #[command(
-        after_help = "docs/settings.md lists the keys. Sizes and times may have units.
+        after_help = "docs/reference/settings.md lists the keys. Sizes and times may have units.
 
 Example:
   seam dev set segd.limits.repair_bytes_per_s=200MiB metad.repair.away_ms=30s"

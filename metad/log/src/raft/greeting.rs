@@ -53,7 +53,7 @@ pub fn cofounders(
     if let Some(used) = heard.iter().find(|greeting| greeting.log.is_some()) {
         return Err(format!(
             "{} belongs to a cluster, whose leader must take this member in. A new member needs \
-             `seam metad add`. If a majority is lost for good, see docs/metad-members.md",
+             `seam metad add`. If a majority is lost for good, see docs/operating/metad-members.md",
             used.member.name
         ));
     }

@@ -81,7 +81,7 @@ impl SnapshotFile {
 
 fn damaged() -> io::Error {
     let text = "the metadata snapshot is damaged; empty the data folder, and this member copies \
-                the state from the others (see docs/metad-members.md)";
+                the state from the others (see docs/operating/metad-members.md)";
     io::Error::new(io::ErrorKind::InvalidData, text)
 }
 

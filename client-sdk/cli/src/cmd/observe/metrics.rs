@@ -10,7 +10,7 @@ use std::{cmp::Reverse, net::SocketAddr, time::Duration};
 
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "\
-The services have metrics of their own. docs/metrics.md explains all, and says when to worry.
+The services have metrics of their own. docs/reference/metrics.md explains all, and says when to worry.
 
 Examples:
   seam metrics | grep lag

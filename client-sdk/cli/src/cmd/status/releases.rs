@@ -40,7 +40,7 @@ impl Releases {
     /// Returns the next step of an upgrade, if one is under way.
     pub fn advice(&self) -> Option<&'static str> {
         if BTreeSet::from_iter(self.releases.values()).len() > 1 || self.newest_levels.len() > 1 {
-            return Some("the processes run different releases: see docs/upgrade.md");
+            return Some("the processes run different releases: see docs/operating/upgrade.md");
         }
         (*self.newest_levels.first()? > self.format_level)
             .then_some("the upgrade can still be undone: `seam cluster finish-upgrade` ends it")

@@ -122,7 +122,7 @@ impl Survey {
         }
         // Members that all lost their disks found an empty cluster, which the nodes refuse.
         if self.nodes.as_ref().is_some_and(Vec::is_empty) {
-            let text = "no node has registered (if metad lost its data, see docs/metad-members.md)";
+            let text = "no node has registered (if metad lost its data, see docs/operating/metad-members.md)";
             found.push((HealthState::NeedsOperator, text.to_owned()));
         }
         for node in self.nodes.iter().flatten() {

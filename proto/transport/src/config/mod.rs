@@ -1,0 +1,116 @@
+//! Loads TOML settings files. Errors name the file, the line and the remedy.
+
+mod mistakes;
+mod shape;
+
+pub use mistakes::Mistakes;
+
+use serde::de::DeserializeOwned;
+use std::io;
+use std::path::{Path, PathBuf};
+use thiserror::Error;
+
+/// A settings file that cannot be used.
+#[derive(Debug, Error)]
+pub enum ConfigError {
+    #[error("cannot read {path}: {source}; check the path given with --config and its permissions")]
+    Read { path: PathBuf, source: io::Error },
+    /// The text is not valid TOML or does not fit the settings. Line and column count from 1.
+    #[error("{path}:{line}:{column}: {detail}; correct this line and start again")]
+    Parse {
+        path: PathBuf,
+        line: usize,
+        column: usize,
+        detail: String,
+    },
+    /// A service's settings have these mistakes. Each text has its place and its remedy.
+    #[error("correct these settings (docs/reference/settings.md explains each):\n{}", .0.join("\n"))]
+    Mistakes(Vec<String>),
+}
+
+/// The settings file of a service. Each of its tables must deny unknown fields.
+pub trait Settings: DeserializeOwned {
+    /// A file with every required key, also those of optional tables. Its values stand in for
+    /// missing and malformed ones, so that the check can go on.
+    const EXAMPLE: &'static str;
+
+    /// Adds all that is wrong with the values. It may read files, but changes nothing, so it works
+    /// beside a running service.
+    fn check(&self, mistakes: &mut Mistakes);
+}
+
+/// Reads and checks a service's settings. The error lists all mistakes, in the order of the file.
+pub fn load_settings<T: Settings>(path: &Path) -> Result<T, ConfigError> {
+    let mut mistakes = Mistakes::new(read(path)?);
+    let settings = shape::parse::<T>(&mut mistakes);
+    let settings = settings.inspect(|settings| settings.check(&mut mistakes));
+    let lines = mistakes.into_lines(path);
+    settings
+        .filter(|_| lines.is_empty())
+        .ok_or(ConfigError::Mistakes(lines))
+}
+
+fn read(path: &Path) -> Result<String, ConfigError> {
+    std::fs::read_to_string(path).map_err(|source| ConfigError::Read {
+        path: path.to_path_buf(),
+        source,
+    })
+}
+
+/// Reads the file at `path` as a `T`. `T` should deny unknown fields, so that a misspelt setting is
+/// an error.
+pub fn load_toml<T: DeserializeOwned>(path: impl AsRef<Path>) -> Result<T, ConfigError> {
+    let path = path.as_ref();
+    let text = read(path)?;
+    toml::from_str(&text).map_err(|error| {
+        let (line, column) = position(&text, error.span().map_or(0, |span| span.start));
+        ConfigError::Parse {
+            path: path.to_path_buf(),
+            line,
+            column,
+            detail: error.message().trim_end().to_owned(),
+        }
+    })
+}
+
+/// Returns the line and the column of a byte, both from 1. The column counts characters.
+fn position(text: &str, byte: usize) -> (usize, usize) {
+    let before = text.get(..byte).unwrap_or(text);
+    let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);
+    (
+        before.matches('\n').count() + 1,
+        before[line_start..].chars().count() + 1,
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::quic::QuicConfig;
+
+    #[test]
+    fn errors_point_at_the_line() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("segd.toml");
+        std::fs::write(&path, "# QUIC\nmax_mtu = 1452\ngso = 7\n").unwrap();
+        let error = load_toml::<QuicConfig>(&path).unwrap_err().to_string();
+        assert!(error.contains("segd.toml:3:7: "), "{error}");
+        std::fs::write(&path, "max_mtu = 1452\nmax_mut = 1\n").unwrap();
+        let error = load_toml::<QuicConfig>(&path).unwrap_err().to_string();
+        assert!(
+            error.contains("segd.toml:2:") && error.contains("max_mut"),
+            "{error}"
+        );
+    }
+
+    #[test]
+    fn a_missing_file_is_named() {
+        let error = load_toml::<QuicConfig>("no/such/file.toml")
+            .unwrap_err()
+            .to_string();
+        assert!(
+            error.contains("no/such/file.toml") && error.contains("--config"),
+            "{error}"
+        );
+    }
+}

@@ -1,0 +1,189 @@
+//! The settings of a topic, and the rules for its name.
+//!
+//! Each setting is declared once, in the table below. Its bound check, its flag, its help and its
+//! line in `seam topic describe` all come from there. To add a setting, add a row and regenerate
+//! `docs/reference/settings.md` as that page says. Stored settings that lack the row get its default, so the
+//! default must mean what such topics did before. `docs/internals/formats.md` says how to keep upgrades safe.
+
+mod setting;
+
+pub use crate::choice::UnknownWord;
+pub use setting::{ANY, SettingUnit, TopicSetting};
+
+use crate::Quorum;
+use crate::choice::choice;
+use SettingUnit::{Bytes, Count, Millis, Word};
+use serde::{Deserialize, Serialize};
+use setting::topic_settings;
+use thiserror::Error;
+
+// name: type = default, flag, unit, bounds;
+topic_settings! {
+    fixed {
+        /// Number of ranges: parts of the topic that are each ordered and written independently.
+        ranges: u32 = 1, "ranges", Count, 1..=256;
+        /// What an acknowledgement guarantees.
+        ack: AckMode = AckMode::default(), "ack", Word(AckMode::WORDS), ANY;
+    }
+    alterable {
+        /// Number of copies of each segment. A change applies to old segments too.
+        replicas: u8 = 3, "replicas", Count, 1..=7;
+        /// Number of replicas that must hold a record before it is acknowledged: at most all, and
+        /// at least 2 if there are several. Without the flag, `seam topic create` takes a majority,
+        /// and a majority stays a majority when the number of replicas changes.
+        ack_quorum: u8 = 2, "ack-quorum", Count, 1..=7;
+        /// How metad chooses the nodes of a new segment.
+        placement: Placement = Placement::default(), "placement", Word(Placement::WORDS), ANY;
+        /// When the primary asks metad to prepare the next segment.
+        anticipation: Anticipation = Anticipation::default(),
+            "anticipation", Word(Anticipation::WORDS), ANY;
+        /// The size at which a segment rolls: its hard cap.
+        segment_bytes: u64 = 1 << 30, "segment-bytes", Bytes, 16 << 10..=64 << 30;
+        /// The number of records at which a segment rolls; 0 means no limit.
+        segment_records: u64 = 0, "segment-records", Count, ANY;
+        /// The age, such as 10m, at which a segment that has records rolls; 0 means no limit.
+        max_age_ms: u64 = 0, "max-age", Millis, ANY;
+        /// metad deletes the whole topic when nobody has written to it for this long; 0 means no
+        /// limit. This removes the logs of unused consumer groups. It needs a topic with one range
+        /// and no retention age. Only the time during which metad has a leader counts.
+        expire_ms: u64 = 0, "expire-after", Millis, ANY;
+        /// Each range keeps at least this size, such as 10GiB, of its newest sealed segments, and
+        /// deletes older segments whole; 0 means no limit.
+        retention_bytes: u64 = 0, "retention-bytes", Bytes, ANY;
+        /// How long a record is kept, such as 7d; 0 means no limit. It is deleted within a further
+        /// tenth of that time, plus some seconds. Only time during which metad has a leader counts.
+        retention_ms: u64 = 0, "retention-age", Millis, ANY;
+    }
+}
+
+choice! {
+    /// When the primary announces a roll. The modes differ only in the soft mark.
+    Anticipation, "anticipation" {
+        /// Before the segment is full, as early as the write rate and recent rolls require.
+        Soft = "soft",
+        /// As soon as the segment opens, so that a successor is ready for unplanned rolls too.
+        AtOpen = "at-open",
+        /// Only when the segment is full, so appends wait for the successor. For comparisons.
+        Off = "off",
+    }
+}
+
+choice! {
+    /// What an acknowledgement guarantees.
+    AckMode, "ack" {
+        /// An ack quorum has synced the record to disk.
+        Durable = "durable",
+        /// An ack quorum has received the record. It is lost if they all lose power at once.
+        Replicated = "replicated",
+    }
+}
+
+choice! {
+    /// How metad chooses the nodes of a new segment.
+    Placement, "placement" {
+        /// Spread over failure domains first, then choose by load and free space.
+        Balanced = "balanced",
+        /// Take the next nodes in order, but spread over failure domains.
+        RoundRobin = "round-robin",
+        /// Keep the primary on its node, and choose the followers as in balanced.
+        Sticky = "sticky",
+    }
+}
+
+/// Why a topic's name or settings are refused.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+pub enum TopicConfigError {
+    #[error(
+        "topic name {0:?} is not 1 to 128 of the characters a-z A-Z 0-9 . _ -, \
+         or begins with . or -"
+    )]
+    Name(String),
+    #[error(
+        "cannot use {0:?}: topics that begin with {INTERNAL_PREFIX:?} belong to Seamlog itself"
+    )]
+    Reserved(String),
+    #[error("{setting} must be {bounds}, not {value}")]
+    OutOfBounds {
+        setting: &'static str,
+        bounds: String,
+        value: String,
+    },
+    #[error("ack quorum {quorum} is larger than the number of replicas ({replicas})")]
+    Quorum { quorum: u8, replicas: u8 },
+    #[error("ack quorum 1 of {0} replicas could lose acked records with one disk; use at least 2")]
+    QuorumOfOne(u8),
+    #[error("expire-after needs a topic with one range and no retention-age; leave it out")]
+    CannotExpire,
+}
+
+impl TopicConfig {
+    /// Returns the quorum sizes of the topic's segments.
+    #[doc(hidden)]
+    pub fn quorum(&self) -> Quorum {
+        Quorum {
+            replicas: self.replicas.into(),
+            ack: self.ack_quorum.into(),
+        }
+    }
+
+    /// Returns the age at which a segment with records rolls; 0 means no limit. Retention deletes
+    /// whole segments, so none spans more than a tenth of `retention_ms`, or 5 s if that is more.
+    #[doc(hidden)]
+    pub fn roll_age_ms(&self) -> u64 {
+        let for_retention = (self.retention_ms / 10).max(5_000);
+        match (self.max_age_ms, self.retention_ms) {
+            (max_age_ms, 0) => max_age_ms,
+            (0, _) => for_retention,
+            (max_age_ms, _) => max_age_ms.min(for_retention),
+        }
+    }
+
+    /// Checks the bounds of every setting, and that the ack quorum is at most the replica count
+    /// and, with several replicas, at least 2.
+    pub fn validate(&self) -> Result<(), TopicConfigError> {
+        for setting in Self::SETTINGS {
+            setting.check(self)?;
+        }
+        let (quorum, replicas) = (self.ack_quorum, self.replicas);
+        if quorum > replicas {
+            return Err(TopicConfigError::Quorum { quorum, replicas });
+        }
+        if quorum == 1 && replicas > 1 {
+            return Err(TopicConfigError::QuorumOfOne(replicas));
+        }
+        if self.expire_ms > 0 && (self.ranges > 1 || self.retention_ms > 0) {
+            return Err(TopicConfigError::CannotExpire);
+        }
+        Ok(())
+    }
+}
+
+/// The name prefix of Seamlog's own topics, such as the logs of consumer groups. The servers treat
+/// them like any topic, but the SDK does not let users create, write or delete them.
+pub const INTERNAL_PREFIX: &str = "seam.";
+
+/// Returns whether `name` begins with [`INTERNAL_PREFIX`].
+pub fn is_internal(name: &str) -> bool {
+    name.starts_with(INTERNAL_PREFIX)
+}
+
+/// Like [`validate_name`], but also rejects the names of internal topics.
+pub fn validate_user_name(name: &str) -> Result<(), TopicConfigError> {
+    validate_name(name)?;
+    if is_internal(name) {
+        Err(TopicConfigError::Reserved(name.to_owned()))
+    } else {
+        Ok(())
+    }
+}
+
+/// Checks a topic's name: 1 to 128 of `a-z A-Z 0-9 . _ -`. It must not begin with `.` or `-`, which
+/// mean something else in paths and on command lines.
+pub fn validate_name(name: &str) -> Result<(), TopicConfigError> {
+    let good = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
+    if (1..=128).contains(&name.len()) && name.chars().all(good) && !name.starts_with(['.', '-']) {
+        Ok(())
+    } else {
+        Err(TopicConfigError::Name(name.to_owned()))
+    }
+}

@@ -1,0 +1,136 @@
+//! Under load, a cluster restarts process by process, is upgraded, goes back, is upgraded again,
+//! and finishes the upgrade. Clients of both builds use it all along.
+//!
+//! `tests/scripts/upgrade` names the folder of an earlier release in `SEAM_EARLIER`. Without that, the
+//! test takes only the last two steps, from this build's programs in another folder.
+
+use crate::rig::{Background, Cluster, assert_contains, text, until};
+use std::path::{Path, PathBuf};
+use std::{env, fs};
+
+const RATE_PER_S: u64 = 200;
+
+/// The longest ack depends on which process happens to lead or write when it restarts. A step may
+/// take twice that of the plain restart, and this much more.
+const ACK_SLACK_MS: u64 = 500;
+
+fn same_programs_elsewhere(cluster: &Cluster, programs: &Path) -> PathBuf {
+    let dir = cluster.scratch().join("earlier");
+    fs::create_dir(&dir).expect("created");
+    for name in ["seam", "metad", "segd", "router"] {
+        fs::hard_link(programs.join(name), dir.join(name)).expect("linked");
+    }
+    dir
+}
+
+/// Runs the `seam` in the folder `programs`, which must succeed, and returns its output.
+fn seam(cluster: &Cluster, programs: &Path, line: &str, input: &str) -> String {
+    let path = cluster.scratch().join("input");
+    fs::write(&path, input).expect("written");
+    let mut command = cluster.program(programs.join("seam"), line);
+    let output = command
+        .stdin(fs::File::open(path).expect("readable"))
+        .output()
+        .expect("it runs");
+    assert!(output.status.success(), "{programs:?} {line}: {output:?}");
+    String::from_utf8(output.stdout).expect("text")
+}
+
+/// Asserts that all services run from `programs`, and that `seam status` has their version.
+fn assert_all_run(cluster: &Cluster, programs: &Path) -> String {
+    let version = seam(cluster, programs, "--version", "")
+        .replace("seam", "")
+        .trim()
+        .to_owned();
+    for process in cluster.lab.select("all").expect("a cluster") {
+        let pid = process.pid().expect("readable").expect("running");
+        let program = fs::read_link(format!("/proc/{pid}/exe")).expect("running");
+        assert_eq!(program.parent(), Some(programs));
+        let is_shown = || text(&cluster.json("status")["releases"][&process.name]) == version;
+        until("the release in the status", is_shown);
+    }
+    version
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn clients_do_not_feel_an_upgrade_or_the_way_back() {
+    let cluster = Cluster::not_started();
+    let new = &lab::program_dir().expect("the test has a path");
+    let release = env::var_os("SEAM_EARLIER").map(|dir| fs::canonicalize(dir).expect("a folder"));
+    let old = &release
+        .clone()
+        .unwrap_or_else(|| same_programs_elsewhere(&cluster, new));
+    seam(&cluster, old, "dev up --segd 3", "");
+    seam(&cluster, old, "topic create notes", "");
+    let seen = cluster.scratch().join("seen");
+    let mut follow = cluster.program(old.join("seam"), "consume notes --follow");
+    let _old_tail = Background::start(follow.stdout(fs::File::create(&seen).expect("created")));
+    let (topic, load) = cluster.load(RATE_PER_S, 2.0).await;
+    load.progress(RATE_PER_S).await;
+    load.take_longest_ack_ms();
+
+    let all = [
+        ("restart", old),
+        ("upgrade", new),
+        ("back", old),
+        ("upgrade", new),
+        ("finish", new),
+    ];
+    let steps = if release.is_some() {
+        &all[..]
+    } else {
+        &all[3..]
+    };
+    let mut table = "step     release       level   acked  longest ack\n".to_owned();
+    let (mut notes, mut longest_ms) = (String::new(), Vec::new());
+    for &(step, programs) in steps {
+        let acked_before = load.acked();
+        let lab = cluster.lab.with_programs(programs).expect("the programs");
+        if step == "finish" {
+            assert_contains(
+                &cluster.seam("cluster finish-upgrade --yes"),
+                &["format level"],
+            );
+        } else {
+            // The way back has the same order, so each tier is once ahead and once behind.
+            for process in lab.select("all").expect("a cluster") {
+                lab.restart(&process.name).await.expect("restarted");
+                if release.is_some() {
+                    seam(&cluster, programs, "status --wait 1m", "");
+                }
+                load.progress(RATE_PER_S).await;
+            }
+        }
+        // Each build reads what the other wrote, and goes on from the other's commit.
+        for (writer, reader) in [(old, new), (new, old)] {
+            let note = format!("{step} {}\n", notes.len());
+            seam(&cluster, writer, "produce notes", &note);
+            assert_eq!(
+                seam(&cluster, reader, "consume notes --group both", ""),
+                note
+            );
+            seam(&cluster, reader, "status --wait 1m", "");
+            notes += &note;
+        }
+        load.progress(RATE_PER_S).await;
+        let version = assert_all_run(&cluster, programs);
+        let level = cluster.json("status")["format_level"].to_string();
+        let (acked, ms) = (load.acked() - acked_before, load.take_longest_ack_ms());
+        table += &format!("{step:<8} {version:<13} {level:>5} {acked:>7} {ms:>9} ms\n");
+        longest_ms.push(ms);
+    }
+    let sent = load.finish().await;
+    topic.assert_continuous().await;
+    until("the earlier client's tail", || {
+        fs::read_to_string(&seen).is_ok_and(|all| all == notes)
+    });
+    println!(
+        "\n{table}{sent} records were acked, and read once and in order; no client saw an error"
+    );
+    let limit_ms = 2 * longest_ms[0] + ACK_SLACK_MS;
+    let is_as_in_a_restart = longest_ms.iter().all(|ms| *ms <= limit_ms);
+    assert!(
+        is_as_in_a_restart || release.is_none(),
+        "an ack took more than {limit_ms} ms"
+    );
+}

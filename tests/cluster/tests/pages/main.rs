@@ -1,0 +1,3 @@
+//! Checks the documents against the code, without a cluster.
+
+mod settings;

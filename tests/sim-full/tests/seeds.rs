@@ -1,0 +1,80 @@
+//! Runs simulated clusters of the shipped programs, and proves that the checks can fail.
+
+use std::process::{Command, Output};
+
+fn sim_full(args: &[&str]) -> Output {
+    Command::new(env!("CARGO_BIN_EXE_sim-full"))
+        .args(args)
+        .output()
+        .expect("the program runs")
+}
+
+#[test]
+fn a_hundred_clusters_of_the_shipped_programs_hold() {
+    let output = sim_full(&["run", "--seeds", "100"]);
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stdout)
+    );
+}
+
+/// Replays plans that once failed. Code changes shift their timing, so each bug also has an exact
+/// test beside its code.
+#[test]
+fn plans_that_broke_a_rule_hold() {
+    let kept =
+        std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/bugbase")).expect("a directory");
+    let kept: Vec<_> = kept.map(|file| file.expect("readable").path()).collect();
+    assert!(!kept.is_empty());
+    for plan in kept {
+        let output = sim_full(&["replay", plan.to_str().expect("a name in UTF-8")]);
+        assert!(
+            output.status.success(),
+            "{}: {}",
+            plan.display(),
+            String::from_utf8_lossy(&output.stdout)
+        );
+    }
+}
+
+/// Two processes, each with its own TLS keys, print the same result.
+#[test]
+fn a_seed_is_one_run_to_the_microsecond() {
+    for seed in ["3", "11"] {
+        let first = sim_full(&["replay", seed]).stdout;
+        assert!(String::from_utf8_lossy(&first).contains("digest"));
+        assert_eq!(first, sim_full(&["replay", seed]).stdout);
+    }
+}
+
+/// With the bug "acknowledge before the sync" switched on, the seeds that normally pass must fail.
+/// About one seed in twenty does, and the campaign stops at the first.
+#[test]
+fn an_ack_before_the_sync_is_found_by_the_shipped_programs_too() {
+    let output = sim_full(&[
+        "run",
+        "--seeds",
+        "200",
+        "--stop",
+        "--trap",
+        "ack-before-sync",
+    ]);
+    let said = String::from_utf8_lossy(&output.stdout);
+    assert!(
+        !output.status.success() && said.contains("history_is_correct"),
+        "{said}"
+    );
+}
+
+/// The same plan passes without the bug, as part of the bug base.
+#[test]
+fn a_blank_member_that_votes_is_found() {
+    let plan = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/bugbase/blank-member-votes.json"
+    );
+    let output = sim_full(&["replay", plan, "--trap", "blank-member-votes"]);
+    let said = String::from_utf8_lossy(&output.stdout);
+    assert!(!output.status.success() && said.contains("H8"), "{said}");
+}
