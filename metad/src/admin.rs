@@ -13,10 +13,10 @@ use seam_grpc::admin_server::Admin;
 use seam_grpc::{AdminMessage, StatusRequest, StatusResponse};
 use seam_transport::Role;
 use seam_transport::memory_limit::MemoryLimit;
-use seam_wire::admin::{AcceptedLoss, AdminChange, AdminRequest};
+use seam_wire::admin::{AcceptedLoss, AdminChange, AdminRequest, TopicInfo, request};
 use seam_wire::members::MemberAddr;
 use seam_wire::meta::TopicView;
-use seam_wire::{ErrorCode, WireError};
+use seam_wire::{ErrorCode, TopicId, WireError};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
@@ -74,28 +74,53 @@ impl AdminService {
         }
         let request = change.clone();
         let answer = self.engine.ask(|reply| Input::Admin { request, reply });
-        Ok(match answer.await {
-            Answer::Topic(id) => {
-                let guard = self.engine.lock();
-                let missing = || Status::internal(format!("{id} is missing: this is a bug"));
-                let topic = guard.meta().topic(id).ok_or_else(missing)?;
-                AdminMessage::pack(&topic_info(&guard, topic, self.listed_segments))
+        self.encode_outcome(&change, answer.await)
+    }
+
+    /// Turns the planner's answer into the one that `change` names, or into an error.
+    fn encode_outcome(&self, change: &AdminChange, answer: Answer) -> Result<AdminMessage, Status> {
+        use AdminChange::*;
+        Ok(match (change, answer) {
+            (CreateTopic { .. }, Answer::Topic(id)) => {
+                answer_to::<request::CreateTopic>(&self.describe(id)?)
             }
-            Answer::Deleted | Answer::Drained => AdminMessage::pack(&()),
-            Answer::Checked(check) => AdminMessage::pack(&check),
-            Answer::Rolling(segments) => AdminMessage::pack(&segments),
-            Answer::LossAccepted { epoch, candidate } => {
+            (AlterTopic { .. }, Answer::Topic(id)) => {
+                answer_to::<request::AlterTopic>(&self.describe(id)?)
+            }
+            (DeleteTopic { .. }, Answer::Recorded) => answer_to::<request::DeleteTopic>(&()),
+            (RollTopic { .. }, Answer::Rolling(heads)) => {
+                answer_to::<request::RollTopic>(&heads.iter().map(|head| head.0).collect())
+            }
+            (DrainNode { .. }, Answer::Recorded) => answer_to::<request::DrainNode>(&()),
+            (RemoveNode { .. }, Answer::Recorded) => answer_to::<request::RemoveNode>(&()),
+            (CheckNode { .. }, Answer::Checked(check)) => answer_to::<request::CheckNode>(&check),
+            (EndReservation { .. }, Answer::Recorded) => answer_to::<request::EndReservation>(&()),
+            (AcceptLoss { .. }, Answer::LossAccepted { epoch, candidate }) => {
                 tracing::warn!(?change, %epoch, %candidate, "an operator accepted a loss");
                 let (epoch, candidate) = (epoch.0, candidate.0);
-                AdminMessage::pack(&AcceptedLoss { epoch, candidate })
+                answer_to::<request::AcceptLoss>(&AcceptedLoss { epoch, candidate })
             }
-            Answer::HolesAccepted => {
+            (AcceptSealedLoss { .. }, Answer::Recorded) => {
                 tracing::warn!(?change, "an operator accepted the loss of sealed records");
-                AdminMessage::pack(&())
+                answer_to::<request::AcceptSealedLoss>(&())
             }
-            answer => return Err(rejection(&self.engine, answer)),
+            (AcknowledgeLosses, Answer::Recorded) => answer_to::<request::AcknowledgeLosses>(&()),
+            (_, answer) => return Err(rejection(&self.engine, answer)),
         })
     }
+
+    /// Describes a topic that the planner has just created or altered.
+    fn describe(&self, id: TopicId) -> Result<TopicInfo, Status> {
+        let guard = self.engine.lock();
+        let missing = || Status::internal(format!("{id} is missing: this is a bug"));
+        let topic = guard.meta().topic(id).ok_or_else(missing)?;
+        Ok(topic_info(&guard, topic, self.listed_segments))
+    }
+}
+
+/// Encodes the answer to `R`, which must have the type that the client decodes.
+pub fn answer_to<R: request::Request>(answer: &R::Answer) -> AdminMessage {
+    AdminMessage::pack(answer)
 }
 
 fn find_topic(guard: &EngineGuard<'_>, name: &str) -> Result<TopicView, Status> {
@@ -117,14 +142,16 @@ impl Admin for AdminService {
         let mut response = Response::new(match request {
             AdminRequest::Change(change) => self.change(change).await?,
             AdminRequest::Members(request) => self.serve_members(request).await?,
-            AdminRequest::FinishUpgrade => AdminMessage::pack(&self.finish_upgrade().await?),
+            AdminRequest::FinishUpgrade => {
+                answer_to::<request::FinishUpgrade>(&self.finish_upgrade().await?)
+            }
             AdminRequest::ListTopics => {
                 let guard = self.lock_current().await?;
-                AdminMessage::pack(&topic_infos(&guard, self.listed_segments))
+                answer_to::<request::ListTopics>(&topic_infos(&guard, self.listed_segments))
             }
             AdminRequest::DescribeTopic(name) => {
                 let guard = self.lock_current().await?;
-                AdminMessage::pack(&topic_info(
+                answer_to::<request::DescribeTopic>(&topic_info(
                     &guard,
                     find_topic(&guard, &name)?,
                     self.listed_segments,
@@ -132,15 +159,21 @@ impl Admin for AdminService {
             }
             AdminRequest::DescribeHeads(name) => {
                 let guard = self.lock_current().await?;
-                AdminMessage::pack(&topic_info(&guard, find_topic(&guard, &name)?, 0))
+                answer_to::<request::DescribeHeads>(&topic_info(
+                    &guard,
+                    find_topic(&guard, &name)?,
+                    0,
+                ))
             }
-            AdminRequest::ListNodes => AdminMessage::pack(&node_infos(&self.lock_current().await?)),
+            AdminRequest::ListNodes => {
+                answer_to::<request::ListNodes>(&node_infos(&self.lock_current().await?))
+            }
             AdminRequest::Health => {
-                AdminMessage::pack(&cluster_health(&self.lock_current().await?))
+                answer_to::<request::Health>(&cluster_health(&self.lock_current().await?))
             }
             AdminRequest::ListOrphans => {
                 let guard = self.lock_current().await?;
-                AdminMessage::pack(&guard.planner().orphans(guard.meta()))
+                answer_to::<request::ListOrphans>(&guard.planner().orphans(guard.meta()))
             }
             AdminRequest::SealedLoss { name, range_index } => {
                 let guard = self.lock_current().await?;
@@ -148,7 +181,7 @@ impl Admin for AdminService {
                     .planner()
                     .sealed_loss(guard.now, guard.meta(), &name, range_index);
                 drop(guard);
-                AdminMessage::pack(
+                answer_to::<request::SealedLoss>(
                     &loss.map_err(|why| rejection(&self.engine, Answer::Failed(why)))?,
                 )
             }
@@ -158,7 +191,7 @@ impl Admin for AdminService {
                 let rolls = ranges.flat_map(|range| guard.meta().history(range, last as usize));
                 let trace = |segment| guard.meta().segment(segment)?.trace;
                 let rolls = rolls.map(|roll| (roll, trace(roll.segment)));
-                AdminMessage::pack(&Vec::from_iter(rolls))
+                answer_to::<request::RollHistory>(&Vec::from_iter(rolls))
             }
         });
         name_leader(&self.engine, response.metadata_mut());

@@ -3,14 +3,15 @@
 //! A member is one metad process. The embedded Raft log keeps a list of them; a log in etcd does
 //! not.
 
-use crate::admin::AdminService;
+use crate::admin::{AdminService, answer_to};
 use crate::engine::Engine;
 use crate::log::Log;
 use crate::status::{bad_request, read_failed};
 use futures::{Stream, TryStreamExt};
 use metad_log::raft::MembersError;
 use seam_grpc::{AdminMessage, WatchUpdate};
-use seam_wire::members::{MemberAddr, MemberInfo, MembersRequest};
+use seam_wire::admin::request::{AddMember, ListMembers, RemoveMember};
+use seam_wire::members::{MemberAddr, MembersRequest};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -23,10 +24,9 @@ const ON_ETCD: &str = "the log is in etcd, where every metad that runs with the 
     settings is a member: start or stop it, and change [[metad]] in the settings of the others";
 
 impl AdminService {
-    /// Lists, adds or removes members. The answer holds a `Vec<MemberInfo>` for a list, else `()`.
-    /// Fails unless this member leads. Refuses an invalid or conflicting new member, and a removal
-    /// that would leave no working majority. With etcd, the list is empty and all changes are
-    /// refused.
+    /// Lists, adds or removes members. Fails unless this member leads. Refuses an invalid or
+    /// conflicting new member, and a removal that would leave no working majority. With etcd, the
+    /// list is empty and all changes are refused.
     pub async fn serve_members(&self, request: MembersRequest) -> Result<AdminMessage, Status> {
         let Log::Raft(log) = &self.log else {
             if request != MembersRequest::List {
@@ -38,13 +38,21 @@ impl AdminService {
                 .barrier()
                 .await
                 .map_err(|why| read_failed(&self.engine, &why))?;
-            return Ok(AdminMessage::pack(&Vec::<MemberInfo>::new()));
+            return Ok(answer_to::<ListMembers>(&Vec::new()));
         };
-        let done = |()| AdminMessage::pack(&());
         let answer = match request {
-            MembersRequest::List => log.list_members().await.map(|all| AdminMessage::pack(&all)),
-            MembersRequest::Add(member) => log.add_member(member).await.map(done),
-            MembersRequest::Remove(name) => log.remove_member(&name).await.map(done),
+            MembersRequest::List => log
+                .list_members()
+                .await
+                .map(|all| answer_to::<ListMembers>(&all)),
+            MembersRequest::Add(member) => log
+                .add_member(member)
+                .await
+                .map(|()| answer_to::<AddMember>(&())),
+            MembersRequest::Remove(name) => log
+                .remove_member(&name)
+                .await
+                .map(|()| answer_to::<RemoveMember>(&())),
         };
         answer.map_err(|why| match why {
             MembersError::Log(why) => read_failed(&self.engine, &why),

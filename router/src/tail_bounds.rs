@@ -3,7 +3,7 @@
 use crate::offsets;
 use crate::router::{Router, unavailable};
 use router_core::Chains;
-use seam_wire::admin::{AdminRequest, RangeInfo, TopicInfo};
+use seam_wire::admin::{RangeInfo, request};
 use seam_wire::msg::TailFrom;
 use seam_wire::{ErrorCode, Offset, RangeId, SegmentId, WireError};
 
@@ -97,7 +97,7 @@ async fn is_still_head(router: &Router, range: RangeId, head: Option<SegmentId>)
     let Some(topic) = router.metadata.read().topic_name(range).map(str::to_owned) else {
         return false;
     };
-    let question = metad.admin::<TopicInfo>(AdminRequest::DescribeHeads(topic));
+    let question = metad.admin(request::DescribeHeads { name: topic });
     let Ok(Ok(topic)) = tokio::time::timeout(router.limits.query(), question).await else {
         return false;
     };

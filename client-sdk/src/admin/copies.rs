@@ -3,7 +3,7 @@
 use super::Admin;
 use crate::error::Error;
 use seam_wire::NodeId;
-use seam_wire::admin::{AdminChange, AdminRequest};
+use seam_wire::admin::request;
 use seam_wire::health::{CheckFor, ClusterHealth, NodeCheck};
 
 impl Admin {
@@ -24,7 +24,7 @@ impl Admin {
     /// # Ok(()) });
     /// ```
     pub async fn health(&self) -> Result<ClusterHealth, Error> {
-        self.read("cluster health", AdminRequest::Health).await
+        self.read("cluster health", request::Health).await
     }
 
     /// Asks whether the node with this id may be stopped or wiped now. Topics with a single copy on
@@ -43,19 +43,19 @@ impl Admin {
     /// # Ok(()) });
     /// ```
     pub async fn check_node(&self, node: u32, purpose: CheckFor) -> Result<NodeCheck, Error> {
-        let check = AdminChange::CheckNode {
+        let check = request::CheckNode {
             node: NodeId(node),
             purpose,
             reserve: false,
         };
-        self.read(&format!("check node {node}"), check.into()).await
+        self.read(&format!("check node {node}"), check).await
     }
 
     /// Like [`Self::check_node`], but metad records a yes, and later checks count the node as
     /// absent. The reservation ends when the node has restarted and listed its copies, with
     /// [`Self::release_node`], or after [`NodeCheck::reserved_ms`].
     pub async fn reserve_node(&self, node: u32, purpose: CheckFor) -> Result<NodeCheck, Error> {
-        let check = AdminChange::CheckNode {
+        let check = request::CheckNode {
             node: NodeId(node),
             purpose,
             reserve: true,
@@ -65,13 +65,13 @@ impl Admin {
 
     /// Clears [`ClusterHealth::losses`]. Deletes nothing, and brings no record back.
     pub async fn acknowledge_losses(&self) -> Result<(), Error> {
-        self.change("acknowledge the losses", AdminChange::AcknowledgeLosses)
+        self.change("acknowledge the losses", request::AcknowledgeLosses)
             .await
     }
 
     /// Ends the reservation of the node with this id, if it has one.
     pub async fn release_node(&self, node: u32) -> Result<(), Error> {
-        let change = AdminChange::EndReservation { node: NodeId(node) };
+        let change = request::EndReservation { node: NodeId(node) };
         self.change(&format!("release node {node}"), change).await
     }
 
@@ -90,7 +90,7 @@ impl Admin {
     /// # Ok(()) });
     /// ```
     pub async fn remove_node(&self, node: u32) -> Result<(), Error> {
-        let change = AdminChange::RemoveNode { node: NodeId(node) };
+        let change = request::RemoveNode { node: NodeId(node) };
         self.change(&format!("remove node {node}"), change).await
     }
 }

@@ -1,16 +1,15 @@
 //! Lists, adds and removes the members of metad, and finishes upgrades.
 
-use super::{Admin, change_error};
+use super::Admin;
 use crate::error::Error;
-use seam_wire::admin::AdminRequest;
-use seam_wire::members::{MemberAddr, MemberInfo, MembersRequest};
+use seam_wire::admin::request;
+use seam_wire::members::{MemberAddr, MemberInfo};
 
 impl Admin {
     /// Returns metad's members as its leader sees them, sorted by name. The list is empty if the
     /// log is in etcd, where members do not know of each other.
     pub async fn list_members(&self) -> Result<Vec<MemberInfo>, Error> {
-        self.read("list members", AdminRequest::Members(MembersRequest::List))
-            .await
+        self.read("list members", request::ListMembers).await
     }
 
     /// Allows the metad with the certificate `name` to join from `addr` (`host:port`). It gets its
@@ -34,16 +33,16 @@ impl Admin {
             name: name.to_owned(),
             addr: addr.to_owned(),
         };
-        self.change_members(&format!("add {name}"), MembersRequest::Add(member))
+        self.change(&format!("add {name}"), request::AddMember { member })
             .await
     }
 
     /// Removes a member, which then stops. Succeeds if there is no such member. Fails if the log is
     /// in etcd, or if no working majority would be left.
     pub async fn remove_member(&self, name: &str) -> Result<(), Error> {
-        self.change_members(
+        self.change(
             &format!("remove {name}"),
-            MembersRequest::Remove(name.to_owned()),
+            request::RemoveMember { name: name.into() },
         )
         .await
     }
@@ -59,12 +58,7 @@ impl Admin {
     /// # Ok(()) });
     /// ```
     pub async fn finish_upgrade(&self) -> Result<u32, Error> {
-        let answer = self.meta().admin(AdminRequest::FinishUpgrade).await;
-        answer.map_err(|error| change_error("finish the upgrade", error))
-    }
-
-    async fn change_members(&self, what: &str, change: MembersRequest) -> Result<(), Error> {
-        let answer = self.meta().admin(AdminRequest::Members(change)).await;
-        answer.map_err(|error| change_error(what, error))
+        self.change("finish the upgrade", request::FinishUpgrade)
+            .await
     }
 }

@@ -16,11 +16,11 @@ pub use seam_wire::topic::AlterTopic;
 use crate::client::Client;
 use crate::error::Error;
 use seam_transport::meta_client::{MetaClient, MetaError};
-use seam_wire::admin::{AdminChange, AdminRequest, TracedRoll};
+use seam_wire::admin::TracedRoll;
+use seam_wire::admin::request::{self, Request};
 use seam_wire::loss::{LossConsent, SealedLoss};
 use seam_wire::topic::{TopicConfig, validate_user_name};
 use seam_wire::{Certainty, ErrorCode, NodeId, SegmentId, WireError};
-use serde::de::DeserializeOwned;
 use tonic::Code;
 
 /// A handle for administering a cluster. It is cheap to clone. Each call ends within the client's
@@ -60,17 +60,13 @@ impl Admin {
     }
 
     /// Sends a request that changes nothing. `what` describes the request in errors.
-    async fn read<A: DeserializeOwned>(&self, what: &str, query: AdminRequest) -> Result<A, Error> {
+    async fn read<R: Request>(&self, what: &str, query: R) -> Result<R::Answer, Error> {
         let answer = self.meta().admin(query).await;
         answer.map_err(|error| read_error(what, error))
     }
 
     /// Sends a request that changes the cluster. `what` describes the request in errors.
-    async fn change<A: DeserializeOwned>(
-        &self,
-        what: &str,
-        change: AdminChange,
-    ) -> Result<A, Error> {
+    async fn change<R: Request>(&self, what: &str, change: R) -> Result<R::Answer, Error> {
         let answer = self.meta().admin(change).await;
         answer.map_err(|error| change_error(what, error))
     }
@@ -121,7 +117,7 @@ impl Admin {
     /// setting is out of bounds.
     pub async fn alter_topic(&self, name: &str, patch: AlterTopic) -> Result<TopicInfo, Error> {
         let (what, name) = (format!("alter topic {name:?}"), name.to_owned());
-        self.change(&what, AdminChange::AlterTopic { name, patch })
+        self.change(&what, request::AlterTopic { name, patch })
             .await
     }
 
@@ -133,13 +129,13 @@ impl Admin {
 
     /// Like [`Self::delete_topic`], but allows names that begin with `seam.`.
     pub(crate) async fn delete_internal_topic(&self, name: &str) -> Result<(), Error> {
-        let change = AdminChange::DeleteTopic { name: name.into() };
+        let change = request::DeleteTopic { name: name.into() };
         self.change(&format!("delete topic {name:?}"), change).await
     }
 
     /// Returns all topics sorted by name, including Seamlog's internal ones (`seam.*`).
     pub async fn list_topics(&self) -> Result<Vec<TopicInfo>, Error> {
-        let mut topics: Vec<TopicInfo> = self.read("list topics", AdminRequest::ListTopics).await?;
+        let mut topics = self.read("list topics", request::ListTopics).await?;
         topics.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(topics)
     }
@@ -163,13 +159,13 @@ impl Admin {
     /// # Ok(()) });
     /// ```
     pub async fn describe_topic(&self, name: &str) -> Result<TopicInfo, Error> {
-        let query = AdminRequest::DescribeTopic(name.into());
+        let query = request::DescribeTopic { name: name.into() };
         self.read(&format!("describe topic {name:?}"), query).await
     }
 
     /// Like [`Self::describe_topic`] without the sealed segments, which cost metad time.
     pub(crate) async fn describe_heads(&self, name: &str) -> Result<TopicInfo, Error> {
-        let query = AdminRequest::DescribeHeads(name.into());
+        let query = request::DescribeHeads { name: name.into() };
         self.read(&format!("describe topic {name:?}"), query).await
     }
 
@@ -192,14 +188,14 @@ impl Admin {
     /// # Ok(()) });
     /// ```
     pub async fn list_nodes(&self) -> Result<Vec<NodeInfo>, Error> {
-        self.read("list nodes", AdminRequest::ListNodes).await
+        self.read("list nodes", request::ListNodes).await
     }
 
     /// Returns, for each node, the number of segments that it keeps although no topic has them, and
     /// up to 10,000 of their ids. They remain after the cluster was founded again from an older
     /// state.
     pub async fn list_orphans(&self) -> Result<Vec<NodeOrphans>, Error> {
-        self.read("list orphans", AdminRequest::ListOrphans).await
+        self.read("list orphans", request::ListOrphans).await
     }
 
     /// Asks the head segment of one range, or of all ranges for `None`, to roll to its successor
@@ -228,7 +224,7 @@ impl Admin {
         range_index: Option<u32>,
     ) -> Result<Vec<u64>, Error> {
         let (what, name) = (format!("roll topic {name:?}"), name.to_owned());
-        self.change(&what, AdminChange::RollTopic { name, range_index })
+        self.change(&what, request::RollTopic { name, range_index })
             .await
     }
 
@@ -253,7 +249,7 @@ impl Admin {
         segment: u64,
     ) -> Result<AcceptedLoss, Error> {
         let what = format!("accept the loss of segment {segment} of {name:?}");
-        let change = AdminChange::AcceptLoss {
+        let change = request::AcceptLoss {
             name: name.into(),
             range_index: range,
             segment: SegmentId(segment),
@@ -277,7 +273,7 @@ impl Admin {
     /// # Ok(()) });
     /// ```
     pub async fn sealed_loss(&self, name: &str, range: u32) -> Result<SealedLoss, Error> {
-        let query = AdminRequest::SealedLoss {
+        let query = request::SealedLoss {
             name: name.into(),
             range_index: range,
         };
@@ -293,7 +289,7 @@ impl Admin {
         range: u32,
         consent: LossConsent,
     ) -> Result<(), Error> {
-        let change = AdminChange::AcceptSealedLoss {
+        let change = request::AcceptSealedLoss {
             name: name.into(),
             range_index: range,
             consent,
@@ -307,8 +303,7 @@ impl Admin {
     /// and cancels a removal of the node.
     pub async fn drain_node(&self, node: u32, drain: bool) -> Result<(), Error> {
         let (what, node) = (format!("drain node {node}"), NodeId(node));
-        self.change(&what, AdminChange::DrainNode { node, drain })
-            .await
+        self.change(&what, request::DrainNode { node, drain }).await
     }
 
     /// Returns the `last` newest rolls of each range, oldest first; for 0, all that metad keeps.
@@ -320,8 +315,7 @@ impl Admin {
     /// Like [`Self::roll_history`], but pairs each roll with its trace context, if metad has one.
     pub async fn traced_rolls(&self, name: &str, last: u32) -> Result<Vec<TracedRoll>, Error> {
         let (what, name) = (format!("roll history of {name:?}"), name.to_owned());
-        self.read(&what, AdminRequest::RollHistory { name, last })
-            .await
+        self.read(&what, request::RollHistory { name, last }).await
     }
 
     /// Returns the status of one metad member: the leader, if the client knows it.

@@ -7,7 +7,7 @@ use seam_transport::grpc::{GrpcConfig, channel};
 use seam_transport::meta_client::{MetaClient, MetaClientConfig, MetaMember};
 use seam_transport::pki::DevCa;
 use seam_transport::{Role, TlsMaterial};
-use seam_wire::admin::{AdminRequest, NodeInfo};
+use seam_wire::admin::{NodeInfo, request};
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -252,7 +252,7 @@ impl Cluster {
 
 /// Asks the leader for all nodes, in id order.
 pub async fn list_nodes(admin: &MetaClient) -> Vec<NodeInfo> {
-    admin.admin(AdminRequest::ListNodes).await.unwrap()
+    admin.admin(request::ListNodes).await.unwrap()
 }
 
 /// Polls `look` until it returns a value. Panics with `what` after [`TIMEOUT`].

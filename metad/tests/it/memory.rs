@@ -2,7 +2,7 @@
 
 use crate::cluster::Cluster;
 use seam_transport::Role;
-use seam_wire::admin::{AdminChange, AdminRequest};
+use seam_wire::admin::request;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_short_of_memory_refuses_new_topics_and_names_the_remedy() {
@@ -12,8 +12,8 @@ async fn a_leader_short_of_memory_refuses_new_topics_and_names_the_remedy() {
     cluster.start_all().await;
     cluster.leader().await;
     let (name, config) = ("t".to_owned(), Default::default());
-    let create = AdminRequest::Change(AdminChange::CreateTopic { name, config });
+    let create = request::CreateTopic { name, config };
     let client = cluster.client("client", Role::Client);
-    let error = format!("{:?}", client.admin::<()>(create).await.unwrap_err());
+    let error = format!("{:?}", client.admin(create).await.unwrap_err());
     assert!(error.contains("raise its limits.memory_bytes"), "{error}");
 }

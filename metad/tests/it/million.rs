@@ -11,7 +11,7 @@ use metad_log::memory::MemoryCluster;
 use seam_grpc::HeartbeatRequest;
 use seam_transport::Role;
 use seam_transport::meta_client::MetaClient;
-use seam_wire::admin::{AdminRequest, TopicInfo};
+use seam_wire::admin::{TopicInfo, request};
 use seam_wire::copies::{CopyState, Digest, Inventory, MAX_INVENTORY_COPIES};
 use seam_wire::health::{ClusterHealth, HealthState};
 use seam_wire::meta::MetaItem;
@@ -199,7 +199,7 @@ async fn a_new_leader_finds_the_one_missing_copy_among_many_segments() {
             nodes.spawn(run_node(client, node, sealed, lacks));
         }
         loop {
-            let health: ClusterHealth = admin.admin(AdminRequest::Health).await.unwrap();
+            let health: ClusterHealth = admin.admin(request::Health).await.unwrap();
             if health.copies.state != HealthState::Unknown {
                 return health.copies;
             }
@@ -213,7 +213,7 @@ async fn a_new_leader_finds_the_one_missing_copy_among_many_segments() {
         resident_mib() - before_mib
     );
 
-    let topics: Vec<TopicInfo> = timed("a list of topics", admin.admin(AdminRequest::ListTopics))
+    let topics: Vec<TopicInfo> = timed("a list of topics", admin.admin(request::ListTopics))
         .await
         .unwrap();
     assert!(

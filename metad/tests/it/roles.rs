@@ -7,7 +7,7 @@ use bytes::Bytes;
 use seam_grpc as rpc;
 use seam_transport::Role;
 use seam_transport::meta_client::MetaError;
-use seam_wire::admin::AdminRequest;
+use seam_wire::admin::{AdminRequest, request};
 use seam_wire::report::Report;
 use seam_wire::{Incarnation, NodeId, SegmentId};
 use std::time::{Duration, Instant};
@@ -30,10 +30,12 @@ async fn a_caller_may_act_only_in_its_own_role_and_name() {
     // Each call requires a certain role.
     assert_denied(router.register(registration(NodeId(9))).await);
     assert_denied(client.open_session(rpc::HeartbeatRequest::default()).await);
-    assert_denied(segd.admin::<()>(AdminRequest::ListTopics).await);
-    assert_denied(router.admin::<()>(AdminRequest::ListTopics).await);
-    let heads = AdminRequest::DescribeHeads("none".to_owned());
-    let unknown = router.admin::<()>(heads).await.unwrap_err();
+    assert_denied(segd.admin(request::ListTopics).await);
+    assert_denied(router.admin(request::ListTopics).await);
+    let heads = request::DescribeHeads {
+        name: "none".to_owned(),
+    };
+    let unknown = router.admin(heads).await.unwrap_err();
     assert_eq!(unknown.code(), Some(Code::NotFound));
     assert_denied(router.status(rpc::StatusRequest {}).await);
 

@@ -4,7 +4,7 @@ use crate::cluster::{Cluster, TIMEOUT};
 use crate::nodes::FakeNodes;
 use seam_grpc as rpc;
 use seam_transport::meta_client::MetaClient;
-use seam_wire::admin::{AdminChange, AdminRequest, TopicInfo, TracedRoll};
+use seam_wire::admin::request;
 use seam_wire::roll::RollRecord;
 use seam_wire::{NodeId, Offset};
 use std::time::{Duration, Instant};
@@ -12,13 +12,15 @@ use tonic::Code;
 
 async fn history(admin: &MetaClient) -> Vec<RollRecord> {
     let (name, last) = ("clicks".to_owned(), 0);
-    let rolls = admin.admin::<Vec<TracedRoll>>(AdminRequest::RollHistory { name, last });
+    let rolls = admin.admin(request::RollHistory { name, last });
     rolls.await.unwrap().iter().map(|(roll, _)| *roll).collect()
 }
 
 async fn segment_states(admin: &MetaClient) -> Vec<String> {
-    let request = AdminRequest::DescribeTopic("clicks".into());
-    let topic: TopicInfo = admin.admin(request).await.unwrap();
+    let request = request::DescribeTopic {
+        name: "clicks".into(),
+    };
+    let topic = admin.admin(request).await.unwrap();
     topic.segments().map(|s| s.state.clone()).collect()
 }
 
@@ -136,35 +138,32 @@ async fn operators_change_topics_and_nodes() {
         let result = admin.create_topic(name, Default::default()).await;
         assert_eq!(result.unwrap_err().code(), Some(code));
     }
-    let delete = |name: &str| admin.admin::<()>(AdminChange::DeleteTopic { name: name.into() });
+    let delete = |name: &str| admin.admin(request::DeleteTopic { name: name.into() });
     assert_eq!(delete("b").await.unwrap_err().code(), Some(Code::NotFound));
 
     let patch = seam_wire::topic::AlterTopic {
         segment_bytes: Some(1 << 20),
         ..Default::default()
     };
-    let altered = admin.admin::<TopicInfo>(AdminChange::AlterTopic {
+    let altered = admin.admin(request::AlterTopic {
         name: "clicks".into(),
         patch,
     });
     assert_eq!(altered.await.unwrap().config.segment_bytes, 1 << 20);
-    let topics = || admin.admin::<Vec<TopicInfo>>(AdminRequest::ListTopics);
+    let topics = || admin.admin(request::ListTopics);
     assert_eq!(topics().await.unwrap().len(), 1);
 
-    let roll = AdminChange::RollTopic {
+    let roll = request::RollTopic {
         name: "clicks".to_owned(),
         range_index: None,
     };
-    assert_eq!(
-        admin.admin::<Vec<u64>>(roll).await.unwrap(),
-        [head.spec.id.0]
-    );
+    assert_eq!(admin.admin(roll).await.unwrap(), [head.spec.id.0]);
 
-    let drain = AdminChange::DrainNode {
+    let drain = request::DrainNode {
         node: NodeId(4),
         drain: true,
     };
-    admin.admin::<()>(drain).await.unwrap();
+    admin.admin(drain).await.unwrap();
     assert_eq!(
         nodes.states().await,
         ["filling", "filling", "filling", "draining"]

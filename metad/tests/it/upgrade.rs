@@ -7,7 +7,7 @@ use seam_grpc::Release;
 use seam_transport::Role;
 use seam_transport::meta_client::{MetaClient, MetaClientConfig, MetaWatch};
 use seam_wire::NodeId;
-use seam_wire::admin::AdminRequest;
+use seam_wire::admin::request;
 use seam_wire::codec::NEWEST_LEVEL;
 use tokio::time::timeout;
 
@@ -46,7 +46,7 @@ async fn finish(cluster: &Cluster, expected: &str) {
     let admin = MetaClient::new(&cluster.member_list(), &tls, &Default::default(), config).unwrap();
     let ask = async {
         loop {
-            match admin.admin::<u32>(AdminRequest::FinishUpgrade).await {
+            match admin.admin(request::FinishUpgrade).await {
                 Ok(level) => return assert_eq!(format!("level {level}"), expected),
                 Err(why) if why.to_string().contains(expected) => return,
                 Err(_) => tokio::time::sleep(std::time::Duration::from_millis(50)).await,

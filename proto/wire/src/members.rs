@@ -92,11 +92,11 @@ impl MemberState {
 /// An operator's request about metad's members.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MembersRequest {
-    /// Answered with `Vec<MemberInfo>`, sorted by name. It is empty if the log is in etcd.
+    /// Asks for all members, sorted by name. The list is empty if the log is in etcd.
     List,
-    /// Allows a member to join. Answered with `()`, also if it was added before.
+    /// Allows a member to join. Succeeds also if it was added before.
     Add(MemberAddr),
-    /// Removes the member with this name. Answered with `()`, also if there is none.
+    /// Removes the member with this name. Succeeds also if there is none.
     Remove(String),
 }
 

@@ -78,7 +78,7 @@ impl Planner {
             AdminChange::EndReservation { node } => {
                 let Some(departure) = cx.meta.reservation(node).map(Departure::EndReservation)
                 else {
-                    self.reply(reply, Answer::Drained);
+                    self.reply(reply, Answer::Recorded);
                     return Ok(());
                 };
                 Command::Depart { node, departure }

@@ -110,17 +110,13 @@ pub enum Answer {
     Checked(NodeCheck),
     /// The topic was created or altered.
     Topic(TopicId),
-    /// The topic was deleted.
-    Deleted,
-    /// The operator's order about a node is recorded. Segments may not have moved yet.
-    Drained,
+    /// The operator's change is recorded. The nodes may not have carried it out yet.
+    Recorded,
     /// The head segments that were asked to roll. Heads that were sealed meanwhile are left out.
     Rolling(Vec<SegmentId>),
     /// The loss is accepted. The agent of `epoch` ends the head with the replicas that answer, and
     /// `candidate` follows it, starting with a gap entry.
     LossAccepted { epoch: Epoch, candidate: SegmentId },
-    /// The loss of sealed records is recorded. The holders now build copies with gap entries.
-    HolesAccepted,
     /// The request failed. The error says whether it may still have taken effect.
     Failed(WireError),
 }

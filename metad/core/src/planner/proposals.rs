@@ -274,10 +274,13 @@ impl Planner {
                 at: cx.meta.history_point().unwrap_or_default(),
             }),
             (Command::AlterTopic { topic, .. }, _) => Answer::Topic(*topic),
-            (Command::DeleteTopic { .. }, _) => Answer::Deleted,
-            (Command::AcknowledgeLosses, _) => Answer::Drained,
-            (Command::AcceptHoles(_), _) => Answer::HolesAccepted,
-            (Command::SetNodeState { .. }, _) => Answer::Drained,
+            (
+                Command::DeleteTopic { .. }
+                | Command::AcknowledgeLosses
+                | Command::AcceptHoles(_)
+                | Command::SetNodeState { .. },
+                _,
+            ) => Answer::Recorded,
             (Command::Depart { node, departure }, _) => self.departure_answer(cx, *node, departure),
             (_, Outcome::Created { topic }) => Answer::Topic(*topic),
             (_, &Outcome::Appointed { epoch, candidate }) => {

@@ -174,7 +174,7 @@ fn a_drain_rolls_primaries_and_followers_away() {
         let head = rig.head().unwrap().0;
         let node = rig.view(head).spec.replicas[index];
         let drain = |drain| AdminChange::DrainNode { node, drain };
-        assert_eq!(rig.call(drain(true)), Answer::Drained);
+        assert_eq!(rig.call(drain(true)), Answer::Recorded);
         rig.run_until(1000, |rig| rig.ready_successor(head).is_some());
         let next = rig.ready_successor(head).unwrap();
         assert!(!rig.view(next).spec.replicas.contains(&node));
@@ -182,7 +182,7 @@ fn a_drain_rolls_primaries_and_followers_away() {
         assert_eq!(rig.view(head).roll_requested, 1, "metad asks only once");
         assert_eq!(rig.view(head).roll_reason, Some(RollReason::Drain));
         rig.seal(head, 0..0, next);
-        assert_eq!(rig.call(drain(false)), Answer::Drained);
+        assert_eq!(rig.call(drain(false)), Answer::Recorded);
         assert_eq!(rig.node_state(node.0), NodeState::Live);
     }
 }
@@ -261,7 +261,7 @@ fn a_deleted_topic_is_left_alone() {
     rig.soft_mark(1, 1);
     rig.settle();
     let answer = rig.call(AdminChange::DeleteTopic { name: "t".into() });
-    assert_eq!(answer, Answer::Deleted);
+    assert_eq!(answer, Answer::Recorded);
     rig.run_until(2000, |rig| rig.segments().is_empty());
     rig.restart(1);
     rig.advance(5000);

@@ -31,12 +31,13 @@ use members::Members;
 use seam_grpc as rpc;
 use seam_grpc::admin_client::AdminClient;
 use seam_grpc::metadata_client::MetadataClient;
-use seam_wire::admin::{AdminChange, AdminRequest, TopicInfo};
+use seam_wire::admin::request::{self, CreateTopic, DescribeTopic};
+use seam_wire::admin::{AdminRequest, TopicInfo};
 use seam_wire::identity::Admission;
 use seam_wire::report::Report;
 use seam_wire::topic::TopicConfig;
 use seam_wire::{Incarnation, NodeId, TraceContext};
-use serde::de::DeserializeOwned;
+use std::pin::Pin;
 use std::sync::Arc;
 use tonic::{Code, Request, Status};
 
@@ -64,6 +65,12 @@ fn traced<T>(message: T) -> Request<T> {
     let mut request = Request::new(message);
     inject(request.metadata_mut());
     request
+}
+
+type EncodedAnswer = Result<rpc::AdminMessage, MetaError>;
+
+fn decode_answer<R: request::Request>(answer: EncodedAnswer) -> Result<R::Answer, MetaError> {
+    answer?.unpack().map_err(MetaError::Undecodable)
 }
 
 impl MetaClient {
@@ -172,25 +179,21 @@ impl MetaClient {
         .await
     }
 
-    /// Sends an admin request to the leader. `A` is the answer type that the request's variant
-    /// names.
-    pub async fn admin<A: DeserializeOwned>(
-        &self,
-        request: impl Into<AdminRequest>,
-    ) -> Result<A, MetaError> {
-        self.admin_noting(request.into(), &mut false).await
+    /// Sends an admin request to the leader and returns its answer.
+    pub async fn admin<R: request::Request>(&self, request: R) -> Result<R::Answer, MetaError> {
+        decode_answer::<R>(self.send_admin(request.into(), &mut false).await)
     }
 
-    /// Like [`Self::admin`]. Sets `unsure` if an attempt may have taken effect without an answer.
-    async fn admin_noting<A: DeserializeOwned>(
-        &self,
+    /// Sends `request`, and sets `unsure` if an attempt may have taken effect without an answer.
+    /// The future is boxed so that the compiler builds the call once, for all requests and crates.
+    fn send_admin<'a>(
+        &'a self,
         request: AdminRequest,
-        unsure: &mut bool,
-    ) -> Result<A, MetaError> {
+        unsure: &'a mut bool,
+    ) -> Pin<Box<dyn Future<Output = EncodedAnswer> + Send + 'a>> {
         let request = rpc::AdminMessage::pack(&request);
         let attempt = |channel, request| async move { admin(channel).call(traced(request)).await };
-        let answer = self.call_noting("admin", &request, attempt, unsure).await?;
-        answer.unpack().map_err(MetaError::Undecodable)
+        Box::pin(async move { self.call_noting("admin", &request, attempt, unsure).await })
     }
 
     /// Creates a topic. Also succeeds if the answer to an attempt was lost and the topic now exists
@@ -201,17 +204,17 @@ impl MetaClient {
         config: TopicConfig,
     ) -> Result<TopicInfo, MetaError> {
         let mut unsure = false;
-        let create = AdminChange::CreateTopic {
+        let create = CreateTopic {
             name: name.to_owned(),
             config: config.clone(),
         };
-        match self.admin_noting(create.into(), &mut unsure).await {
+        match self.send_admin(create.into(), &mut unsure).await {
             Err(MetaError::Refused(status)) if unsure && status.code() == Code::AlreadyExists => {
-                let topic: TopicInfo = self.admin(AdminRequest::DescribeTopic(name.into())).await?;
+                let topic = self.admin(DescribeTopic { name: name.into() }).await?;
                 let same = (topic.config == config).then_some(topic);
                 same.ok_or(MetaError::Refused(status))
             }
-            outcome => outcome,
+            answer => decode_answer::<CreateTopic>(answer),
         }
     }
 

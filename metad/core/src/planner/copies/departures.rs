@@ -64,7 +64,7 @@ impl Planner {
         departure: &Departure,
     ) -> Answer {
         if !matches!(departure, Departure::Reserve { .. }) {
-            return Answer::Drained;
+            return Answer::Recorded;
         }
         Answer::Checked(NodeCheck {
             answer: CheckAnswer::Yes,

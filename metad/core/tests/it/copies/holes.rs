@@ -65,7 +65,7 @@ fn the_list_waits_for_every_holder_and_spares_what_one_of_them_has() {
     }
     assert_eq!(
         fleet.rig.call(accept(loss.code, &loss.absent)),
-        Answer::HolesAccepted
+        Answer::Recorded
     );
     assert_eq!(fleet.rig.meta.holes(FIRST), [Offset(2)..Offset(3)]);
 }
@@ -89,7 +89,7 @@ fn a_copy_that_returns_after_the_command_is_neither_counted_nor_deleted() {
     assert!(loss.segments.len() >= 20, "{loss:?}");
     assert_eq!(
         fleet.rig.call(accept(loss.code, &loss.absent)),
-        Answer::HolesAccepted
+        Answer::Recorded
     );
     fleet.start_blank(4);
     fleet.until(10_000, |fleet| fleet.copies(FIRST) == [1, 2, 4]);
@@ -112,7 +112,7 @@ fn a_segment_without_any_live_holder_is_given_up_whole_and_moves() {
     let loss = fleet.loss();
     assert_eq!(
         fleet.rig.call(accept(loss.code, &loss.absent)),
-        Answer::HolesAccepted
+        Answer::Recorded
     );
     assert_eq!(fleet.rig.meta.holes(FIRST), [Offset(0)..Offset(3)]);
     fleet.until(3000, |fleet| fleet.copies(FIRST) == [3 - holder]);

@@ -14,7 +14,7 @@ fn is_gone(fleet: &Fleet, node: u32) -> bool {
 fn a_removed_node_hands_over_everything_and_stays_out_until_it_restarts() {
     let mut fleet = Fleet::new(4, 3, 8);
     fleet.rig.prepare_successor(9);
-    assert_eq!(fleet.remove(1), Answer::Drained);
+    assert_eq!(fleet.remove(1), Answer::Recorded);
     let (node, departure) = (NodeId(1), Departure::Forget);
     let early = fleet.rig.meta.apply(&Command::Depart { node, departure });
     assert_eq!(early.outcome.refusal(), Some(&Refusal::NodeInUse(node)));
@@ -52,7 +52,7 @@ fn a_removal_that_would_leave_too_few_nodes_is_refused() {
         node: NodeId(1),
         drain: false,
     });
-    assert_eq!(fleet.remove(2), Answer::Drained);
+    assert_eq!(fleet.remove(2), Answer::Recorded);
 }
 
 #[test]

@@ -2,86 +2,87 @@
 //!
 //! metad builds the answers, the SDK returns them unchanged, and `seam --json` prints them.
 
+pub mod request;
+
 use crate::health::{CheckFor, CopyHealth, NodeCopies, SegmentCopies};
 use crate::roll::RollRecord;
 use crate::topic::{AlterTopic, TopicConfig};
 use crate::{NodeId, Offset, SegmentId, TraceContext};
 use serde::{Deserialize, Serialize};
 
-/// A request to metad's leader. Each variant names the type of its answer.
+/// A request to metad's leader, as it goes on the wire. [`request`] has the types of the answers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AdminRequest {
-    /// Changes the cluster's state. [`AdminChange`] names the answers.
+    /// Changes the cluster's state.
     Change(AdminChange),
-    /// Lists or changes metad's members. The inner request names the answers.
+    /// Lists or changes metad's members.
     Members(crate::members::MembersRequest),
     /// Raises the format level to the newest that any process knows. Refused unless all know it.
-    /// Answered with the level as `u32`, also if it was that high before.
+    /// The answer is the level, also if it was that high before.
     FinishUpgrade,
-    /// Answered with `Vec<TopicInfo>`.
+    /// Asks for all topics.
     ListTopics,
-    /// Asks for the topic with this name. Answered with [`TopicInfo`].
+    /// Asks for the topic with this name.
     DescribeTopic(String),
     /// Like `DescribeTopic`, but lists no sealed segments, so its cost does not grow with them.
     DescribeHeads(String),
-    /// Answered with `Vec<NodeInfo>`.
+    /// Asks for all nodes.
     ListNodes,
-    /// Answered with `Vec<NodeOrphans>`, one for each node.
+    /// Asks for the orphans of each node.
     ListOrphans,
-    /// Answered with [`ClusterHealth`](crate::health::ClusterHealth).
+    /// Asks for the state of all copies.
     Health,
-    /// Answered with the [`SealedLoss`](crate::loss::SealedLoss) of a range of the topic `name`.
+    /// Asks which sealed records of a range of the topic `name` no live node can read.
     SealedLoss { name: String, range_index: u32 },
     /// Asks for the `last` newest rolls of each range of the topic `name`; 0 asks for all that
-    /// metad keeps. Answered with `Vec<TracedRoll>`, range by range and oldest first.
+    /// metad keeps. The answer lists them range by range, oldest first.
     RollHistory { name: String, last: u32 },
 }
 
 /// An operator's request that changes the cluster's state. `name` is the name of a topic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AdminChange {
-    /// Answered with [`TopicInfo`].
+    /// Creates the topic. Refused if the name is taken.
     CreateTopic { name: String, config: TopicConfig },
-    /// Answered with the changed [`TopicInfo`].
+    /// Changes the topic's settings. The answer shows the new ones.
     AlterTopic { name: String, patch: AlterTopic },
-    /// Deletes the topic with all its records. Answered with `()`.
+    /// Deletes the topic with all its records.
     DeleteTopic { name: String },
-    /// Asks the head of one range, or of all ranges for `None`, to roll. Answered with the ids of
-    /// these segments as `Vec<u64>`.
+    /// Asks the head of one range, or of all ranges for `None`, to roll. The answer has the ids of
+    /// these segments.
     RollTopic {
         name: String,
         range_index: Option<u32>,
     },
-    /// Starts draining the node, or stops if `drain` is `false`. Answered with `()`.
+    /// Starts draining the node, or stops if `drain` is `false`.
     DrainNode { node: NodeId, drain: bool },
-    /// Drains the node, moves all its copies away and then forgets it. Answered with `()` as soon
+    /// Drains the node, moves all its copies away and then forgets it. metad answers as soon
     /// as the order is recorded. Ending the drain cancels the removal.
     RemoveNode { node: NodeId },
     /// Asks whether the node may be stopped or wiped. With `reserve`, a yes is recorded, and later
-    /// checks count the node as absent. Answered with [`NodeCheck`](crate::health::NodeCheck).
+    /// checks count the node as absent.
     CheckNode {
         node: NodeId,
         purpose: CheckFor,
         reserve: bool,
     },
-    /// Ends the node's reservation, if it has one. Answered with `()`.
+    /// Ends the node's reservation, if it has one.
     EndReservation { node: NodeId },
     /// Gives up the records of the head `segment` that no reachable replica holds. Refused unless
-    /// the range is stuck. Answered with [`AcceptedLoss`].
+    /// the range is stuck.
     AcceptLoss {
         name: String,
         range_index: u32,
         segment: SegmentId,
     },
     /// Gives up the sealed records that no live node can read. Refused unless they are those that
-    /// [`AdminRequest::SealedLoss`] listed. Answered with `()`.
+    /// [`AdminRequest::SealedLoss`] listed.
     AcceptSealedLoss {
         name: String,
         range_index: u32,
         consent: crate::loss::LossConsent,
     },
     /// Clears [`ClusterHealth::losses`](crate::health::ClusterHealth::losses), and deletes nothing.
-    /// Answered with `()`.
     AcknowledgeLosses,
 }
 

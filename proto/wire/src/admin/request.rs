@@ -1,0 +1,85 @@
+//! Pairs each admin request with the type of its answer.
+//!
+//! A client sends one of these types and decodes its [`Request::Answer`], and metad encodes the
+//! same type. Only [`AdminRequest`] goes on the wire, and its variants say what each request does.
+
+use super::{
+    AcceptedLoss, AdminChange, AdminRequest, NodeInfo, NodeOrphans, TopicInfo, TracedRoll,
+};
+use crate::health::{CheckFor, ClusterHealth, NodeCheck};
+use crate::loss::{self, LossConsent};
+use crate::members::{MemberAddr, MemberInfo, MembersRequest};
+use crate::topic::{self, TopicConfig};
+use crate::{NodeId, SegmentId};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+/// An admin request that names the type of its answer.
+pub trait Request: Into<AdminRequest> {
+    /// What metad returns if the request succeeds.
+    type Answer: Serialize + DeserializeOwned;
+}
+
+/// Declares a struct and its [`Request`] for each row: `name { fields } -> answer = wire form;`.
+macro_rules! requests {
+    (@struct $name:ident) => {
+        #[derive(Debug)]
+        pub struct $name;
+    };
+    (@struct $name:ident $($field:ident: $type:ty),+) => {
+        #[derive(Debug)]
+        pub struct $name {
+            $(pub $field: $type),+
+        }
+    };
+    ($($name:ident $({ $($field:ident: $type:ty),+ })? -> $answer:ty = $wire:expr;)+) => {$(
+        requests!(@struct $name $($($field: $type),+)?);
+
+        impl Request for $name {
+            type Answer = $answer;
+        }
+
+        impl From<$name> for AdminRequest {
+            fn from($name { $($($field),+)? }: $name) -> Self {
+                $wire
+            }
+        }
+    )+};
+}
+
+requests! {
+    ListTopics -> Vec<TopicInfo> = Self::ListTopics;
+    DescribeTopic { name: String } -> TopicInfo = Self::DescribeTopic(name);
+    DescribeHeads { name: String } -> TopicInfo = Self::DescribeHeads(name);
+    CreateTopic { name: String, config: TopicConfig } -> TopicInfo
+        = Self::Change(AdminChange::CreateTopic { name, config });
+    AlterTopic { name: String, patch: topic::AlterTopic } -> TopicInfo
+        = Self::Change(AdminChange::AlterTopic { name, patch });
+    DeleteTopic { name: String } -> () = Self::Change(AdminChange::DeleteTopic { name });
+    RollTopic { name: String, range_index: Option<u32> } -> Vec<u64>
+        = Self::Change(AdminChange::RollTopic { name, range_index });
+    RollHistory { name: String, last: u32 } -> Vec<TracedRoll> = Self::RollHistory { name, last };
+
+    ListNodes -> Vec<NodeInfo> = Self::ListNodes;
+    ListOrphans -> Vec<NodeOrphans> = Self::ListOrphans;
+    DrainNode { node: NodeId, drain: bool } -> ()
+        = Self::Change(AdminChange::DrainNode { node, drain });
+    RemoveNode { node: NodeId } -> () = Self::Change(AdminChange::RemoveNode { node });
+    CheckNode { node: NodeId, purpose: CheckFor, reserve: bool } -> NodeCheck
+        = Self::Change(AdminChange::CheckNode { node, purpose, reserve });
+    EndReservation { node: NodeId } -> () = Self::Change(AdminChange::EndReservation { node });
+
+    Health -> ClusterHealth = Self::Health;
+    SealedLoss { name: String, range_index: u32 } -> loss::SealedLoss
+        = Self::SealedLoss { name, range_index };
+    AcceptLoss { name: String, range_index: u32, segment: SegmentId } -> AcceptedLoss
+        = Self::Change(AdminChange::AcceptLoss { name, range_index, segment });
+    AcceptSealedLoss { name: String, range_index: u32, consent: LossConsent } -> ()
+        = Self::Change(AdminChange::AcceptSealedLoss { name, range_index, consent });
+    AcknowledgeLosses -> () = Self::Change(AdminChange::AcknowledgeLosses);
+
+    ListMembers -> Vec<MemberInfo> = Self::Members(MembersRequest::List);
+    AddMember { member: MemberAddr } -> () = Self::Members(MembersRequest::Add(member));
+    RemoveMember { name: String } -> () = Self::Members(MembersRequest::Remove(name));
+    FinishUpgrade -> u32 = Self::FinishUpgrade;
+}
