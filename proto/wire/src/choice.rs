@@ -1,5 +1,7 @@
 //! Enums whose variants users choose by a word, in flags, files and JSON alike.
 
+use strum::{EnumMessage, VariantArray, VariantNames};
+
 /// A word that names no variant of the enum.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{setting} {word:?} is not one of {known}")]
@@ -11,58 +13,57 @@ pub struct UnknownWord {
     pub known: String,
 }
 
-/// Declares an enum with a word for each variant, and implements `Display` and `FromStr` with these
-/// words. The first variant is the default. The literal names the setting in errors.
-macro_rules! choice {
-    ($(#[$doc:meta])* $name:ident, $setting:literal {
-        $($(#[doc = $meaning:literal])+ $variant:ident = $word:literal,)+
-    }) => {
-        $(#[$doc])*
-        #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-        #[derive(serde::Serialize, serde::Deserialize)]
-        pub enum $name {
-            #[default]
-            $($(#[doc = $meaning])+ #[serde(rename = $word)] $variant,)+
-        }
+/// Builds the help and the errors of a setting from the words that `strum` derives.
+pub(crate) trait Choice: EnumMessage + VariantArray + VariantNames {
+    /// The name of the setting in errors.
+    const SETTING: &str;
 
-        impl $name {
-            /// The word and the meaning of each variant, in declaration order.
-            #[doc(hidden)]
-            pub const WORDS: &[(&str, &str)] = &[$(($word, concat!($($meaning),+).trim_ascii())),+];
-        }
+    /// Returns the word and the doc comment of each variant, in declaration order.
+    fn words() -> Vec<(&'static str, &'static str)> {
+        let words = <Self as VariantNames>::VARIANTS.iter().copied();
+        let variants = <Self as VariantArray>::VARIANTS.iter();
+        let meanings = variants.map(|it| it.get_documentation().expect("each variant has a doc"));
+        words.zip(meanings).collect()
+    }
 
-        impl std::fmt::Display for $name {
-            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-                f.pad(Self::WORDS[*self as usize].0)
-            }
+    /// Returns the error for a `word` that names no variant.
+    fn unknown(word: &str) -> UnknownWord {
+        UnknownWord {
+            setting: Self::SETTING,
+            word: word.to_owned(),
+            known: <Self as VariantNames>::VARIANTS.join(", "),
         }
-
-        impl std::str::FromStr for $name {
-            type Err = $crate::choice::UnknownWord;
-
-            fn from_str(word: &str) -> Result<Self, Self::Err> {
-                let known = [$($word),+].join(", ");
-                match word {
-                    $($word => Ok(Self::$variant),)+
-                    _ => Err(Self::Err { setting: $setting, word: word.to_owned(), known }),
-                }
-            }
-        }
-    };
+    }
 }
-pub(crate) use choice;
 
 #[cfg(test)]
 mod tests {
-    use crate::topic::Anticipation;
+    use super::*;
+    use crate::batch::Compression;
+    use crate::topic::{AckMode, Anticipation, Placement};
+    use serde::Serialize;
+    use serde_json::json;
+    use std::fmt::{Debug, Display};
+    use std::str::FromStr;
+
+    fn check<T>(setting: &str, known: &str)
+    where
+        T: Choice + FromStr<Err = UnknownWord> + Debug + Display + Serialize,
+    {
+        for (word, _) in T::words() {
+            let value = word.parse::<T>().expect(word);
+            assert_eq!(value.to_string(), word);
+            assert_eq!(json!(value), word);
+        }
+        let error = "late".parse::<T>().expect_err("unknown").to_string();
+        assert_eq!(error, format!("{setting} \"late\" is not one of {known}"));
+    }
 
     #[test]
     fn words_round_trip_and_the_error_lists_them() {
-        for (word, _) in Anticipation::WORDS {
-            assert_eq!(word.parse::<Anticipation>().expect(word).to_string(), *word);
-        }
-        let error = "late".parse::<Anticipation>().expect_err("unknown");
-        let expected = "anticipation \"late\" is not one of soft, at-open, off";
-        assert_eq!(error.to_string(), expected);
+        check::<Anticipation>("anticipation", "soft, at-open, off");
+        check::<AckMode>("ack", "durable, replicated");
+        check::<Placement>("placement", "balanced, round-robin, sticky");
+        check::<Compression>("compression", "none, lz4");
     }
 }

@@ -55,8 +55,9 @@ pub struct MemberInfo {
 }
 
 /// What a member contributes to the log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, strum::IntoStaticStr)]
 #[serde(rename_all = "lowercase")]
+#[strum(serialize_all = "lowercase")]
 pub enum MemberState {
     Leader,
     /// The member votes and has every committed command.
@@ -78,14 +79,7 @@ impl MemberState {
     }
 
     pub fn as_str(self) -> &'static str {
-        match self {
-            MemberState::Leader => "leader",
-            MemberState::Follower => "follower",
-            MemberState::Lagging => "lagging",
-            MemberState::Learner => "learner",
-            MemberState::Awaited => "awaited",
-            MemberState::Silent => "silent",
-        }
+        self.into()
     }
 }
 

@@ -69,7 +69,8 @@ impl SegmentSpec {
 }
 
 /// The stage of a segment's life cycle, as metad has committed it.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum SegmentState {
     /// A candidate whose replicas are being created.
     Planned,
@@ -145,15 +146,7 @@ impl SegmentState {
 
     /// Returns the variant's name in lower case.
     pub fn name(&self) -> &'static str {
-        match self {
-            Self::Planned => "planned",
-            Self::Ready { .. } => "ready",
-            Self::Open { .. } => "open",
-            Self::Sealed { .. } => "sealed",
-            Self::Trimmed { .. } => "trimmed",
-            Self::Reclaiming => "reclaiming",
-            Self::Reclaimed => "reclaimed",
-        }
+        self.into()
     }
 }
 

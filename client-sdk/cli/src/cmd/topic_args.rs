@@ -53,8 +53,8 @@ fn flag(setting: &'static TopicSetting) -> Arg {
         SettingUnit::Bytes => ("SIZE", |text| Ok(units::parse_bytes(text)?)),
         SettingUnit::Millis => ("TIME", |text| Ok(units::parse_millis(text)?)),
         SettingUnit::Word(words) => {
-            let choice = |&(word, meaning)| PossibleValue::new(word).help(meaning);
-            let parser = PossibleValuesParser::new(words.iter().map(choice));
+            let choice = |(word, meaning)| PossibleValue::new(word).help(meaning);
+            let parser = PossibleValuesParser::new(words().into_iter().map(choice));
             return arg.value_name("MODE").value_parser(parser.map(Value::from));
         }
     };

@@ -94,7 +94,7 @@ pub fn settings(topic: &TopicInfo, out: &mut Out) -> Result<()> {
     for setting in TopicConfig::SETTINGS {
         let value = match (setting.value)(&topic.config) {
             0 if setting.zero_is_unlimited() => "no limit".to_owned(),
-            bytes if setting.unit == SettingUnit::Bytes => units::bytes_rough(bytes),
+            bytes if matches!(setting.unit, SettingUnit::Bytes) => units::bytes_rough(bytes),
             value => setting.unit.format(value),
         };
         out.line(format!("  {:<16} {value}", setting.flag.replace('-', " ")))?;

@@ -1,19 +1,30 @@
 //! Compresses and decompresses the records of a batch. Decompression uses bounded memory.
 
 use super::error::{BatchError, check_limit};
+use crate::choice::{Choice, UnknownWord};
 use crate::field::field;
 use lz4_flex::frame::{BlockMode, BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
+use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::io::{BufRead, Write};
+use strum::{Display, EnumMessage, EnumString, VariantArray, VariantNames};
 
-crate::choice::choice! {
-    /// How the records of a batch are compressed.
-    Compression, "compression" {
-        /// The records are not compressed.
-        None = "none",
-        /// The records form one LZ4 frame with independent blocks.
-        Lz4 = "lz4",
-    }
+/// How the records of a batch are compressed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[derive(Display, EnumMessage, EnumString, VariantArray, VariantNames)]
+#[strum(serialize_all = "kebab-case")]
+#[strum(parse_err_ty = UnknownWord, parse_err_fn = Self::unknown)]
+pub enum Compression {
+    /// The records are not compressed.
+    #[default]
+    None,
+    /// The records form one LZ4 frame with independent blocks.
+    Lz4,
+}
+
+impl Choice for Compression {
+    const SETTING: &str = "compression";
 }
 
 impl Compression {

@@ -11,10 +11,11 @@ pub use crate::choice::UnknownWord;
 pub use setting::{ANY, SettingUnit, TopicSetting};
 
 use crate::Quorum;
-use crate::choice::choice;
+use crate::choice::Choice;
 use SettingUnit::{Bytes, Count, Millis, Word};
 use serde::{Deserialize, Serialize};
 use setting::topic_settings;
+use strum::{Display, EnumMessage, EnumString, VariantArray, VariantNames};
 use thiserror::Error;
 
 // name: type = default, flag, unit, bounds;
@@ -23,7 +24,7 @@ topic_settings! {
         /// Number of ranges: parts of the topic that are each ordered and written independently.
         ranges: u32 = 1, "ranges", Count, 1..=256;
         /// What an acknowledgement guarantees.
-        ack: AckMode = AckMode::default(), "ack", Word(AckMode::WORDS), ANY;
+        ack: AckMode = AckMode::default(), "ack", Word(AckMode::words), ANY;
     }
     alterable {
         /// Number of copies of each segment. A change applies to old segments too.
@@ -33,10 +34,10 @@ topic_settings! {
         /// and a majority stays a majority when the number of replicas changes.
         ack_quorum: u8 = 2, "ack-quorum", Count, 1..=7;
         /// How metad chooses the nodes of a new segment.
-        placement: Placement = Placement::default(), "placement", Word(Placement::WORDS), ANY;
+        placement: Placement = Placement::default(), "placement", Word(Placement::words), ANY;
         /// When the primary asks metad to prepare the next segment.
         anticipation: Anticipation = Anticipation::default(),
-            "anticipation", Word(Anticipation::WORDS), ANY;
+            "anticipation", Word(Anticipation::words), ANY;
         /// The size at which a segment rolls: its hard cap.
         segment_bytes: u64 = 1 << 30, "segment-bytes", Bytes, 16 << 10..=64 << 30;
         /// The number of records at which a segment rolls; 0 means no limit.
@@ -56,38 +57,62 @@ topic_settings! {
     }
 }
 
-choice! {
-    /// When the primary announces a roll. The modes differ only in the soft mark.
-    Anticipation, "anticipation" {
-        /// Before the segment is full, as early as the write rate and recent rolls require.
-        Soft = "soft",
-        /// As soon as the segment opens, so that a successor is ready for unplanned rolls too.
-        AtOpen = "at-open",
-        /// Only when the segment is full, so appends wait for the successor. For comparisons.
-        Off = "off",
-    }
+/// When the primary announces a roll. The modes differ only in the soft mark.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[derive(Display, EnumMessage, EnumString, VariantArray, VariantNames)]
+#[strum(serialize_all = "kebab-case")]
+#[strum(parse_err_ty = UnknownWord, parse_err_fn = Self::unknown)]
+pub enum Anticipation {
+    /// Before the segment is full, as early as the write rate and recent rolls require.
+    #[default]
+    Soft,
+    /// As soon as the segment opens, so that a successor is ready for unplanned rolls too.
+    AtOpen,
+    /// Only when the segment is full, so appends wait for the successor. For comparisons.
+    Off,
 }
 
-choice! {
-    /// What an acknowledgement guarantees.
-    AckMode, "ack" {
-        /// An ack quorum has synced the record to disk.
-        Durable = "durable",
-        /// An ack quorum has received the record. It is lost if they all lose power at once.
-        Replicated = "replicated",
-    }
+impl Choice for Anticipation {
+    const SETTING: &str = "anticipation";
 }
 
-choice! {
-    /// How metad chooses the nodes of a new segment.
-    Placement, "placement" {
-        /// Spread over failure domains first, then choose by load and free space.
-        Balanced = "balanced",
-        /// Take the next nodes in order, but spread over failure domains.
-        RoundRobin = "round-robin",
-        /// Keep the primary on its node, and choose the followers as in balanced.
-        Sticky = "sticky",
-    }
+/// What an acknowledgement guarantees.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[derive(Display, EnumMessage, EnumString, VariantArray, VariantNames)]
+#[strum(serialize_all = "kebab-case")]
+#[strum(parse_err_ty = UnknownWord, parse_err_fn = Self::unknown)]
+pub enum AckMode {
+    /// An ack quorum has synced the record to disk.
+    #[default]
+    Durable,
+    /// An ack quorum has received the record. It is lost if they all lose power at once.
+    Replicated,
+}
+
+impl Choice for AckMode {
+    const SETTING: &str = "ack";
+}
+
+/// How metad chooses the nodes of a new segment.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[derive(Display, EnumMessage, EnumString, VariantArray, VariantNames)]
+#[strum(serialize_all = "kebab-case")]
+#[strum(parse_err_ty = UnknownWord, parse_err_fn = Self::unknown)]
+pub enum Placement {
+    /// Spread over failure domains first, then choose by load and free space.
+    #[default]
+    Balanced,
+    /// Take the next nodes in order, but spread over failure domains.
+    RoundRobin,
+    /// Keep the primary on its node, and choose the followers as in balanced.
+    Sticky,
+}
+
+impl Choice for Placement {
+    const SETTING: &str = "placement";
 }
 
 /// Why a topic's name or settings are refused.

@@ -5,13 +5,13 @@ use crate::units;
 use std::ops::RangeInclusive;
 
 /// What the value of a setting counts, and so how people write it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug)]
 pub enum SettingUnit {
     Count,
     Bytes,
     Millis,
-    /// One of these words, each paired with its meaning. The value is the word's index.
-    Word(&'static [(&'static str, &'static str)]),
+    /// One of the words that the function lists with their meanings. The value is the word's index.
+    Word(fn() -> Vec<(&'static str, &'static str)>),
 }
 
 impl SettingUnit {
@@ -22,7 +22,7 @@ impl SettingUnit {
             Self::Count => value.to_string(),
             Self::Bytes => units::bytes(value),
             Self::Millis => units::millis(value),
-            Self::Word(words) => words[value as usize].0.to_owned(),
+            Self::Word(words) => words()[value as usize].0.to_owned(),
         }
     }
 }

@@ -123,7 +123,7 @@ fn topic_rows() -> String {
         let alterable = if alterable { "yes" } else { "no" };
         let mut help = setting.help();
         if let SettingUnit::Word(words) = setting.unit {
-            for (word, meaning) in words {
+            for (word, meaning) in words() {
                 help += &format!("<br>`{word}`: {meaning}");
             }
         }
