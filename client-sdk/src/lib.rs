@@ -30,8 +30,8 @@ mod record;
 mod stall;
 
 pub use admin::{
-    AcceptedLoss, Admin, AlterTopic, NodeInfo, NodeOrphans, RangeInfo, RecoveryInfo,
-    RollAnnouncement, RollRecord, RollRecovery, SegmentInfo, Status, TopicInfo,
+    AcceptedLoss, Admin, AlterTopic, NodeInfo, NodeOrphans, NodeStatus, RangeInfo, RecoveryInfo,
+    RollAnnouncement, RollRecord, RollRecovery, SegmentInfo, SegmentStatus, Status, TopicInfo,
 };
 pub use client::{Client, Offsets};
 /// ```

@@ -3,7 +3,7 @@
 use crate::engine::EngineGuard;
 use metad_core::NodeReport;
 use seam_wire::SegmentId;
-use seam_wire::admin::{NodeInfo, RangeInfo, RecoveryInfo, SegmentInfo, TopicInfo};
+use seam_wire::admin::{NodeInfo, NodeStatus, RangeInfo, RecoveryInfo, SegmentInfo, TopicInfo};
 use seam_wire::health::{ClusterHealth, NodeCopies};
 use seam_wire::meta::{NodeState, TopicView};
 
@@ -70,7 +70,7 @@ fn segment_info(guard: &EngineGuard<'_>, id: SegmentId) -> Option<SegmentInfo> {
     let kept = meta.seal_info(id).unwrap_or_default();
     Some(SegmentInfo {
         id: id.0,
-        state: view.state.name().to_owned(),
+        state: (&view.state).into(),
         start: view.start(),
         end: view.state.decision().map(|decision| decision.end),
         next: view.state.decision().map(|decision| decision.next.0),
@@ -119,19 +119,19 @@ pub fn node_infos(guard: &EngineGuard<'_>) -> Vec<NodeInfo> {
 fn node_info(guard: &EngineGuard<'_>, copies: NodeCopies, report: NodeReport) -> NodeInfo {
     let (meta, id) = (guard.meta(), report.view.id);
     let state = match report.view.state {
-        NodeState::Live | NodeState::Draining if report.silent => "silent",
-        NodeState::Live if guard.planner().is_filling(meta, id, &copies) => "filling",
-        NodeState::Draining if meta.is_leaving(id) => "leaving",
-        NodeState::Live => "live",
-        NodeState::Draining => "draining",
-        NodeState::Dead => "dead",
+        NodeState::Live | NodeState::Draining if report.silent => NodeStatus::Silent,
+        NodeState::Live if guard.planner().is_filling(meta, id, &copies) => NodeStatus::Filling,
+        NodeState::Draining if meta.is_leaving(id) => NodeStatus::Leaving,
+        NodeState::Live => NodeStatus::Live,
+        NodeState::Draining => NodeStatus::Draining,
+        NodeState::Dead => NodeStatus::Dead,
     };
     NodeInfo {
         id: report.view.id.0,
         name: report.view.name,
         addr: report.view.addr,
         zone: report.view.zone,
-        state: state.to_owned(),
+        state,
         incarnation: report.view.incarnation.0,
         free_bytes: report.free_bytes.unwrap_or(0),
         space: report.space.disk,

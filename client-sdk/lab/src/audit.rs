@@ -6,7 +6,7 @@ use crate::{Lab, LabRole};
 use anyhow::{Context, Result, ensure};
 use seam_wire::batch::BatchHeader;
 use seam_wire::envelope::{self, EnvelopeKind};
-use seamlog::{Admin, HealthState, SegmentInfo, TopicInfo};
+use seamlog::{Admin, HealthState, SegmentInfo, SegmentStatus, TopicInfo};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 use std::{fs, path::Path};
@@ -53,13 +53,15 @@ impl Lab {
             "there are more segments than metad lists"
         );
         let listed = topics.iter().flat_map(TopicInfo::segments);
-        let listed = BTreeMap::from_iter(listed.map(|segment| (segment.id, &*segment.state)));
+        let listed = BTreeMap::from_iter(listed.map(|segment| (segment.id, &segment.state)));
         let mut files = BTreeMap::new();
         for node in self.topology()?.of(LabRole::Segd) {
             for file in self.segment_files(&node.name())? {
                 match listed.get(&file.segment).filter(|_| file.is_log()) {
-                    Some(&"sealed") => files.extend([((file.segment, node.id), file.path)]),
-                    Some(&("planned" | "ready" | "open")) => {}
+                    Some(SegmentStatus::Sealed) => {
+                        files.extend([((file.segment, node.id), file.path)])
+                    }
+                    Some(state) if state.is_unsealed() => {}
                     // Only an operator deletes `ID.kept`, `ID.kept-2` and so on.
                     _ if file
                         .path
@@ -71,7 +73,10 @@ impl Lab {
         }
         let mut audit = CopyAudit::default();
         for topic in topics {
-            for segment in topic.segments().filter(|one| one.state == "sealed") {
+            for segment in topic
+                .segments()
+                .filter(|one| one.state == SegmentStatus::Sealed)
+            {
                 let name = format!("segment {} of {}", segment.id, topic.name);
                 let (holders, wanted) = (&segment.copies.holders, topic.config.replicas);
                 ensure!(

@@ -3,7 +3,7 @@
 
 use crate::Progress;
 use anyhow::{Result, bail, ensure};
-use seamlog::{Admin, SegmentInfo, TopicInfo};
+use seamlog::{Admin, SegmentInfo, SegmentStatus, TopicInfo};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -59,7 +59,7 @@ async fn move_heads(admin: &Admin, node_ids: &[u32], progress: &Progress) -> Res
     loop {
         let topics = admin.list_topics().await?;
         let unsealed: Vec<_> = segments(&topics, node_ids)
-            .filter(|(.., segment)| matches!(&*segment.state, "planned" | "ready" | "open"))
+            .filter(|(.., segment)| segment.state.is_unsealed())
             .collect();
         let Some((topic, range, SegmentInfo { id, .. })) = unsealed.first() else {
             return Ok(());
@@ -71,7 +71,7 @@ async fn move_heads(admin: &Admin, node_ids: &[u32], progress: &Progress) -> Res
         }
         for (topic, range, segment) in unsealed {
             let due = next_roll.entry((topic.to_owned(), range)).or_insert(now);
-            if segment.state == "open" && *due <= now {
+            if segment.state == SegmentStatus::Open && *due <= now {
                 admin.roll_topic(topic, Some(range)).await?;
                 *due = Instant::now() + ROLL_INTERVAL;
             }

@@ -9,7 +9,7 @@ use seam_transport::stream::{FrameReader, FrameWriter, open_bi};
 use seam_transport::{TlsMaterial, grpc, quic};
 use seam_wire::frame::Frame;
 use seam_wire::msg::{FromRouter, ToRouter};
-use seamlog::{Client, ErrorCode, QuicConfig};
+use seamlog::{Client, ErrorCode, NodeStatus, QuicConfig};
 use std::pin::Pin;
 use std::time::{Duration, Instant};
 
@@ -143,7 +143,10 @@ impl Probe {
         let node = nodes.iter().find(|node| node.id == service.id);
         let node = node.filter(|node| node.incarnation > self.old_incarnation);
         let state = &node.context("the node has not registered")?.state;
-        let is_up = matches!(&**state, "live" | "filling" | "draining" | "leaving");
+        let is_up = matches!(
+            state,
+            NodeStatus::Live | NodeStatus::Filling | NodeStatus::Draining | NodeStatus::Leaving
+        );
         ensure!(is_up, "metad lists the node as {state}");
         Ok(())
     }

@@ -6,7 +6,8 @@ mod members;
 
 pub use seam_grpc::StatusResponse as Status;
 pub use seam_wire::admin::{
-    AcceptedLoss, NodeInfo, NodeOrphans, RangeInfo, RecoveryInfo, SegmentInfo, TopicInfo,
+    AcceptedLoss, NodeInfo, NodeOrphans, NodeStatus, RangeInfo, RecoveryInfo, SegmentInfo,
+    SegmentStatus, TopicInfo,
 };
 pub use seam_wire::roll::{
     Announcement as RollAnnouncement, RecoveryStats as RollRecovery, RollRecord,

@@ -2,7 +2,7 @@
 //! segments and the offsets of consumer groups must be unchanged. The history checks the records.
 
 use anyhow::Context;
-use seamlog::{Client, RangeInfo, TopicInfo};
+use seamlog::{Client, RangeInfo, SegmentStatus, TopicInfo};
 use std::{collections::BTreeMap, time::Duration};
 
 /// How long a group's consumer waits for a record of a topic under load.
@@ -82,7 +82,8 @@ fn changed_segments(before: &RangeInfo, after: &TopicInfo) -> Vec<String> {
         let Some(is) = after.chain().find(|other| other.id == was.id) else {
             return Some(format!("{name}: segment {} is gone", was.id));
         };
-        let end_changed = was.state == "sealed" && (was.end, was.next) != (is.end, is.next);
+        let end_changed =
+            was.state == SegmentStatus::Sealed && (was.end, was.next) != (is.end, is.next);
         (was.start != is.start || end_changed).then(|| format!("{name}: {was:?} became {is:?}"))
     });
     changes.collect()
@@ -100,7 +101,11 @@ mod tests {
             let end = starts.get(id as usize).copied().map(Offset);
             range.segments.push(SegmentInfo {
                 id,
-                state: if end.is_some() { "sealed" } else { "open" }.to_owned(),
+                state: if end.is_some() {
+                    SegmentStatus::Sealed
+                } else {
+                    SegmentStatus::Open
+                },
                 start: Some(Offset(*start)),
                 end,
                 next: end.map(|_| id + 1),

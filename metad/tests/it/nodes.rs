@@ -6,6 +6,7 @@ use parking_lot::Mutex;
 use seam_grpc::{HeartbeatRequest, RegisterRequest};
 use seam_transport::Role;
 use seam_transport::meta_client::{MetaClient, MetaError};
+use seam_wire::admin::NodeStatus;
 use seam_wire::meta::{MetaItem, SegmentState, SegmentView};
 use seam_wire::report::{Report, RollStats};
 use seam_wire::{Incarnation, NodeId, Offset, SegmentId};
@@ -78,7 +79,7 @@ impl FakeNodes {
 
     /// Asks the leader for each node's state, in id order. A fake node lists no replicas, so it is
     /// `filling` in place of `live` once a segment names it.
-    pub async fn states(&self) -> Vec<String> {
+    pub async fn states(&self) -> Vec<NodeStatus> {
         let nodes = list_nodes(&self.admin).await;
         nodes.into_iter().map(|node| node.state).collect()
     }

@@ -6,6 +6,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use seam_grpc as rpc;
 use seam_transport::Role;
 use seam_transport::meta_client::MetaClient;
+use seam_wire::admin::NodeStatus::Filling;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -137,7 +138,7 @@ async fn a_paused_leader_is_replaced_and_declares_no_node_dead_when_it_resumes()
     assert_ne!(leader(&client).await, old);
     processes[old].signal(Signal::CONT);
     nodes.roll(&next).await;
-    assert_eq!(nodes.states().await, ["filling"; 3]);
+    assert_eq!(nodes.states().await, [Filling, Filling, Filling]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -157,7 +158,7 @@ async fn a_pause_of_all_members_beyond_the_heartbeat_timeout_kills_no_node() {
     let next = nodes.roll(&head).await;
     // After a full heartbeat timeout, the leader would have declared the nodes dead.
     tokio::time::sleep(Duration::from_millis(SUSPECT_MS * 2)).await;
-    assert_eq!(nodes.states().await, ["filling"; 3]);
+    assert_eq!(nodes.states().await, [Filling, Filling, Filling]);
     nodes.roll(&next).await;
     assert!(paused.elapsed() < TIMEOUT);
 }

@@ -4,7 +4,9 @@ use crate::cluster::{Cluster, TIMEOUT};
 use crate::nodes::FakeNodes;
 use seam_grpc as rpc;
 use seam_transport::meta_client::MetaClient;
-use seam_wire::admin::request;
+use seam_wire::admin::NodeStatus::{Draining, Filling};
+use seam_wire::admin::SegmentStatus::{Open, Sealed};
+use seam_wire::admin::{SegmentStatus, request};
 use seam_wire::roll::RollRecord;
 use seam_wire::{NodeId, Offset};
 use std::time::{Duration, Instant};
@@ -16,7 +18,7 @@ async fn history(admin: &MetaClient) -> Vec<RollRecord> {
     rolls.await.unwrap().iter().map(|(roll, _)| *roll).collect()
 }
 
-async fn segment_states(admin: &MetaClient) -> Vec<String> {
+async fn segment_states(admin: &MetaClient) -> Vec<SegmentStatus> {
     let request = request::DescribeTopic {
         name: "clicks".into(),
     };
@@ -33,7 +35,7 @@ async fn a_chain_grows_roll_by_roll_and_all_members_agree() {
         head = nodes.roll(&head).await;
     }
     let states = segment_states(&nodes.admin).await;
-    assert_eq!(states, ["sealed", "sealed", "sealed", "open"]);
+    assert_eq!(states, [Sealed, Sealed, Sealed, Open]);
     assert_eq!(head.start(), Some(Offset(300)));
 
     let rolls = history(&nodes.admin).await;
@@ -68,7 +70,7 @@ async fn the_leader_may_die_at_every_step_of_a_roll() {
 
     assert_eq!(third.start(), Some(Offset(200)));
     let states = segment_states(&nodes.admin).await;
-    assert_eq!(states[..3], ["sealed", "sealed", "open"]);
+    assert_eq!(states[..3], [Sealed, Sealed, Open]);
     cluster.fingerprint().await;
 }
 
@@ -123,7 +125,7 @@ async fn a_restart_of_all_keeps_the_state_and_its_history() {
     assert!(after.topics().eq(before.topics()) && after.counters() == before.counters());
     assert_eq!(history(&admin).await, rolls);
     let states = segment_states(&admin).await;
-    assert_eq!(states.iter().filter(|s| *s == "sealed").count(), rolled);
+    assert_eq!(states.iter().filter(|s| **s == Sealed).count(), rolled);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -164,10 +166,7 @@ async fn operators_change_topics_and_nodes() {
         drain: true,
     };
     admin.admin(drain).await.unwrap();
-    assert_eq!(
-        nodes.states().await,
-        ["filling", "filling", "filling", "draining"]
-    );
+    assert_eq!(nodes.states().await, [Filling, Filling, Filling, Draining]);
     delete("clicks").await.unwrap();
     assert_eq!(topics().await.unwrap(), []);
 }

@@ -4,6 +4,7 @@ use crate::cluster::{Cluster, TIMEOUT, list_nodes, until};
 use crate::nodes::{FakeNodes, heartbeat, registration};
 use seam_grpc as rpc;
 use seam_wire::NodeId;
+use seam_wire::admin::NodeStatus::{self, Dead, Live};
 use std::time::{Duration, Instant};
 
 /// The time within which the leader reacts to a broken session.
@@ -11,7 +12,7 @@ const REACTION_TIME: Duration = Duration::from_secs(3);
 
 /// Breaks the node's session and waits until the nodes have the `wanted` states. The leader ignores
 /// a break if it was paused since the session opened, so this function then breaks a new session.
-async fn kill_until(nodes: &FakeNodes, id: u32, wanted: &[&str]) {
+async fn kill_until(nodes: &FakeNodes, id: u32, wanted: &[NodeStatus]) {
     nodes.kill(NodeId(id));
     let started = Instant::now();
     loop {
@@ -41,7 +42,7 @@ async fn a_node_is_dead_when_its_session_broke_and_no_other_is_opened() {
     cluster.suspect_ms = 10 * u64::try_from(TIMEOUT.as_millis()).unwrap();
     cluster.start_all().await;
     let nodes = FakeNodes::start(&cluster, 3).await;
-    kill_until(&nodes, 2, &["live", "dead", "live"]).await;
+    kill_until(&nodes, 2, &[Live, Dead, Live]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -53,8 +54,8 @@ async fn sessions_move_to_the_next_leader_and_nobody_is_suspected() {
     // Check all members, because the leader may change again on a busy machine.
     let has_all_sessions = |at: &usize| cluster.metric(*at, "sessions") == 3;
     until("three sessions", || (0..3).find(has_all_sessions)).await;
-    assert_eq!(nodes.states().await, ["live"; 3]);
-    kill_until(&nodes, 1, &["dead", "live", "live"]).await;
+    assert_eq!(nodes.states().await, [Live, Live, Live]);
+    kill_until(&nodes, 1, &[Dead, Live, Live]).await;
     assert!((0..3).any(|at| cluster.metric(at, "sessions_broken_total") >= 1));
 }
 
@@ -120,5 +121,5 @@ async fn a_second_process_with_a_running_nodes_id_is_refused() {
         assert!(started.elapsed() < TIMEOUT, "never final: {refusal}");
     };
     assert!(refusal.to_string().contains("runs already"), "{refusal}");
-    assert_eq!(nodes.states().await, ["live"; 2]);
+    assert_eq!(nodes.states().await, [Live, Live]);
 }

@@ -3,7 +3,7 @@
 
 use crate::units::{bytes_rough, count, span};
 use seam_wire::NodeId;
-use seamlog::{CopyCondition, CopyHealth, HealthState, HolderInfo, NodeInfo};
+use seamlog::{CopyCondition, CopyHealth, HealthState, HolderInfo, NodeInfo, NodeStatus};
 use std::time::Duration;
 
 /// Returns the counts in one line, such as `9 sealed segments, 2 under-replicated (2 away); …`.
@@ -90,7 +90,7 @@ pub fn node_activity(node: &NodeInfo) -> Option<String> {
             "removing {name}: {held} with {} to move",
             bytes_rough(copies.held_bytes)
         )
-    } else if node.state == "dead" {
+    } else if node.state == NodeStatus::Dead {
         format!(
             "{name} is dead and holds {held}: start it, or see its log. If it is gone for good, \
              add a node and run `seam nodes remove {name}`"

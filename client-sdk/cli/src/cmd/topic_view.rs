@@ -114,7 +114,7 @@ fn segment_row(segment: &SegmentInfo) -> [String; 7] {
     };
     [
         format!("  {}", segment.id),
-        segment.state.clone() + warning,
+        format!("{}{warning}", segment.state),
         or_dash(segment.start),
         or_dash(segment.end),
         or_dash(offsets.map(|(start, end)| start.until(end))),

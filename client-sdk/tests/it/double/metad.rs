@@ -2,7 +2,9 @@
 
 use super::{FaultPlan, FaultPoint, GroupLogs, TOPIC};
 use seam_grpc::{self as rpc, admin_server::Admin};
-use seam_wire::admin::{AdminChange, AdminRequest, RangeInfo, SegmentInfo, TopicInfo, TracedRoll};
+use seam_wire::admin::{
+    AdminChange, AdminRequest, RangeInfo, SegmentInfo, SegmentStatus, TopicInfo, TracedRoll,
+};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
@@ -35,7 +37,7 @@ impl MetadDouble {
         };
         let segment = SegmentInfo {
             id: 9,
-            state: "open".to_owned(),
+            state: SegmentStatus::Open,
             start: Some(seamlog::Offset(4)),
             replicas: vec![3, 1, 2],
             ack_quorum: 2,

@@ -4,6 +4,7 @@ use super::Attempt;
 use super::observe::{head, node_name};
 use anyhow::Result;
 use lab::{DiskFault, DiskReply, Lab};
+use seamlog::SegmentStatus;
 use std::time::Duration;
 
 /// How long a disk ignores syncs before it loses power. The records acknowledged in this time
@@ -47,7 +48,9 @@ impl Attempt<'_> {
         self.power_loss(primary, None)?;
         self.survive().await?;
         let moved = self.await_segments("a head without the victim", |all| {
-            let open = all.iter().filter(|segment| segment.state == "open");
+            let open = all
+                .iter()
+                .filter(|segment| segment.state == SegmentStatus::Open);
             let mut replicas = open.flat_map(|segment| &segment.replicas);
             (head(all).is_some() && replicas.all(|id| node_name(*id) != *primary)).then_some(())
         });

@@ -8,7 +8,7 @@ use super::Attempt;
 use crate::verify::live::wait_until;
 use anyhow::{Context, Result, bail, ensure};
 use lab::ProcessState;
-use seamlog::{HealthState, SegmentInfo};
+use seamlog::{HealthState, NodeStatus, SegmentInfo, SegmentStatus};
 use std::time::{Duration, Instant};
 
 /// Short, because a recovery takes only milliseconds.
@@ -17,7 +17,9 @@ const HEALTH_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Returns the newest open segment.
 pub fn head(segments: &[SegmentInfo]) -> Option<&SegmentInfo> {
-    segments.iter().rfind(|segment| segment.state == "open")
+    segments
+        .iter()
+        .rfind(|segment| segment.state == SegmentStatus::Open)
 }
 
 /// Returns the process name of the segd node with this id.
@@ -77,7 +79,7 @@ impl Attempt<'_> {
         let id = self.outcome.segment;
         let found = self.await_segments("the recovery of the victim's segment", |all| {
             let segment = all.iter().find(|segment| Some(segment.id) == id)?;
-            (stop_early(segment) || segment.state == "sealed").then(|| segment.clone())
+            (stop_early(segment) || segment.state == SegmentStatus::Sealed).then(|| segment.clone())
         });
         let segment = found.await?;
         if segment.recovery.is_none() {
@@ -157,7 +159,12 @@ impl Attempt<'_> {
             health.ranges
         );
         for node in health.nodes {
-            ensure!(node.state == "live", "{} is {}", node.name, node.state);
+            ensure!(
+                node.state == NodeStatus::Live,
+                "{} is {}",
+                node.name,
+                node.state
+            );
         }
         let segments = self.segments().await?;
         let head = head(&segments).context("the range has no head")?;

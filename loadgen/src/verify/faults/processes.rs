@@ -6,7 +6,7 @@ use super::{Attempt, FaultKind};
 use crate::verify::compare;
 use anyhow::{Context, Result, ensure};
 use lab::{Progress, Signal};
-use seamlog::SegmentInfo;
+use seamlog::{SegmentInfo, SegmentStatus};
 use std::{collections::BTreeSet, time::Duration};
 
 /// How many successors may be skipped because their primary is also the head's. Killing that node
@@ -20,7 +20,9 @@ const START_TIMEOUT: Duration = Duration::from_secs(120);
 /// Yields the ready candidates for the head's successor.
 fn ready_successors(segments: &[SegmentInfo]) -> impl Iterator<Item = &SegmentInfo> {
     let head = head(segments).map(|head| head.id);
-    let ready = segments.iter().filter(|segment| segment.state == "ready");
+    let ready = segments
+        .iter()
+        .filter(|segment| segment.state == SegmentStatus::Ready);
     ready.filter(move |segment| segment.prior == head)
 }
 
@@ -65,7 +67,7 @@ impl Attempt<'_> {
         self.signal(&node_name(successor.replicas[0]), Signal::Kill)?;
         if let Ok(after) = self.segments().await {
             let successor = after.iter().find(|segment| segment.id == id);
-            let state = successor.map_or("reclaimed", |segment| &segment.state);
+            let state = successor.map_or(&SegmentStatus::Reclaimed, |segment| &segment.state);
             self.note(format!("successor {id} was {state} after the kill"));
         }
         self.survive().await

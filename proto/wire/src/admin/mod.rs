@@ -3,6 +3,9 @@
 //! metad builds the answers, the SDK returns them unchanged, and `seam --json` prints them.
 
 pub mod request;
+mod status;
+
+pub use status::{NodeStatus, SegmentStatus};
 
 use crate::health::{CheckFor, CopyHealth, NodeCopies, SegmentCopies};
 use crate::roll::RollRecord;
@@ -149,12 +152,15 @@ impl RangeInfo {
     /// Iterates over the sealed segments and the open one, in offset order.
     pub fn chain(&self) -> impl Iterator<Item = &SegmentInfo> {
         let segments = self.segments.iter();
-        segments.filter(|segment| matches!(segment.state.as_str(), "open" | "sealed"))
+        segments
+            .filter(|segment| matches!(segment.state, SegmentStatus::Open | SegmentStatus::Sealed))
     }
 
     /// Returns the open segment, or `None` while the range's first segment is being prepared.
     pub fn head(&self) -> Option<&SegmentInfo> {
-        self.segments.iter().find(|segment| segment.state == "open")
+        self.segments
+            .iter()
+            .find(|segment| segment.state == SegmentStatus::Open)
     }
 }
 
@@ -162,8 +168,7 @@ impl RangeInfo {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SegmentInfo {
     pub id: u64,
-    /// `planned`, `ready`, `open`, `sealed`, `trimmed`, `reclaiming` or `reclaimed`.
-    pub state: String,
+    pub state: SegmentStatus,
     /// The first offset; `None` for a candidate.
     pub start: Option<Offset>,
     /// The offset after the last record; `None` until the segment is sealed.
@@ -220,9 +225,7 @@ pub struct NodeInfo {
     pub addr: String,
     /// The failure domain, such as a rack.
     pub zone: String,
-    /// The first that applies of `dead`, `silent` (overdue with heartbeats), `leaving`, `draining`,
-    /// `filling` (has not shown all its copies and replicas) and `live`.
-    pub state: String,
+    pub state: NodeStatus,
     /// Rises with each start of the node's process.
     pub incarnation: u64,
     /// Free space on the data disk; 0 if this leader has had no heartbeat from the node.

@@ -3,7 +3,7 @@
 //! candidate.
 
 use crate::rig::{Cluster, Load, RECORD_BYTES, TOPIC, Topic, eventually};
-use seamlog::{Anticipation, SegmentInfo, TopicConfig};
+use seamlog::{Anticipation, NodeStatus, SegmentInfo, SegmentStatus, TopicConfig};
 use std::time::{Duration, Instant};
 
 const RATE_PER_S: u64 = 256;
@@ -51,7 +51,7 @@ async fn metad_paused() {
             // A node is filling until it has confirmed what was sealed during the pause.
             let live = nodes
                 .iter()
-                .filter(|node| matches!(&*node.state, "live" | "filling"));
+                .filter(|node| matches!(node.state, NodeStatus::Live | NodeStatus::Filling));
             assert_eq!(live.count(), 5, "{nodes:?}");
         }
         topic.chain().await.len() >= 5 && back.elapsed() > 2 * SUSPECTED_AFTER
@@ -62,7 +62,9 @@ async fn metad_paused() {
     let accounted = async || {
         let status = admin.status().await.expect("metad answers");
         let candidates = topic.off_chain().await;
-        let is_open = |segment: &SegmentInfo| matches!(&*segment.state, "ready" | "planned");
+        let is_open = |segment: &SegmentInfo| {
+            matches!(segment.state, SegmentStatus::Ready | SegmentStatus::Planned)
+        };
         let known = status.candidates_used + status.candidates_reclaimed + status.candidates_open;
         status.candidates_made == known
             && candidates.iter().all(is_open)
@@ -85,7 +87,8 @@ async fn metad_paused() {
 async fn await_ready_successor(topic: &Topic, segments: usize) {
     let ready = topic.await_range("a ready successor", |range| {
         let head = range.chain().last().map(|head| head.id);
-        let is_next = |segment: &SegmentInfo| segment.state == "ready" && segment.prior == head;
+        let is_next =
+            |segment: &SegmentInfo| segment.state == SegmentStatus::Ready && segment.prior == head;
         range.chain().count() >= segments && range.segments.iter().any(is_next)
     });
     ready.await;

@@ -3,7 +3,8 @@
 
 use crate::rig::{Cluster, TOPIC, Topic, assert_contains, eventually, send, soon};
 use seamlog::{
-    AlterTopic, ConsumeError, Consumer, Offset, RangeInfo, ReadFrom, Record, TopicConfig,
+    AlterTopic, ConsumeError, Consumer, Offset, RangeInfo, ReadFrom, Record, SegmentStatus,
+    TopicConfig,
 };
 use std::{collections::BTreeSet, ops::Range};
 
@@ -29,7 +30,10 @@ fn files(cluster: &Cluster, node: u32) -> BTreeSet<u64> {
 /// Waits until nodes 1 to `last_node` have files only for segments that metad still lists.
 async fn await_deletions(cluster: &Cluster, topic: &Topic, last_node: u32) {
     let deleted = topic.await_range("trimmed files to be deleted", |range| {
-        let listed = range.segments.iter().filter(|one| one.state != "reclaimed");
+        let listed = range
+            .segments
+            .iter()
+            .filter(|one| one.state != SegmentStatus::Reclaimed);
         let ids = listed.map(|segment| segment.id).collect();
         (1..=last_node).all(|node| files(cluster, node).is_subset(&ids))
     });
@@ -109,7 +113,11 @@ async fn old_segments_go_from_every_disk_and_readers_go_on() {
         oldest.is_some_and(|oldest| range.sealed_bytes - oldest.bytes < RETENTION_BYTES)
     };
     let range = topic.await_range("the sweep", is_swept).await;
-    let sealed = Vec::from_iter(range.chain().filter(|segment| segment.state == "sealed"));
+    let sealed = Vec::from_iter(
+        range
+            .chain()
+            .filter(|segment| segment.state == SegmentStatus::Sealed),
+    );
     let bytes: u64 = sealed.iter().map(|segment| segment.bytes).sum();
     assert!(range.sealed_bytes == bytes && bytes >= RETENTION_BYTES);
     assert_eq!(sealed[0].start, Some(range.start));

@@ -7,6 +7,7 @@ use crate::output::Out;
 use crate::session;
 use anyhow::Result;
 use lab::{Progress, drain};
+use seamlog::NodeStatus;
 use serde_json::json;
 
 /// Drains the node `name` and waits until its open segments have rolled to other nodes. Fails if
@@ -16,7 +17,7 @@ pub async fn drain(name: &str, global: &Global, out: &mut Out) -> Result<()> {
     let node = find(&admin, name).await?;
     let mut others = admin.list_nodes().await?;
     others.retain(|other| other.id != node.id && !other.disk_failed);
-    others.retain(|other| matches!(&*other.state, "live" | "filling"));
+    others.retain(|other| matches!(other.state, NodeStatus::Live | NodeStatus::Filling));
     let topics = admin.list_topics().await?;
     drain::ensure_enough_nodes(&topics, others.len())?;
     drain::run(&admin, &[node.id], &Progress::on_stderr()).await?;
@@ -27,7 +28,7 @@ pub async fn drain(name: &str, global: &Global, out: &mut Out) -> Result<()> {
         text += &format!("{segments} will have one copy fewer while {name} is stopped\n");
     }
     text += &format!("`seam nodes undrain {name}` takes it back into use");
-    let json = json!({ "node": name, "state": "draining", "sealed_replicas": stay });
+    let json = json!({ "node": name, "state": NodeStatus::Draining, "sealed_replicas": stay });
     out.json_or_line(&json, text)
 }
 
@@ -36,6 +37,6 @@ pub async fn undrain(name: &str, global: &Global, out: &mut Out) -> Result<()> {
     let admin = session::admin(global).await?;
     let node = find(&admin, name).await?;
     admin.drain_node(node.id, false).await?;
-    let json = json!({ "node": name, "state": "live" });
+    let json = json!({ "node": name, "state": NodeStatus::Live });
     out.json_or_line(&json, format!("{name} is in use again"))
 }

@@ -12,7 +12,7 @@ use crate::{session, units};
 use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
 use seamlog::SpaceLevel;
-use seamlog::{Admin, CheckFor, NodeInfo};
+use seamlog::{Admin, CheckFor, NodeInfo, NodeStatus};
 use std::time::Duration;
 
 /// List the segd nodes with their state, failure domain, load and free space.
@@ -112,19 +112,27 @@ async fn find(admin: &Admin, name: &str) -> Result<NodeInfo> {
 
 /// Returns the node's state for a table, with notes on its disk, removal and reservation.
 pub(super) fn state_text(node: &NodeInfo) -> String {
-    let mut parts = vec![node.state.as_str()];
-    parts.extend(node.disk_failed.then_some("disk failed"));
+    [vec![node.state.as_str()], notes(node)].concat().join(", ")
+}
+
+/// Returns whether the node is live and [`state_text`] has no note on it.
+pub(super) fn is_plainly_live(node: &NodeInfo) -> bool {
+    node.state == NodeStatus::Live && notes(node).is_empty()
+}
+
+fn notes(node: &NodeInfo) -> Vec<&'static str> {
+    let mut parts = Vec::from_iter(node.disk_failed.then_some("disk failed"));
     parts.extend(match node.space.level {
         SpaceLevel::Ok => None,
         SpaceLevel::Low => Some("disk low"),
         SpaceLevel::Full => Some("disk full"),
     });
-    parts.extend((node.leaving && node.state != "leaving").then_some("leaving"));
+    parts.extend((node.leaving && node.state != NodeStatus::Leaving).then_some("leaving"));
     parts.extend(node.reserved.map(|purpose| match purpose {
         CheckFor::Stop => "reserved for stop",
         CheckFor::Wipe | CheckFor::QuickWipe => "reserved for wipe",
     }));
-    parts.join(", ")
+    parts
 }
 
 fn row(node: &NodeInfo) -> Vec<String> {
@@ -151,7 +159,7 @@ mod tests {
     #[test]
     fn the_state_column_shows_a_failed_disk() {
         let mut node = NodeInfo {
-            state: "live".into(),
+            state: NodeStatus::Live,
             disk_failed: true,
             ..NodeInfo::default()
         };

@@ -8,6 +8,7 @@ use crate::{interrupt, session};
 use anyhow::{Context, Result};
 use clap::Args;
 use lab::{Progress, removal};
+use seamlog::NodeStatus;
 use serde_json::json;
 
 #[derive(Clone, Debug, Args)]
@@ -43,7 +44,7 @@ impl RemoveArgs {
         removal::order(&admin, &ids).await?;
         if self.no_wait {
             let text = format!("{name} is leaving: keep it running while `seam nodes` lists it");
-            return out.json_or_line(&json!({ "node": name, "state": "leaving" }), text);
+            return out.json_or_line(&json!({ "node": name, "state": NodeStatus::Leaving }), text);
         }
         let (mut signals, progress) = (interrupt::Signals::watch()?, Progress::on_stderr());
         tokio::select! {

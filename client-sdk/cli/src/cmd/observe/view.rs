@@ -1,10 +1,11 @@
 //! Lays a sample out as the lines of `seam top`.
 
 use super::sample::{GroupSample, Sample, TopicSample};
+use crate::cmd::nodes::is_plainly_live;
 use crate::cmd::{copies_view, nodes::state_text};
 use crate::output::{columns, or_dash};
 use crate::units::{bytes_rough, span};
-use seamlog::{HealthState, NodeInfo};
+use seamlog::{HealthState, NodeInfo, NodeStatus};
 use std::{cmp::Reverse, time::Duration};
 
 /// Returns a summary and the tables of topics, groups and nodes. The longest tables lose their
@@ -25,7 +26,7 @@ pub fn lines(sample: &Sample, height: usize) -> Vec<String> {
         ))
     });
     let mut nodes = Vec::from_iter(&sample.health.nodes);
-    nodes.sort_by_key(|node| (state_text(node) == "live", Reverse(used_percent(node))));
+    nodes.sort_by_key(|node| (is_plainly_live(node), Reverse(used_percent(node))));
 
     let all = [topics.len(), sample.groups.len(), nodes.len()];
     let (mut shown, room) = (
@@ -121,7 +122,8 @@ fn used_percent(node: &NodeInfo) -> Option<u64> {
 }
 
 fn node_row(node: &NodeInfo) -> [String; 7] {
-    let used = used_percent(node).filter(|_| !matches!(&*node.state, "dead" | "silent"));
+    let used =
+        used_percent(node).filter(|_| !matches!(node.state, NodeStatus::Dead | NodeStatus::Silent));
     let bar = |percent| format!("{:.<10} {percent}%", "#".repeat(percent as usize / 10));
     let time = node
         .copies

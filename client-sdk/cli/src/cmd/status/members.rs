@@ -1,6 +1,6 @@
 //! Combines what metad's members say about themselves with what their leader says about them.
 
-use super::survey::PeerStatus;
+use super::survey::{PeerState, PeerStatus};
 use seamlog::{MemberInfo, MemberState};
 
 /// Returns one row for each member that the leader has `listed`, also if the config file lacks it.
@@ -12,20 +12,23 @@ pub fn combine(mut asked: Vec<PeerStatus>, listed: Vec<MemberInfo>) -> Vec<PeerS
     }
     let row = |MemberInfo { name, addr, state }| {
         let own = asked.extract_if(.., |peer| peer.name == name).next();
-        let text = match state {
-            MemberState::Silent | MemberState::Awaited => "no answer",
-            state => state.as_str(),
+        let by_leader = match state {
+            MemberState::Silent | MemberState::Awaited => PeerState::NoAnswer,
+            MemberState::Leader => PeerState::Leader,
+            MemberState::Follower => PeerState::Follower,
+            MemberState::Lagging => PeerState::Lagging,
+            MemberState::Learner => PeerState::Learner,
         };
         match own {
             Some(own) if state.is_healthy() || own.error.is_some() => own,
-            Some(own) if own.state == "joining" && state != MemberState::Learner => own,
+            Some(own) if own.state == PeerState::Joining && state != MemberState::Learner => own,
             _ => {
-                let error =
-                    (text == "no answer").then(|| "it does not answer the leader".to_owned());
+                let error = (by_leader == PeerState::NoAnswer)
+                    .then(|| "it does not answer the leader".to_owned());
                 PeerStatus {
                     name,
                     addr,
-                    state: text,
+                    state: by_leader,
                     error,
                 }
             }
@@ -41,10 +44,10 @@ mod tests {
     #[test]
     fn the_leader_says_who_is_a_member_and_who_is_behind() {
         let asked = [
-            ("a", "follower"),
-            ("b", "follower"),
-            ("c", "joining"),
-            ("gone", "no answer"),
+            ("a", PeerState::Follower),
+            ("b", PeerState::Follower),
+            ("c", PeerState::Joining),
+            ("gone", PeerState::NoAnswer),
         ];
         let asked = asked.map(|(name, state)| PeerStatus {
             name: name.into(),
@@ -68,7 +71,12 @@ mod tests {
             .map(|row| row.state);
         assert_eq!(
             Vec::from_iter(states),
-            ["lagging", "no answer", "joining", "leader"]
+            [
+                PeerState::Lagging,
+                PeerState::NoAnswer,
+                PeerState::Joining,
+                PeerState::Leader
+            ]
         );
     }
 }

@@ -81,7 +81,7 @@ fn print(survey: &Survey, out: &mut Out) -> Result<()> {
     }
     let peers = || survey.metad.iter().chain(&survey.routers);
     let nodes = || survey.nodes.iter().flatten();
-    let rows = peers().map(|peer| [&peer.name, peer.state, &peer.addr].map(String::from));
+    let rows = peers().map(|peer| [peer.name.clone(), peer.state.to_string(), peer.addr.clone()]);
     let node_rows = nodes().map(|node| [node.name.clone(), state_text(node), node.addr.clone()]);
     let rows = rows.chain(node_rows).map(|[name, state, addr]| {
         let version = survey.releases.version(&name);

@@ -2,7 +2,7 @@
 
 use crate::units::{bytes_rough, span};
 use seam_wire::space::{WARN_WITHIN_S, largest_text};
-use seamlog::{NodeInfo, SpaceLevel, Status, TopicBytes};
+use seamlog::{NodeInfo, NodeStatus, SpaceLevel, Status, TopicBytes};
 use serde::Serialize;
 use std::time::Duration;
 
@@ -38,7 +38,9 @@ pub fn disk_warnings<'a>(
         full_in_s: member.disk_full_in_s.filter(is_soon),
         largest_topics: Vec::new(),
     });
-    let nodes = nodes.into_iter().filter(|node| node.state != "dead");
+    let nodes = nodes
+        .into_iter()
+        .filter(|node| node.state != NodeStatus::Dead);
     let nodes = nodes.map(|node| DiskWarning {
         name: node.name.clone(),
         level: node.space.level,

@@ -7,7 +7,9 @@ use super::space::{DiskWarning, disk_warnings};
 use crate::units::count;
 use anyhow::Result;
 use futures::future::{join, join_all, join3};
-use seamlog::{Client, ClientConfig, CopyHealth, HealthState, NodeInfo, Peer, RangeHealth, Status};
+use seamlog::{
+    Client, ClientConfig, CopyHealth, HealthState, NodeInfo, NodeStatus, Peer, RangeHealth, Status,
+};
 use serde::Serialize;
 
 /// How long each process may take to answer.
@@ -56,11 +58,33 @@ pub struct Survey {
 pub struct PeerStatus {
     pub name: String,
     pub addr: String,
-    /// `leader`, `follower`, `lagging`, `learner`, `joining` or `no leader` for a member, `answers`
-    /// for a router, or `no answer`.
-    pub state: &'static str,
+    pub state: PeerState,
     /// Why the query failed; `None` if the process answered.
     pub error: Option<String>,
+}
+
+/// The state of a metad member or a router. Tables and JSON show the same words.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, strum::Display, strum::IntoStaticStr)]
+#[serde(into = "&'static str")]
+#[strum(serialize_all = "lowercase")]
+pub enum PeerState {
+    Leader,
+    /// The member follows a leader, which does not find it lagging.
+    Follower,
+    /// The member votes, but lacks committed commands.
+    Lagging,
+    /// The leader copies the log to the member, which does not vote yet.
+    Learner,
+    /// The member says that it has no vote yet.
+    Joining,
+    /// The member answers, but knows no leader.
+    #[strum(serialize = "no leader")]
+    NoLeader,
+    /// The router accepts connections.
+    Answers,
+    /// The process does not answer this client, or the member does not answer its leader.
+    #[strum(serialize = "no answer")]
+    NoAnswer,
 }
 
 impl Survey {
@@ -114,9 +138,12 @@ impl Survey {
         let mut found = Vec::new();
         for peer in self.metad.iter().chain(&self.routers) {
             let state = match peer.state {
-                "leader" | "follower" | "answers" => continue,
-                "no answer" => HealthState::NeedsOperator,
-                _ => HealthState::Healing,
+                PeerState::Leader | PeerState::Follower | PeerState::Answers => continue,
+                PeerState::NoAnswer => HealthState::NeedsOperator,
+                PeerState::Lagging
+                | PeerState::Learner
+                | PeerState::Joining
+                | PeerState::NoLeader => HealthState::Healing,
             };
             found.push((state, format!("{} ({})", peer.name, peer.state)));
         }
@@ -126,12 +153,12 @@ impl Survey {
             found.push((HealthState::NeedsOperator, text.to_owned()));
         }
         for node in self.nodes.iter().flatten() {
-            if node.disk_failed && node.state != "dead" && !node.leaving {
+            if node.disk_failed && node.state != NodeStatus::Dead && !node.leaving {
                 found.push((
                     HealthState::NeedsOperator,
                     format!("{} (disk failed)", node.name),
                 ));
-            } else if node.state == "silent" {
+            } else if node.state == NodeStatus::Silent {
                 found.push((HealthState::Healing, format!("{} (silent)", node.name)));
             }
         }
@@ -181,10 +208,10 @@ async fn member(config: &ClientConfig, peer: &Peer) -> (PeerStatus, Option<Statu
     let status = async { Client::connect(alone)?.admin().status().await }.await;
     let answer = status.as_ref().ok().cloned();
     let state = status.map(|status| match status.leader.as_str() {
-        _ if status.joining => "joining",
-        "" => "no leader",
-        leader if leader == peer.name => "leader",
-        _ => "follower",
+        _ if status.joining => PeerState::Joining,
+        "" => PeerState::NoLeader,
+        leader if leader == peer.name => PeerState::Leader,
+        _ => PeerState::Follower,
     });
     (peer_status(peer, state), answer)
 }
@@ -193,14 +220,14 @@ async fn router(config: &ClientConfig, peer: &Peer) -> PeerStatus {
     let mut alone = config.clone();
     alone.routers = vec![peer.clone()];
     let reached = async { Client::connect(alone)?.connect_router().await };
-    peer_status(peer, reached.await.map(|()| "answers"))
+    peer_status(peer, reached.await.map(|()| PeerState::Answers))
 }
 
-fn peer_status(peer: &Peer, answer: Result<&'static str, seamlog::Error>) -> PeerStatus {
+fn peer_status(peer: &Peer, answer: Result<PeerState, seamlog::Error>) -> PeerStatus {
     PeerStatus {
         name: peer.name.clone(),
         addr: peer.addr.clone(),
-        state: answer.as_ref().map_or("no answer", |state| state),
+        state: answer.as_ref().map_or(PeerState::NoAnswer, |state| *state),
         error: answer.err().map(|error| error.to_string()),
     }
 }
@@ -209,6 +236,24 @@ fn peer_status(peer: &Peer, answer: Result<&'static str, seamlog::Error>) -> Pee
 mod tests {
     use super::*;
     use HealthState::{Healing, Healthy, NeedsOperator, Unknown};
+    use NodeStatus::{Dead, Live, Silent};
+    use PeerState::{Leader, Learner, NoAnswer};
+
+    #[test]
+    fn peer_states_keep_their_words_in_json() {
+        for (state, word) in [
+            (PeerState::Leader, "leader"),
+            (PeerState::Follower, "follower"),
+            (PeerState::Answers, "answers"),
+            (PeerState::NoAnswer, "no answer"),
+            (PeerState::Joining, "joining"),
+            (PeerState::NoLeader, "no leader"),
+            (PeerState::Learner, "learner"),
+            (PeerState::Lagging, "lagging"),
+        ] {
+            assert_eq!(serde_json::json!(state), word);
+        }
+    }
 
     #[test]
     fn the_worst_of_copies_members_and_nodes_decides() {
@@ -218,14 +263,14 @@ mod tests {
             addr: String::new(),
         };
         for (copies, member, node, disk_failed, expected) in [
-            (Healthy, "leader", "live", false, Healthy),
-            (Healthy, "leader", "dead", false, Healthy),
-            (Healthy, "leader", "silent", false, Healing),
-            (Healthy, "learner", "live", false, Healing),
-            (Healing, "leader", "live", false, Healing),
-            (Healing, "leader", "live", true, NeedsOperator),
-            (Unknown, "leader", "silent", false, Unknown),
-            (Unknown, "no answer", "live", false, NeedsOperator),
+            (Healthy, Leader, Live, false, Healthy),
+            (Healthy, Leader, Dead, false, Healthy),
+            (Healthy, Leader, Silent, false, Healing),
+            (Healthy, Learner, Live, false, Healing),
+            (Healing, Leader, Live, false, Healing),
+            (Healing, Leader, Live, true, NeedsOperator),
+            (Unknown, Leader, Silent, false, Unknown),
+            (Unknown, NoAnswer, Live, false, NeedsOperator),
         ] {
             let survey = Survey {
                 copies: Some(CopyHealth {
@@ -234,7 +279,7 @@ mod tests {
                 }),
                 metad: vec![peer_status(&peer, Ok(member))],
                 nodes: Some(vec![NodeInfo {
-                    state: node.into(),
+                    state: node,
                     disk_failed,
                     ..NodeInfo::default()
                 }]),

@@ -2,7 +2,9 @@
 //! Helpers panic on errors, and polling helpers after 60 seconds; `what` names the awaited event.
 
 use super::{Cluster, eventually, find};
-use seamlog::{Client, Consumer, Producer, RangeInfo, ReadFrom, Record, RollRecord};
+use seamlog::{
+    Client, Consumer, NodeStatus, Producer, RangeInfo, ReadFrom, Record, RollRecord, SegmentStatus,
+};
 use seamlog::{SegmentInfo, TopicConfig};
 
 #[derive(Clone)]
@@ -35,7 +37,7 @@ impl Cluster {
         let admin = self.client().admin();
         let all_live = async || {
             let nodes = admin.list_nodes().await;
-            nodes.is_ok_and(|nodes| nodes.iter().all(|node| node.state == "live"))
+            nodes.is_ok_and(|nodes| nodes.iter().all(|node| node.state == NodeStatus::Live))
         };
         eventually("all nodes to be live", all_live).await;
     }
@@ -113,7 +115,12 @@ impl Topic {
     /// Returns the segments outside the chain that are not reclaimed yet, mostly candidates.
     pub async fn off_chain(&self) -> Vec<SegmentInfo> {
         let mut segments = self.range().await.segments;
-        segments.retain(|segment| !matches!(&*segment.state, "sealed" | "open" | "reclaimed"));
+        segments.retain(|segment| {
+            !matches!(
+                segment.state,
+                SegmentStatus::Sealed | SegmentStatus::Open | SegmentStatus::Reclaimed
+            )
+        });
         segments
     }
 
@@ -125,11 +132,19 @@ impl Topic {
     pub async fn assert_continuous(&self) -> Vec<SegmentInfo> {
         let chain = self.chain().await;
         let head = chain.last().expect("a range has a head");
-        assert_eq!((&*head.state, head.end), ("open", None), "{head:?}");
+        assert_eq!(
+            (&head.state, head.end),
+            (&SegmentStatus::Open, None),
+            "{head:?}"
+        );
         assert_eq!(chain[0].start, Some(seamlog::Offset(0)), "{chain:?}");
         for (segment, next) in chain.iter().zip(&chain[1..]) {
-            let link = (&*segment.state, segment.next, segment.end);
-            assert_eq!(link, ("sealed", Some(next.id), next.start), "{chain:?}");
+            let link = (&segment.state, segment.next, segment.end);
+            assert_eq!(
+                link,
+                (&SegmentStatus::Sealed, Some(next.id), next.start),
+                "{chain:?}"
+            );
         }
         chain
     }
