@@ -7,7 +7,7 @@
 use crate::engine::Engine;
 use crate::status::{bad_request, not_leader, read_failed};
 use metad_core::HistoryMismatch;
-use seam_transport::meta_client::SEEN_KEY;
+use seam_transport::meta_client::HISTORY_POINT_KEY;
 use seam_wire::codec;
 use seam_wire::identity::HistoryPoint;
 use std::time::Duration;
@@ -20,11 +20,11 @@ const LAG_WAIT: Duration = Duration::from_millis(250);
 /// Returns the newest point that the caller has seen, from the call's headers; `None` if it sent
 /// none. Fails as a bad request if the header does not parse.
 pub fn seen_by(engine: &Engine, call: &MetadataMap) -> Result<Option<HistoryPoint>, Status> {
-    let Some(value) = call.get_bin(SEEN_KEY) else {
+    let Some(value) = call.get_bin(HISTORY_POINT_KEY) else {
         return Ok(None);
     };
     let seen = codec::decode(&value.to_bytes().unwrap_or_default()).map(Some);
-    seen.map_err(|why| bad_request(engine, format!("{SEEN_KEY} does not parse: {why}")))
+    seen.map_err(|why| bad_request(engine, format!("{HISTORY_POINT_KEY} does not parse: {why}")))
 }
 
 fn mismatch(engine: &Engine, seen: Option<HistoryPoint>) -> Option<HistoryMismatch> {

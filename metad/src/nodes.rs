@@ -100,6 +100,8 @@ impl Metadata for NodesService {
         Ok(Response::new(RegisterResponse { admission }))
     }
 
+    /// Reserves the calling node for a wipe if the other nodes can do without its data, and answers
+    /// whether it did.
     async fn give_up_journal(
         &self,
         request: Request<GiveUpJournalRequest>,

@@ -168,7 +168,7 @@ impl RouterLimits {
 }
 
 impl Settings for RouterConfig {
-    const EXAMPLE: &'static str = r#"
+    const PLACEHOLDERS: &'static str = r#"
         name = "router-1"
         listen = "0.0.0.0:7000"
         metrics_listen = "10.0.0.1:7200"

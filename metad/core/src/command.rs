@@ -84,7 +84,8 @@ pub struct RollDecision {
     pub bytes: u64,
     /// Unix time on the proposing leader. Only operators read it.
     pub sealed_at_ms: u64,
-    /// The cluster's uptime on the proposing leader. Retention by age counts from here.
+    /// The cluster's uptime at the proposal: the total time for which metad has had a leader.
+    /// Retention by age counts from here.
     pub sealed_uptime_ms: u64,
 }
 

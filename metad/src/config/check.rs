@@ -7,7 +7,7 @@ use seam_transport::config::{Mistakes, Settings};
 use seam_transport::memory_limit::MIN_MEMORY_BYTES;
 
 impl Settings for MetadConfig {
-    const EXAMPLE: &'static str = r#"
+    const PLACEHOLDERS: &'static str = r#"
         name = "metad-1"
         id = 1
         listen = "0.0.0.0:7101"

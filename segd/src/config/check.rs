@@ -7,7 +7,7 @@ use seam_transport::memory_limit::MIN_MEMORY_BYTES;
 use seam_wire::copies::MAX_INVENTORY_COPIES;
 
 impl Settings for SegdConfig {
-    const EXAMPLE: &'static str = r#"
+    const PLACEHOLDERS: &'static str = r#"
         name = "segd-1"
         id = 1
         zone = "rack-1"

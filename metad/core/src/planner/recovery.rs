@@ -82,10 +82,10 @@ impl Planner {
             return Provision::Blocked("too many other recoveries are running".to_owned());
         }
         let inherited = cx.meta.is_inherited(id);
-        if inherited && !segment.loss_accepted() && !self.may_end_inherited(cx, id) {
+        if inherited && !segment.last_records_given_up() && !self.may_end_inherited(cx, id) {
             return Provision::Blocked(format!("the replicas of {id} have not registered yet"));
         }
-        match self.next_appointment(cx, id, segment.loss_accepted() || inherited) {
+        match self.next_appointment(cx, id, segment.last_records_given_up() || inherited) {
             Ok(command) => {
                 self.propose(cx, command);
                 Provision::Proposed

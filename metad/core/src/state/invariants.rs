@@ -192,7 +192,7 @@ impl Meta {
             if let SegmentState::Sealed { end, .. } = segment.state {
                 offset = end;
                 sealed_bytes += segment.bytes;
-                last_filled = if segment.keeps_table() {
+                last_filled = if segment.provides_producer_table() {
                     Some(id)
                 } else {
                     last_filled

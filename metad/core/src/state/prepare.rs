@@ -108,7 +108,7 @@ impl Meta {
         }
         let right = if new.loss_accepted {
             BeginRight::Loss(epoch)
-        } else if segment.loss_accepted() {
+        } else if segment.last_records_given_up() {
             return Err(Refusal::LossAccepted(id));
         } else if !segment.replicas.contains(&agent) {
             return Err(Refusal::NotAReplica { segment: id, agent });

@@ -70,8 +70,9 @@ pub(crate) struct RangeRecord {
     pub start: Offset,
     /// Total size of the sealed segments in the chain.
     pub sealed_bytes: u64,
-    /// The newest segment that [`SegmentRecord::keeps_table`]. Retention never trims it, because a
-    /// new primary may need its producer table. `None` if there is none, or the topic is deleted.
+    /// The newest segment that [`SegmentRecord::provides_producer_table`]. Retention never trims
+    /// it, because a new primary may need that table. `None` if there is none, or the topic is
+    /// deleted.
     pub last_filled: Option<SegmentId>,
     /// The open segment. `None` until the first segment opens, and after the topic is deleted.
     pub head: Option<SegmentId>,
@@ -106,7 +107,8 @@ pub(crate) struct SegmentRecord {
     pub holes: Vec<Range<Offset>>,
     /// The number of replicas that must hold a record before it is acknowledged.
     pub ack_quorum: u8,
-    /// Who may give the segment its start offset.
+    /// The one party that may begin the segment, that is, set its start offset: the primary or the
+    /// recovery agent of the segment before it.
     pub begin_right: BeginRight,
     /// The index in [`TopicRecord::configs`] of the settings that the segment was prepared with.
     pub config_index: u32,
@@ -118,7 +120,8 @@ pub(crate) struct SegmentRecord {
     pub bytes: u64,
     /// Unix time on the leader that recorded the seal. 0 until the segment is sealed.
     pub sealed_at_ms: u64,
-    /// The cluster's uptime at the seal. 0 until the segment is sealed.
+    /// The cluster's uptime at the seal: the total time for which metad had had a leader. Retention
+    /// counts in it, so that a wrong clock deletes nothing early. 0 until the segment is sealed.
     pub sealed_uptime_ms: u64,
     /// The incarnation of the primary that opened the segment; no other may write it. `None` until
     /// the segment is ready.
@@ -145,8 +148,9 @@ pub(crate) struct SegmentRecord {
     pub unconfirmed: Vec<NodeId>,
     /// How long the segment took to open. `CommitRoll` copies this into the roll's record.
     pub opening: OpeningStats,
-    /// How long the segment's commits waited for the old segment's end to be decided. Set only if
-    /// the report arrived while the history had no record of the roll into this segment.
+    /// How long commits waited at the gate: the rule that a new segment commits nothing until the
+    /// old segment's end is decided. Set only if the report arrived while the history had no record
+    /// of the roll into this segment.
     pub gate: GateStats,
 }
 
@@ -158,7 +162,7 @@ impl SegmentRecord {
 
     /// Returns whether a successor can rely on this sealed segment for the producer table: it has
     /// records, or its primary sealed it for that purpose. A recovered one may never have begun.
-    pub fn keeps_table(&self) -> bool {
+    pub fn provides_producer_table(&self) -> bool {
         self.has_sealed_records()
             || (self.roll_reason == Some(RollReason::Retention) && self.recovery.is_none())
     }
@@ -189,8 +193,9 @@ impl SegmentRecord {
         self.recovery.as_ref().map_or(Epoch::PRIMARY, |r| r.epoch)
     }
 
-    /// Returns whether an operator has accepted the loss of the segment's last records.
-    pub fn loss_accepted(&self) -> bool {
+    /// Returns whether the segment's recovery may end it without a recovery quorum, and so lose its
+    /// last records. Records that were given up after the seal are in `holes` instead.
+    pub fn last_records_given_up(&self) -> bool {
         self.recovery.as_ref().is_some_and(|r| r.loss_accepted)
     }
 

@@ -113,11 +113,11 @@ impl Meta {
         segment.bytes = roll.bytes;
         segment.sealed_at_ms = roll.sealed_at_ms;
         segment.sealed_uptime_ms = roll.sealed_uptime_ms;
-        let keeps_table = segment.keeps_table();
+        let provides_producer_table = segment.provides_producer_table();
         self.uptime_ms = self.uptime_ms.max(roll.sealed_uptime_ms);
         let range = self.range_mut(self.record(id).range);
         range.sealed_bytes = range.sealed_bytes.saturating_add(roll.bytes);
-        if keeps_table {
+        if provides_producer_table {
             range.last_filled = Some(id);
         }
         self.holdings.add(&self.segments[&id]);

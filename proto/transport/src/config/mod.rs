@@ -32,7 +32,7 @@ pub enum ConfigError {
 pub trait Settings: DeserializeOwned {
     /// A file with every required key, also those of optional tables. Its values stand in for
     /// missing and malformed ones, so that the check can go on.
-    const EXAMPLE: &'static str;
+    const PLACEHOLDERS: &'static str;
 
     /// Adds all that is wrong with the values. It may read files, but changes nothing, so it works
     /// beside a running service.

@@ -1,7 +1,7 @@
 //! Finds all bad lines, unknown keys, wrong types and missing keys of a settings file.
 //!
 //! serde stops at its first error. So this module puts one key at a time into the service's
-//! example, which is known to be good, and asks serde about that.
+//! placeholders, which are known to be good, and asks serde about that.
 
 use super::{Mistakes, Settings, position};
 use toml::{Table, Value};
@@ -11,16 +11,16 @@ const MAX_BAD_LINES: usize = 20;
 /// The start of serde's complaint about a key, which goes on to list the known ones.
 const UNKNOWN_KEY: &str = "unknown field";
 
-/// Returns serde's complaint, if any, about the example with this table in place of one of its own.
+/// Returns serde's complaint, if any, about the placeholders with this table put into them.
 type Trial<'a> = &'a dyn Fn(Table) -> Option<String>;
 
-/// Parses the file, with defaults or the example's values in place of the mistakes. Returns `None`
+/// Parses the file, with defaults or placeholders in place of the mistakes. Returns `None`
 /// if the file is too broken for that.
 pub(super) fn parse<T: Settings>(mistakes: &mut Mistakes) -> Option<T> {
     let mut given = parse_lines(mistakes)?;
-    let example = T::EXAMPLE.parse().expect("the example is TOML");
+    let placeholders = T::PLACEHOLDERS.parse().expect("the placeholders are TOML");
     let trial = |table: Table| Some(table.try_into::<T>().err()?.message().to_owned());
-    mend(&mut given, &example, "", &trial, mistakes);
+    mend(&mut given, &placeholders, "", &trial, mistakes);
     let settings = given.try_into::<T>();
     settings.map_err(|why| mistakes.add("", why.message())).ok()
 }
@@ -48,11 +48,17 @@ fn parse_lines(mistakes: &mut Mistakes) -> Option<Table> {
 }
 
 /// Reports and replaces what is wrong in the table `given`, whose keys have the prefix `at`.
-fn mend(given: &mut Table, example: &Table, at: &str, trial: Trial<'_>, mistakes: &mut Mistakes) {
+fn mend(
+    given: &mut Table,
+    placeholders: &Table,
+    at: &str,
+    trial: Trial<'_>,
+    mistakes: &mut Mistakes,
+) {
     for (key, mut value) in std::mem::take(given) {
-        let (path, model) = (format!("{at}{key}"), example.get(&key));
+        let (path, model) = (format!("{at}{key}"), placeholders.get(&key));
         let with = |value: Value| {
-            let mut table = example.clone();
+            let mut table = placeholders.clone();
             table.insert(key.clone(), value);
             trial(table)
         };
@@ -82,8 +88,8 @@ fn mend(given: &mut Table, example: &Table, at: &str, trial: Trial<'_>, mistakes
         };
         given.extend(kept.map(|value| (key, value)));
     }
-    for (key, model) in example {
-        let mut without = example.clone();
+    for (key, model) in placeholders {
+        let mut without = placeholders.clone();
         without.remove(key);
         if !given.contains_key(key) && trial(without).is_some() {
             let path = format!("{at}{key}");

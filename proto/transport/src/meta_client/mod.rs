@@ -19,7 +19,7 @@ pub use config::{MetaClientConfig, MetaMember};
 pub use error::{MetaError, RETRY_KEY};
 pub use level::WRONG_RELEASE_KEY;
 pub use members::{LEADER_KEY, MEMBERS_KEY};
-pub use seen::SEEN_KEY;
+pub use seen::HISTORY_POINT_KEY;
 pub use session::MetaSession;
 pub use watch::MetaWatch;
 
@@ -112,7 +112,8 @@ impl MetaClient {
         })
     }
 
-    /// Asks the leader whether the other nodes can do without the damaged journal of `node`.
+    /// Asks the leader whether the other nodes can do without the damaged journal of `node`. A yes
+    /// also reserves `node` for a wipe, so that checks of other nodes count it as absent.
     pub async fn give_up_journal(
         &self,
         node: NodeId,

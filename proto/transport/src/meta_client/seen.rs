@@ -10,8 +10,8 @@ use tokio::sync::watch;
 use tonic::Request;
 use tonic::metadata::MetadataValue;
 
-/// The gRPC metadata key under which a caller names its [`HistoryPoint`].
-pub const SEEN_KEY: &str = "seam-seen-bin";
+/// The gRPC metadata key under which a caller names the newest [`HistoryPoint`] that it has seen.
+pub const HISTORY_POINT_KEY: &str = "seam-seen-bin";
 
 #[derive(Default)]
 pub(super) struct Seen {
@@ -41,7 +41,7 @@ impl Seen {
     pub fn attach<T>(&self, mut request: Request<T>) -> Request<T> {
         if let Some(point) = *self.point.borrow() {
             let value = MetadataValue::from_bytes(&codec::encode(&point));
-            request.metadata_mut().insert_bin(SEEN_KEY, value);
+            request.metadata_mut().insert_bin(HISTORY_POINT_KEY, value);
         }
         request
     }

@@ -138,7 +138,7 @@ impl Survey<'_> {
             .filter(|spare| spare.standing.is_present())
         {
             // After an accepted loss, any other copy may have records that the holders lack.
-            let has_loss = !self.segment.holes.is_empty() || self.segment.loss_accepted();
+            let has_loss = !self.segment.holes.is_empty() || self.segment.last_records_given_up();
             if spare.condition == Confirmed || !has_loss {
                 let since = self.planner.copies.spares[&(self.id, spare.node)];
                 let at = since.after_ms(self.planner.timing.repair.spare_ms);

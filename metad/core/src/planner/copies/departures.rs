@@ -56,7 +56,7 @@ impl Planner {
     }
 
     /// Returns the answer for the operator whose `departure` was committed: a yes for `Reserve`,
-    /// and `Drained` for all others.
+    /// and `Recorded` for all others.
     pub(in crate::planner) fn departure_answer(
         &self,
         cx: Context<'_>,
