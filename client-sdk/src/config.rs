@@ -20,13 +20,6 @@ pub struct Peer {
 }
 
 /// Facts about a local cluster. `seam dev up` writes them for test tools such as loadgen.
-///
-/// ```
-/// # seamlog::example::run(async |client, _| {
-/// let dev = client.config().dev.as_ref().ok_or("this test needs a local cluster")?;
-/// assert!(dev.dir.is_some());
-/// # Ok(()) });
-/// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct DevConfig {

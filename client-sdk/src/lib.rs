@@ -6,7 +6,7 @@
 //! cause and say whether a write may have taken effect.
 //!
 //! In the examples, `client` is a [`Client`], and `topic` names a topic whose only range holds the
-//! values `a`, `b` and `c`.
+//! values `a`, `b` and `c`. The crate's folder `examples` has three whole programs.
 //!
 //! The crate `client-core` makes the decisions; this crate does the I/O.
 

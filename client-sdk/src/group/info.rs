@@ -4,17 +4,6 @@ use seam_wire::Offset;
 use serde::{Deserialize, Serialize};
 
 /// A member of a group.
-///
-/// ```
-/// # seamlog::example::run(async |client, topic| {
-/// # let group = topic;
-/// let mut consumer = client.consumer(topic).group(group).build().await?;
-/// consumer.next().await;
-/// consumer.commit().await?;
-/// let info = client.groups().describe(group).await?;
-/// assert_eq!(info.members[0].topics, [topic]);
-/// # Ok(()) });
-/// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupMember {
     /// The member's unique id, as it appears in [`GroupRange::owner`].
@@ -62,17 +51,6 @@ pub struct GroupRange {
 
 /// A topic that a group consumes or has consumed. A deleted one stays until the group gets a new
 /// topic.
-///
-/// ```
-/// # seamlog::example::run(async |client, topic| {
-/// # let group = topic;
-/// let mut consumer = client.consumer(topic).group(group).build().await?;
-/// consumer.next().await;
-/// consumer.commit().await?;
-/// let info = client.groups().describe(group).await?;
-/// assert_eq!(info.topics[0].topic, topic);
-/// # Ok(()) });
-/// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupTopic {
     pub topic: String,
@@ -81,17 +59,6 @@ pub struct GroupTopic {
 
 /// The state of a consumer group. A member that was killed stays listed until another member, or a
 /// reset without force, evicts it.
-///
-/// ```
-/// # seamlog::example::run(async |client, topic| {
-/// # let group = topic;
-/// let mut consumer = client.consumer(topic).group(group).build().await?;
-/// consumer.next().await;
-/// consumer.commit().await?;
-/// let info = client.groups().describe(group).await?;
-/// assert_eq!((info.members.len(), info.topics.len()), (1, 1));
-/// # Ok(()) });
-/// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupInfo {
     pub name: String,

@@ -1,0 +1,34 @@
+//! Prints all records of a topic from the start, and stops at its end. Run the example `produce`
+//! first, and then:
+//!
+//! ```sh
+//! cargo run --example consume
+//! ```
+//!
+//! It reads the client file that `SEAM_CONFIG` names, or else `.seam/client.toml`.
+
+use seamlog::{Client, ClientConfig, ReadFrom};
+
+const TOPIC: &str = "example-orders";
+
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let file = std::env::var_os("SEAM_CONFIG").unwrap_or_else(|| ".seam/client.toml".into());
+    let client = Client::connect(ClientConfig::load(file)?)?;
+
+    // Without `follow(false)`, the consumer would wait for new records at the end.
+    let builder = client.consumer(TOPIC).from(ReadFrom::Earliest);
+    let mut consumer = builder.follow(false).build().await?;
+    while let Some(next) = consumer.next().await {
+        match next {
+            Ok(record) => {
+                let value = String::from_utf8_lossy(record.value.as_deref().unwrap_or_default());
+                println!("range {}, offset {}: {value}", record.range, record.offset);
+            }
+            // The consumer goes on after such an error, for example past deleted records.
+            Err(error) if error.is_passing() => eprintln!("{error}"),
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(())
+}

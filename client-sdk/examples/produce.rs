@@ -1,0 +1,41 @@
+//! Writes ten orders to a topic, which it creates if needed, and prints where each one landed.
+//! Start a cluster with `seam dev up`, and then run:
+//!
+//! ```sh
+//! cargo run --example produce
+//! ```
+//!
+//! It reads the client file that `SEAM_CONFIG` names, or else `.seam/client.toml`.
+
+use seamlog::{Ack, Client, ClientConfig, Record, TopicConfig};
+
+const TOPIC: &str = "example-orders";
+
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let file = std::env::var_os("SEAM_CONFIG").unwrap_or_else(|| ".seam/client.toml".into());
+    let client = Client::connect(ClientConfig::load(file)?)?;
+    let config = TopicConfig {
+        ranges: 2,
+        ..TopicConfig::default()
+    };
+    client
+        .admin()
+        .create_topic_if_missing(TOPIC, config)
+        .await?;
+    let producer = client.producer(TOPIC).build().await?;
+
+    // `send` waits only for room in the buffer, so the records can share batches.
+    let mut pending = Vec::new();
+    for order in 1..=10 {
+        // Records with the same key go to the same range, and stay in order there.
+        let record = Record::new(format!("order {order}")).key(format!("customer-{}", order % 4));
+        pending.push((order, producer.send(record).await?));
+    }
+    for (order, ack) in pending {
+        let Ack { range, offset } = ack.await?;
+        println!("order {order} is in range {range} at offset {offset}");
+    }
+    producer.close().await?;
+    Ok(())
+}
