@@ -190,7 +190,7 @@ impl Admin for AdminService {
                 let ranges = find_topic(&guard, &name)?.ranges.into_iter();
                 let rolls = ranges.flat_map(|range| guard.meta().history(range, last as usize));
                 let trace = |segment| guard.meta().segment(segment)?.trace;
-                let rolls = rolls.map(|roll| (roll, trace(roll.segment)));
+                let rolls = rolls.map(|roll| (*roll, trace(roll.segment)));
                 answer_to::<request::RollHistory>(&Vec::from_iter(rolls))
             }
         });
