@@ -73,6 +73,7 @@ pub use record::{Ack, ConsumedRecord};
 pub use seam_transport::TlsPaths;
 pub use seam_transport::quic::QuicConfig;
 /// Sets up logs and traces from environment variables, for programs without a tracer provider.
+/// The export of traces needs the feature `otlp`.
 ///
 /// ```
 /// # seamlog::example::run(async |_, _| {

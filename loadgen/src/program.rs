@@ -56,7 +56,7 @@ fn run(cli: Cli) -> Result<u8> {
     activity::enable();
     let runtime = match cli {
         // On two cores, further threads would take processor time from the cluster under test.
-        Cli::Bench(_) => seam_transport::service::runtime(0),
+        Cli::Bench(_) => seam_service::runtime(0),
         // The other commands make calls that block.
         _ => tokio::runtime::Runtime::new(),
     };

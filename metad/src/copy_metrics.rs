@@ -3,11 +3,11 @@
 use crate::engine::Engine;
 use crate::metrics::set;
 use crate::views::cluster_health;
-use seam_transport::metrics::Registry;
+use seam_service::metrics::Registry;
 use seam_wire::health::{ClusterHealth, HealthState};
 use std::sync::Arc;
 
-seam_transport::metric_struct! {
+seam_service::metric_struct! {
     /// The gauges without labels.
     pub struct CopyMetrics {
         /// 1 on the leader while every segment has all the copies that its topic asks for

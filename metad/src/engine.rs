@@ -15,8 +15,8 @@ use metad_core::{
 use metad_log::{MetaLog, ProposeError, RestoreError, StateMachine};
 use parking_lot::{Mutex, MutexGuard};
 use seam_grpc::Release;
+use seam_service::metrics::Registry;
 use seam_transport::clock::{Clock, unix_ms};
-use seam_transport::metrics::Registry;
 use seam_transport::runner::Runner;
 use seam_wire::Tick;
 use std::collections::BTreeMap;

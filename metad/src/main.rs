@@ -1,6 +1,11 @@
 //! The `metad` program: one member of the metadata service.
 
+use seam_service::alloc::{Allocator, return_free_memory};
+
+#[global_allocator]
+static ALLOCATOR: Allocator = Allocator;
+
 fn main() -> std::process::ExitCode {
-    seam_alloc::return_free_memory();
+    return_free_memory();
     metad::main()
 }

@@ -2,11 +2,11 @@
 
 use crate::engine::Engine;
 use crate::log::Log;
-use seam_transport::metrics::{Gauge, Registry};
+use seam_service::metrics::{Gauge, Registry};
 use seam_wire::meta::NodeState::{Dead, Draining, Live};
 use std::sync::Arc;
 
-seam_transport::metric_struct! {
+seam_service::metric_struct! {
     /// The member's metrics without labels.
     pub struct MetadMetrics {
         /// Commands that this member proposed

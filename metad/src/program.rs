@@ -34,7 +34,7 @@ pub fn main() -> ExitCode {
 }
 
 fn run(args: Args) -> anyhow::Result<()> {
-    let config: MetadConfig = seam_transport::config::load_settings(&args.config)?;
+    let config: MetadConfig = seam_service::settings::load_settings(&args.config)?;
     if args.check_config {
         println!("{} has no mistakes", args.config.display());
         return Ok(());
@@ -44,11 +44,8 @@ fn run(args: Args) -> anyhow::Result<()> {
             seam_transport::install_default();
             return crate::found_again::run(&config, args.from_node).await;
         }
-        let (telemetry, stop) = seam_transport::service::init(
-            "metad",
-            &config.name,
-            seam_transport::service::STOP_LIMIT,
-        )?;
+        let (telemetry, stop) =
+            seam_service::init("metad", &config.name, seam_service::STOP_LIMIT)?;
         let outcome = Metad::start(config).await?.run_until(stop).await;
         telemetry.shutdown().await;
         Ok(outcome?)

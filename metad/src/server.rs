@@ -14,9 +14,9 @@ use seam_grpc::Release;
 use seam_grpc::admin_server::AdminServer;
 use seam_grpc::backups_server::BackupsServer;
 use seam_grpc::metadata_server::MetadataServer;
+use seam_service::memory_limit::MemoryLimit;
+use seam_service::metrics::{MetricsServer, Registry, serve_metrics};
 use seam_transport::grpc::{GrpcError, GrpcServer, MAX_MESSAGE_BYTES};
-use seam_transport::memory_limit::MemoryLimit;
-use seam_transport::metrics::{MetricsServer, Registry, serve_metrics};
 use seam_transport::{CertWatch, TlsError, TlsMaterial};
 use seam_wire::members::MemberAddr;
 use std::io;
@@ -134,8 +134,8 @@ impl Metad {
         ));
 
         metrics::register(&registry, engine.clone(), log);
-        failures.show(&registry);
-        CertWatch::start(&tls, &config.tls).show(&registry);
+        registry.show_handshakes(failures);
+        registry.show_certificates(CertWatch::start(&tls, &config.tls));
         let metrics = match config.metrics_listen {
             Some(listen) => {
                 let (engine, name) = (engine.clone(), config.name.clone());

@@ -128,7 +128,7 @@ mod tests {
     use super::*;
     use crate::hub::Hub;
     use futures::StreamExt;
-    use seam_transport::metrics::Registry;
+    use seam_service::metrics::Registry;
     use seam_wire::meta::MetaUpdate;
 
     #[test]

@@ -1,10 +1,10 @@
 //! The settings in `router.toml`, with their defaults and bounds.
 
 use router_core::{ForwarderSettings, RelaySettings};
+use seam_service::memory_limit::MIN_MEMORY_BYTES;
+use seam_service::settings::{Mistakes, Settings};
 use seam_transport::Role;
-use seam_transport::config::{Mistakes, Settings};
 use seam_transport::grpc::GrpcConfig;
-use seam_transport::memory_limit::MIN_MEMORY_BYTES;
 use seam_transport::meta_client::MetaMember;
 use seam_transport::quic::QuicConfig;
 use seam_transport::tls::TlsPaths;

@@ -1,6 +1,11 @@
 //! The `router` program. Its code is in the library, so that it is compiled only once.
 
+use seam_service::alloc::{Allocator, return_free_memory};
+
+#[global_allocator]
+static ALLOCATOR: Allocator = Allocator;
+
 fn main() -> anyhow::Result<()> {
-    seam_alloc::return_free_memory();
+    return_free_memory();
     router::main()
 }

@@ -25,17 +25,16 @@ struct Args {
 /// Parses the command line and runs a router until SIGTERM or SIGINT.
 pub fn main() -> anyhow::Result<()> {
     let args = Args::parse();
-    let config: RouterConfig = seam_transport::config::load_settings(&args.config)?;
+    let config: RouterConfig = seam_service::settings::load_settings(&args.config)?;
     if args.check_config {
         println!("{} has no mistakes", args.config.display());
         return Ok(());
     }
-    seam_transport::service::runtime(config.limits.threads)?.block_on(serve(config))
+    seam_service::runtime(config.limits.threads)?.block_on(serve(config))
 }
 
 async fn serve(config: RouterConfig) -> anyhow::Result<()> {
-    let (telemetry, stop) =
-        seam_transport::service::init("router", &config.name, seam_transport::service::STOP_LIMIT)?;
+    let (telemetry, stop) = seam_service::init("router", &config.name, seam_service::STOP_LIMIT)?;
     let failure = format!("{} cannot start", config.name);
     let server = Server::start(config).await.context(failure)?;
     let start_again = tokio::select! {
@@ -47,7 +46,7 @@ async fn serve(config: RouterConfig) -> anyhow::Result<()> {
     tokio::time::sleep(CLOSE_GRACE).await;
     telemetry.shutdown().await;
     if start_again? {
-        return Err(seam_transport::service::start_again());
+        return Err(seam_service::start_again());
     }
     Ok(())
 }

@@ -7,10 +7,10 @@ use crate::nodes::NodeConnections;
 use crate::range::RangeStatus;
 use crate::router::Router;
 use crate::topic_metrics::TopicLabels;
+use seam_service::memory_limit::MemoryLimit;
+use seam_service::metrics::{MetricsServer, Registry, serve_metrics};
 use seam_transport::clock::Clock;
-use seam_transport::memory_limit::MemoryLimit;
 use seam_transport::meta_client::MetaClient;
-use seam_transport::metrics::{MetricsServer, Registry, serve_metrics};
 use seam_transport::quic::{self, Acceptor};
 use seam_transport::tls::{CertWatch, TlsMaterial};
 use seam_wire::meta::MetaUpdate;
@@ -99,8 +99,8 @@ impl Server {
             streams: Default::default(),
         });
         let acceptor = Acceptor::new(endpoint.clone(), quic.handshake_timeout());
-        acceptor.failures().show(&registry);
-        CertWatch::start(&tls, &config.tls).show(&registry);
+        registry.show_handshakes(acceptor.failures());
+        registry.show_certificates(CertWatch::start(&tls, &config.tls));
         // The router owns the registry, so the registry must not own the router.
         let weak = Arc::downgrade(&router);
         registry.on_scrape(move || weak.upgrade().iter().for_each(refresh_gauges));

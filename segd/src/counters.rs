@@ -2,7 +2,7 @@
 
 use segd_core::io;
 
-seam_transport::metric_struct! {
+seam_service::metric_struct! {
     /// One field for each metric, named like the metric.
     pub struct NodeMetrics {
         /// Batches received on append streams

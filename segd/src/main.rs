@@ -1,6 +1,11 @@
 //! The `segd` program.
 
+use seam_service::alloc::{Allocator, return_free_memory};
+
+#[global_allocator]
+static ALLOCATOR: Allocator = Allocator;
+
 fn main() -> anyhow::Result<()> {
-    seam_alloc::return_free_memory();
+    return_free_memory();
     segd::program::main()
 }

@@ -6,8 +6,8 @@
 
 use anyhow::{Result, ensure};
 use seam_journal::{Disk, DiskFile, whole};
+use seam_service::metrics::{Counter, Registry};
 use seam_transport::meta_client::{BackupParts, MetaClient};
-use seam_transport::metrics::{Counter, Registry};
 use seam_transport::quic::{RecvStream, SendStream};
 use seam_transport::stream::{FrameReader, FrameWriter};
 use seam_wire::backup::{self, BackupMessage, HEAD_BYTES, MAX_BYTES, PART_BYTES};

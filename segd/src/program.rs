@@ -3,7 +3,7 @@
 use crate::{Exit, SegdConfig, Server};
 use anyhow::Context;
 use clap::Parser;
-use seam_transport::config::load_settings;
+use seam_service::settings::load_settings;
 use std::path::PathBuf;
 
 /// A Seamlog storage node. It stores replicas of segments, and serves appends and reads over QUIC.
@@ -36,12 +36,12 @@ pub fn main() -> anyhow::Result<()> {
         return Ok(());
     }
     config.without_journal |= args.without_journal;
-    seam_transport::service::runtime(config.limits.threads)?.block_on(serve(config))
+    seam_service::runtime(config.limits.threads)?.block_on(serve(config))
 }
 
 async fn serve(config: SegdConfig) -> anyhow::Result<()> {
     let stop_limit = std::time::Duration::from_millis(config.limits.stop_ms);
-    let (telemetry, stop) = seam_transport::service::init("segd", &config.name, stop_limit)?;
+    let (telemetry, stop) = seam_service::init("segd", &config.name, stop_limit)?;
     let name = config.name.clone();
     let started = Server::start(config).await;
     let mut server = started.with_context(|| format!("{name} cannot start"))?;
@@ -60,7 +60,7 @@ async fn serve(config: SegdConfig) -> anyhow::Result<()> {
     telemetry.shutdown().await;
     match exit {
         Some(Exit::Refused(why)) => anyhow::bail!("metad refuses {name}: {why}"),
-        Some(Exit::Restart(_)) => Err(seam_transport::service::start_again()),
+        Some(Exit::Restart(_)) => Err(seam_service::start_again()),
         None => Ok(()),
     }
 }

@@ -17,10 +17,10 @@ use crate::status;
 use crate::store::Store;
 use crate::traces::NodeTraces;
 use anyhow::Context;
+use seam_service::memory_limit::MemoryLimit;
+use seam_service::metrics::{MetricsServer, Registry, serve_health};
 use seam_transport::clock::Clock;
-use seam_transport::memory_limit::MemoryLimit;
 use seam_transport::meta_client::MetaClient;
-use seam_transport::metrics::{MetricsServer, Registry, serve_health};
 use seam_transport::quic::{self, Acceptor};
 use seam_transport::runner::Runner;
 use seam_transport::tls::{CertWatch, TlsMaterial};
@@ -83,7 +83,7 @@ impl Server {
         }
         let endpoint = quic::endpoint(config.listen, &tls, &config.quic)?;
         let registry = Registry::new("segd");
-        CertWatch::start(&tls, &config.tls).show(&registry);
+        registry.show_certificates(CertWatch::start(&tls, &config.tls));
         let counters = Arc::new(NodeMetrics::new(&registry));
         status::register(&registry, &store);
         let health = Arc::new(NodeHealth::default());
@@ -170,7 +170,7 @@ impl Server {
             next_stream: Arc::new(AtomicU64::new(1)),
         };
         let acceptor = Acceptor::new(endpoint.clone(), handshake_timeout);
-        acceptor.failures().show(&registry);
+        registry.show_handshakes(acceptor.failures());
         store.begin().context("cannot clear the clean-stop mark")?;
         let node_loop = tokio::spawn(node_loop.run(stop.clone()));
         let (refuse, refusal) = oneshot::channel();

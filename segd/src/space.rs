@@ -5,8 +5,8 @@ use crate::health::NodeHealth;
 use crate::node_loop::Inbox;
 use crate::store::Store;
 use seam_grpc::FullDisk;
+use seam_service::metrics::Registry;
 use seam_transport::clock::Clock;
-use seam_transport::metrics::Registry;
 use seam_wire::NodeId;
 use seam_wire::space::{SpaceGauge, SpaceLevel, SpaceReport};
 use segd_core::io::{DiskRoom, Input};
@@ -20,7 +20,7 @@ const LIST_HEARTBEATS: u32 = 25;
 /// How often the node counts its topics' bytes while its disk needs attention.
 const COUNT_EVERY: Duration = Duration::from_secs(5);
 
-seam_transport::metric_struct! {
+seam_service::metric_struct! {
     struct SpaceMetrics {
         /// Free space on the disk of the segment files
         disk_free_bytes: Gauge,

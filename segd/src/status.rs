@@ -3,12 +3,12 @@
 
 use crate::health::NodeHealth;
 use crate::store::Store;
-use seam_transport::metrics::Registry;
+use seam_service::metrics::Registry;
 use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;
 
-seam_transport::metric_struct! {
+seam_service::metric_struct! {
     struct DiskMetrics {
         /// Durations of the journal's syncs, rounded up by at most a quarter
         journal_sync_seconds: Histogram,

@@ -7,8 +7,7 @@
 //! | [`accumulate`] | which records share a batch, and when the batch is sent |
 //! | [`producer`] | sequences, retries, order and outcome of the batches of one range |
 //! | [`tail`] | which records a reader gets, and where it resumes after a failure |
-//! | [`group`] | who is a member of a consumer group, who owns which range, what is committed |
-//! | [`seek`] | which batches to read to find a timestamp |
+//! | [`group`] | when a member of a consumer group joins, commits, hands over and leaves |
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
@@ -18,7 +17,6 @@ pub mod group;
 pub mod partition;
 pub mod producer;
 mod record;
-pub mod seek;
 pub mod tail;
 
 pub use error::SendError;

@@ -301,7 +301,7 @@ impl Process {
 /// would leave a process that nobody can find.
 pub fn daemonize(pid_file: &Path, command: &[OsString]) -> Result<()> {
     rustix::process::setsid().context("cannot leave the terminal's session")?;
-    seam_transport::descriptors::raise_limit();
+    seam_service::descriptors::raise_limit();
     let identity =
         UniqueProcess::of(std::process::id()).context("cannot read /proc: is it mounted?")?;
     files::write_atomically(pid_file, &identity.encode())?;

@@ -8,7 +8,7 @@ use crate::clock::micros;
 use crate::consumer::{ConsumerBuilder, ReadFrom, TopicReader};
 use crate::error::{Error, require, require_in};
 use client_core::group::member::MemberSettings;
-use client_core::group::state::MAX_LABEL_BYTES;
+use seam_group::state::MAX_LABEL_BYTES;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;

@@ -3,10 +3,10 @@
 use crate::error::{ConsumeError, Error, GroupAdminError, require};
 use crate::query::{self, FoundTopic};
 use crate::{Client, ConsumedRecord, Consumer, Offsets, Producer, ReadFrom, Record};
-use client_core::group::entry::{GroupEntry, Subscription};
-use client_core::group::replay::{Folded, LogRecord, Replay};
-use client_core::group::state::Group;
-use client_core::group::topic_of;
+use seam_group::entry::{GroupEntry, Subscription};
+use seam_group::replay::{Folded, LogRecord, Replay};
+use seam_group::state::Group;
+use seam_group::topic_of;
 use seam_wire::topic::validate_name;
 use seam_wire::{ErrorCode, Offset, WireError};
 use std::time::Duration;

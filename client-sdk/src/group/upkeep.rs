@@ -4,7 +4,7 @@
 use super::log::{self, GroupLog};
 use crate::query::ATTEMPT_TIMEOUT;
 use crate::{AlterTopic, Client, Error, GroupAdminError, TopicConfig};
-use client_core::group::entry::GroupEntry;
+use seam_group::entry::GroupEntry;
 use seam_wire::ErrorCode;
 use std::collections::BTreeSet;
 use tokio::time::timeout;

@@ -170,7 +170,7 @@ async fn writers(
         let (lab, archive, producer) = (lab.clone(), archive.clone(), args.cluster.producer);
         // The reader has its own thread and connection, as another program would.
         let reader = tokio::task::spawn_blocking(move || {
-            seam_transport::service::runtime(1)?.block_on(async {
+            seam_service::runtime(1)?.block_on(async {
                 let client = seamlog::Client::connect(lab.client_config()?)?;
                 let target = ClusterTarget::new(client, producer);
                 let mut stopped = std::pin::pin!(stopped);

@@ -2,9 +2,9 @@
 
 use super::{EtcdConfig, MetadConfig, TimingConfig};
 use crate::StartError;
+use seam_service::memory_limit::MIN_MEMORY_BYTES;
+use seam_service::settings::{Mistakes, Settings};
 use seam_transport::Role;
-use seam_transport::config::{Mistakes, Settings};
-use seam_transport::memory_limit::MIN_MEMORY_BYTES;
 
 impl Settings for MetadConfig {
     const PLACEHOLDERS: &'static str = r#"

@@ -1,12 +1,10 @@
 //! Counts failed TLS handshakes, and logs one per peer address and minute. A broken peer that dials
 //! in a loop is thus visible but cannot fill the log.
 
-use crate::metrics::Registry;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::fmt::Display;
 use std::net::IpAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
@@ -26,14 +24,6 @@ impl HandshakeFailures {
     /// Returns the number of failures since the listener started.
     pub fn count(&self) -> u64 {
         self.count.load(Ordering::Relaxed)
-    }
-
-    /// Exports the count as the metric `handshake_failures_total`. Call it once per registry.
-    pub fn show(self: Arc<Self>, registry: &Registry) {
-        let shown = registry.counter("handshake_failures", "Incoming TLS handshakes that failed");
-        registry.on_scrape(move || {
-            shown.inc_by(self.count().saturating_sub(shown.get()));
-        });
     }
 
     /// Counts a failure, and logs it unless `peer` was logged within the last minute. `listener`

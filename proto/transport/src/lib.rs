@@ -9,29 +9,28 @@
 //! | `net` | real or simulated sockets |
 //! | `memory` | QUIC and TLS replaced by queues, for the simulator |
 //! | `runner`, `clock` | the loop around a pure core, and its time |
-//! | `service`, `config`, `descriptors` | the start of a service |
-//! | `memory_limit` | whether a service takes more memory than it may |
-//! | `metrics`, `telemetry` | `/metrics` and `/status`, logs and traces |
+//! | `config` | reads a TOML file |
+//! | `telemetry` | logs and traces |
+//!
+//! The SDK depends on this crate. What only a server needs is therefore in `seam-service`, or
+//! behind one of the features `grpc-server`, `otlp` and `pki`.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod clock;
 pub mod config;
 pub mod crypto;
-pub mod descriptors;
 pub mod grpc;
 pub mod handshake;
 pub mod identity;
 #[cfg(feature = "in-memory")]
 pub mod memory;
-pub mod memory_limit;
 pub mod meta_client;
-pub mod metrics;
 pub mod net;
+#[cfg(feature = "pki")]
 pub mod pki;
 pub mod quic;
 pub mod runner;
-pub mod service;
 pub mod stream;
 pub mod telemetry;
 #[cfg_attr(feature = "in-memory", path = "memory/tls.rs")]

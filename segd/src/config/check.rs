@@ -1,9 +1,9 @@
 //! The rules that a node's settings must keep.
 
 use super::{SegdConfig, SegdLimits};
+use seam_service::memory_limit::MIN_MEMORY_BYTES;
+use seam_service::settings::{Mistakes, Settings};
 use seam_transport::Role;
-use seam_transport::config::{Mistakes, Settings};
-use seam_transport::memory_limit::MIN_MEMORY_BYTES;
 use seam_wire::copies::MAX_INVENTORY_COPIES;
 
 impl Settings for SegdConfig {

@@ -8,7 +8,7 @@ use super::Store;
 use super::log::{Batches, LogState, SegmentLog};
 use crate::config::SegdLimits;
 use parking_lot::Mutex;
-use seam_transport::memory_limit::MemoryLimit;
+use seam_service::memory_limit::MemoryLimit;
 use seam_wire::SegmentId;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;

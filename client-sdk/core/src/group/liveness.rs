@@ -4,8 +4,8 @@
 //! The silence may be the observer's fault. It therefore restarts all timers after it was paused or
 //! could not read the end of the log.
 
-use super::entry::{GroupEntry, MemberId};
-use super::state::Group;
+use seam_group::entry::{GroupEntry, MemberId};
+use seam_group::state::Group;
 use seam_wire::{Offset, Tick};
 use std::collections::BTreeMap;
 

@@ -2,9 +2,9 @@
 
 use crate::random::Random;
 use client_core::group::CommitError;
-use client_core::group::entry::Subscription;
 use client_core::group::member::{Claims, Effect, Input, Member, MemberSettings};
 use client_core::group::progress::{Finish, Position};
+use seam_group::entry::Subscription;
 use seam_wire::{Machine, Offset, Tick, TopicId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

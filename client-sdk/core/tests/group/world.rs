@@ -4,11 +4,11 @@
 
 use crate::process::{Process, RANGES, Sent};
 use crate::random::Random;
-use client_core::group::entry::GroupEntry;
 use client_core::group::member::Input;
-use client_core::group::replay::LogRecord;
-use client_core::group::state::Group;
 use proptest::prelude::*;
+use seam_group::entry::GroupEntry;
+use seam_group::replay::LogRecord;
+use seam_group::state::Group;
 use seam_wire::mix::SplitMix64;
 use seam_wire::{Machine, Offset, Tick};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

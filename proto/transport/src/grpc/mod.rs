@@ -4,7 +4,7 @@
 //! Generated clients and servers decode at most 4 MiB by default. Set
 //! `.max_decoding_message_size(MAX_MESSAGE_BYTES)` on both sides.
 
-#[cfg(not(feature = "in-memory"))]
+#[cfg(all(feature = "grpc-server", not(feature = "in-memory")))]
 mod accept;
 #[cfg(not(feature = "in-memory"))]
 mod client;
@@ -13,7 +13,7 @@ mod error;
 #[cfg(feature = "in-memory")]
 mod memory;
 mod peer;
-#[cfg(not(feature = "in-memory"))]
+#[cfg(all(feature = "grpc-server", not(feature = "in-memory")))]
 mod server;
 
 pub use config::{GrpcConfig, MAX_MESSAGE_BYTES};
@@ -21,5 +21,7 @@ pub use error::{ChannelError, GrpcError, NoConnection, root_cause};
 #[cfg(feature = "in-memory")]
 pub use memory::{Channel, GrpcServer, channel};
 pub use peer::{Peer, peer, require_role};
+#[cfg(all(feature = "grpc-server", not(feature = "in-memory")))]
+pub use server::GrpcServer;
 #[cfg(not(feature = "in-memory"))]
-pub use {client::channel, server::GrpcServer, tonic::transport::Channel};
+pub use {client::channel, tonic::transport::Channel};

@@ -4,7 +4,6 @@
 #[path = "../tls/load.rs"]
 mod load;
 
-use crate::metrics::Registry;
 use crate::{Identity, Role};
 pub use load::{TlsError, TlsPaths};
 
@@ -34,5 +33,15 @@ impl CertWatch {
         CertWatch
     }
 
-    pub fn show(&self, _: &Registry) {}
+    pub fn reloads(&self) -> u64 {
+        0
+    }
+
+    pub fn failures(&self) -> u64 {
+        0
+    }
+
+    pub fn seconds_left(&self) -> Option<i64> {
+        None
+    }
 }

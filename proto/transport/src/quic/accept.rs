@@ -83,9 +83,12 @@ async fn accept_loop(
     }
 }
 
-async fn handshake(incoming: Incoming, timeout: Duration) -> anyhow::Result<Accepted> {
+async fn handshake(
+    incoming: Incoming,
+    timeout: Duration,
+) -> Result<Accepted, Box<dyn std::error::Error + Send + Sync>> {
     let Ok(connection) = tokio::time::timeout(timeout, incoming).await else {
-        anyhow::bail!("the handshake timed out")
+        return Err("the handshake timed out".into());
     };
     let connection = connection?;
     let refuse = |error: &_| super::close(&connection, code::NOT_AUTHORIZED, &format!("{error}"));

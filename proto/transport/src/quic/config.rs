@@ -116,7 +116,7 @@ impl QuicConfig {
     }
 
     /// Returns all settings that are out of their bounds.
-    pub(crate) fn mistakes(&self) -> Vec<QuicConfigError> {
+    pub fn mistakes(&self) -> Vec<QuicConfigError> {
         let mut all = Vec::new();
         if !(MIN_MTU..=MAX_MTU).contains(&self.max_mtu) {
             all.push(QuicConfigError::MaxMtu(self.max_mtu));

@@ -1,13 +1,9 @@
 //! Sets up logs and traces, once at the start of a process.
 
-use opentelemetry::KeyValue;
-use opentelemetry::trace::TracerProvider;
-use opentelemetry_otlp::{ExporterBuildError, SpanExporter, WithExportConfig};
-use opentelemetry_sdk::Resource;
-use opentelemetry_sdk::trace::SdkTracerProvider;
+#[cfg(feature = "otlp")]
+use super::otlp::Export;
 use std::env;
 use std::io::IsTerminal;
-use std::time::Duration;
 use thiserror::Error;
 use tracing_subscriber::Layer;
 use tracing_subscriber::filter::{ParseError, Targets};
@@ -28,7 +24,6 @@ const PROTOCOLS: [&str; 2] = [
 const QUIET: &str = "h2=warn,hyper=warn,quinn=warn,quinn_proto=warn,quinn_udp=error,tonic=warn,\
                      tower=warn,rustls=warn,openraft=error,opentelemetry=warn,\
                      quinn_proto::bloom_token_log=error";
-const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Why logs and traces could not be set up.
 #[derive(Debug, Error)]
@@ -36,7 +31,13 @@ pub enum TelemetryError {
     #[error("{0}={1:?} is not a log filter: {2}; write it like info,segd=debug")]
     Filter(&'static str, String, #[source] ParseError),
     #[error("cannot export traces to {0:?}: {1}; set {ENDPOINT} like http://host:4317")]
-    Exporter(String, #[source] ExporterBuildError),
+    Exporter(String, #[source] Box<dyn std::error::Error + Send + Sync>),
+    /// The environment names this collector, but the build lacks the feature `otlp`.
+    #[error(
+        "this program cannot export traces to {0:?}; build it with the feature `otlp` of the \
+         crate seamlog, or set OTEL_TRACES_EXPORTER=none"
+    )]
+    NoExporter(String),
     #[error("{0}={1:?} is not supported; set it to grpc, or unset it")]
     Protocol(&'static str, String),
     #[error("logs are set up already: {0}; call init once, first in main")]
@@ -47,36 +48,38 @@ pub enum TelemetryError {
 #[must_use = "traces end when this is dropped"]
 pub struct TelemetryGuard {
     /// `None` if no collector is configured.
-    provider: Option<SdkTracerProvider>,
+    export: Option<Export>,
 }
 
 impl TelemetryGuard {
     /// Sends the remaining spans. Unlike dropping the guard, this does not block the async thread.
-    pub async fn shutdown(mut self) {
-        if let Some(provider) = self.provider.take() {
+    pub async fn shutdown(self) {
+        if self.export.is_some() {
             // This fails only if the runtime is shutting down.
-            let _ = tokio::task::spawn_blocking(move || flush(&provider)).await;
+            let _ = tokio::task::spawn_blocking(move || drop(self)).await;
         }
     }
 }
 
-impl Drop for TelemetryGuard {
-    fn drop(&mut self) {
-        if let Some(provider) = self.provider.take() {
-            flush(&provider);
-        }
-    }
-}
+/// A build without the feature `otlp` cannot start an export.
+#[cfg(not(feature = "otlp"))]
+enum Export {}
 
-fn flush(provider: &SdkTracerProvider) {
-    if let Err(error) = provider.shutdown_with_timeout(FLUSH_TIMEOUT) {
-        tracing::warn!(%error, "the last traces may be lost");
+#[cfg(not(feature = "otlp"))]
+impl Export {
+    fn start(_: &str, _: &str, endpoint: String) -> Result<Export, TelemetryError> {
+        Err(TelemetryError::NoExporter(endpoint))
+    }
+
+    fn layer(&self, _: &str) -> tracing_subscriber::layer::Identity {
+        match *self {}
     }
 }
 
 /// Starts logging, and the export of traces if the environment names a collector and does not
 /// switch it off. `service` is the program (`segd`), and `instance` its name in the cluster
-/// (`segd-3`). Needs a tokio runtime. A second call fails.
+/// (`segd-3`). Needs a tokio runtime. A second call fails. So does a call that should export
+/// traces, if the build lacks the feature `otlp`.
 pub fn init(service: &'static str, instance: &str) -> Result<TelemetryGuard, TelemetryError> {
     init_with(service, instance, collector()?)
 }
@@ -87,7 +90,7 @@ pub fn has_collector() -> bool {
 }
 
 /// Returns the value of an environment variable, unless it is unset or empty.
-fn set(variable: &str) -> Option<String> {
+pub(super) fn set(variable: &str) -> Option<String> {
     env::var(variable).ok().filter(|value| !value.is_empty())
 }
 
@@ -115,42 +118,17 @@ pub fn init_with(
     instance: &str,
     collector: Option<String>,
 ) -> Result<TelemetryGuard, TelemetryError> {
-    let provider = collector
-        .map(|endpoint| provider(service, instance, endpoint))
+    let export = collector
+        .map(|endpoint| Export::start(service, instance, endpoint))
         .transpose()?;
-    let traces = provider.as_ref().map(|provider| {
-        opentelemetry::global::set_tracer_provider(provider.clone());
-        tracing_opentelemetry::layer().with_tracer(provider.tracer(service))
-    });
+    let traces = export.as_ref().map(|export| export.layer(service));
     let stderr = std::io::stderr();
     let logs = tracing_subscriber::fmt::layer()
         .with_ansi(stderr.is_terminal())
         .with_writer(std::io::stderr);
     let layers = logs.and_then(traces).with_filter(filter()?);
     tracing_subscriber::registry().with(layers).try_init()?;
-    Ok(TelemetryGuard { provider })
-}
-
-fn provider(
-    service: &'static str,
-    instance: &str,
-    endpoint: String,
-) -> Result<SdkTracerProvider, TelemetryError> {
-    let exporter = SpanExporter::builder()
-        .with_tonic()
-        .with_endpoint(endpoint.clone())
-        .with_timeout(FLUSH_TIMEOUT)
-        .build()
-        .map_err(|source| TelemetryError::Exporter(endpoint, source))?;
-    let resource = Resource::builder()
-        .with_service_name(set("OTEL_SERVICE_NAME").unwrap_or_else(|| service.to_owned()))
-        .with_attribute(KeyValue::new("service.instance.id", instance.to_owned()))
-        .build();
-    // The default sampler follows a span's parent, and the environment for new traces.
-    Ok(SdkTracerProvider::builder()
-        .with_resource(resource)
-        .with_batch_exporter(exporter)
-        .build())
+    Ok(TelemetryGuard { export })
 }
 
 /// Returns the user's log filter, laid over `QUIET`.
@@ -171,15 +149,6 @@ fn parse_filter(variable: &'static str, value: String) -> Result<Targets, Teleme
     );
     let parsed = entries.join(",").parse();
     parsed.map_err(|source| TelemetryError::Filter(variable, value, source))
-}
-
-/// Makes any panic abort the process, after the usual message.
-pub fn abort_on_panic() {
-    let tell = std::panic::take_hook();
-    std::panic::set_hook(Box::new(move |info| {
-        tell(info);
-        std::process::abort();
-    }));
 }
 
 #[cfg(test)]

@@ -14,11 +14,13 @@
 
 mod context;
 mod init;
+#[cfg(feature = "otlp")]
+mod otlp;
 mod spans;
 
 pub use context::{
     TRACEPARENT, current, extract, from_traceparent, inject, inject_context, set_parent,
     to_traceparent,
 };
-pub use init::{TelemetryError, TelemetryGuard, abort_on_panic, has_collector, init, init_with};
+pub use init::{TelemetryError, TelemetryGuard, has_collector, init, init_with};
 pub use spans::{OpenSpan, StepSpan};

@@ -5,9 +5,9 @@
 //! find the same contents.
 
 use super::{Credentials, PemFiles, TlsMaterial, TlsPaths};
-use crate::metrics::{Counter, Registry};
 use crate::{Identity, Role};
 use arc_swap::ArcSwap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -17,11 +17,8 @@ use std::time::Duration;
 pub struct CertWatch {
     /// The credentials that handshakes use.
     current: Weak<ArcSwap<Credentials>>,
-    /// Counts successful reloads.
-    pub reloads: Counter,
-    /// Counts refused reloads, once for each new content of the files. They were unreadable or
-    /// invalid, or would change a service's name or role.
-    pub failures: Counter,
+    reloads: Arc<AtomicU64>,
+    failures: Arc<AtomicU64>,
 }
 
 impl CertWatch {
@@ -34,25 +31,28 @@ impl CertWatch {
     pub fn start_at(tls: &TlsMaterial, paths: &TlsPaths, interval: Duration) -> CertWatch {
         let watch = CertWatch {
             current: Arc::downgrade(&tls.loaded),
-            reloads: Counter::default(),
-            failures: Counter::default(),
+            reloads: Arc::default(),
+            failures: Arc::default(),
         };
         tokio::spawn(watch.clone().poll(paths.clone(), interval));
         watch
     }
 
-    /// Exports both counters and the certificate's remaining lifetime. Call it once per registry.
-    pub fn show(&self, registry: &Registry) {
-        let (metrics, watch) = (TlsMetrics::new(registry), self.clone());
-        let catch_up = |shown: &Counter, real: &Counter| shown.inc_by(real.get() - shown.get());
-        registry.on_scrape(move || {
-            catch_up(&metrics.tls_reloads, &watch.reloads);
-            catch_up(&metrics.tls_reload_failures, &watch.failures);
-            if let Some(current) = watch.current.upgrade() {
-                let left = current.load().seconds_left();
-                metrics.tls_certificate_expires_in_seconds.set(left);
-            }
-        });
+    /// Returns the number of successful reloads.
+    pub fn reloads(&self) -> u64 {
+        self.reloads.load(Ordering::Acquire)
+    }
+
+    /// Returns the number of refused reloads, one for each new content of the files. They were
+    /// unreadable or invalid, or would change a service's name or role.
+    pub fn failures(&self) -> u64 {
+        self.failures.load(Ordering::Acquire)
+    }
+
+    /// Returns the seconds until the certificate or one of its intermediates expires, or `None` if
+    /// nothing uses the certificate any more.
+    pub fn seconds_left(&self) -> Option<i64> {
+        Some(self.current.upgrade()?.load().seconds_left())
     }
 
     async fn poll(self, paths: TlsPaths, interval: Duration) -> Option<()> {
@@ -72,29 +72,18 @@ impl CertWatch {
                 let days_left = current.load().seconds_left() / 86_400;
                 match result {
                     Ok(()) => {
-                        self.reloads.inc();
+                        self.reloads.fetch_add(1, Ordering::Release);
                         tracing::info!(days_left, "new connections use the new certificates");
                     }
                     Err(why) if refused != previous => {
                         refused = previous.clone();
-                        self.failures.inc();
+                        self.failures.fetch_add(1, Ordering::Release);
                         tracing::error!(%why, days_left, "the new certificates are not taken");
                     }
                     Err(_) => {}
                 }
             }
         }
-    }
-}
-
-crate::metric_struct! {
-    struct TlsMetrics {
-        /// Successful reloads of the certificate files.
-        tls_reloads: Counter,
-        /// Changes of the certificate files that were refused as invalid.
-        tls_reload_failures: Counter,
-        /// Seconds until this process's certificate or one of its intermediates expires.
-        tls_certificate_expires_in_seconds: Gauge,
     }
 }
 

@@ -4,7 +4,6 @@
 
 mod frames;
 mod grpc;
-mod http;
 mod quic;
 mod rotation;
 mod runner;

@@ -4,7 +4,6 @@ use crate::grpc;
 use crate::world::{any_port, crosses, dial, eventually, soon, yesterday};
 use quinn::Endpoint;
 use seam_transport::grpc::GrpcConfig;
-use seam_transport::metrics::Registry;
 use seam_transport::pki::DevCa;
 use seam_transport::quic::{self, Acceptor, QuicConfig};
 use seam_transport::{CertWatch, Role, TlsMaterial, TlsPaths};
@@ -55,12 +54,9 @@ impl Process {
 
     /// Waits for reload number `times`, and checks that none has failed.
     async fn taken(&self, times: u64) {
-        eventually("the new files are taken", || {
-            self.watch.reloads.get() >= times
-        })
-        .await;
+        eventually("the new files are taken", || self.watch.reloads() >= times).await;
         assert_eq!(
-            (self.watch.reloads.get(), self.watch.failures.get()),
+            (self.watch.reloads(), self.watch.failures()),
             (times, 0),
             "{}",
             self.name
@@ -213,17 +209,17 @@ async fn what_is_no_good_is_counted_and_the_old_certificate_stays() {
             _ => put(ca.issue_until("segd-1", Role::Segd, yesterday()).unwrap()),
         }
         bad += 1;
-        eventually("it is noticed", || segd.watch.failures.get() >= bad).await;
+        eventually("it is noticed", || segd.watch.failures() >= bad).await;
         // Further polls of the same files must not count again.
         tokio::time::sleep(POLL_INTERVAL * 10).await;
         assert!(
-            segd.watch.reloads.get() == 0 && segd.tls.chain() == first,
+            segd.watch.reloads() == 0 && segd.tls.chain() == first,
             "{case} was taken"
         );
         grpc::call(&grpc::dial(&server, &router.tls), "/whoami")
             .await
             .unwrap_or_else(|why| panic!("{case}: {why}"));
-        bad = segd.watch.failures.get();
+        bad = segd.watch.failures();
     }
     assert!(
         (5..=10).contains(&bad),
@@ -231,24 +227,13 @@ async fn what_is_no_good_is_counted_and_the_old_certificate_stays() {
     );
 
     segd.show(&ca);
-    eventually("a good one is taken", || segd.watch.reloads.get() == 1).await;
+    eventually("a good one is taken", || segd.watch.reloads() == 1).await;
     assert_ne!(segd.tls.chain(), first);
     grpc::call(&grpc::dial(&server, &router.tls), "/whoami")
         .await
         .unwrap();
-
-    let registry = Registry::new("test");
-    segd.watch.show(&registry);
-    let shown = registry.render();
-    assert!(shown.contains("test_tls_reloads_total 1"), "{shown}");
-    assert!(
-        shown.contains(&format!("test_tls_reload_failures_total {bad}")),
-        "{shown}"
-    );
-    let left = shown
-        .lines()
-        .find_map(|line| line.strip_prefix("test_tls_certificate_expires_in_seconds "));
-    let days = left.unwrap().parse::<i64>().unwrap() / 86_400;
+    assert_eq!(segd.watch.failures(), bad);
+    let days = segd.watch.seconds_left().unwrap() / 86_400;
     assert!((820..=825).contains(&days), "{days}");
 }
 
@@ -303,12 +288,7 @@ async fn a_renewal_may_change_host_names_but_must_serve_and_name_no_other_node()
         company.files("a.example.com segd segd-1", &both),
     );
     segd.taken(1).await;
-    let registry = Registry::new("test");
-    segd.watch.show(&registry);
-    registry.render();
-    let left = registry
-        .gauge("tls_certificate_expires_in_seconds", "")
-        .get();
+    let left = segd.watch.seconds_left().unwrap();
     assert!(
         (1..=3_600).contains(&left),
         "the intermediate expires first, not in {left} s"
@@ -317,9 +297,9 @@ async fn a_renewal_may_change_host_names_but_must_serve_and_name_no_other_node()
     let refused = [("segd segd-1", &both[..1]), ("segd segd-1 segd-2", &both)];
     for (failures, (names, usages)) in (1..).zip(refused) {
         replace(segd.link(), company.files(names, usages));
-        eventually(names, || segd.watch.failures.get() == failures).await;
+        eventually(names, || segd.watch.failures() == failures).await;
     }
-    assert_eq!(segd.watch.reloads.get(), 1);
+    assert_eq!(segd.watch.reloads(), 1);
 
     let locked = "-----BEGIN ENCRYPTED PRIVATE KEY-----\nAA==\n-----END ENCRYPTED PRIVATE KEY-----";
     fs::write(&segd.paths.key, locked).unwrap();

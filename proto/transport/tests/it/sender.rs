@@ -164,7 +164,8 @@ async fn senders_learn_that_the_connection_is_lost() {
 
 #[test]
 fn a_sender_that_outlives_its_runtime_frees_the_udp_port() {
-    let runtime = seam_transport::service::runtime(1).unwrap();
+    let mut builder = tokio::runtime::Builder::new_current_thread();
+    let runtime = builder.enable_all().build().unwrap();
     let (_sender, address) = runtime.block_on(async {
         let pair = narrow().await;
         let sender = spawn_writer::<ToSegd>(open_uni(&pair.client, PATIENCE).await.unwrap(), 8);

@@ -4,8 +4,8 @@
 use crate::rig::{
     Background, Cluster, SMALL, TOPIC, Topic, array, assert_contains, number, text, until,
 };
-use client_core::group::replay::{LogRecord, Replay};
 use rustix::process::Signal;
+use seam_group::replay::{LogRecord, Replay};
 use seamlog::{ReadFrom, Record, TopicConfig};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};

@@ -4,7 +4,7 @@ use super::sample::{Sample, Sampler};
 use crate::{args::Global, output::Out, units};
 use anyhow::{Result, ensure};
 use clap::Args;
-use seam_transport::metrics::{Gauge, OTHER, Registry, serve_metrics};
+use seam_service::metrics::{Gauge, OTHER, Registry, serve_metrics};
 use seamlog::HealthState;
 use std::{cmp::Reverse, net::SocketAddr, time::Duration};
 
@@ -28,7 +28,7 @@ pub struct Metrics {
     max_labels: usize,
 }
 
-seam_transport::metric_struct! {
+seam_service::metric_struct! {
     struct SampleMetrics {
         /// 1 if the latest sample got all its answers
         sample_complete: Gauge,
@@ -37,7 +37,7 @@ seam_transport::metric_struct! {
     }
 }
 
-seam_transport::metric_struct! {
+seam_service::metric_struct! {
     struct TopicMetrics {
         /// Size of one copy of the retained sealed segments
         topic_sealed_bytes: Gauge,
@@ -50,7 +50,7 @@ seam_transport::metric_struct! {
     }
 }
 
-seam_transport::metric_struct! {
+seam_service::metric_struct! {
     struct GroupMetrics {
         /// Records that the group has not committed
         group_lag_records: Gauge,

@@ -2,8 +2,8 @@
 
 use super::{Claims, Effect, Member, Positions};
 use crate::group::CommitError;
-use crate::group::entry::{Action, RangeOffset};
-use crate::group::state::FoldOutcome;
+use seam_group::entry::{Action, RangeOffset};
+use seam_group::state::FoldOutcome;
 use seam_wire::{Offset, Tick};
 use std::collections::BTreeMap;
 

@@ -14,12 +14,12 @@ mod ranges;
 pub use io::{Claims, Effect, Input, MemberSettings, Positions};
 
 use super::GroupError;
-use super::entry::{Action, GroupEntry, MemberId};
 use super::liveness::FailureDetector;
-use super::replay::{Folded, LogRecord, Replay};
-use super::state::{FoldOutcome, Group, Share};
 use commit::Commits;
 use ranges::OwnedRange;
+use seam_group::entry::{Action, GroupEntry, MemberId};
+use seam_group::replay::{Folded, LogRecord, Replay};
+use seam_group::state::{FoldOutcome, Group, Share};
 use seam_wire::{Machine, Offset, Tick};
 use std::collections::BTreeMap;
 

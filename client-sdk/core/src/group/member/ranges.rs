@@ -1,7 +1,7 @@
 //! Keeps the ranges that the shell reads in line with the group's state, and hands ranges over.
 
 use super::{Effect, Member, Positions};
-use crate::group::entry::Action;
+use seam_group::entry::Action;
 use seam_wire::{Offset, Tick};
 
 /// A range that the member owns.

@@ -1,6 +1,6 @@
 //! One range in a group's state.
 
-use crate::group::entry::MemberId;
+use crate::entry::MemberId;
 use seam_wire::Offset;
 
 /// The ownership and the committed offset of one range.

@@ -1,9 +1,8 @@
-//! The memory allocator of segd, the router and metad. Only their `main.rs` uses this crate.
+//! The memory allocator of segd, the router and metad. Each `main.rs` installs it, so that tests
+//! and simulators that link a service keep their own.
 
+pub use mimalloc::MiMalloc as Allocator;
 use std::time::Duration;
-
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 #[allow(unsafe_code)] // The crate `mimalloc` links this function, but does not wrap it.
 unsafe extern "C" {

@@ -1,10 +1,5 @@
 //! Loads TOML settings files. Errors name the file, the line and the remedy.
 
-mod mistakes;
-mod shape;
-
-pub use mistakes::Mistakes;
-
 use serde::de::DeserializeOwned;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -23,34 +18,10 @@ pub enum ConfigError {
         column: usize,
         detail: String,
     },
-    /// A service's settings have these mistakes. Each text has its place and its remedy.
-    #[error("correct these settings (docs/reference/settings.md explains each):\n{}", .0.join("\n"))]
-    Mistakes(Vec<String>),
 }
 
-/// The settings file of a service. Each of its tables must deny unknown fields.
-pub trait Settings: DeserializeOwned {
-    /// A file with every required key, also those of optional tables. Its values stand in for
-    /// missing and malformed ones, so that the check can go on.
-    const PLACEHOLDERS: &'static str;
-
-    /// Adds all that is wrong with the values. It may read files, but changes nothing, so it works
-    /// beside a running service.
-    fn check(&self, mistakes: &mut Mistakes);
-}
-
-/// Reads and checks a service's settings. The error lists all mistakes, in the order of the file.
-pub fn load_settings<T: Settings>(path: &Path) -> Result<T, ConfigError> {
-    let mut mistakes = Mistakes::new(read(path)?);
-    let settings = shape::parse::<T>(&mut mistakes);
-    let settings = settings.inspect(|settings| settings.check(&mut mistakes));
-    let lines = mistakes.into_lines(path);
-    settings
-        .filter(|_| lines.is_empty())
-        .ok_or(ConfigError::Mistakes(lines))
-}
-
-fn read(path: &Path) -> Result<String, ConfigError> {
+/// Returns the text of a settings file.
+pub fn read(path: &Path) -> Result<String, ConfigError> {
     std::fs::read_to_string(path).map_err(|source| ConfigError::Read {
         path: path.to_path_buf(),
         source,
@@ -74,7 +45,7 @@ pub fn load_toml<T: DeserializeOwned>(path: impl AsRef<Path>) -> Result<T, Confi
 }
 
 /// Returns the line and the column of a byte, both from 1. The column counts characters.
-fn position(text: &str, byte: usize) -> (usize, usize) {
+pub fn position(text: &str, byte: usize) -> (usize, usize) {
     let before = text.get(..byte).unwrap_or(text);
     let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);
     (

@@ -1,6 +1,6 @@
 //! What the `main` of every service does before it starts its server.
 
-use crate::telemetry::{self, TelemetryGuard};
+use seam_transport::telemetry::{self, TelemetryGuard};
 use std::os::unix::process::CommandExt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -46,11 +46,20 @@ pub fn init(
     instance: &str,
     stop_limit: Duration,
 ) -> anyhow::Result<(TelemetryGuard, impl Future<Output = ()> + use<>)> {
-    telemetry::abort_on_panic();
-    crate::install_default();
+    abort_on_panic();
+    seam_transport::install_default();
     let telemetry = telemetry::init(program, instance)?;
     crate::descriptors::raise_limit();
     Ok((telemetry, watch_signals(stop_limit)?))
+}
+
+/// Makes any panic abort the process, after the usual message.
+fn abort_on_panic() {
+    let tell = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |info| {
+        tell(info);
+        std::process::abort();
+    }));
 }
 
 /// Waits for signals on a thread of its own, because a hanging disk may block all others.

@@ -6,6 +6,7 @@
 mod histogram;
 mod registry;
 mod server;
+mod tls;
 
 pub use histogram::Histogram;
 pub use prometheus_client::metrics::{counter::Counter, gauge::Gauge};

@@ -1,10 +1,12 @@
 //! The fold keeps its rules whatever is appended: any entry from any member, repeated, late, or
 //! with an old generation.
 
-use client_core::group::entry::{Action, GroupEntry, MemberId, RangeOffset, Subscription};
-use client_core::group::replay::{LogRecord, Replay};
-use client_core::group::state::{FoldOutcome, Group, Share};
+#![allow(clippy::unwrap_used)]
+
 use proptest::prelude::*;
+use seam_group::entry::{Action, GroupEntry, MemberId, RangeOffset, Subscription};
+use seam_group::replay::{LogRecord, Replay};
+use seam_group::state::{FoldOutcome, Group, Share};
 use seam_wire::{Offset, TopicId};
 
 const RANGES: u32 = 5;

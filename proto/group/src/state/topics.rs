@@ -1,7 +1,7 @@
 //! Adds topics to a group's state and removes them.
 
 use super::{FoldOutcome, Group, MAX_RANGES, MAX_TOPIC_BYTES, Share, TopicShares};
-use crate::group::entry::Subscription;
+use crate::entry::Subscription;
 use seam_wire::TopicId;
 use std::collections::BTreeSet;
 

@@ -1,10 +1,10 @@
 //! Collects the mistakes of one settings file, and has the checks that all services share.
 
 use super::position;
-use crate::grpc::GrpcConfig;
-use crate::meta_client::MetaMember;
-use crate::quic::QuicConfig;
-use crate::{Role, TlsMaterial, TlsPaths};
+use seam_transport::grpc::GrpcConfig;
+use seam_transport::meta_client::MetaMember;
+use seam_transport::quic::QuicConfig;
+use seam_transport::{Role, TlsMaterial, TlsPaths};
 use seam_wire::members::MemberAddr;
 use std::fmt::Display;
 use std::net::{IpAddr, SocketAddr};
@@ -195,7 +195,7 @@ impl Mistakes {
 
     /// Checks the name and the address in the table `key`, which describes a member of metad.
     pub fn member(&mut self, key: &str, name: &str, addr: &str) {
-        let is_name = rustls::pki_types::ServerName::try_from(name).is_ok();
+        let is_name = rustls_pki_types::ServerName::try_from(name).is_ok();
         let why = format!("{name:?} is not a host name; use the name in the member's certificate");
         self.require(&format!("{key}.name"), is_name, why);
         self.dialable(&format!("{key}.addr"), addr);

@@ -2,13 +2,13 @@
 //! authentication.
 
 use super::Registry;
-use crate::net::TcpListener;
 use axum::Router;
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::routing::get;
 use hyper::server::conn::http1;
 use hyper_util::{rt::TokioIo, service::TowerToHyperService};
+use seam_transport::net::{HAS_SOCKETS, TcpListener};
 use std::collections::VecDeque;
 use std::io;
 use std::net::SocketAddr;
@@ -61,7 +61,7 @@ pub async fn serve_health(
     health: impl Fn() -> Result<String, String> + Send + Sync + 'static,
     status: impl Fn() -> String + Send + Sync + 'static,
 ) -> io::Result<MetricsServer> {
-    if cfg!(feature = "in-memory") {
+    if !HAS_SOCKETS {
         // The simulator has no sockets, and nobody scrapes it.
         let (local_addr, task) = (addr, tokio::spawn(async {}));
         return Ok(MetricsServer { local_addr, task });

@@ -1,9 +1,13 @@
 //! Tests `/metrics`, `/healthz` and `/status` over plain HTTP.
 
-use crate::world::{any_port, soon};
-use seam_transport::metrics::{Registry, serve_health, serve_metrics};
+use crate::soon;
+use seam_service::metrics::{Registry, serve_health, serve_metrics};
 use std::net::SocketAddr;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+fn any_port() -> SocketAddr {
+    ([127, 0, 0, 1], 0).into()
+}
 
 async fn get(addr: SocketAddr, path: &str) -> String {
     let mut tcp = tokio::net::TcpStream::connect(addr).await.unwrap();

@@ -33,7 +33,7 @@ impl MemoryLimit {
         let (short, receiver) = watch::channel(false);
         let metrics = MemoryMetrics::new(registry);
         metrics.memory_limit_bytes.set(limit_bytes as i64);
-        if !cfg!(any(feature = "in-memory", feature = "simulated")) {
+        if !seam_transport::net::IS_SIMULATED {
             tokio::spawn(keep_checking(limit_bytes, reaction, short, metrics));
         }
         MemoryLimit(receiver)

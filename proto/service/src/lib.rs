@@ -1,0 +1,19 @@
+//! The runtime of a Seamlog server. The SDK does not depend on this crate.
+//!
+//! | modules | purpose |
+//! | --- | --- |
+//! | `start`, [`descriptors`] | the threads, signals and limits of a process |
+//! | [`settings`] | reads a settings file and lists all its mistakes |
+//! | [`metrics`] | `/metrics`, `/healthz` and `/status` |
+//! | [`alloc`], [`memory_limit`] | the allocator, and whether a process uses too much memory |
+
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+pub mod alloc;
+pub mod descriptors;
+pub mod memory_limit;
+pub mod metrics;
+pub mod settings;
+mod start;
+
+pub use start::{STOP_LIMIT, init, runtime, start_again};

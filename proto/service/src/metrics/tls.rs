@@ -1,0 +1,41 @@
+//! Shows the transport's counts of certificate reloads and failed handshakes as metrics.
+
+use super::{Counter, Registry};
+use seam_transport::CertWatch;
+use seam_transport::handshake::HandshakeFailures;
+use std::sync::Arc;
+
+crate::metric_struct! {
+    struct TlsMetrics {
+        /// Successful reloads of the certificate files.
+        tls_reloads: Counter,
+        /// Changes of the certificate files that were refused as invalid.
+        tls_reload_failures: Counter,
+        /// Seconds until this process's certificate or one of its intermediates expires.
+        tls_certificate_expires_in_seconds: Gauge,
+    }
+}
+
+impl Registry {
+    /// Shows the reloads of the certificate, and its remaining lifetime. Call it once.
+    pub fn show_certificates(&self, watch: CertWatch) {
+        let metrics = TlsMetrics::new(self);
+        self.on_scrape(move || {
+            raise_to(&metrics.tls_reloads, watch.reloads());
+            raise_to(&metrics.tls_reload_failures, watch.failures());
+            if let Some(left) = watch.seconds_left() {
+                metrics.tls_certificate_expires_in_seconds.set(left);
+            }
+        });
+    }
+
+    /// Shows the failures of a listener as `handshake_failures_total`. Call it once.
+    pub fn show_handshakes(&self, failures: Arc<HandshakeFailures>) {
+        let shown = self.counter("handshake_failures", "Incoming TLS handshakes that failed");
+        self.on_scrape(move || raise_to(&shown, failures.count()));
+    }
+}
+
+fn raise_to(counter: &Counter, count: u64) {
+    counter.inc_by(count.saturating_sub(counter.get()));
+}
