@@ -1,11 +1,14 @@
 //! gRPC messages and services of the control plane, generated from `proto/seamlog.proto`.
+//!
+//! The repository holds the generated code, so that no build has to compile the generator. After a
+//! change to the `.proto` file, run `UPDATE_CODE=1 cargo test -p codegen`.
 
 #![allow(clippy::all, missing_docs)]
 
 use seam_wire::codec;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-tonic::include_proto!("seamlog.v1");
+include!("generated.rs");
 
 /// The largest size of an admin message before compression.
 const MAX_ADMIN_BYTES: u32 = 128 << 20;

@@ -19,11 +19,9 @@ const PROTOCOLS: [&str; 2] = [
     "OTEL_EXPORTER_OTLP_PROTOCOL",
 ];
 /// The default log levels of libraries. They log every packet, and tracing them would trace the
-/// export of traces without end. `bloom_token_log` warns if a returning client's address token is
-/// too old, which is harmless: the handshake goes on without the token.
+/// export of traces without end.
 const QUIET: &str = "h2=warn,hyper=warn,quinn=warn,quinn_proto=warn,quinn_udp=error,tonic=warn,\
-                     tower=warn,rustls=warn,openraft=error,opentelemetry=warn,\
-                     quinn_proto::bloom_token_log=error";
+                     tower=warn,rustls=warn,openraft=error,opentelemetry=warn";
 
 /// Why logs and traces could not be set up.
 #[derive(Debug, Error)]
