@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 /// A router or a metad member to connect to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Peer {
     /// The name in the server's certificate, such as `router-1` or `metad-2`. For several routers
@@ -21,6 +22,7 @@ pub struct Peer {
 
 /// Facts about a local cluster. `seam dev up` writes them for test tools such as loadgen.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub struct DevConfig {
     /// The directory of the local cluster.
@@ -58,6 +60,7 @@ impl DevConfig {
 /// key = "client.key"
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ClientConfig {
     /// The routers for producing and consuming. The client starts with a random one and moves to
@@ -81,6 +84,7 @@ pub struct ClientConfig {
     /// Only a ping reveals that such a router has died, but pings are most of what an idle client
     /// costs. Must be above 0. Default: 500, and for a group member 3/10 of its session timeout.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(!skip_serializing_if))]
     pub router_ping_ms: Option<u64>,
     /// The deadline of each metadata call and offset query, retries included, in milliseconds. Must
     /// be above 0.

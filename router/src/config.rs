@@ -15,6 +15,7 @@ use std::time::Duration;
 
 /// Settings of one router.
 #[derive(Clone, Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct RouterConfig {
     /// The name in the router's certificate, such as `router-1`.
@@ -40,6 +41,7 @@ pub struct RouterConfig {
 
 /// The size limits and timeouts of a router.
 #[derive(Clone, Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct RouterLimits {
     /// The largest batch that a client may append, in bytes. At most 8 MiB.

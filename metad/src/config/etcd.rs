@@ -9,6 +9,7 @@ use {super::MetadConfig, crate::server::StartError, metad_etcd::EtcdSettings};
 /// The etcd cluster that stores the metadata log. Run etcd with automatic compaction, for example
 /// `--auto-compaction-retention=1h`.
 #[derive(Clone, Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct EtcdConfig {
     /// etcd's client URLs, such as `https://host:2379`. metad uses one at a time, and moves to the

@@ -16,6 +16,7 @@ use std::path::PathBuf;
 
 /// The contents of `metad.toml`.
 #[derive(Clone, Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct MetadConfig {
     /// This member's number. It must appear in `[[members]]`. The member with the lowest number
@@ -56,6 +57,7 @@ pub struct MetadConfig {
 
 /// One entry of `[[members]]`.
 #[derive(Clone, Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct MemberConfig {
     /// The member's number, unique in the cluster.
@@ -69,6 +71,7 @@ pub struct MemberConfig {
 
 /// The table `[timing]`.
 #[derive(Clone, Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub struct TimingConfig {
     /// Milliseconds between the Raft leader's heartbeats to the other members. It must exceed the
@@ -145,6 +148,7 @@ impl Default for TimingConfig {
 
 /// The table `[limits]`.
 #[derive(Clone, Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub struct LimitsConfig {
     /// The memory that the member may use, in bytes; at least 64 MiB. Near the limit, the leader

@@ -238,6 +238,7 @@ impl SegmentView {
 
 /// Why metad asks a primary to roll.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum RollReason {
     /// An operator ran `seam roll`.
     Operator,

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 /// One completed move of a range's head from an old segment to a new one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RollRecord {
     /// The id of the range, which is not its index in the topic.
     pub range: RangeId,
@@ -51,6 +52,7 @@ impl RollRecord {
 
 /// What the old primary measured during a roll. A recovery leaves the durations at 0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RollStats {
     /// Time from the first request for a successor until the primary saw a ready candidate.
     pub announce_to_ready_us: u64,
@@ -85,6 +87,7 @@ pub struct RollStats {
 
 /// The figures with which the old primary decided to ask for a successor.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Announcement {
     /// The limit or request that caused the roll. It sets the unit of the amounts below: records
     /// for `records`, milliseconds for `age`, and otherwise bytes.
@@ -109,6 +112,7 @@ pub struct Announcement {
 
 /// What makes a roll due.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum RollCause {
     /// The topic's `segment_bytes` limit.
     #[default]
@@ -141,6 +145,7 @@ impl RollCause {
 
 /// The rule that set a segment's soft mark.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum MarkBasis {
     /// The mark lies [`Announcement::lead`] below the hard cap.
@@ -158,6 +163,7 @@ pub enum MarkBasis {
 
 /// What metad's leader measured while it prepared a candidate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct OpeningStats {
     /// Time from receiving the request for a successor until proposing a placement.
     pub placement_us: u64,
@@ -169,6 +175,7 @@ pub struct OpeningStats {
 
 /// What the new primary measured after its segment was begun, that is, given its start offset.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct GateStats {
     /// Time from the begin until the new primary knew that the old segment is decided.
     pub gate_us: u64,
@@ -182,6 +189,7 @@ pub struct GateStats {
 
 /// Why metad started a recovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum RecoveryCause {
     /// The primary's node sent no heartbeat for too long.
@@ -200,6 +208,7 @@ pub enum RecoveryCause {
 
 /// What metad's leader measured during a recovery.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RecoveryStats {
     /// The epoch of the recovery that succeeded. Each appointment of an agent raises the epoch.
     pub epoch: Epoch,
@@ -222,6 +231,7 @@ pub struct RecoveryStats {
 
 /// What a recovery agent measured, starting when it saw its appointment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct AgentStats {
     /// Time from the appointment until enough replicas were fenced to fix the end.
     pub fence_us: u64,

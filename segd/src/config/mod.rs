@@ -13,6 +13,7 @@ use std::path::PathBuf;
 
 /// Settings of one node.
 #[derive(Clone, Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SegdConfig {
     /// The node's number. It must be unique in the cluster.
@@ -53,6 +54,7 @@ pub struct SegdConfig {
 
 /// Sizes and intervals for a node's disk, queues and caches.
 #[derive(Clone, Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct SegdLimits {
     /// The size of each journal file, in bytes: a multiple of 4096, from 21 MiB to 1 GiB. A new

@@ -7,6 +7,7 @@ pub const MAX_MESSAGE_BYTES: usize = 16 << 20;
 
 /// The `[grpc]` settings, for clients and servers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub struct GrpcConfig {
     /// The deadline for the TCP connect and the TLS handshake together.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 /// A metad member as a client dials it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct MetaMember {
     /// The name in the member's certificate, such as `metad-1`.

@@ -20,6 +20,7 @@ pub(super) const FIRST_STREAMS: u32 = 4096;
 
 /// The `[quic]` settings of an endpoint. Both ends should agree on `max_mtu`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub struct QuicConfig {
     /// The largest UDP payload that path discovery tries, from 1200 to 6500 bytes. 1452 suits

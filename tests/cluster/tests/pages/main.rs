@@ -1,3 +1,4 @@
 //! Checks the documents against the code, without a cluster.
 
+mod schema;
 mod settings;

@@ -4,6 +4,7 @@ use serde::Deserialize;
 
 /// The table `[repair]` of metad's settings. It is not replicated, so members may differ.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub struct RepairSettings {
     /// Milliseconds that a node has to report a new replica, or its closed copy after a seal. After
