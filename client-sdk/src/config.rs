@@ -21,6 +21,9 @@ pub struct Peer {
 }
 
 /// Facts about a local cluster. `seam dev up` writes them for test tools such as loadgen.
+///
+/// The type is public only for Seamlog's own tools, and may change in any release.
+#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
@@ -91,6 +94,7 @@ pub struct ClientConfig {
     #[serde(default = "default_request_timeout_ms")]
     pub request_timeout_ms: u64,
     /// Present only for a local cluster; `seam dev up` writes it.
+    #[doc(hidden)]
     #[serde(default)]
     pub dev: Option<DevConfig>,
 }
@@ -199,6 +203,26 @@ mod tests {
             config.dev.unwrap().metad_rtt_file,
             Some(dir.path().join("rtt"))
         );
+    }
+
+    #[test]
+    fn a_file_with_a_dev_section_loads_and_works_only_in_its_network() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("client.toml");
+        let validate = |netns: &str| {
+            let text = r#"
+                metad = [{ name = "metad-1", addr = "127.0.0.1:2" }]
+                tls = { ca = "ca.crt", cert = "client.crt", key = "client.key" }
+                [dev]
+                dir = "."
+                metad_rtt_file = "rtt"
+            "#;
+            std::fs::write(&path, format!("{text}netns = {netns:?}")).unwrap();
+            ClientConfig::load(&path).unwrap().validate()
+        };
+        validate("/proc/self/ns/net").unwrap();
+        let error = validate("/run/netns/absent").unwrap_err().to_string();
+        assert!(error.contains("seam dev exec"), "{error}");
     }
 
     #[test]
