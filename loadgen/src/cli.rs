@@ -63,7 +63,7 @@ pub struct ClusterArgs {
     )]
     pub config: PathBuf,
     /// How long to wait for a router at the start [default: 4s].
-    #[arg(long, value_name = "TIME", value_parser = lab::reach::parse_wait)]
+    #[arg(long, value_name = "TIME", value_parser = seam_ops::reach::parse_wait)]
     pub wait: Option<std::time::Duration>,
     /// Also write the report to this file. Its keys are stable: `loadgen/tests/contract.json` and
     /// `contract_verify.json` list them.

@@ -9,7 +9,7 @@ use crate::verify::{self, FaultTarget, faults::open_lab};
 use crate::{cluster::ClusterTarget, environment, html, target::TargetError};
 use anyhow::{Context, Result, anyhow};
 use clap::Parser;
-use lab::{activity, reach::Tier};
+use seam_ops::{activity, reach::Tier};
 use seamlog::telemetry;
 use std::path::{Path, PathBuf};
 use std::{fs, process::ExitCode};

@@ -1,7 +1,7 @@
 //! Tells the user what a run is doing and how long it will take. The output is plain lines on
 //! stderr, so a terminal and a log file show the same.
 
-use lab::activity;
+use seam_ops::activity;
 
 /// Prints the elapsed time, `text`, and the estimated time left in the whole run if known. A long
 /// activity is repeated. Does nothing before [`activity::enable`], so tests stay quiet.

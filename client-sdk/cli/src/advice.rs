@@ -1,6 +1,8 @@
 //! Makes every error name a next command, and aims that command at the user's cluster.
 
+use crate::interrupt::Interrupted;
 use clap::{ArgMatches, parser::ValueSource};
+use seam_ops::OpsError;
 use seamlog::{ConsumeError, ErrorCode, GroupAdminError};
 use std::path::PathBuf;
 
@@ -32,8 +34,7 @@ pub fn rerun_with(flag: &str) -> String {
 /// Returns the message for `error`, which ended the command that the user `typed`.
 pub fn explain(error: &anyhow::Error, typed: &ArgMatches) -> String {
     let mut text = crate::output::error_line(error);
-    if !text.contains("`seam ") && !text.contains("run: seam") && !error.is::<crate::Interrupted>()
-    {
+    if !text.contains("`seam ") && !text.contains("run: seam") && !error.is::<Interrupted>() {
         text += &format!("; see `{}`", next_command(error, typed));
     }
     let aim = |(index, part): (usize, &str)| match index {
@@ -53,7 +54,10 @@ fn next_command(error: &anyhow::Error, typed: &ArgMatches) -> String {
             (Some(ConsumeError::OffsetOutOfRange { .. }), _) => Some(ErrorCode::InvalidArgument),
             (Some(_), _) | (_, Some(GroupAdminError::Log { .. })) => Some(ErrorCode::Unavailable),
             (_, Some(GroupAdminError::Cluster(error))) => error.code(),
-            _ => cause.downcast_ref().and_then(seamlog::Error::code),
+            _ => match cause.downcast_ref::<OpsError>() {
+                Some(error) => error.code(),
+                None => cause.downcast_ref().and_then(seamlog::Error::code),
+            },
         });
     let path = std::iter::successors(typed.subcommand(), |(_, below)| below.subcommand());
     let path = Vec::from_iter(path.map(|(name, _)| name)).join(" ");
@@ -90,7 +94,7 @@ fn aimed(command: &str, typed: &ArgMatches) -> Option<String> {
         (Some(rest), None) => {
             let config = typed.get_one::<PathBuf>("config")?;
             let config =
-                Some(config).filter(|path| path.as_os_str() != crate::args::DEFAULT_CONFIG)?;
+                Some(config).filter(|path| path.as_os_str() != crate::global::DEFAULT_CONFIG)?;
             (
                 "dev --dir",
                 seamlog::ClientConfig::load(config).ok()?.dev?.dir?,
@@ -105,12 +109,9 @@ fn aimed(command: &str, typed: &ArgMatches) -> Option<String> {
 
 #[test]
 fn an_error_names_a_command_for_the_same_cluster() {
-    use clap::CommandFactory;
-    let failed = |code| {
-        anyhow::Error::from(seamlog::Error::Request {
-            what: "ask".into(),
-            source: seamlog::WireError::refused(code, "no"),
-        })
+    let failed = |code| seamlog::Error::Request {
+        what: "ask".into(),
+        source: seamlog::WireError::refused(code, "no"),
     };
     for (line, error, ending) in [
         (
@@ -120,13 +121,18 @@ fn an_error_names_a_command_for_the_same_cluster() {
         ),
         (
             "seam consume x",
-            failed(ErrorCode::UnknownTopic),
+            failed(ErrorCode::UnknownTopic).into(),
             "`seam topic list`",
         ),
         (
             "seam nodes --config a$b",
-            failed(ErrorCode::Unavailable),
+            failed(ErrorCode::Unavailable).into(),
             "`seam --config 'a$b' status`",
+        ),
+        (
+            "seam nodes drain segd-1",
+            OpsError::from(failed(ErrorCode::Unavailable)).into(),
+            "`seam status`",
         ),
         (
             "seam dev up --dir x",
@@ -134,10 +140,7 @@ fn an_error_names_a_command_for_the_same_cluster() {
             "run `seam dev --dir x down`",
         ),
     ] {
-        let text = explain(
-            &error,
-            &crate::Cli::command().get_matches_from(line.split(' ')),
-        );
+        let text = explain(&error, &crate::command().get_matches_from(line.split(' ')));
         assert!(text.ends_with(ending), "{line}: {text}");
     }
 }

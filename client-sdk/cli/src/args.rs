@@ -1,14 +1,11 @@
-//! The top level of the command line: the subcommands, the global flags and their help.
+//! The top level of the command line: the subcommands and their help.
 
 use crate::cmd::{
     cluster, completion, consume, group, metad, nodes, observe, produce, range, roll, status, topic,
 };
 use crate::dev;
-use clap::{Args, Parser, Subcommand};
-use std::path::PathBuf;
-
-/// The default path of the client config file. `seam dev up` writes the file there.
-pub const DEFAULT_CONFIG: &str = "./.seam/client.toml";
+use crate::global::Global;
+use clap::{Parser, Subcommand};
 
 const EXAMPLES: &str = "\
 Try it on this machine:
@@ -29,22 +26,6 @@ pub struct Cli {
     pub global: Global,
     #[command(subcommand)]
     pub command: CliCommand,
-}
-
-/// Flags that every command takes.
-#[derive(Clone, Debug, Args)]
-pub struct Global {
-    /// The client config file, which names the routers, metad members and certificates.
-    #[arg(long, global = true, default_value = DEFAULT_CONFIG, value_name = "FILE")]
-    #[arg(env = "SEAM_CONFIG", hide_env_values = true)]
-    pub config: PathBuf,
-    /// Print JSON. Later releases keep the keys and may add new ones.
-    #[arg(long, global = true)]
-    pub json: bool,
-    /// How long to wait for a cluster that does not answer, such as 10m or forever [default: 4s at
-    /// the start].
-    #[arg(long, global = true, value_name = "TIME", value_parser = lab::reach::parse_wait)]
-    pub wait: Option<std::time::Duration>,
 }
 
 #[derive(Debug, Subcommand)]
@@ -89,10 +70,6 @@ pub enum CliCommand {
     #[command(hide = true)]
     DevExec(dev::ExecArgs),
 }
-
-#[cfg(test)]
-#[path = "../../../tests/cluster/tests/pages/quoted_commands.rs"]
-mod quoted_commands;
 
 #[cfg(test)]
 mod tests {

@@ -20,10 +20,10 @@ impl Consent {
         }
         let mut answer = String::new();
         if stdin().is_terminal() && stderr().is_terminal() {
-            lab::activity::clear();
+            seam_ops::activity::clear();
             eprint!("This will {deed}. Type yes: ");
             stdin().read_line(&mut answer)?;
-            lab::activity::set("waiting for metad's leader");
+            seam_ops::activity::set("waiting for metad's leader");
         }
         ensure!(
             matches!(answer.trim(), "yes" | "y"),

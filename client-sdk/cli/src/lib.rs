@@ -1,7 +1,8 @@
 //! The `seam` command: works with topics, records, rolls and nodes, and runs local clusters.
 //!
-//! `args` defines the command line, `cmd` holds the commands that use a cluster through the SDK,
-//! and `dev` holds `seam dev`. Applications depend on the crate `seamlog`, not on this one.
+//! `args` defines the command line, `cmd` holds the commands that use a cluster through the SDK
+//! and `seam-ops`, and `dev` holds `seam dev`. This crate parses arguments and prints results.
+//! Applications depend on the crate `seamlog`, not on this one.
 
 mod advice;
 mod args;
@@ -9,6 +10,7 @@ mod cmd;
 mod consent;
 mod dev;
 mod exit;
+mod global;
 mod interrupt;
 mod narrator;
 mod output;
@@ -25,21 +27,26 @@ use seam_transport::telemetry;
 use seam_wire::units;
 use std::process::ExitCode;
 
+/// Returns the definition of the whole command line, with all subcommands, flags and help.
+pub fn command() -> clap::Command {
+    Cli::command()
+}
+
 /// Parses the command line, runs the command and prints any error. Returns 0 on success or if
 /// standard output was closed, 128 plus the number of a caught signal that failed the command, 10
 /// to 12 for a check that did not pass, and otherwise 1.
 #[tokio::main]
 pub async fn main() -> ExitCode {
-    let typed = Cli::command().get_matches();
+    let typed = command().get_matches();
     let cli = Cli::from_arg_matches(&typed).unwrap_or_else(|error| error.exit());
     if !matches!(
         cli.command,
         CliCommand::DevRelay(_) | CliCommand::DevExec(_)
     ) {
-        lab::activity::enable();
+        seam_ops::activity::enable();
     }
     let result = run_with_logs(cli).await;
-    lab::activity::clear();
+    seam_ops::activity::clear();
     match result {
         Err(error) if !is_closed_stdout(&error) => {
             if let Some(failed) = error.downcast_ref::<CheckFailed>() {
@@ -75,7 +82,7 @@ async fn run(cli: Cli) -> Result<()> {
         CliCommand::Status(status) => status.run(global, &mut out).await,
         CliCommand::Top(top) => top.run(global, &mut out).await,
         CliCommand::Metrics(metrics) => metrics.run(global, &mut out).await,
-        CliCommand::Completion(completion) => completion.run(&mut out),
+        CliCommand::Completion(completion) => completion.run(command(), &mut out),
         CliCommand::Topic(topic) => topic.run(global, &mut out).await,
         CliCommand::Produce(produce) => produce.run(global, &mut out).await,
         CliCommand::Consume(consume) => consume.run(global, &mut out).await,
@@ -86,8 +93,8 @@ async fn run(cli: Cli) -> Result<()> {
         CliCommand::Metad(metad) => metad.run(global, &mut out).await,
         CliCommand::Cluster(cluster) => cluster.run(global, &mut out).await,
         CliCommand::Dev(dev) => dev::run(dev, &mut out).await,
-        CliCommand::DevRelay(relay) => lab::relay::run(&relay.config).await,
-        CliCommand::DevExec(exec) => lab::daemonize(&exec.pid_file, &exec.command),
+        CliCommand::DevRelay(relay) => dev::relay(&relay).await,
+        CliCommand::DevExec(exec) => dev::exec(&exec),
     }?;
     out.flush()
 }

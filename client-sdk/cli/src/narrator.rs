@@ -1,7 +1,7 @@
 //! Tells on standard error how far `produce` and `consume` are, and what they wait for.
 
 use crate::units::count;
-use lab::activity::{self, QUIET, TICK, pause_after};
+use seam_ops::activity::{self, QUIET, TICK, pause_after};
 use std::io::{IsTerminal, stdin, stdout};
 use std::time::{Duration, Instant};
 

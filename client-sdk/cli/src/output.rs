@@ -47,7 +47,7 @@ impl Out {
     /// Writes `bytes` unchanged, and a newline. The first line ends the command's wait.
     pub fn bytes_line(&mut self, bytes: &[u8]) -> Result<()> {
         if self.lines.replace(self.lines.get() + 1) == 0 {
-            lab::activity::clear();
+            seam_ops::activity::clear();
         }
         checked(self.inner.write_all(bytes))?;
         checked(self.inner.write_all(b"\n"))

@@ -1,8 +1,9 @@
 //! Creates the SDK client from the config file, and waits for the cluster to answer.
 
-use crate::args::{DEFAULT_CONFIG, Global};
+use crate::dev;
+use crate::global::{DEFAULT_CONFIG, Global};
 use anyhow::{Result, bail};
-use lab::{activity, reach::Tier};
+use seam_ops::{activity, reach::Tier};
 use seamlog::{Admin, Client, ClientConfig};
 use std::path::Path;
 use std::time::Duration;
@@ -24,7 +25,7 @@ pub fn open(global: &Global) -> Result<Client> {
         bail!("there is no {}: {start}", global.config.display());
     }
     let mut config = ClientConfig::load(&global.config)?;
-    lab::enter_network(&config)?;
+    dev::enter_network(&config)?;
     if let Some(wait) = global.wait {
         config.request_timeout_ms = config
             .request_timeout_ms

@@ -13,8 +13,8 @@ use std::{net::SocketAddr, path::PathBuf};
 /// Loopback carries large packets, which double the throughput.
 const LOOPBACK_MTU: u16 = 6500;
 
-/// The settings file of a service; docs/reference/settings.md explains the keys. A key that the service's
-/// role does not have is `None` and is left out.
+/// The settings file of a service; docs/reference/settings.md explains the keys. A key that the
+/// service's role does not have is `None` and is left out.
 #[derive(Serialize)]
 struct ServiceFile {
     /// For metad and segd, as is `data_dir`.

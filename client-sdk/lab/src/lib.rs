@@ -19,12 +19,10 @@
 //! - Methods, the async ones too, block their thread while a process starts or exits.
 //! - Errors are messages for a person, with a remedy. Callers are not expected to match on them.
 
-pub mod activity;
 mod audit;
 mod certificates;
 mod config;
 mod disks;
-pub mod drain;
 mod files;
 mod identity;
 mod lifecycle;
@@ -35,11 +33,8 @@ mod netns;
 mod overrides;
 mod ports;
 mod process;
-mod progress;
-pub mod reach;
 mod ready;
 pub mod relay;
-pub mod removal;
 mod scale;
 mod signals;
 mod storage;
@@ -53,8 +48,8 @@ pub use logs::LogReader;
 pub use netns::enter_network;
 pub use overrides::SettingOverride;
 pub use process::{Process, ProcessState, Shutdown, daemonize, program_dir};
-pub use progress::Progress;
 pub use scale::{ScaleReport, ScaleTarget};
+pub use seam_ops::Progress;
 pub use signals::{ProcessEvent, Signal};
 pub use storage::SegmentFile;
 pub use topology::{ClusterOptions, LabRole, Service, Topology};

@@ -1,9 +1,10 @@
 //! Adds and removes metad members, segd nodes and routers under load. New services are ready before
 //! `client.toml` names them. A node stops only after metad has moved all its copies to other nodes.
 
-use crate::{Lab, LabRole, Progress, Service, Topology, drain, files, ready, removal};
+use crate::{Lab, LabRole, Progress, Service, Topology, files, ready};
 use crate::{files::write_toml, lifecycle::stop_all, topology::COUNT_MAX};
 use anyhow::{Context, Result, bail};
+use seam_ops::{drain, removal};
 use seam_transport::pki::DevCa;
 
 /// The desired number of services of one role. Parses from text such as `segd=7`.
@@ -114,7 +115,7 @@ impl Lab {
         staying.retain(|node| !node.leaving && !ids.contains(&node.id));
         drain::ensure_enough_nodes(&admin.list_topics().await?, staying.len())?;
         removal::order(&admin, &ids).await?;
-        removal::wait(&admin, &ids, progress).await
+        Ok(removal::wait(&admin, &ids, progress).await?)
     }
 
     /// Takes `services` out of the topology, stops them, and deletes their data and certificates. A

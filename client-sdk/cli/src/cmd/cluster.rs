@@ -1,7 +1,7 @@
 //! `seam cluster`: changes that concern the whole cluster.
 
-use crate::args::Global;
 use crate::consent::Consent;
+use crate::global::Global;
 use crate::output::Out;
 use crate::session;
 use anyhow::Result;

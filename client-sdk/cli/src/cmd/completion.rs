@@ -1,9 +1,8 @@
 //! `seam completion`: prints a shell's completion script.
 
-use crate::args::Cli;
 use crate::output::Out;
 use anyhow::Result;
-use clap::{Args, CommandFactory};
+use clap::{Args, Command};
 use clap_complete::{Shell, generate};
 
 /// Print completions for a shell.
@@ -18,9 +17,10 @@ pub struct ShellCompletion {
 }
 
 impl ShellCompletion {
-    pub fn run(self, out: &mut Out) -> Result<()> {
+    /// Prints the script that completes the command line `seam`.
+    pub fn run(self, mut seam: Command, out: &mut Out) -> Result<()> {
         let mut script = Vec::new();
-        generate(self.shell, &mut Cli::command(), "seam", &mut script);
+        generate(self.shell, &mut seam, "seam", &mut script);
         out.bytes_line(script.trim_ascii_end())
     }
 }

@@ -1,13 +1,13 @@
 //! `seam group`: lists, describes, resets and deletes consumer groups.
 
 use super::position::{POSITION_HELP, Position, parse_position};
-use crate::args::Global;
 use crate::consent::Consent;
+use crate::global::Global;
 use crate::output::{Out, or_dash};
 use crate::session;
 use anyhow::Result;
 use clap::Subcommand;
-use lab::{activity, reach::Tier};
+use seam_ops::{activity, reach::Tier};
 use seamlog::{GroupInfo, GroupMember, GroupRange, ResetTo};
 use serde_json::json;
 use std::collections::BTreeMap;

@@ -1,7 +1,7 @@
 //! `seam metad`: lists, adds and removes the members of the metadata service.
 
-use crate::args::Global;
 use crate::consent::Consent;
+use crate::global::Global;
 use crate::output::Out;
 use crate::session;
 use anyhow::{Result, ensure};

@@ -4,7 +4,6 @@
 pub mod cluster;
 pub mod completion;
 pub mod consume;
-mod consume_group;
 mod copies_view;
 pub mod group;
 pub mod metad;

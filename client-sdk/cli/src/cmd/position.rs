@@ -1,6 +1,6 @@
 //! Parses a position in a topic, as `--from` and `--to` take it.
 
-use crate::timestamp::{self, is_digits};
+use crate::timestamp;
 use crate::units;
 use anyhow::{Context, Result};
 use seamlog::{Client, Offset, ReadFrom};
@@ -39,7 +39,7 @@ impl Position {
         let told_ms = tokio::time::timeout(TIME_WAIT, ask).await.ok().flatten();
         let now_ms = told_ms.unwrap_or_else(|| {
             eprintln!("seam: using this machine's clock; the cluster's needs metad and 3 nodes");
-            timestamp::now_ms()
+            seam_ops::sample::now_ms()
         });
         ReadFrom::Timestamp(now_ms.saturating_sub_unsigned(ago_ms))
     }
@@ -60,6 +60,11 @@ pub fn parse_position(text: &str) -> Result<Position> {
             }
         },
     }))
+}
+
+/// Returns whether `text` is one or more decimal digits.
+fn is_digits(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! `seam range accept-loss`: gives up records that no node has, so that writers and readers go on.
 
 use super::sealed_loss;
-use crate::args::Global;
+use crate::global::Global;
 use crate::output::Out;
 use crate::session;
 use anyhow::{Context, Result, bail};

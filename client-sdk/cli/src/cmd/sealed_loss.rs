@@ -21,7 +21,7 @@ pub async fn list(admin: &Admin, topic: &str, range: u32) -> Result<SealedLoss> 
         if !is_early || since.elapsed() >= SEARCH_WAIT {
             return Ok(loss?);
         }
-        lab::activity::set("waiting for the nodes to search their disks");
+        seam_ops::activity::set("waiting for the nodes to search their disks");
         tokio::time::sleep(SEARCH_POLL).await;
     }
 }

@@ -2,8 +2,8 @@
 
 use super::topic_args::{AlterFlags, CreateFlags};
 use super::topic_view;
-use crate::args::Global;
 use crate::consent::Consent;
+use crate::global::Global;
 use crate::output::Out;
 use crate::session;
 use anyhow::Result;

@@ -1,14 +1,18 @@
-//! `seam dev`: calls the [`lab`] crate and prints the results as text or JSON.
+//! `seam dev`: calls the [`lab`] crate and prints the results as text or JSON. No other module of
+//! the command names that crate.
 
 mod args;
+mod names;
 mod up;
 
 pub use args::{DevArgs, ExecArgs, RelayArgs};
+pub use lab::enter_network;
 
 use crate::output::Out;
 use anyhow::{Result, ensure};
 use args::{DevCommand, LogsArgs};
 use lab::{DiskReply, Lab, ProcessEvent, Progress, ScaleReport, Shutdown, Signal};
+use names::{command_line, process_names};
 use serde_json::{Value, json};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -16,7 +20,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 /// cluster's network, if it has one.
 pub async fn run(args: DevArgs, out: &mut Out) -> Result<()> {
     let lab = &Lab::at(&args.dir)?;
-    lab::activity::set(match &args.command {
+    seam_ops::activity::set(match &args.command {
         DevCommand::Down { .. } => "waiting for the processes to stop",
         DevCommand::Restart { .. } | DevCommand::Set { .. } | DevCommand::ReplaceDisk { .. } => {
             "waiting for the processes to restart and be ready"
@@ -88,17 +92,14 @@ pub async fn run(args: DevArgs, out: &mut Out) -> Result<()> {
     }
 }
 
-fn process_names(lab: &Lab) -> Result<Vec<String>> {
-    let processes = lab.processes()?.into_iter();
-    Ok(processes.map(|process| process.name).collect())
+/// Runs the proxy that delays every connection to metad.
+pub async fn relay(args: &RelayArgs) -> Result<()> {
+    lab::relay::run(&args.config).await
 }
 
-/// Returns the command line `seam dev VERB` for this cluster, with `--dir` unless it is `.seam`.
-fn command_line(lab: &Lab, verb: &str) -> String {
-    match std::path::absolute(".seam") {
-        Ok(default) if default == lab.root() => format!("seam dev {verb}"),
-        _ => format!("seam dev {verb} --dir {}", lab.root().display()),
-    }
+/// Writes the pid file and runs the program as a daemon.
+pub fn exec(args: &ExecArgs) -> Result<()> {
+    lab::daemonize(&args.pid_file, &args.command)
 }
 
 fn down(lab: &Lab, wipe: bool, out: &mut Out) -> Result<()> {

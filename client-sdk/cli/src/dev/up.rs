@@ -1,6 +1,7 @@
 //! `seam dev up`: starts a local cluster and suggests commands to try.
 
-use crate::{args::DEFAULT_CONFIG, interrupt, output::Out};
+use super::names::{command_line, process_names};
+use crate::{global::DEFAULT_CONFIG, interrupt, output::Out};
 use anyhow::Result;
 use lab::{Lab, Progress};
 use seam_wire::units::{self, parse_bytes, parse_duration};
@@ -54,7 +55,7 @@ impl UpArgs {
                 "dir": lab.root(),
                 "config": client,
                 "ready_s": ready_s,
-                "processes": super::process_names(lab)?,
+                "processes": process_names(lab)?,
             }));
         }
         let path = client.display();
@@ -67,7 +68,7 @@ impl UpArgs {
         ));
         let topic = existing_topic(lab).await;
         steps.extend(suggestions(topic.as_deref(), self.segment_bytes_hint));
-        let down = super::command_line(lab, "down");
+        let down = command_line(lab, "down");
         steps.push(format!("{down:<52} # stop; --wipe deletes everything"));
         out.line(format!("  {}", steps.join("\n  ")))
     }

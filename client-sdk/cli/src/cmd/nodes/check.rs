@@ -1,21 +1,16 @@
 //! `seam nodes check` and `release`: asks metad whether a node may be stopped or wiped now.
 
-use super::find;
-use crate::args::Global;
 use crate::exit::{self, CheckFailed};
+use crate::global::Global;
 use crate::output::{Out, spaced};
 use crate::{session, units};
 use anyhow::Result;
 use clap::{Args, ValueEnum};
-use lab::Progress;
-use seamlog::{Admin, CheckAnswer, CheckFor, ErrorCode, NodeCheck};
+use seam_ops::Progress;
+use seam_ops::nodes::{Check, find};
+use seamlog::{CheckAnswer, CheckFor, NodeCheck};
 use serde_json::json;
-use std::time::{Duration, Instant};
-
-/// The pause between two questions of `--wait`.
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Without `--wait`, the command waits this long for a reading of copies that was interrupted.
-const READING_PATIENCE: Duration = Duration::from_secs(30);
+use std::time::Duration;
 
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "\
@@ -43,7 +38,7 @@ pub struct CheckArgs {
     #[arg(long)]
     quick: bool,
     /// Ask again until the answer is yes, for up to this time, such as 10m.
-    #[arg(long, value_name = "TIME", value_parser = lab::reach::parse_wait)]
+    #[arg(long, value_name = "TIME", value_parser = seam_ops::reach::parse_wait)]
     wait: Option<Duration>,
 }
 
@@ -61,41 +56,25 @@ impl CheckArgs {
     /// metad does not answer in time, the answer is "unknown".
     pub async fn run(&self, global: &Global, out: &mut Out) -> Result<()> {
         let admin = session::open(global)?.admin();
-        let (began, progress) = (Instant::now(), Progress::on_stderr());
-        let mut check = self.ask(&admin).await.or_else(unknown)?;
-        let mut limit = self.wait.unwrap_or_default();
-        loop {
-            if check.verifying && self.wait.is_none() {
-                limit = began.elapsed() + READING_PATIENCE;
-            }
-            let is_final = check.answer == CheckAnswer::No && self.wait.is_none();
-            if check.answer == CheckAnswer::Yes || is_final || began.elapsed() >= limit {
-                break;
-            }
-            progress.show(check.reasons.first().map_or("waiting", |reason| reason));
-            tokio::time::sleep(POLL_INTERVAL).await;
-            check = self.ask(&admin).await.or_else(unknown)?;
-        }
-        drop(progress);
+        let purpose = match self.action {
+            NodeAction::Stop => CheckFor::Stop,
+            NodeAction::Wipe if self.quick => CheckFor::QuickWipe,
+            NodeAction::Wipe => CheckFor::Wipe,
+        };
+        let question = Check {
+            purpose,
+            reserve: self.reserve,
+            wait: self.wait,
+        };
+        let check = question
+            .run(&admin, &self.node, &Progress::on_stderr())
+            .await?;
         let failure = match check.answer {
             CheckAnswer::Yes => None,
             CheckAnswer::No => Some(CheckFailed::No),
             CheckAnswer::Unknown => Some(CheckFailed::Unknown),
         };
         exit::finish(out.json_or_line(&check, self.text(&check)), failure, out)
-    }
-
-    async fn ask(&self, admin: &Admin) -> Result<NodeCheck> {
-        let id = find(admin, &self.node).await?.id;
-        let purpose = match self.action {
-            NodeAction::Stop => CheckFor::Stop,
-            NodeAction::Wipe if self.quick => CheckFor::QuickWipe,
-            NodeAction::Wipe => CheckFor::Wipe,
-        };
-        Ok(match self.reserve {
-            true => admin.reserve_node(id, purpose).await?,
-            false => admin.check_node(id, purpose).await?,
-        })
     }
 
     fn text(&self, check: &NodeCheck) -> String {
@@ -124,20 +103,6 @@ impl CheckArgs {
             ));
         }
         lines.join("\n  ")
-    }
-}
-
-/// Turns the silence of metad into the answer "unknown". Other errors stay errors.
-fn unknown(error: anyhow::Error) -> Result<NodeCheck> {
-    match error.downcast_ref().and_then(seamlog::Error::code) {
-        Some(ErrorCode::DeadlineExceeded) => Ok(NodeCheck {
-            answer: CheckAnswer::Unknown,
-            reasons: vec![error.to_string()],
-            unprotected: Vec::new(),
-            reserved_ms: None,
-            verifying: false,
-        }),
-        _ => Err(error),
     }
 }
 

@@ -1,12 +1,11 @@
 //! `seam nodes drain` and `undrain`: takes a segd node out of use, so that stopping it disturbs no
 //! client, and puts it back.
 
-use super::find;
-use crate::args::Global;
+use crate::global::Global;
 use crate::output::Out;
 use crate::session;
 use anyhow::Result;
-use lab::{Progress, drain};
+use seam_ops::{Progress, drain, nodes::find};
 use seamlog::NodeStatus;
 use serde_json::json;
 
@@ -15,11 +14,6 @@ use serde_json::json;
 pub async fn drain(name: &str, global: &Global, out: &mut Out) -> Result<()> {
     let admin = session::admin(global).await?;
     let node = find(&admin, name).await?;
-    let mut others = admin.list_nodes().await?;
-    others.retain(|other| other.id != node.id && !other.disk_failed);
-    others.retain(|other| matches!(other.state, NodeStatus::Live | NodeStatus::Filling));
-    let topics = admin.list_topics().await?;
-    drain::ensure_enough_nodes(&topics, others.len())?;
     drain::run(&admin, &[node.id], &Progress::on_stderr()).await?;
     let stay = find(&admin, name).await?.copies.held;
     let mut text = format!("{name} is drained: it takes no writes and gets no new segments\n");

@@ -6,13 +6,13 @@ mod orphans;
 mod remove;
 
 use super::copies_view;
-use crate::args::Global;
+use crate::global::Global;
 use crate::output::Out;
 use crate::{session, units};
-use anyhow::{Context, Result};
+use anyhow::Result;
 use clap::{Args, Subcommand};
 use seamlog::SpaceLevel;
-use seamlog::{Admin, CheckFor, NodeInfo, NodeStatus};
+use seamlog::{CheckFor, NodeInfo, NodeStatus};
 use std::time::Duration;
 
 /// List the segd nodes with their state, failure domain, load and free space.
@@ -101,13 +101,6 @@ impl Nodes {
         let mut notes = nodes.iter().filter_map(copies_view::node_activity);
         notes.try_for_each(|note| out.line(note))
     }
-}
-
-/// Asks metad for the node `name`.
-async fn find(admin: &Admin, name: &str) -> Result<NodeInfo> {
-    let mut nodes = admin.list_nodes().await?.into_iter();
-    let node = nodes.find(|node| node.name == name);
-    node.with_context(|| format!("there is no node {name:?}; `seam nodes` lists the nodes"))
 }
 
 /// Returns the node's state for a table, with notes on its disk, removal and reservation.

@@ -1,6 +1,6 @@
 //! `seam nodes orphans`: lists the segments that nodes keep although no topic has them.
 
-use crate::args::Global;
+use crate::global::Global;
 use crate::output::{Out, spaced};
 use crate::session;
 use anyhow::Result;

@@ -1,13 +1,12 @@
 //! `seam nodes remove`: takes a segd node out of the cluster for good.
 
-use super::find;
-use crate::args::Global;
 use crate::consent::Consent;
+use crate::global::Global;
 use crate::output::Out;
 use crate::{interrupt, session};
 use anyhow::{Context, Result};
 use clap::Args;
-use lab::{Progress, removal};
+use seam_ops::{Progress, nodes::find, removal};
 use seamlog::NodeStatus;
 use serde_json::json;
 

@@ -1,16 +1,17 @@
 //! `seam metrics`: the metrics of topics and groups, with a bounded number of labels.
 
-use super::sample::{Sample, Sampler};
-use crate::{args::Global, output::Out, units};
+use crate::{global::Global, output::Out, session, units};
 use anyhow::{Result, ensure};
 use clap::Args;
+use seam_ops::sample::{Sample, Sampler};
 use seam_service::metrics::{Gauge, OTHER, Registry, serve_metrics};
 use seamlog::HealthState;
 use std::{cmp::Reverse, net::SocketAddr, time::Duration};
 
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "\
-The services have metrics of their own. docs/reference/metrics.md explains all, and says when to worry.
+The services have metrics of their own. docs/reference/metrics.md explains all, and says when to
+worry.
 
 Examples:
   seam metrics | grep lag
@@ -63,7 +64,7 @@ impl Metrics {
     /// Prints one sample, or serves samples until a signal ends the process.
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
         ensure!(!global.json, "for JSON, run `seam top --json`");
-        let mut sampler = Sampler::connect(global).await?;
+        let mut sampler = Sampler::connect(session::open(global)?.config(), global.wait).await?;
         let Some(addr) = self.listen else {
             let sample = sampler.take().await?;
             if let Some(why) = &sample.trouble {
@@ -81,7 +82,7 @@ impl Metrics {
                 ..Sample::default()
             });
             if let Some(why) = sample.trouble.as_ref().filter(|_| !was_troubled) {
-                lab::activity::say(&format!("figures are missing: {why}"));
+                seam_ops::activity::say(&format!("figures are missing: {why}"));
             }
             was_troubled = sample.trouble.is_some();
             shown.replace(register(sample, self.max_labels));

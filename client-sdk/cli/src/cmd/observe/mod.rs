@@ -2,7 +2,6 @@
 //! only a client can read a group's commits.
 
 mod metrics;
-mod sample;
 mod screen;
 mod top;
 mod view;

@@ -1,9 +1,10 @@
 //! `seam top`: redraws a terminal with each sample, or prints samples one after another.
 
-use super::{sample::Sampler, screen::Screen, view};
-use crate::{args::Global, interrupt::Signals, output::Out, units};
+use super::{screen::Screen, view};
+use crate::{global::Global, interrupt::Signals, output::Out, session, units};
 use anyhow::Result;
 use clap::Args;
+use seam_ops::{activity, sample::Sampler};
 use std::io::{IsTerminal, stdout};
 use std::{cell::RefCell, time::Duration, time::Instant};
 
@@ -33,12 +34,12 @@ pub struct Top {
 
 impl Top {
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
-        let mut sampler = Sampler::connect(global).await?;
+        let mut sampler = Sampler::connect(session::open(global)?.config(), global.wait).await?;
         if self.count.is_none() && !out.is_json() && stdout().is_terminal() {
             return self.live(sampler).await;
         }
         sampler.take().await?;
-        lab::activity::set(format!(
+        activity::set(format!(
             "measuring rates for {}",
             units::span(self.interval)
         ));
@@ -67,7 +68,7 @@ impl Top {
                 }
             }
         });
-        lab::activity::clear();
+        activity::clear();
         let (mut signals, mut screen) = (Signals::watch()?, Screen::open()?);
         while !screen.wants_to_quit() {
             screen.draw(|rows| {
@@ -75,7 +76,7 @@ impl Top {
                 let age = units::span(at.elapsed());
                 let state = match error {
                     Some(error) => format!("OUT OF DATE by {age}: {error}"),
-                    None if at.elapsed().saturating_sub(self.interval) > lab::activity::QUIET => {
+                    None if at.elapsed().saturating_sub(self.interval) > activity::QUIET => {
                         format!("OUT OF DATE by {age}: waiting for the cluster")
                     }
                     None => format!("every {}", units::span(self.interval)),

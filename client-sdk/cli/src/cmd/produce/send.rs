@@ -1,7 +1,8 @@
 //! Turns lines into records and sends them until the input ends, one fails or a signal arrives.
 
+use super::args::{Input, Produce};
+use super::lines::Lines;
 use super::tally::SharedTally;
-use super::{Input, Produce, lines::Lines};
 use crate::cmd::record_json::RecordJson;
 use crate::interrupt::Interrupted;
 use anyhow::{Context, Result};

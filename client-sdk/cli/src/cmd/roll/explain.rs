@@ -1,13 +1,14 @@
 //! `seam roll explain`: shows the phases of recent rolls and recoveries, from metad's history.
 
-use super::timeline::{Timeline, primary, range_index};
-use super::{waterfall, why};
-use crate::args::Global;
+use super::waterfall;
 use crate::cmd::range::find_range;
+use crate::global::Global;
 use crate::output::{Out, or_dash};
 use crate::session;
 use anyhow::Result;
 use clap::Args;
+use seam_ops::roll::timeline::{Timeline, primary, range_index};
+use seam_ops::roll::why;
 use seam_wire::admin::TracedRoll;
 use seam_wire::roll::RollCause;
 use seamlog::{RollAnnouncement, RollRecovery, TopicInfo};

@@ -2,13 +2,11 @@
 
 mod explain;
 mod now;
-mod timeline;
 mod waterfall;
-mod why;
 
-use crate::args::Global;
+use crate::global::Global;
 use crate::output::Out;
-use anyhow::Result;
+use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
 
 /// Move a topic's write head to a new segment now, or explain how it moved before.
@@ -44,7 +42,10 @@ impl RollCommandArgs {
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
         match self.command {
             Some(RollCommand::Explain(explain)) => explain.run(global, out).await,
-            None => self.roll_now(global, out).await,
+            None => {
+                let topic = self.topic.context("name a topic")?;
+                now::run(&topic, self.range, self.no_wait, global, out).await
+            }
         }
     }
 }

@@ -1,9 +1,9 @@
 //! Draws a timeline as text, with one line and one bar for each phase.
 
-use super::timeline::{STANDBY, Timeline, TimelinePhase};
-use super::why::as_millis;
 use crate::output::Out;
 use anyhow::Result;
+use seam_ops::roll::timeline::{STANDBY, Timeline, TimelinePhase};
+use seam_ops::roll::why::as_millis;
 
 /// The width of the whole timeline, in characters.
 const WIDTH: u64 = 48;
@@ -94,8 +94,17 @@ mod tests {
     /// Returns the bars of consecutive phases, each given by name and duration.
     fn bars(phases: &[(&'static str, u64)]) -> Vec<String> {
         let mut line = Timeline::default();
-        for (name, took_us) in phases {
-            line.then(name, "", *took_us);
+        for &(phase, took_us) in phases {
+            line.phases.push(TimelinePhase {
+                phase,
+                process: String::new(),
+                start_us: line.total_us,
+                end_us: line.total_us + took_us,
+                took_us,
+                critical: true,
+                about: "",
+            });
+            line.total_us += took_us;
         }
         line.phases.iter().map(|phase| bar(&line, phase)).collect()
     }

@@ -1,12 +1,12 @@
 //! Explains in a sentence why a roll or recovery started, and why the head switched.
 
-use crate::units;
 use seam_wire::meta::RollReason::{
     DiskSpace, Drain, Expiry, Operator, ReplicaCount, ReplicaLost, Retention,
 };
 use seam_wire::roll::MarkBasis::{AtOpen, Floor, Lead, Off, Unmeasured};
 use seam_wire::roll::RollCause::{Age, Asked, Bytes, Records};
 use seam_wire::roll::{Announcement, RecoveryCause, RecoveryStats, RollRecord, RollStats};
+use seam_wire::units;
 
 /// Says what caused the recovery, or else why the primary asked for a successor when it did, or
 /// that it never asked.

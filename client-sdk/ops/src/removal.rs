@@ -1,8 +1,7 @@
-//! Orders metad to remove segd nodes, and follows how their copies move away. This works on any
-//! cluster, not only a local one.
+//! Orders metad to remove segd nodes, and follows how their copies move away.
 
-use crate::Progress;
-use anyhow::{Context, Result, bail, ensure};
+use crate::error::{OpsError, Result};
+use crate::progress::Progress;
 use seam_wire::units::{bytes_rough, count, span};
 use seamlog::{Admin, ClusterHealth, HealthState};
 use std::time::{Duration, Instant};
@@ -21,7 +20,11 @@ pub async fn order(admin: &Admin, node_ids: &[u32]) -> Result<()> {
         if let Err(error) = admin.remove_node(node.id).await {
             for earlier in &nodes[..index] {
                 let cancelled = admin.drain_node(earlier.id, false).await;
-                cancelled.context(format!("{error}; cannot take {} back", earlier.name))?;
+                cancelled.map_err(|source| OpsError::RemovalNotUndone {
+                    refusal: error.to_string(),
+                    node: earlier.name.clone(),
+                    source: Box::new(source),
+                })?;
             }
             return Err(error.into());
         }
@@ -44,15 +47,14 @@ pub async fn wait(admin: &Admin, node_ids: &[u32], progress: &Progress) -> Resul
                 if left != shown || health.copies.state != HealthState::NeedsOperator {
                     give_up = Instant::now() + PATIENCE;
                 }
-                ensure!(
-                    Instant::now() < give_up,
-                    "{left}, but nothing moves: `seam status` says why; the order stays"
-                );
+                if Instant::now() >= give_up {
+                    return Err(OpsError::RemovalStalled(left));
+                }
                 progress.show(&left);
                 shown = left;
             }
             Err(_) if Instant::now() < give_up => progress.show("waiting for metad"),
-            Err(error) => bail!("cannot follow the removal, whose order stays: {error}"),
+            Err(error) => return Err(OpsError::RemovalUnobserved(error)),
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
@@ -62,11 +64,9 @@ pub async fn wait(admin: &Admin, node_ids: &[u32], progress: &Progress) -> Resul
 fn describe(health: &ClusterHealth, node_ids: &[u32]) -> Result<Option<String>> {
     let (mut names, mut segments, mut bytes) = (Vec::new(), 0, 0);
     for node in health.nodes.iter().filter(|one| node_ids.contains(&one.id)) {
-        ensure!(
-            node.leaving,
-            "{} is in use again: its removal was cancelled",
-            node.name
-        );
+        if !node.leaving {
+            return Err(OpsError::RemovalCancelled(node.name.clone()));
+        }
         names.push(&*node.name);
         segments += node.copies.held + u64::from(node.replicas);
         bytes += node.copies.held_bytes;

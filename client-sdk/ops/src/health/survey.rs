@@ -2,11 +2,12 @@
 //! that is down neither hides nor delays the others.
 
 use super::clocks::{WrongClock, wrong_clocks};
+use super::members::{PeerState, PeerStatus};
 use super::releases::Releases;
 use super::space::{DiskWarning, disk_warnings};
-use crate::units::count;
-use anyhow::Result;
+use crate::error::Result;
 use futures::future::{join, join_all, join3};
+use seam_wire::units::count;
 use seamlog::{
     Client, ClientConfig, CopyHealth, HealthState, NodeInfo, NodeStatus, Peer, RangeHealth, Status,
 };
@@ -51,40 +52,6 @@ pub struct Survey {
     pub releases: Releases,
     /// The error, if metad's leader did not answer.
     pub unknown: Option<String>,
-}
-
-/// The result of querying one metad member or router.
-#[derive(Debug, Serialize)]
-pub struct PeerStatus {
-    pub name: String,
-    pub addr: String,
-    pub state: PeerState,
-    /// Why the query failed; `None` if the process answered.
-    pub error: Option<String>,
-}
-
-/// The state of a metad member or a router. Tables and JSON show the same words.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, strum::Display, strum::IntoStaticStr)]
-#[serde(into = "&'static str")]
-#[strum(serialize_all = "lowercase")]
-pub enum PeerState {
-    Leader,
-    /// The member follows a leader, which does not find it lagging.
-    Follower,
-    /// The member votes, but lacks committed commands.
-    Lagging,
-    /// The leader copies the log to the member, which does not vote yet.
-    Learner,
-    /// The member says that it has no vote yet.
-    Joining,
-    /// The member answers, but knows no leader.
-    #[strum(serialize = "no leader")]
-    NoLeader,
-    /// The router accepts connections.
-    Answers,
-    /// The process does not answer this client, or the member does not answer its leader.
-    #[strum(serialize = "no answer")]
-    NoAnswer,
 }
 
 impl Survey {
@@ -149,7 +116,8 @@ impl Survey {
         }
         // Members that all lost their disks found an empty cluster, which the nodes refuse.
         if self.nodes.as_ref().is_some_and(Vec::is_empty) {
-            let text = "no node has registered (if metad lost its data, see docs/operating/metad-members.md)";
+            let text = "no node has registered (if metad lost its data, see \
+                        docs/operating/metad-members.md)";
             found.push((HealthState::NeedsOperator, text.to_owned()));
         }
         for node in self.nodes.iter().flatten() {

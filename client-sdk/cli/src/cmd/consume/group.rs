@@ -4,9 +4,9 @@
 //! therefore enters the pipe alone. A reader that takes it has asked for more after all earlier
 //! ones, and only then does the batch count as processed.
 
-use super::consume::Consume;
-use super::record_view::print;
-use super::stdout_pipe::{drain, is_pipe, reader_gone};
+use super::args::Consume;
+use crate::cmd::record_view::print;
+use crate::cmd::stdout_pipe::{drain, is_pipe, reader_gone};
 use crate::interrupt::Signals;
 use crate::output::Out;
 use anyhow::Result;

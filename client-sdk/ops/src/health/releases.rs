@@ -4,6 +4,7 @@ use seamlog::Status;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The releases that the cluster's processes run, and its format level.
 #[derive(Debug, Default, Serialize)]
 pub struct Releases {
     /// The cluster's format level; 0 if no member answered.
@@ -16,7 +17,7 @@ pub struct Releases {
 }
 
 impl Releases {
-    pub fn of<'a>(members: impl Iterator<Item = &'a Status>) -> Self {
+    pub(super) fn of<'a>(members: impl Iterator<Item = &'a Status>) -> Self {
         let mut all = Releases::default();
         for member in members {
             all.format_level = all.format_level.max(member.format_level);

@@ -118,7 +118,7 @@ impl Timeline {
 
     /// Adds a phase at the end of the critical path and returns its end. `phase` must be a name
     /// that `about` knows and that the timeline does not have yet.
-    pub(super) fn then(&mut self, phase: &'static str, process: &str, took_us: u64) -> u64 {
+    fn then(&mut self, phase: &'static str, process: &str, took_us: u64) -> u64 {
         self.add(phase, process, self.total_us, took_us);
         self.make_critical(&[phase]);
         self.total_us

@@ -1,6 +1,6 @@
 //! Finds the metad members and segd nodes whose wall clocks disagree with the others.
 
-use crate::units::span;
+use seam_wire::units::span;
 use seamlog::Status;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -10,6 +10,7 @@ use std::time::Duration;
 /// of each other, which is small beside it.
 const TOLERANCE_MS: u64 = 60_000;
 
+/// A wall clock that is more than a minute from the median of all clocks.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 pub struct WrongClock {
     /// The name of the member or node.

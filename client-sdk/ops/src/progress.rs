@@ -1,8 +1,9 @@
 //! Shows the progress of a long operation on standard error.
 
 use crate::activity;
+use parking_lot::Mutex;
 use std::io::{IsTerminal, Write, stderr};
-use std::{cell::RefCell, time::Instant};
+use std::{mem, time::Instant};
 
 /// A status line with the elapsed time. A terminal gets one line that is rewritten, and erased on
 /// drop; a file or pipe gets a new line whenever the text changes. [`activity`] repeats a text that
@@ -11,7 +12,7 @@ pub struct Progress {
     /// When the operation began. `None` turns all output off.
     began: Option<Instant>,
     /// The text shown last; empty if none is showing.
-    shown: RefCell<String>,
+    shown: Mutex<String>,
 }
 
 impl Progress {
@@ -19,7 +20,7 @@ impl Progress {
     pub fn on_stderr() -> Self {
         Progress {
             began: Some(Instant::now()),
-            shown: RefCell::default(),
+            shown: Mutex::default(),
         }
     }
 
@@ -27,7 +28,7 @@ impl Progress {
     pub fn silent() -> Self {
         Progress {
             began: None,
-            shown: RefCell::default(),
+            shown: Mutex::default(),
         }
     }
 
@@ -35,7 +36,7 @@ impl Progress {
     pub fn show(&self, text: &str) {
         let Some(began) = self.began else { return };
         let line = format!("{:5.1} s  {text}", began.elapsed().as_secs_f64());
-        let has_changed = self.shown.replace(text.to_owned()) != text;
+        let has_changed = mem::replace(&mut *self.shown.lock(), text.to_owned()) != text;
         if stderr().is_terminal() {
             activity::repeat(text);
             let _ = write!(stderr(), "\r\x1b[K{line}");
@@ -46,8 +47,8 @@ impl Progress {
     }
 
     /// Erases the status line from a terminal.
-    pub(crate) fn clear(&self) {
-        if !self.shown.take().is_empty() && stderr().is_terminal() {
+    pub fn clear(&self) {
+        if !mem::take(&mut *self.shown.lock()).is_empty() && stderr().is_terminal() {
             let _ = write!(stderr(), "\r\x1b[K");
         }
     }

@@ -1,9 +1,9 @@
 //! Drains segd nodes before they stop: metad places nothing new on them, and rolls move every
-//! unsealed segment away. Sealed segments stay. This works on any cluster, not only a local one.
+//! unsealed segment away. Sealed segments stay.
 
-use crate::Progress;
-use anyhow::{Result, bail, ensure};
-use seamlog::{Admin, SegmentInfo, SegmentStatus, TopicInfo};
+use crate::error::{OpsError, Result};
+use crate::progress::Progress;
+use seamlog::{Admin, NodeStatus, SegmentInfo, SegmentStatus, TopicInfo};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -21,11 +21,13 @@ pub fn ensure_enough_nodes(topics: &[TopicInfo], staying: usize) -> Result<()> {
     let most = topics.iter().map(replicas).max().unwrap_or(0);
     let short = topics.iter().filter(|topic| replicas(topic) > staying);
     let needs = short.map(|topic| format!("{} wants {} replicas", topic.name, replicas(topic)));
-    ensure!(
-        most <= staying,
-        "{staying} segd nodes would be left, but {}: keep at least {most}",
-        abridged(needs.collect())
-    );
+    if most > staying {
+        return Err(OpsError::TooFewNodes {
+            staying,
+            needed: most,
+            topics: abridged(needs.collect()),
+        });
+    }
     Ok(())
 }
 
@@ -37,27 +39,31 @@ fn abridged(items: Vec<String>) -> String {
 }
 
 /// Marks the nodes as draining and rolls ranges until no unsealed segment is on the nodes. If that
-/// fails or times out, the nodes are put back into service.
+/// fails or times out, the nodes are put back into service. Changes nothing if too few working
+/// nodes would stay.
 pub async fn run(admin: &Admin, node_ids: &[u32], progress: &Progress) -> Result<()> {
+    let mut others = admin.list_nodes().await?;
+    others.retain(|other| !node_ids.contains(&other.id) && !other.disk_failed);
+    others.retain(|other| matches!(other.state, NodeStatus::Live | NodeStatus::Filling));
+    ensure_enough_nodes(&admin.list_topics().await?, others.len())?;
     for id in node_ids {
         admin.drain_node(*id, true).await?;
     }
     let moved = move_heads(admin, node_ids, progress).await;
     progress.clear();
-    if let Err(error) = moved {
+    if moved.is_err() {
         for id in node_ids {
             admin.drain_node(*id, false).await?;
         }
-        return Err(error.context("draining failed, so the nodes are back in service"));
     }
-    Ok(())
+    moved
 }
 
 async fn move_heads(admin: &Admin, node_ids: &[u32], progress: &Progress) -> Result<()> {
     let deadline = Instant::now() + TIMEOUT;
     let mut next_roll = BTreeMap::new();
     loop {
-        let topics = admin.list_topics().await?;
+        let topics = admin.list_topics().await.map_err(OpsError::DrainFailed)?;
         let unsealed: Vec<_> = segments(&topics, node_ids)
             .filter(|(.., segment)| segment.state.is_unsealed())
             .collect();
@@ -67,12 +73,18 @@ async fn move_heads(admin: &Admin, node_ids: &[u32], progress: &Progress) -> Res
         progress.show(&format!("draining: {} segments to move", unsealed.len()));
         let now = Instant::now();
         if now >= deadline {
-            bail!("segment {id} of topic {topic} (range {range}) did not move in {TIMEOUT:?}");
+            return Err(OpsError::DrainTimedOut {
+                segment: *id,
+                topic: (*topic).to_owned(),
+                range: *range,
+                waited: TIMEOUT,
+            });
         }
         for (topic, range, segment) in unsealed {
             let due = next_roll.entry((topic.to_owned(), range)).or_insert(now);
             if segment.state == SegmentStatus::Open && *due <= now {
-                admin.roll_topic(topic, Some(range)).await?;
+                let asked = admin.roll_topic(topic, Some(range)).await;
+                asked.map_err(OpsError::DrainFailed)?;
                 *due = Instant::now() + ROLL_INTERVAL;
             }
         }

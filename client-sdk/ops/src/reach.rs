@@ -2,8 +2,8 @@
 //! answers, however many addresses the settings list.
 
 use crate::activity;
-use anyhow::{Result, bail};
-use seam_wire::units::{UnitError, parse_duration, span};
+use crate::error::{OpsError, Result};
+use seam_wire::units::{UnitError, parse_duration};
 use seamlog::{Client, ClientConfig, Peer};
 use std::time::Duration;
 use tokio::{task::JoinSet, time::sleep};
@@ -84,14 +84,15 @@ impl Tier {
             Some(()) = any => return Ok(()),
             () = sleep(wait) => {}
         }
-        let status = match config.dev.and_then(|dev| dev.dir) {
-            Some(dir) => format!("`seam dev status --dir {dir:?}`"),
-            None => "`seam status`".to_owned(),
+        let status_command = match config.dev.and_then(|dev| dev.dir) {
+            Some(dir) => format!("seam dev status --dir {dir:?}"),
+            None => "seam status".to_owned(),
         };
-        bail!(
-            "no {kind} answered within {}: {names}{cause}; nothing was changed\n\
-             {status} shows what runs; --wait TIME waits longer",
-            span(wait)
-        )
+        Err(OpsError::Unreachable {
+            kind,
+            waited: wait,
+            tried: names + &cause,
+            status_command,
+        })
     }
 }

@@ -1,11 +1,9 @@
 //! Asks a cluster about its copies, nodes, topics and groups. A figure that nobody gives is `None`,
 //! never 0.
 
-use crate::{args::Global, session};
-use anyhow::Result;
+use crate::{activity, error::Result, reach::Tier};
 use futures::{StreamExt, stream};
-use lab::reach::Tier;
-use seamlog::{Client, ClusterHealth, CopyHealth, GroupInfo, RangeInfo, TopicInfo};
+use seamlog::{Client, ClientConfig, ClusterHealth, CopyHealth, GroupInfo, RangeInfo, TopicInfo};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -15,8 +13,10 @@ const TIMEOUT_MS: u64 = 3_000;
 /// The most queries at a time.
 const PARALLEL: usize = 16;
 
+/// The figures of a cluster at one time, as `seam top --json` prints them.
 #[derive(Default, Serialize)]
 pub struct Sample {
+    /// When the sample was taken, by this machine's clock.
     pub unix_ms: i64,
     pub health: ClusterHealth,
     /// The users' topics, by name.
@@ -27,6 +27,7 @@ pub struct Sample {
     pub trouble: Option<String>,
 }
 
+/// The figures of one topic, over all its ranges.
 #[derive(Default, Serialize)]
 pub struct TopicSample {
     pub name: String,
@@ -43,6 +44,7 @@ pub struct TopicSample {
     pub copies: CopyHealth,
 }
 
+/// The figures of one consumer group in one topic.
 #[derive(Default, Serialize)]
 pub struct GroupSample {
     pub group: String,
@@ -62,6 +64,7 @@ struct RangeMark {
     rolls: u64,
 }
 
+/// Takes samples one after another, and computes rates from their differences.
 pub struct Sampler {
     client: Client,
     /// By range id, so that a topic that is made again starts afresh.
@@ -71,13 +74,13 @@ pub struct Sampler {
 }
 
 impl Sampler {
-    /// Waits until metad answers.
-    pub async fn connect(global: &Global) -> Result<Sampler> {
-        let mut config = session::open(global)?.config().clone();
+    /// Waits until metad answers, for as long as [`Tier::reach`] does.
+    pub async fn connect(config: &ClientConfig, wait: Option<Duration>) -> Result<Sampler> {
+        let mut config = config.clone();
         config.request_timeout_ms = TIMEOUT_MS;
         let client = Client::connect(config)?;
-        Tier::Metad.reach(&client, global.wait).await?;
-        lab::activity::set("asking for all topics and groups");
+        Tier::Metad.reach(&client, wait).await?;
+        activity::set("asking for all topics and groups");
         Ok(Sampler {
             client,
             marks: BTreeMap::new(),
@@ -101,7 +104,7 @@ impl Sampler {
             tokio::try_join!(admin.health(), admin.list_topics(), groups.list())?;
         topics.retain(|topic| !seamlog::is_internal(&topic.name));
         let mut sample = Sample {
-            unix_ms: crate::timestamp::now_ms(),
+            unix_ms: now_ms(),
             health,
             ..Sample::default()
         };
@@ -111,26 +114,12 @@ impl Sampler {
             .await
             .map_err(|error| error.to_string());
 
-        let ranges = topics
-            .iter()
-            .flat_map(|topic| topic.ranges.iter().map(|range| (&topic.name, range)));
-        let ask = async |topic: &str, range: &RangeInfo| {
-            routed.clone()?;
-            if let Some(why) = range.stuck.as_ref().or(range.unserved.as_ref()) {
-                return Err(format!("{topic}: {why}"));
-            }
-            let ends = client
-                .offsets(topic, range.index)
-                .await
-                .map_err(|error| error.to_string())?;
-            Ok((ends.latest.0, Instant::now()))
-        };
-        let asked = stream::iter(ranges).map(|(topic, range)| ask(topic, range));
-        let mut ends = asked
-            .buffered(PARALLEL)
-            .collect::<Vec<_>>()
-            .await
-            .into_iter();
+        let mut queries = Vec::new();
+        for topic in &topics {
+            let ask = |range| committed_end(client, routed, &topic.name, range);
+            queries.extend(topic.ranges.iter().map(ask));
+        }
+        let mut ends = answers(queries).await.into_iter();
         let before = std::mem::take(&mut self.marks);
         for topic in &topics {
             let ends = ends.by_ref().map(|end| sample.note(end));
@@ -138,17 +127,14 @@ impl Sampler {
             sample.topics.push(topic);
         }
 
-        let asked = stream::iter(&names).map(async |name| {
+        let queries = Vec::from_iter(names.iter().map(|name| async move {
             routed.clone()?;
             groups
                 .describe(name)
                 .await
                 .map_err(|error| error.to_string())
-        });
-        for (name, info) in names
-            .iter()
-            .zip(asked.buffered(PARALLEL).collect::<Vec<_>>().await)
-        {
+        }));
+        for (name, info) in names.iter().zip(answers(queries).await) {
             match sample.note(info) {
                 Some(info) => sample.groups.extend(lags(&info)),
                 None => sample.groups.push(GroupSample {
@@ -168,6 +154,36 @@ impl Sample {
     fn note<T>(&mut self, answer: Result<T, String>) -> Option<T> {
         answer.map_err(|why| self.trouble.get_or_insert(why)).ok()
     }
+}
+
+/// Returns this machine's time in Unix milliseconds.
+pub fn now_ms() -> i64 {
+    let since = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
+    i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
+}
+
+/// Runs the `queries`, `PARALLEL` at a time, and returns their answers in the same order.
+async fn answers<F: Future>(queries: Vec<F>) -> Vec<F::Output> {
+    stream::iter(queries).buffered(PARALLEL).collect().await
+}
+
+/// Returns the committed end of `range` and the time of the answer. Does not ask if the connection
+/// to a router has failed, which `routed` says, or if no node serves the range.
+async fn committed_end(
+    client: &Client,
+    routed: &Result<(), String>,
+    topic: &str,
+    range: &RangeInfo,
+) -> Result<(u64, Instant), String> {
+    routed.clone()?;
+    if let Some(why) = range.stuck.as_ref().or(range.unserved.as_ref()) {
+        return Err(format!("{topic}: {why}"));
+    }
+    let ends = client
+        .offsets(topic, range.index)
+        .await
+        .map_err(|error| error.to_string())?;
+    Ok((ends.latest.0, Instant::now()))
 }
 
 /// Sums up the ranges of `topic`. Takes one of `ends` for each, and enters it into `marks`.

@@ -1,7 +1,7 @@
 //! Finds the disks of members and nodes that are low or full, or fill within three days.
 
-use crate::units::{bytes_rough, span};
 use seam_wire::space::{WARN_WITHIN_S, largest_text};
+use seam_wire::units::{bytes_rough, span};
 use seamlog::{NodeInfo, NodeStatus, SpaceLevel, Status, TopicBytes};
 use serde::Serialize;
 use std::time::Duration;
@@ -9,6 +9,7 @@ use std::time::Duration;
 const REMEDY: &str = "to make room: remove other files, add a node, or run `seam topic alter NAME \
                       --retention-bytes SIZE` or `seam topic delete NAME`; nothing needs a restart";
 
+/// A disk that is low or full, or fills within three days.
 #[derive(Debug, Serialize)]
 pub struct DiskWarning {
     /// The name of the member or node.
@@ -55,7 +56,7 @@ pub fn disk_warnings<'a>(
 }
 
 /// Returns a line for each warning, and then the remedy.
-pub fn lines(disks: &[DiskWarning]) -> impl Iterator<Item = String> {
+pub fn disk_lines(disks: &[DiskWarning]) -> impl Iterator<Item = String> {
     let remedy = disks.first().map(|_| REMEDY.to_owned());
     disks.iter().map(DiskWarning::line).chain(remedy)
 }
@@ -98,7 +99,7 @@ mod tests {
             });
             node
         });
-        let lines = Vec::from_iter(lines(&disk_warnings([], &nodes)));
+        let lines = Vec::from_iter(disk_lines(&disk_warnings([], &nodes)));
         assert!(lines[0].contains("10 min at the present rate (largest topics: big 1"));
         assert_eq!(lines[1..], [REMEDY]);
     }

@@ -1,7 +1,41 @@
 //! Combines what metad's members say about themselves with what their leader says about them.
 
-use super::survey::{PeerState, PeerStatus};
 use seamlog::{MemberInfo, MemberState};
+use serde::Serialize;
+
+/// The result of querying one metad member or router.
+#[derive(Debug, Serialize)]
+pub struct PeerStatus {
+    pub name: String,
+    pub addr: String,
+    pub state: PeerState,
+    /// Why the query failed; `None` if the process answered.
+    pub error: Option<String>,
+}
+
+/// The state of a metad member or a router. Tables and JSON show the same words.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, strum::Display, strum::IntoStaticStr)]
+#[serde(into = "&'static str")]
+#[strum(serialize_all = "lowercase")]
+pub enum PeerState {
+    Leader,
+    /// The member follows a leader, which does not find it lagging.
+    Follower,
+    /// The member votes, but lacks committed commands.
+    Lagging,
+    /// The leader copies the log to the member, which does not vote yet.
+    Learner,
+    /// The member says that it has no vote yet.
+    Joining,
+    /// The member answers, but knows no leader.
+    #[strum(serialize = "no leader")]
+    NoLeader,
+    /// The router accepts connections.
+    Answers,
+    /// The process does not answer this client, or the member does not answer its leader.
+    #[strum(serialize = "no answer")]
+    NoAnswer,
+}
 
 /// Returns one row for each member that the leader has `listed`, also if the config file lacks it.
 /// `asked` has the answers of the members in that file; it is returned as it is if the list is

@@ -1,24 +1,18 @@
 //! `seam status`: shows the health of the whole cluster.
 
-mod clocks;
-mod members;
-mod releases;
-mod space;
-mod survey;
-
 use super::copies_view;
 use super::nodes::state_text;
-use crate::args::Global;
 use crate::exit::{self, CheckFailed};
+use crate::global::Global;
 use crate::output::{Out, spaced};
 use crate::session;
 use crate::units::count;
 use anyhow::Result;
 use clap::Args;
-use lab::Progress;
+use seam_ops::Progress;
+use seam_ops::health::{Survey, disk_lines};
 use seamlog::{HealthState, RangeHealth};
 use std::time::{Duration, Instant};
-use survey::Survey;
 
 /// The pause between two surveys of `--wait`.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -48,7 +42,7 @@ pub struct Status {
     #[arg(long)]
     check: bool,
     /// Like --check, but first wait up to this time, such as 10m, for the cluster to be healthy.
-    #[arg(long, value_name = "TIME", value_parser = lab::reach::parse_wait)]
+    #[arg(long, value_name = "TIME", value_parser = seam_ops::reach::parse_wait)]
     wait: Option<Duration>,
 }
 
@@ -105,7 +99,7 @@ fn print(survey: &Survey, out: &mut Out) -> Result<()> {
         lines.extend((!names.is_empty()).then(|| format!("{label}: {}", spaced(names))));
     }
     lines.extend(survey.losses.iter().map(|loss| format!("LOST: {loss}")));
-    lines.extend(space::lines(&survey.disks));
+    lines.extend(disk_lines(&survey.disks));
     lines.extend(range_lines(&survey.ranges));
     lines.extend(nodes().filter_map(copies_view::node_activity));
     lines.extend(survey.copies.iter().flat_map(copies_view::remedies));

@@ -1,0 +1,71 @@
+//! Finds a segd node by its name, and asks metad whether it may be stopped or wiped now.
+
+use crate::error::{OpsError, Result};
+use crate::progress::Progress;
+use seamlog::{Admin, CheckAnswer, CheckFor, ErrorCode, NodeCheck, NodeInfo};
+use std::time::{Duration, Instant};
+
+/// The pause between two questions.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// A check without `wait` waits this long for a reading of copies that was interrupted.
+const READING_PATIENCE: Duration = Duration::from_secs(30);
+
+/// Asks metad for the node `name`. Fails with [`OpsError::UnknownNode`] if metad lists none.
+pub async fn find(admin: &Admin, name: &str) -> Result<NodeInfo> {
+    let mut nodes = admin.list_nodes().await?.into_iter();
+    let node = nodes.find(|node| node.name == name);
+    node.ok_or_else(|| OpsError::UnknownNode(name.to_owned()))
+}
+
+/// The question whether a node may be stopped or wiped.
+#[derive(Clone, Copy, Debug)]
+pub struct Check {
+    pub purpose: CheckFor,
+    /// Whether metad records a yes, so that later checks count the node as absent.
+    pub reserve: bool,
+    /// How long to ask again for a yes. `None` waits only while other nodes read their copies.
+    pub wait: Option<Duration>,
+}
+
+impl Check {
+    /// Asks about the node `name`, and returns the last answer. If metad does not answer in time,
+    /// the answer is "unknown".
+    pub async fn run(self, admin: &Admin, name: &str, progress: &Progress) -> Result<NodeCheck> {
+        let (began, mut limit) = (Instant::now(), self.wait.unwrap_or_default());
+        loop {
+            let check = self.ask(admin, name).await.or_else(unknown)?;
+            if check.verifying && self.wait.is_none() {
+                limit = began.elapsed() + READING_PATIENCE;
+            }
+            let is_final = check.answer == CheckAnswer::No && self.wait.is_none();
+            if check.answer == CheckAnswer::Yes || is_final || began.elapsed() >= limit {
+                progress.clear();
+                return Ok(check);
+            }
+            progress.show(check.reasons.first().map_or("waiting", |reason| reason));
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    async fn ask(self, admin: &Admin, name: &str) -> Result<NodeCheck> {
+        let id = find(admin, name).await?.id;
+        Ok(match self.reserve {
+            true => admin.reserve_node(id, self.purpose).await?,
+            false => admin.check_node(id, self.purpose).await?,
+        })
+    }
+}
+
+/// Turns the silence of metad into the answer "unknown". Other errors stay errors.
+fn unknown(error: OpsError) -> Result<NodeCheck> {
+    match error.code() {
+        Some(ErrorCode::DeadlineExceeded) => Ok(NodeCheck {
+            answer: CheckAnswer::Unknown,
+            reasons: vec![error.to_string()],
+            unprotected: Vec::new(),
+            reserved_ms: None,
+            verifying: false,
+        }),
+        _ => Err(error),
+    }
+}

@@ -1,0 +1,31 @@
+//! Waits for rolls, and explains them from the records that metad keeps.
+
+pub mod timeline;
+pub mod why;
+
+use crate::{activity, error::Result};
+use seamlog::{Admin, RollRecord};
+use std::time::{Duration, Instant};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// How many recent rolls of each range to search. Under load, more rolls may follow at once.
+const HISTORY_DEPTH: u32 = 16;
+
+/// Waits until all `segments` have rolled or `timeout` has passed. Returns the recorded rolls.
+pub async fn wait(
+    admin: &Admin,
+    topic: &str,
+    segments: &[u64],
+    timeout: Duration,
+) -> Result<Vec<RollRecord>> {
+    activity::set(format!("waiting for {topic} to roll"));
+    let deadline = Instant::now() + timeout;
+    loop {
+        let mut rolls = admin.roll_history(topic, HISTORY_DEPTH).await?;
+        rolls.retain(|roll| segments.contains(&roll.segment.0));
+        if rolls.len() == segments.len() || Instant::now() >= deadline {
+            return Ok(rolls);
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
