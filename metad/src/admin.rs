@@ -3,16 +3,18 @@
 //! Changes go to the planner. Reads are linearizable: the leader answers them from its state after
 //! a read barrier.
 
+use crate::access::{authorize, check, needed_for};
+use crate::audit::AuditLine;
 use crate::engine::{Engine, EngineGuard};
 use crate::log::Log;
-use crate::status::{authorize, bad_request, name_leader, not_leader, read_failed, rejection};
+use crate::status::{bad_request, name_leader, not_leader, read_failed, rejection};
 use crate::views::{cluster_health, node_infos, topic_info, topic_infos};
 use metad_core::{Answer, Input};
 use metad_log::raft::Dialer;
 use seam_grpc::admin_server::Admin;
 use seam_grpc::{AdminMessage, StatusRequest, StatusResponse};
 use seam_service::memory_limit::MemoryLimit;
-use seam_transport::Role;
+use seam_wire::access::{Action, Principal};
 use seam_wire::admin::{AcceptedLoss, AdminChange, AdminRequest, TopicInfo, request};
 use seam_wire::members::MemberAddr;
 use seam_wire::meta::TopicView;
@@ -128,18 +130,16 @@ fn find_topic(guard: &EngineGuard<'_>, name: &str) -> Result<TopicView, Status> 
     topic.ok_or_else(|| Status::not_found(format!("topic {name:?} does not exist")))
 }
 
-#[tonic::async_trait]
-impl Admin for AdminService {
-    async fn call(&self, request: Request<AdminMessage>) -> Result<Response<AdminMessage>, Status> {
-        let body = request.get_ref().clone().unpack();
-        let roles: &[Role] = match body {
-            // A router checks the head before it refuses an offset as too high.
-            Ok(AdminRequest::DescribeHeads(_)) => &[Role::Client, Role::Router],
-            _ => &[Role::Client],
-        };
-        authorize(&self.engine, &request, roles)?;
-        let request = body.map_err(|status| bad_request(&self.engine, status.message()))?;
-        let mut response = Response::new(match request {
+impl AdminService {
+    /// Carries out `request` if `principal` may make it.
+    async fn serve(
+        &self,
+        principal: &Principal,
+        request: AdminRequest,
+    ) -> Result<AdminMessage, Status> {
+        let (action, resource) = needed_for(&request);
+        check(&self.engine, principal, action, resource)?;
+        Ok(match request {
             AdminRequest::Change(change) => self.change(change).await?,
             AdminRequest::Members(request) => self.serve_members(request).await?,
             AdminRequest::FinishUpgrade => {
@@ -193,7 +193,24 @@ impl Admin for AdminService {
                 let rolls = rolls.map(|roll| (*roll, trace(roll.segment)));
                 answer_to::<request::RollHistory>(&Vec::from_iter(rolls))
             }
-        });
+        })
+    }
+}
+
+#[tonic::async_trait]
+impl Admin for AdminService {
+    async fn call(&self, call: Request<AdminMessage>) -> Result<Response<AdminMessage>, Status> {
+        let request: AdminRequest = call.get_ref().clone().unpack().or_else(|status| {
+            authorize(&self.engine, &call, Action::Describe)?;
+            Err(bad_request(&self.engine, status.message()))
+        })?;
+        let peer = seam_transport::grpc::peer(&call)?;
+        let audit = AuditLine::begin(peer, &request);
+        let answer = self.serve(&peer.principal, request).await;
+        if let Some(audit) = audit {
+            audit.end(answer.as_ref().err());
+        }
+        let mut response = Response::new(answer?);
         name_leader(&self.engine, response.metadata_mut());
         Ok(response)
     }
@@ -202,7 +219,7 @@ impl Admin for AdminService {
         &self,
         request: Request<StatusRequest>,
     ) -> Result<Response<StatusResponse>, Status> {
-        authorize(&self.engine, &request, &[Role::Client, Role::Metad])?;
+        authorize(&self.engine, &request, Action::AskStatus)?;
         let log = self.engine.log().status();
         let leader = self.engine.log().leadership().borrow().leader.clone();
         let (version, counters) = {

@@ -3,15 +3,16 @@
 //! Taking a backup encodes the whole state, and every node stores it. So the leader reuses a backup
 //! for a time that grows with its size.
 
+use crate::access::authorize;
 use crate::engine::Engine;
 use crate::history::check_caller;
-use crate::status::{authorize, read_failed};
+use crate::status::read_failed;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt};
 use parking_lot::Mutex;
 use seam_grpc::backups_server::Backups;
 use seam_grpc::{BackupPart, BackupRequest};
-use seam_transport::Role;
+use seam_wire::access::Action;
 use seam_wire::backup::{self, PART_BYTES};
 use std::sync::Arc;
 use std::time::Duration;
@@ -64,7 +65,7 @@ impl Backups for BackupsService {
         request: Request<BackupRequest>,
     ) -> Result<Response<Self::FetchStream>, Status> {
         let (engine, newer_than) = (&self.engine, request.get_ref().newer_than);
-        authorize(engine, &request, &[Role::Segd])?;
+        authorize(engine, &request, Action::ActAsNode)?;
         engine
             .log()
             .barrier()

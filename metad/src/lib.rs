@@ -8,7 +8,9 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod access;
 mod admin;
+mod audit;
 mod backups;
 mod clocks;
 pub mod config;

@@ -1,8 +1,9 @@
 //! The gRPC service `Metadata`: nodes register, send heartbeats and report here, and nodes, routers
 //! and clients watch the metadata. A node may act only under the name in its certificate.
 
+use crate::access::{authorize, check, check_node};
 use crate::engine::Engine;
-use crate::status::{authorize, bad_request, denied, name_leader, not_leader, rejection};
+use crate::status::{bad_request, name_leader, not_leader, rejection};
 use crate::{history, releases, session, watching};
 use futures::StreamExt;
 use futures::stream::BoxStream;
@@ -13,7 +14,7 @@ use seam_grpc::{
     RegisterRequest, RegisterResponse, ReportRequest, ReportResponse, WatchRequest, WatchUpdate,
 };
 use seam_transport::telemetry::{OpenSpan, extract};
-use seam_transport::{Identity, Role};
+use seam_wire::access::{Action, Resource};
 use seam_wire::admin::AdminChange;
 use seam_wire::health::{CheckAnswer, CheckFor};
 use seam_wire::identity::{Admission, DiskClaim, MAX_EARLIER_INCARNATIONS};
@@ -33,19 +34,6 @@ pub struct NodesService {
     pub watch_idle: Duration,
 }
 
-/// Refuses if `node` is registered under another name than the one in `identity`. An unknown node
-/// passes, and the planner tells it to register. A refusal is `PermissionDenied` and counts as a
-/// bad request. Takes the engine's lock.
-pub fn check_identity(engine: &Engine, identity: &Identity, node: NodeId) -> Result<(), Status> {
-    match engine.lock().meta().node(node).map(|known| &known.name) {
-        Some(name) if !identity.has_name(name) => {
-            let why = format!("{identity} may not act as {node}, which is {name}");
-            Err(denied(engine, why))
-        }
-        _ => Ok(()),
-    }
-}
-
 #[tonic::async_trait]
 impl Metadata for NodesService {
     async fn register(
@@ -53,16 +41,13 @@ impl Metadata for NodesService {
         request: Request<RegisterRequest>,
     ) -> Result<Response<RegisterResponse>, Status> {
         let engine = &self.engine;
-        let identity = authorize(engine, &request, &[Role::Segd])?;
+        let principal = authorize(engine, &request, Action::ActAsNode)?;
         let seen = history::seen_by(engine, request.metadata())?;
         let request = request.into_inner();
         let (id, name) = (NodeId(request.node_id), request.name);
-        check_identity(engine, &identity, id)?;
-        if !identity.has_name(&name) {
-            let why =
-                format!("{identity} may not register as {name:?}; use the name in its certificate");
-            return Err(denied(engine, why));
-        }
+        check_node(engine, &principal, id)?;
+        let claimed = Resource::ProcessName(&name);
+        check(engine, &principal, Action::ActAsNode, claimed)?;
         let node = Registration {
             id,
             name,
@@ -107,7 +92,8 @@ impl Metadata for NodesService {
         request: Request<GiveUpJournalRequest>,
     ) -> Result<Response<GiveUpJournalResponse>, Status> {
         let (engine, node) = (&self.engine, NodeId(request.get_ref().node_id));
-        check_identity(engine, &authorize(engine, &request, &[Role::Segd])?, node)?;
+        let principal = authorize(engine, &request, Action::ActAsNode)?;
+        check_node(engine, &principal, node)?;
         match history::leaders_mismatch(engine, history::seen_by(engine, request.metadata())?)
             .await?
         {
@@ -135,14 +121,14 @@ impl Metadata for NodesService {
         &self,
         request: Request<Streaming<HeartbeatRequest>>,
     ) -> Result<Response<Self::SessionStream>, Status> {
-        let identity = authorize(&self.engine, &request, &[Role::Segd])?;
+        let principal = authorize(&self.engine, &request, Action::ActAsNode)?;
         if !*self.engine.leads.borrow() {
             return Err(not_leader(&self.engine));
         }
         history::check_caller(&self.engine, request.metadata()).await?;
         let (answers, stream) = mpsc::channel(session::ANSWER_CAPACITY);
         let (engine, heartbeats) = (self.engine.clone(), request.into_inner());
-        tokio::spawn(session::serve(engine, identity, heartbeats, answers));
+        tokio::spawn(session::serve(engine, principal, heartbeats, answers));
         let mut response = Response::new(ReceiverStream::new(stream));
         name_leader(&self.engine, response.metadata_mut());
         Ok(response)
@@ -152,9 +138,9 @@ impl Metadata for NodesService {
         &self,
         request: Request<ReportRequest>,
     ) -> Result<Response<ReportResponse>, Status> {
-        let identity = authorize(&self.engine, &request, &[Role::Segd])?;
+        let principal = authorize(&self.engine, &request, Action::ActAsNode)?;
         let node = NodeId(request.get_ref().node_id);
-        check_identity(&self.engine, &identity, node)?;
+        check_node(&self.engine, &principal, node)?;
         history::check_caller(&self.engine, request.metadata()).await?;
         let parent = extract(request.metadata());
         let span =
@@ -185,7 +171,7 @@ impl Metadata for NodesService {
         &self,
         request: Request<seam_grpc::UnreachableRequest>,
     ) -> Result<Response<seam_grpc::UnreachableResponse>, Status> {
-        authorize(&self.engine, &request, &[Role::Router])?;
+        authorize(&self.engine, &request, Action::ReportUnreachable)?;
         if !*self.engine.leads.borrow() {
             return Err(not_leader(&self.engine));
         }
@@ -205,8 +191,7 @@ impl Metadata for NodesService {
         &self,
         request: Request<WatchRequest>,
     ) -> Result<Response<Self::WatchStream>, Status> {
-        let roles = [Role::Segd, Role::Router, Role::Client];
-        let identity = authorize(&self.engine, &request, &roles)?;
+        let principal = authorize(&self.engine, &request, Action::Watch)?;
         if self.engine.metrics.watchers.get() as usize >= self.max_watchers {
             let why = "this member has too many watchers; ask another member";
             return Err(Status::resource_exhausted(why));
@@ -217,7 +202,7 @@ impl Metadata for NodesService {
             who,
             release,
         } = request.into_inner();
-        tracing::debug!(%identity, who, after_version, "watch");
+        tracing::debug!(%principal, who, after_version, "watch");
         // A member that is still replaying its log would give a new watcher an outdated snapshot.
         let caught_up =
             tokio::time::timeout(watching::CATCH_UP_TIMEOUT, self.engine.log().caught_up());
@@ -228,7 +213,7 @@ impl Metadata for NodesService {
         history::check_watcher(&self.engine, seen).await?;
         releases::check_caller(&self.engine, release.as_ref())?;
         let updates = watching::watch(self.engine.clone(), after_version, self.watch_idle);
-        let updates = releases::track(self.engine.clone(), identity, release, updates);
+        let updates = releases::track(self.engine.clone(), principal, release, updates);
         let updates = crate::members::announce_changes(self.engine.clone(), updates).boxed();
         let mut response = Response::new(updates);
         name_leader(&self.engine, response.metadata_mut());

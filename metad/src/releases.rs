@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use seam_grpc::admin_client::AdminClient;
 use seam_grpc::{ProcessRelease, Release, StatusRequest, WatchUpdate};
 use seam_transport::meta_client::{RETRY_KEY, WRONG_RELEASE_KEY};
-use seam_transport::{Identity, Role};
+use seam_wire::access::{Principal, Role};
 use seam_wire::members::MemberAddr;
 use seam_wire::meta::NodeState;
 use std::path::PathBuf;
@@ -120,7 +120,7 @@ fn marked(mut status: Status, key: &'static str) -> Status {
 /// update, or ends the stream as [`check_caller`] says.
 pub fn track<S: Stream<Item = Result<WatchUpdate, Status>>>(
     engine: Arc<Engine>,
-    watcher: Identity,
+    watcher: Principal,
     release: Option<Release>,
     updates: S,
 ) -> impl Stream<Item = S::Item> {

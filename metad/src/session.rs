@@ -1,13 +1,13 @@
 //! Serves one node's session: it answers the node's heartbeats in order, and tells the planner when
 //! the stream breaks.
 
+use crate::access::check_node;
 use crate::engine::Engine;
 use crate::metrics::GaugeGuard;
-use crate::nodes::check_identity;
 use crate::status::{bad_request, not_leader, rejection};
 use metad_core::{Answer, Heartbeat, Input, SessionId};
 use seam_grpc::{FullDisk, HeartbeatRequest, HeartbeatResponse};
-use seam_transport::Identity;
+use seam_wire::access::Principal;
 use seam_wire::{Incarnation, NodeId};
 use std::sync::Arc;
 use tokio::sync::mpsc;
@@ -21,7 +21,7 @@ pub const ANSWER_CAPACITY: usize = 2;
 /// heartbeat, it sends an error status instead, which does not count as a break.
 pub async fn serve(
     engine: Arc<Engine>,
-    identity: Identity,
+    principal: Principal,
     mut beats: Streaming<HeartbeatRequest>,
     answers: mpsc::Sender<Result<HeartbeatResponse, Status>>,
 ) {
@@ -40,8 +40,8 @@ pub async fn serve(
             }
         };
         let Ok(Some(beat)) = beat else { break };
-        clock.note(&identity.name, &beat);
-        let answer = answer_heartbeat(&engine, &identity, session, number, beat).await;
+        clock.note(&principal.name, &beat);
+        let answer = answer_heartbeat(&engine, &principal, session, number, beat).await;
         let refused = answer.is_err();
         if answers.send(answer).await.is_err() {
             break;
@@ -51,18 +51,18 @@ pub async fn serve(
         }
     }
     engine.metrics.sessions_broken.inc();
-    tracing::info!(%identity, "the session broke");
+    tracing::info!(%principal, "the session broke");
     engine.handle(Input::SessionBroken { session });
 }
 
 async fn answer_heartbeat(
     engine: &Arc<Engine>,
-    identity: &Identity,
+    principal: &Principal,
     session: SessionId,
     number: u64,
     beat: HeartbeatRequest,
 ) -> Result<HeartbeatResponse, Status> {
-    check_identity(engine, identity, NodeId(beat.node_id))?;
+    check_node(engine, principal, NodeId(beat.node_id))?;
     let space = match &beat.space[..] {
         [] => Default::default(),
         bytes => seam_wire::codec::decode(bytes)

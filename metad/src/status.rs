@@ -4,10 +4,9 @@ use crate::engine::Engine;
 use metad_core::Answer;
 use metad_log::ProposeError;
 use seam_transport::meta_client::{LEADER_KEY, MEMBERS_KEY, RETRY_KEY};
-use seam_transport::{Identity, Role};
 use seam_wire::error::{Certainty, ErrorCode, WireError};
 use tonic::metadata::{MetadataMap, MetadataValue};
-use tonic::{Code, Request, Status};
+use tonic::{Code, Status};
 
 /// Adds the leader's name and the list of members to a response's metadata, if a leader is known.
 pub fn name_leader(engine: &Engine, metadata: &mut MetadataMap) {
@@ -58,24 +57,6 @@ fn log_unavailable(why: &ProposeError) -> Status {
 pub fn bad_request(engine: &Engine, why: impl Into<String>) -> Status {
     engine.metrics.bad_requests.inc();
     Status::invalid_argument(why)
-}
-
-/// Counts a bad request and returns `PermissionDenied`.
-pub fn denied(engine: &Engine, why: impl Into<String>) -> Status {
-    engine.metrics.bad_requests.inc();
-    Status::permission_denied(why)
-}
-
-/// Returns the caller's identity if its certificate has one of `roles`. Otherwise counts a bad
-/// request.
-pub fn authorize<T>(
-    engine: &Engine,
-    call: &Request<T>,
-    roles: &[Role],
-) -> Result<Identity, Status> {
-    seam_transport::grpc::require_role(call, roles).inspect_err(|_| {
-        engine.metrics.bad_requests.inc();
-    })
 }
 
 /// Returns the status for any answer of the planner other than the success that the caller expects.

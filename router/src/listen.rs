@@ -18,7 +18,7 @@ const LAST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(1);
 /// A client may have `max_streams` streams open.
 pub async fn accept_loop(mut acceptor: Acceptor, router: Arc<Router>, max_streams: u32) {
     while let Some(accepted) = acceptor.accept().await {
-        let (connection, peer, router) = (accepted.connection, accepted.identity, router.clone());
+        let (connection, peer, router) = (accepted.connection, accepted.principal, router.clone());
         if peer.role != Role::Client {
             let reason = "a router serves clients only";
             router.metrics.not_authorized.inc();

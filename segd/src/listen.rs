@@ -13,10 +13,10 @@ use crate::old_reads::OldReadPace;
 use crate::store::Store;
 use crate::tails;
 use seam_service::memory_limit::MemoryLimit;
-use seam_transport::Role;
-use seam_transport::quic::{self, Accepted, Acceptor, RecvStream, SendStream, code};
+use seam_transport::quic::{self, Accepted, Acceptor, Connection, RecvStream, SendStream, code};
 use seam_transport::stream::{FrameReader, FrameWriter, StreamError};
 use seam_wire::NodeId;
+use seam_wire::access::{Action, Principal, Resource, permit};
 use seam_wire::frame::Frame;
 use seam_wire::msg::{FromSegd, Peer, ToSegd};
 use segd_core::io::Input;
@@ -53,53 +53,60 @@ pub async fn accept_loop(mut acceptor: Acceptor, shared: StreamContext) {
     }
 }
 
+/// Serves the one protocol that the peer may speak. That permission covers all its streams.
 async fn serve_connection(accepted: Accepted, shared: StreamContext) {
-    let (connection, identity) = (accepted.connection, accepted.identity);
+    let (connection, principal) = (accepted.connection, accepted.principal);
     let refuse = |why| quic::close(&connection, code::NOT_AUTHORIZED, why);
-    match (identity.role, node_of(&identity)) {
-        (Role::Router, _) => {
-            let mut streams = quic::IncomingStreams::new(connection.clone(), shared.max_streams);
-            while let Some((send, recv, open)) = streams.accept().await {
-                let shared = shared.clone();
-                tokio::spawn(async move {
-                    router_stream(send, recv, shared).await;
-                    drop(open);
-                });
-            }
+    let may = |action| permit(&principal, action, Resource::Cluster).is_ok();
+    if may(Action::UseSegments) {
+        serve_router(connection, principal, shared).await;
+    } else if may(Action::ActAsNode) {
+        match node_of(&principal) {
+            Some(node) => serve_node(connection, node, shared).await,
+            None => refuse("a segd certificate must have exactly one name segd-<id>"),
         }
-        (Role::Segd, Some(node)) => {
-            let incoming = &shared.health.reach.incoming;
-            incoming.send_modify(|open| *open += 1);
-            let messages = async {
-                while let Ok(recv) = connection.accept_uni().await {
-                    tokio::spawn(peer_stream(node, recv, shared.clone()));
-                }
-            };
-            let fetches = async {
-                while let Ok((send, recv)) = connection.accept_bi().await {
-                    tokio::spawn(Fills::serve(node, send, recv, shared.clone()));
-                }
-            };
-            tokio::join!(messages, fetches);
-            incoming.send_modify(|open| *open -= 1);
+    } else if may(Action::ActAsMember) {
+        while let Ok((send, recv)) = connection.accept_bi().await {
+            shared.meta_backup.serve(send, recv).await;
         }
-        (Role::Segd, None) => refuse("a segd certificate must have exactly one name segd-<id>"),
-        (Role::Metad, _) => {
-            while let Ok((send, recv)) = connection.accept_bi().await {
-                shared.meta_backup.serve(send, recv).await;
-            }
-        }
-        (Role::Client, _) => {
-            shared.counters.not_authorized.inc();
-            refuse("segd serves routers, metad and other segd nodes only");
-        }
+    } else {
+        shared.counters.not_authorized.inc();
+        refuse("segd serves routers, metad and other segd nodes only");
     }
+}
+
+async fn serve_router(connection: Connection, router: Principal, shared: StreamContext) {
+    let mut streams = quic::IncomingStreams::new(connection, shared.max_streams);
+    while let Some((send, recv, open)) = streams.accept().await {
+        let (router, shared) = (router.clone(), shared.clone());
+        tokio::spawn(async move {
+            router_stream(&router, send, recv, shared).await;
+            drop(open);
+        });
+    }
+}
+
+async fn serve_node(connection: Connection, node: NodeId, shared: StreamContext) {
+    let incoming = &shared.health.reach.incoming;
+    incoming.send_modify(|open| *open += 1);
+    let messages = async {
+        while let Ok(recv) = connection.accept_uni().await {
+            tokio::spawn(peer_stream(node, recv, shared.clone()));
+        }
+    };
+    let fetches = async {
+        while let Ok((send, recv)) = connection.accept_bi().await {
+            tokio::spawn(Fills::serve(node, send, recv, shared.clone()));
+        }
+    };
+    tokio::join!(messages, fetches);
+    incoming.send_modify(|open| *open -= 1);
 }
 
 /// Finds the node id among a certificate's names, the only trusted source of a peer's identity.
 /// Returns `None` unless they name exactly one node.
-pub fn node_of(identity: &seam_transport::Identity) -> Option<NodeId> {
-    let names = identity.names.iter();
+fn node_of(principal: &Principal) -> Option<NodeId> {
+    let names = principal.names.iter();
     let mut ids = names.filter_map(|name| name.strip_prefix("segd-")?.parse::<u32>().ok());
     let id = ids.next()?;
     ids.all(|other| other == id).then_some(NodeId(id))
@@ -128,7 +135,12 @@ async fn peer_stream(from: NodeId, recv: RecvStream, shared: StreamContext) {
     }
 }
 
-async fn router_stream(send: SendStream, recv: RecvStream, shared: StreamContext) {
+async fn router_stream(
+    router: &Principal,
+    send: SendStream,
+    recv: RecvStream,
+    shared: StreamContext,
+) {
     let mut reader = FrameReader::new(recv);
     match reader.read::<ToSegd>().await {
         Ok(Some(frame)) => match frame.msg {
@@ -150,7 +162,7 @@ async fn router_stream(send: SendStream, recv: RecvStream, shared: StreamContext
             }
         },
         Ok(None) => {}
-        Err(error) => shared.count_bad_frame(&error, "a router"),
+        Err(error) => shared.count_bad_frame(&error, router),
     }
 }
 

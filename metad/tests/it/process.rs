@@ -1,4 +1,4 @@
-//! Tests the `metad` program as a process: bad settings, SIGTERM, and pauses.
+//! Tests the `metad` program as a process: bad settings, SIGTERM, pauses, and its log.
 
 use crate::cluster::{Cluster, TIMEOUT, list_nodes, until};
 use crate::nodes::FakeNodes;
@@ -6,7 +6,10 @@ use rustix::process::{Pid, Signal, kill_process};
 use seam_grpc as rpc;
 use seam_transport::Role;
 use seam_transport::meta_client::MetaClient;
+use seam_wire::NodeId;
 use seam_wire::admin::NodeStatus::Filling;
+use seam_wire::admin::request::{DeleteTopic, DrainNode, RemoveMember};
+use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -19,12 +22,17 @@ struct Process(Child);
 
 impl Process {
     fn start(config: &Path) -> Process {
+        Process::logging(config, "error", Stdio::inherit())
+    }
+
+    /// Starts a member that writes the lines that pass `filter` to `log`.
+    fn logging(config: &Path, filter: &str, log: Stdio) -> Process {
         let child = Command::new(env!("CARGO_BIN_EXE_metad"))
             .arg("--config")
             .arg(config)
-            .env("SEAM_LOG", "error")
+            .env("SEAM_LOG", filter)
             .stdin(Stdio::null())
-            .stderr(Stdio::inherit())
+            .stderr(log)
             .spawn()
             .unwrap();
         Process(child)
@@ -161,4 +169,43 @@ async fn a_pause_of_all_members_beyond_the_heartbeat_timeout_kills_no_node() {
     assert_eq!(nodes.states().await, [Filling, Filling, Filling]);
     nodes.roll(&next).await;
     assert!(paused.elapsed() < TIMEOUT);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_log_names_who_asked_for_each_change() {
+    let (cluster, dir) = (Cluster::new(), tempfile::tempdir().unwrap());
+    let path = dir.path().join("log");
+    let _processes = [0, 1, 2].map(|at| {
+        let log = File::options().create(true).append(true).open(&path);
+        let config = write_config(&cluster, at);
+        Process::logging(&config, "error,audit=info", log.unwrap().into())
+    });
+    let nodes = FakeNodes::start(&cluster, 4).await;
+    nodes.create_topic().await;
+    let intern = cluster.client("intern", Role::Client);
+    let router = cluster.client("router-1", Role::Router);
+    let delete = |name: &str| DeleteTopic { name: name.into() };
+    let (node, drain, name) = (NodeId(4), true, "metad-9".to_owned());
+    let long_name = "long\n".repeat(2000);
+
+    list_nodes(&intern).await;
+    router.admin(delete("clicks")).await.unwrap_err();
+    router.admin(delete(&long_name)).await.unwrap_err();
+    intern.admin(delete("clicks")).await.unwrap();
+    intern.admin(DrainNode { node, drain }).await.unwrap();
+    intern.admin(RemoveMember { name }).await.unwrap();
+
+    // A member writes the line before it answers.
+    let log = std::fs::read_to_string(&path).unwrap();
+    for words in [
+        ["router-1", "DeleteTopic", "clicks", "PermissionDenied"],
+        ["router-1", "long\\nlong", "...", "PermissionDenied"],
+        ["intern", "DeleteTopic", "clicks", "outcome=\"ok\""],
+        ["intern", "DrainNode", "drain: true", "outcome=\"ok\""],
+        ["intern", "Remove", "metad-9", "outcome=\"ok\""],
+    ] {
+        let has_all = |line: &str| words.iter().all(|word| line.contains(word));
+        assert!(log.lines().any(has_all), "no line has {words:?}:\n{log}");
+    }
+    assert!(!log.contains("ListNodes"), "{log}");
 }

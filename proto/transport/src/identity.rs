@@ -4,64 +4,11 @@
 //! services trust nothing else about who sent a request.
 
 use rustls_pki_types::CertificateDer;
-use serde::{Deserialize, Serialize};
+use seam_wire::access::{Principal, Role};
 use std::fmt;
 use std::sync::Arc;
 use thiserror::Error;
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
-
-/// The kind of a process. It determines which requests the process may make.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Role {
-    Metad,
-    Segd,
-    Router,
-    Client,
-}
-
-impl Role {
-    pub const ALL: [Role; 4] = [Role::Metad, Role::Segd, Role::Router, Role::Client];
-
-    /// Returns the role whose DNS name is `name`, if there is one.
-    pub fn named(name: &str) -> Option<Role> {
-        Role::ALL.into_iter().find(|role| role.as_str() == name)
-    }
-
-    /// Returns the role's DNS name. Clients may dial any process of the role under that name.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Role::Metad => "metad",
-            Role::Segd => "segd",
-            Role::Router => "router",
-            Role::Client => "client",
-        }
-    }
-}
-
-impl fmt::Display for Role {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.as_str())
-    }
-}
-
-/// The holder of a certificate. Cheap to clone.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Identity {
-    /// The one of `names` that stands for the holder in messages: the shortest that begins with the
-    /// role, or else the shortest.
-    pub name: Arc<str>,
-    /// All DNS names but the role and `localhost`, or the role's name if there is no other. Their
-    /// order does not depend on the certificate's.
-    pub names: Arc<[Arc<str>]>,
-    pub role: Role,
-}
-
-impl fmt::Display for Identity {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} ({})", self.name, self.role)
-    }
-}
 
 /// Why a certificate does not identify its holder.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -78,45 +25,40 @@ pub enum IdentityError {
     Role { names: Vec<String>, found: usize },
 }
 
-impl Identity {
-    /// Reads the identity of a certificate. The caller must have verified it: this checks no
-    /// signature and no date.
-    pub fn from_certificate(cert: &CertificateDer<'_>) -> Result<Identity, IdentityError> {
-        let names = dns_names(cert)?;
-        let mut roles: Vec<Role> = names.iter().filter_map(|name| Role::named(name)).collect();
-        roles.sort_unstable();
-        roles.dedup();
-        let [role] = roles[..] else {
-            return Err(IdentityError::Role {
-                found: roles.len(),
-                names,
-            });
-        };
-        let mut own = Vec::from_iter(names.iter().map(String::as_str));
-        own.retain(|name| *name != role.as_str() && *name != "localhost");
-        own.sort_by_key(|&name| (!name.starts_with(role.as_str()), name.len(), name));
-        if own.is_empty() {
-            own.push(role.as_str());
-        }
-        Ok(Identity {
-            name: own[0].into(),
-            names: own.into_iter().map(Arc::from).collect(),
-            role,
-        })
+/// Reads the principal of a certificate. The caller must have verified it: this checks no
+/// signature and no date.
+pub fn principal_of(cert: &CertificateDer<'_>) -> Result<Principal, IdentityError> {
+    let names = dns_names(cert)?;
+    let mut roles: Vec<Role> = names.iter().filter_map(|name| Role::named(name)).collect();
+    roles.sort_unstable();
+    roles.dedup();
+    let [role] = roles[..] else {
+        return Err(IdentityError::Role {
+            found: roles.len(),
+            names,
+        });
+    };
+    let mut own = Vec::from_iter(names.iter().map(String::as_str));
+    own.retain(|name| *name != role.as_str() && *name != "localhost");
+    own.sort_by_key(|&name| (!name.starts_with(role.as_str()), name.len(), name));
+    if own.is_empty() {
+        own.push(role.as_str());
     }
+    Ok(Principal {
+        name: own[0].into(),
+        names: own.into_iter().map(Arc::from).collect(),
+        role,
+    })
+}
 
-    /// Whether the holder may act under `name`.
-    pub fn has_name(&self, name: &str) -> bool {
-        self.names.iter().any(|own| **own == *name)
-    }
-
-    /// Reads the identity from the first certificate of a chain that TLS has verified.
-    pub fn from_chain(chain: Option<&[CertificateDer<'_>]>) -> Result<Identity, IdentityError> {
-        let leaf = chain
-            .and_then(<[_]>::first)
-            .ok_or(IdentityError::NoCertificate)?;
-        Identity::from_certificate(leaf)
-    }
+/// Reads the principal from the first certificate of a chain that TLS has verified.
+pub fn principal_of_chain(
+    chain: Option<&[CertificateDer<'_>]>,
+) -> Result<Principal, IdentityError> {
+    let leaf = chain
+        .and_then(<[_]>::first)
+        .ok_or(IdentityError::NoCertificate)?;
+    principal_of(leaf)
 }
 
 fn dns_names(cert: &CertificateDer<'_>) -> Result<Vec<String>, IdentityError> {
@@ -142,19 +84,19 @@ mod tests {
     use super::*;
     use rcgen::{CertificateParams, KeyPair};
 
-    fn identity(names: &[&str]) -> Result<Identity, IdentityError> {
+    fn principal(names: &[&str]) -> Result<Principal, IdentityError> {
         let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
         let cert = CertificateParams::new(names)
             .unwrap()
             .self_signed(&KeyPair::generate().unwrap())
             .unwrap();
-        Identity::from_certificate(cert.der())
+        principal_of(cert.der())
     }
 
     #[test]
     fn the_names_count_in_any_order() {
         let mut names = ["db", "segd-3.example.com", "segd", "localhost", "segd-3"];
-        let first = identity(&names).unwrap();
+        let first = principal(&names).unwrap();
         assert_eq!(&*first.name, "segd-3");
         assert_eq!(
             names.map(|name| first.has_name(name)),
@@ -162,28 +104,22 @@ mod tests {
         );
         for _ in 0..names.len() {
             names.rotate_left(1);
-            assert_eq!(identity(&names).unwrap(), first);
+            assert_eq!(principal(&names).unwrap(), first);
         }
     }
 
     #[test]
     fn exactly_one_role_makes_an_identity() {
-        let identity_of = identity(&["localhost", "metad", "metad-1", "127.0.0.1"]).unwrap();
-        assert_eq!(
-            (&*identity_of.name, identity_of.role),
-            ("metad-1", Role::Metad)
-        );
+        let metad = principal(&["localhost", "metad", "metad-1", "127.0.0.1"]).unwrap();
+        assert_eq!((&*metad.name, metad.role), ("metad-1", Role::Metad));
         assert!(matches!(
-            identity(&["segd-1", "localhost"]),
+            principal(&["segd-1", "localhost"]),
             Err(IdentityError::Role { found: 0, .. })
         ));
         assert!(matches!(
-            identity(&["segd-1", "segd", "metad"]),
+            principal(&["segd-1", "segd", "metad"]),
             Err(IdentityError::Role { found: 2, .. })
         ));
-        assert_eq!(
-            Identity::from_chain(None),
-            Err(IdentityError::NoCertificate)
-        );
+        assert_eq!(principal_of_chain(None), Err(IdentityError::NoCertificate));
     }
 }

@@ -37,5 +37,6 @@ pub mod telemetry;
 pub mod tls;
 
 pub use crypto::{install_default, provider};
-pub use identity::{Identity, IdentityError, Role};
+pub use identity::IdentityError;
+pub use seam_wire::access::{Principal, Role};
 pub use tls::{CertWatch, TlsError, TlsMaterial, TlsPaths};

@@ -4,7 +4,7 @@
 //! It has no revocation, intermediates or renewal. In production, use certificates from any CA that
 //! carry the same DNS names.
 
-use crate::identity::Role;
+use crate::Role;
 use crate::tls::TlsPaths;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
@@ -224,7 +224,7 @@ fn write(path: &Path, text: &str, mode: u32) -> Result<(), PkiError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Identity;
+    use crate::identity::principal_of;
 
     #[test]
     fn issued_certificates_name_their_holder_and_hide_their_key() {
@@ -233,8 +233,8 @@ mod tests {
         for (name, role) in [("segd-3", Role::Segd), ("client", Role::Client)] {
             let issued = ca.issue(name, role).unwrap();
             let cert = CertificateDer::from_pem_file(&issued.cert).unwrap();
-            let identity = Identity::from_certificate(&cert).unwrap();
-            assert_eq!((&*identity.name, identity.role), (name, role));
+            let principal = principal_of(&cert).unwrap();
+            assert_eq!((&*principal.name, principal.role), (name, role));
             for key in [issued.key, dir.path().join("ca.key")] {
                 assert_eq!(key.metadata().unwrap().permissions().mode() & 0o777, 0o600);
             }

@@ -5,6 +5,7 @@
 //! order of fields and variants is part of the message format, and their names are part of the
 //! storage format (see [`codec`]). `ARCHITECTURE.md` lists who sends which message.
 
+pub mod access;
 pub mod admin;
 mod backoff;
 pub mod backup;

@@ -10,8 +10,8 @@ use super::types::{AppendRequest, Raft, Snapshot, decode, encode};
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt};
 use seam_grpc::RaftMessage;
-use seam_transport::Role;
-use seam_transport::grpc::require_role;
+use seam_transport::grpc::authorize;
+use seam_wire::access::{Action, Resource, permit};
 use serde::Serialize;
 use std::fmt::Display;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ impl RaftService {
     /// blank folder to the sender's log.
     async fn authorize<T>(&self, request: Request<T>) -> Result<T, Status> {
         let (caller, own) = (
-            require_role(&request, &[Role::Metad])?,
+            authorize(&request, Action::ActAsMember)?,
             &self.peers.identity,
         );
         let route = Route::of(&request);
@@ -86,9 +86,10 @@ impl seam_grpc::raft_server::Raft for RaftService {
     }
 
     async fn greet(&self, request: Request<RaftMessage>) -> Reply {
-        let caller = require_role(&request, &[Role::Metad])?;
+        let caller = authorize(&request, Action::ActAsMember)?;
         let greeting: Greeting = decode(request.get_ref())?;
-        if !caller.has_name(&greeting.member.name) || !greeting.member.is_valid() {
+        let name = Resource::ProcessName(&greeting.member.name);
+        if permit(&caller, Action::ActAsMember, name).is_err() || !greeting.member.is_valid() {
             let why = format!("{caller} must greet with its own name and a valid address");
             return Err(Status::permission_denied(why));
         }

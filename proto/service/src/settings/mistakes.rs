@@ -152,11 +152,11 @@ impl Mistakes {
 
     /// Requires that `[tls]` names a valid certificate for this `name` and `role`.
     pub fn tls(&mut self, paths: &TlsPaths, name: &str, role: Role) {
-        let unusable = match TlsMaterial::load(paths).map(|tls| tls.identity()) {
-            Ok(identity) => {
+        let unusable = match TlsMaterial::load(paths).map(|tls| tls.principal()) {
+            Ok(principal) => {
                 let why =
-                    format!("this is {name} by its settings and {identity} by its certificate");
-                let agree = *identity.name == *name && identity.role == role;
+                    format!("this is {name} by its settings and {principal} by its certificate");
+                let agree = *principal.name == *name && principal.role == role;
                 return self.require("name", agree, format!("{why}; make them agree"));
             }
             Err(why) => why,

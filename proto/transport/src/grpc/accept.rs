@@ -1,7 +1,7 @@
 //! Accepts TCP connections and runs their TLS handshakes concurrently.
 
 use super::{GrpcServer, Peer};
-use crate::identity::Identity;
+use crate::identity::principal_of_chain;
 use crate::net::TcpStream;
 use crate::tls::TlsMaterial;
 use std::io;
@@ -64,12 +64,12 @@ async fn handshake(
 ) -> io::Result<VerifiedConnection> {
     tcp.set_nodelay(true)?;
     let stream = TlsAcceptor::from(tls.grpc_server()).accept(tcp).await?;
-    let identity =
-        Identity::from_chain(stream.get_ref().1.peer_certificates()).map_err(io::Error::other)?;
+    let principal =
+        principal_of_chain(stream.get_ref().1.peer_certificates()).map_err(io::Error::other)?;
     let cut = Box::pin(async move { drop(killed.changed().await) });
     Ok(VerifiedConnection {
         stream,
-        peer: Peer { identity, addr },
+        peer: Peer { principal, addr },
         cut,
     })
 }

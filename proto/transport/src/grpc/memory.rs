@@ -199,8 +199,8 @@ impl GrpcServer {
     ) -> Result<(), GrpcError> {
         let routes = routes.prepare();
         while let Some(accepted) = self.acceptor.accept().await {
-            let (identity, addr) = (accepted.identity, ([0; 4], 0).into());
-            let (routes, peer) = (routes.clone(), Peer { identity, addr });
+            let (principal, addr) = (accepted.principal, ([0; 4], 0).into());
+            let (routes, peer) = (routes.clone(), Peer { principal, addr });
             tokio::spawn(async move {
                 while let Ok(stream) = accepted.connection.accept_bi().await {
                     tokio::spawn(serve_call(routes.clone(), peer.clone(), stream));

@@ -1,5 +1,5 @@
 //! gRPC over mutual TLS. This module does the TLS for tonic, so that certificates can be reloaded
-//! and every request carries its sender's verified identity.
+//! and every request carries its sender's verified principal.
 //!
 //! Generated clients and servers decode at most 4 MiB by default. Set
 //! `.max_decoding_message_size(MAX_MESSAGE_BYTES)` on both sides.
@@ -20,7 +20,7 @@ pub use config::{GrpcConfig, MAX_MESSAGE_BYTES};
 pub use error::{ChannelError, GrpcError, NoConnection, root_cause};
 #[cfg(feature = "in-memory")]
 pub use memory::{Channel, GrpcServer, channel};
-pub use peer::{Peer, peer, require_role};
+pub use peer::{Peer, authorize, peer};
 #[cfg(all(feature = "grpc-server", not(feature = "in-memory")))]
 pub use server::GrpcServer;
 #[cfg(not(feature = "in-memory"))]

@@ -1,13 +1,13 @@
-//! Identifies the sender of a gRPC request and checks its role.
+//! Identifies the sender of a gRPC request and checks its permission.
 
-use crate::identity::{Identity, Role};
+use seam_wire::access::{Action, Principal, Resource, permit};
 use std::net::SocketAddr;
 use tonic::{Request, Status};
 
 /// The sender of a request, as TLS verified it. The server puts it into the request's extensions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Peer {
-    pub identity: Identity,
+    pub principal: Principal,
     pub addr: SocketAddr,
 }
 
@@ -18,15 +18,12 @@ pub fn peer<T>(request: &Request<T>) -> Result<&Peer, Status> {
     })
 }
 
-/// Returns the sender's identity, or `PermissionDenied` unless it has one of `roles`.
-pub fn require_role<T>(request: &Request<T>, roles: &[Role]) -> Result<Identity, Status> {
-    let identity = &peer(request)?.identity;
-    if roles.contains(&identity.role) {
-        return Ok(identity.clone());
+/// Returns the sender of a request if it may take `action` on the cluster. Fails with
+/// `PermissionDenied` otherwise.
+pub fn authorize<T>(request: &Request<T>, action: Action) -> Result<Principal, Status> {
+    let principal = &peer(request)?.principal;
+    match permit(principal, action, Resource::Cluster) {
+        Ok(()) => Ok(principal.clone()),
+        Err(denied) => Err(Status::permission_denied(denied.to_string())),
     }
-    let allowed: Vec<&str> = roles.iter().map(|role| role.as_str()).collect();
-    Err(Status::permission_denied(format!(
-        "{identity} may not call this; it takes a certificate of role {}",
-        allowed.join(" or ")
-    )))
 }

@@ -1,7 +1,7 @@
 //! In-memory connections, and the packets between their two sides. Side 0 dialed, side 1 accepted.
 
 use super::{CURRENT_HOST, OUTBOX, RecvStream, SendStream};
-use crate::Identity;
+use crate::Principal;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use quinn::{ApplicationClose, ConnectionError, ConnectionStats, VarInt};
@@ -18,7 +18,7 @@ pub struct Link {
     /// The address that was dialed.
     pub(super) target: SocketAddr,
     /// Who dialed.
-    dialer: Identity,
+    dialer: Principal,
     pub(super) state: Mutex<LinkState>,
 }
 
@@ -221,7 +221,7 @@ impl Connection {
 
     pub(super) async fn dial(
         target: SocketAddr,
-        dialer: Identity,
+        dialer: Principal,
     ) -> Result<Self, ConnectionError> {
         let SocketAddr::V4(addr) = target else {
             return Err(ConnectionError::TimedOut);
@@ -264,8 +264,8 @@ impl Connection {
         poll.await
     }
 
-    /// Returns the identity of the side that dialed.
-    pub fn dialer(&self) -> Identity {
+    /// Returns the principal of the side that dialed.
+    pub fn dialer(&self) -> Principal {
         self.link.dialer.clone()
     }
 

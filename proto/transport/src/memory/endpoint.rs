@@ -3,7 +3,7 @@
 use super::connection::{Connection, Link};
 use crate::quic::QuicConfig;
 pub use crate::quic::QuicConfigError as EndpointError;
-use crate::{Identity, TlsMaterial};
+use crate::{Principal, TlsMaterial};
 use quinn::{ConnectError, ConnectionError, VarInt};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -21,7 +21,7 @@ thread_local! {
 #[derive(Clone, Debug)]
 pub struct Endpoint {
     addr: SocketAddr,
-    identity: Identity,
+    principal: Principal,
     /// Connections that were dialed and not yet accepted.
     backlog: Arc<Mutex<mpsc::UnboundedReceiver<Incoming>>>,
 }
@@ -37,7 +37,7 @@ pub fn endpoint(
     LISTENERS.with_borrow_mut(|listeners| listeners.insert(addr, sender));
     Ok(Endpoint {
         addr,
-        identity: tls.identity(),
+        principal: tls.principal(),
         backlog: Arc::new(backlog.into()),
     })
 }
@@ -63,7 +63,7 @@ impl Endpoint {
         target: SocketAddr,
         _server_name: &str,
     ) -> Result<impl Future<Output = Result<Connection, ConnectionError>>, ConnectError> {
-        Ok(Connection::dial(target, self.identity.clone()))
+        Ok(Connection::dial(target, self.principal.clone()))
     }
 
     pub async fn accept(&self) -> Option<Incoming> {

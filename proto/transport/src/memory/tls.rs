@@ -1,14 +1,14 @@
-//! Replaces the `tls` module in the simulator: a process has an identity, but no keys or files.
+//! Replaces the `tls` module in the simulator: a process has a principal, but no keys or files.
 
 #[expect(dead_code, reason = "only the settings and the error type are used")]
 #[path = "../tls/load.rs"]
 mod load;
 
-use crate::{Identity, Role};
+use crate::{Principal, Role};
 pub use load::{TlsError, TlsPaths};
 
 #[derive(Clone)]
-pub struct TlsMaterial(Identity);
+pub struct TlsMaterial(Principal);
 
 impl TlsMaterial {
     /// Takes the path of the certificate, such as `segd-3`, as the process's name and role.
@@ -17,10 +17,10 @@ impl TlsMaterial {
         let role = name.split('-').next().and_then(Role::named);
         let role = role.expect("a simulated process is named ROLE-NUMBER");
         let names = [name.clone()].into();
-        Ok(TlsMaterial(Identity { name, names, role }))
+        Ok(TlsMaterial(Principal { name, names, role }))
     }
 
-    pub fn identity(&self) -> Identity {
+    pub fn principal(&self) -> Principal {
         self.0.clone()
     }
 }

@@ -1,8 +1,8 @@
 //! Accepts QUIC connections. Handshakes run concurrently, and only verified peers come out.
 
-use super::{code, peer_identity};
+use super::{code, peer_principal};
+use crate::Principal;
 use crate::handshake::HandshakeFailures;
-use crate::identity::Identity;
 use crate::quic::{Connection, Endpoint, Incoming};
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +18,7 @@ const BACKLOG: usize = 64;
 #[derive(Clone, Debug)]
 pub struct Accepted {
     pub connection: Connection,
-    pub identity: Identity,
+    pub principal: Principal,
 }
 
 /// Accepts connections on an endpoint until dropped. The endpoint and its connections outlive it.
@@ -93,7 +93,7 @@ async fn handshake(
     let connection = connection?;
     let refuse = |error: &_| super::close(&connection, code::NOT_AUTHORIZED, &format!("{error}"));
     Ok(Accepted {
-        identity: peer_identity(&connection).inspect_err(refuse)?,
+        principal: peer_principal(&connection).inspect_err(refuse)?,
         connection,
     })
 }

@@ -28,7 +28,7 @@ pub use incoming::IncomingStreams;
 pub use quinn::{Connection, Endpoint, Incoming, RecvStream, SendStream};
 pub use silence::SilenceWatch;
 
-use crate::identity::{Identity, IdentityError};
+use crate::{IdentityError, Principal};
 use quinn::VarInt;
 
 /// The QUIC application error codes that say why a connection or a stream was closed.
@@ -47,20 +47,20 @@ pub mod code {
     pub const CANCELLED: VarInt = VarInt::from_u32(4);
 }
 
-/// Returns the identity of the peer that dialed an accepted connection.
+/// Returns the principal of the peer that dialed an accepted connection.
 #[cfg(feature = "in-memory")]
-pub fn peer_identity(connection: &Connection) -> Result<Identity, IdentityError> {
+pub fn peer_principal(connection: &Connection) -> Result<Principal, IdentityError> {
     Ok(connection.dialer())
 }
 
-/// Returns the peer's identity from its verified certificate.
+/// Returns the peer's principal from its verified certificate.
 #[cfg(not(feature = "in-memory"))]
-pub fn peer_identity(connection: &Connection) -> Result<Identity, IdentityError> {
+pub fn peer_principal(connection: &Connection) -> Result<Principal, IdentityError> {
     use rustls_pki_types::CertificateDer;
     let chain = connection
         .peer_identity()
         .and_then(|any| any.downcast::<Vec<CertificateDer<'static>>>().ok());
-    Identity::from_chain(chain.as_ref().map(|certs| certs.as_slice()))
+    crate::identity::principal_of_chain(chain.as_ref().map(|certs| certs.as_slice()))
 }
 
 /// Closes the connection with a readable reason. Data that has not arrived yet is dropped.

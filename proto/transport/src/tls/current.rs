@@ -18,7 +18,7 @@ pub(super) struct Current(pub Arc<ArcSwap<Credentials>>);
 impl fmt::Debug for Current {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Current")
-            .field(&self.0.load().identity)
+            .field(&self.0.load().principal)
             .finish()
     }
 }

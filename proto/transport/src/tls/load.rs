@@ -1,7 +1,8 @@
 //! Reads, parses and checks the three PEM files of a process.
 
 use crate::crypto::provider;
-use crate::identity::{Identity, IdentityError, Role};
+use crate::identity::{IdentityError, principal_of};
+use crate::{Principal, Role};
 use rustls::RootCertStore;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
@@ -79,7 +80,7 @@ pub(super) struct Credentials {
     /// The contents that the other fields were parsed from.
     pub files: PemFiles,
     /// The name and role in this process's certificate.
-    pub identity: Identity,
+    pub principal: Principal,
     /// This process's certificate chain with its private key.
     pub key: Arc<CertifiedKey>,
     /// Verifies the peers that connect to this process.
@@ -113,12 +114,12 @@ impl Credentials {
             rustls::Error::General(why) => bad_key(&why),
             why => TlsError::Mismatch(cert.clone(), key.clone(), why),
         })?;
-        let identity = Identity::from_certificate(&chain[0]);
+        let principal = principal_of(&chain[0]);
         let clients = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider());
         Ok(Credentials {
             files,
             key: Arc::new(pair),
-            identity: identity.map_err(|error| TlsError::NoIdentity(cert, error))?,
+            principal: principal.map_err(|error| TlsError::NoIdentity(cert, error))?,
             clients: clients.build()?,
             servers: WebPkiServerVerifier::builder_with_provider(roots, provider()).build()?,
             expires_at,
@@ -133,8 +134,8 @@ impl Credentials {
         self.clients
             .verify_client_cert(leaf, rest, now)
             .map_err(refused)?;
-        if self.identity.role != Role::Client {
-            let role = ServerName::try_from(self.identity.role.as_str());
+        if self.principal.role != Role::Client {
+            let role = ServerName::try_from(self.principal.role.as_str());
             let role = role.expect("a role is a DNS name");
             self.servers
                 .verify_server_cert(leaf, rest, &role, &[], now)

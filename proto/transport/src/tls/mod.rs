@@ -10,8 +10,8 @@ mod watch;
 pub use load::{TlsError, TlsPaths};
 pub use watch::CertWatch;
 
+use crate::Principal;
 use crate::crypto::provider;
-use crate::identity::Identity;
 use arc_swap::ArcSwap;
 use current::Current;
 use load::{Credentials, PemFiles};
@@ -70,8 +70,8 @@ impl TlsMaterial {
     }
 
     /// Returns the name and role in this process's certificate.
-    pub fn identity(&self) -> Identity {
-        self.loaded.load().identity.clone()
+    pub fn principal(&self) -> Principal {
+        self.loaded.load().principal.clone()
     }
 
     /// Returns this process's certificate chain, leaf first.
@@ -125,7 +125,7 @@ fn client_config(current: &Arc<Current>, alpn: &[u8]) -> Result<Arc<ClientConfig
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::identity::Role;
+    use crate::Role;
     use crate::pki::DevCa;
     use std::time::{Duration, SystemTime};
 

@@ -5,7 +5,7 @@
 //! find the same contents.
 
 use super::{Credentials, PemFiles, TlsMaterial, TlsPaths};
-use crate::{Identity, Role};
+use crate::{Principal, Role};
 use arc_swap::ArcSwap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -92,7 +92,7 @@ impl CertWatch {
 fn reload(current: &ArcSwap<Credentials>, paths: &TlsPaths, files: PemFiles) -> Result<(), String> {
     let new = Credentials::parse(paths, files).and_then(|new| new.trusted(paths));
     let new = new.map_err(|error| error.to_string())?;
-    let (us, holder) = (&current.load().identity, &new.identity);
+    let (us, holder) = (&current.load().principal, &new.principal);
     let (ours, theirs) = (cluster_names(us), cluster_names(holder));
     if us.role != Role::Client && (us.role, &ours) != (holder.role, &theirs) {
         let role = holder.role;
@@ -105,7 +105,7 @@ fn reload(current: &ArcSwap<Credentials>, paths: &TlsPaths, files: PemFiles) -> 
 }
 
 /// Returns the holder's name, and every other name that could be a service of its role.
-fn cluster_names(holder: &Identity) -> Vec<&str> {
+fn cluster_names(holder: &Principal) -> Vec<&str> {
     let is_member = |name: &str| name.starts_with(holder.role.as_str()) && !name.contains('.');
     let names = holder.names.iter().map(|name| &**name);
     Vec::from_iter(names.filter(|name| **name == *holder.name || is_member(name)))

@@ -5,9 +5,10 @@ use crate::world::{World, any_port, eventually, soon};
 use axum::Extension;
 use axum::http::{Request, StatusCode};
 use axum::routing::any;
-use seam_transport::grpc::{GrpcConfig, GrpcServer, Peer, channel, require_role, root_cause};
+use seam_transport::grpc::{GrpcConfig, GrpcServer, Peer, authorize, channel, root_cause};
 use seam_transport::handshake::HandshakeFailures;
 use seam_transport::{Role, TlsMaterial, TlsPaths};
+use seam_wire::access::Action;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Notify, oneshot};
@@ -32,8 +33,8 @@ pub struct Server {
 async fn whoami(Extension(peer): Extension<Peer>) -> (StatusCode, [(&'static str, String); 1]) {
     let mut request = tonic::Request::new(());
     request.extensions_mut().insert(peer);
-    match require_role(&request, &[Role::Router, Role::Client]) {
-        Ok(identity) => (StatusCode::OK, [("who", identity.to_string())]),
+    match authorize(&request, Action::DescribeHeads) {
+        Ok(principal) => (StatusCode::OK, [("who", principal.to_string())]),
         Err(status) => (
             StatusCode::FORBIDDEN,
             [("who", status.message().to_owned())],
@@ -70,7 +71,7 @@ pub async fn serve(tls: &TlsMaterial, config: GrpcConfig) -> Server {
     }
 }
 
-/// Calls `path`. Returns the HTTP status and the caller's identity or the refusal's text. Fails
+/// Calls `path`. Returns the HTTP status and the caller's principal or the refusal's text. Fails
 /// with the cause if no answer arrives.
 pub async fn call(channel: &Channel, path: &str) -> Result<(StatusCode, String), String> {
     let request = Request::builder()

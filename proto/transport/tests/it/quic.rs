@@ -3,7 +3,7 @@
 use crate::world::{PATIENCE, World, any_port, crosses, dial, eventually, pair, soon};
 use quinn::Endpoint;
 use quinn::crypto::rustls::QuicClientConfig;
-use seam_transport::quic::{self, Acceptor, ConnectError, QuicConfig, peer_identity};
+use seam_transport::quic::{self, Acceptor, ConnectError, QuicConfig, peer_principal};
 use seam_transport::stream::{StreamError, open_bi, open_uni};
 use seam_transport::{Role, TlsMaterial, TlsPaths};
 use std::sync::Arc;
@@ -25,15 +25,18 @@ fn serve(world: &World) -> Server {
 }
 
 impl Server {
-    /// Checks that the server accepts the holder of `tls` and knows its identity.
+    /// Checks that the server accepts the holder of `tls` and knows its principal.
     async fn welcomes(&mut self, tls: &TlsMaterial) {
         let client = quic::client_endpoint(tls, &QuicConfig::default()).unwrap();
         let dialed = dial(&client, &self.endpoint, "segd").await.unwrap();
         let accepted = soon("the server accepts", self.acceptor.accept())
             .await
             .unwrap();
-        assert_eq!(accepted.identity, tls.identity());
-        assert_eq!(peer_identity(&dialed).unwrap().to_string(), "segd-1 (segd)");
+        assert_eq!(accepted.principal, tls.principal());
+        assert_eq!(
+            peer_principal(&dialed).unwrap().to_string(),
+            "segd-1 (segd)"
+        );
         crosses(&dialed, &accepted.connection).await;
     }
 

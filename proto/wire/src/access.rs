@@ -1,0 +1,226 @@
+//! Decides who may do what. Routers, metad and segd all ask [`permit`] (ADR 42).
+//!
+//! The role in a certificate decides, so every client may use and administer every topic and node.
+//! This module verifies no certificate: `seam-transport` does that, and builds the [`Principal`].
+
+use crate::{ErrorCode, WireError};
+use serde::{Deserialize, Serialize};
+use std::fmt;
+use std::sync::Arc;
+use thiserror::Error;
+
+/// The kind of a process. It determines which requests the process may make.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Role {
+    Metad,
+    Segd,
+    Router,
+    Client,
+}
+
+impl Role {
+    pub const ALL: [Role; 4] = [Role::Metad, Role::Segd, Role::Router, Role::Client];
+
+    /// Returns the role whose DNS name is `name`, if there is one.
+    pub fn named(name: &str) -> Option<Role> {
+        Role::ALL.into_iter().find(|role| role.as_str() == name)
+    }
+
+    /// Returns the role's DNS name. Clients may dial any process of the role under that name.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Role::Metad => "metad",
+            Role::Segd => "segd",
+            Role::Router => "router",
+            Role::Client => "client",
+        }
+    }
+}
+
+impl fmt::Display for Role {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
+    }
+}
+
+/// The sender of a request: the holder of a verified certificate. Cheap to clone.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Principal {
+    /// The one of `names` that stands for the holder in messages: the shortest that begins with the
+    /// role, or else the shortest.
+    pub name: Arc<str>,
+    /// All DNS names but the role and `localhost`, or the role's name if there is no other. Their
+    /// order does not depend on the certificate's.
+    pub names: Arc<[Arc<str>]>,
+    pub role: Role,
+}
+
+impl fmt::Display for Principal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} ({})", self.name, self.role)
+    }
+}
+
+impl Principal {
+    /// Returns true if `name` is one of [`Self::names`].
+    pub fn has_name(&self, name: &str) -> bool {
+        self.names.iter().any(|own| **own == *name)
+    }
+}
+
+/// What a principal asks to do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Action {
+    /// Keep a connection to a router. Each request on it needs its own permission.
+    UseRouter,
+    /// Append records to a topic.
+    Write,
+    /// Read a topic's records.
+    Read,
+    /// See the offsets, settings and state of a topic, or the lists and the health of the cluster.
+    Describe,
+    /// See a topic's open segments. A router does so before it refuses an offset as too high.
+    DescribeHeads,
+    /// Create a topic.
+    Create,
+    /// Change a topic's settings, or roll it.
+    Alter,
+    /// Delete a topic.
+    Delete,
+    /// Drain, reserve or remove a node, change metad's members, accept or acknowledge a loss, or
+    /// finish an upgrade.
+    Operate,
+    /// Ask one metad member for its status.
+    AskStatus,
+    /// Follow all changes of the metadata.
+    Watch,
+    /// Tell metad which nodes do not answer.
+    ReportUnreachable,
+    /// Append to, read and query the segments on a node, and ping it.
+    UseSegments,
+    /// At metad: register, send heartbeats and reports, give up a journal, and fetch backups. At
+    /// another node: replicate, recover and fetch segments.
+    ActAsNode,
+    /// At metad: take part in Raft. At a node: collect its backup of metad's state.
+    ActAsMember,
+}
+
+impl Action {
+    /// Returns the roles that may take this action, and the words for it in a refusal.
+    fn rule(self) -> (&'static [Role], &'static str) {
+        use Role::{Client, Metad, Router, Segd};
+        match self {
+            Action::UseRouter => (&[Client], "use a router"),
+            Action::Write => (&[Client], "write to a topic"),
+            Action::Read => (&[Client], "read a topic"),
+            Action::Describe => (&[Client], "describe a topic or the cluster"),
+            Action::DescribeHeads => (&[Router, Client], "describe a topic's heads"),
+            Action::Create => (&[Client], "create a topic"),
+            Action::Alter => (&[Client], "alter or roll a topic"),
+            Action::Delete => (&[Client], "delete a topic"),
+            Action::Operate => (&[Client], "operate the cluster"),
+            Action::AskStatus => (&[Metad, Client], "ask for a member's status"),
+            Action::Watch => (&[Segd, Router, Client], "watch the metadata"),
+            Action::ReportUnreachable => (&[Router], "report unreachable nodes"),
+            Action::UseSegments => (&[Router], "use a node's segments"),
+            Action::ActAsNode => (&[Segd], "act as a node"),
+            Action::ActAsMember => (&[Metad], "act as a metad member"),
+        }
+    }
+}
+
+/// What an [`Action`] applies to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Resource<'a> {
+    /// The cluster as a whole.
+    Cluster,
+    /// The topic with this name. It need not exist.
+    Topic(&'a str),
+    /// The name of the node or metad member that the principal claims to be.
+    ProcessName(&'a str),
+}
+
+/// A refusal by [`permit`]. Its text names the principal and the certificate that it lacks.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[error("{0}")]
+pub struct Denied(String);
+
+impl From<Denied> for WireError {
+    fn from(denied: Denied) -> Self {
+        WireError::refused(ErrorCode::NotAuthorized, denied.0)
+    }
+}
+
+/// Decides whether `principal` may take `action` on `resource`.
+///
+/// # Errors
+/// Refuses a principal that has the wrong role, or claims a name that is not in its certificate.
+pub fn permit(principal: &Principal, action: Action, resource: Resource<'_>) -> Result<(), Denied> {
+    let (roles, words) = action.rule();
+    if !roles.contains(&principal.role) {
+        let roles = Vec::from_iter(roles.iter().map(|role| role.as_str())).join(" or ");
+        return Err(Denied(format!(
+            "{principal} may not {words}; that needs a certificate of role {roles}"
+        )));
+    }
+    match resource {
+        Resource::ProcessName(name) if !principal.has_name(name) => Err(Denied(format!(
+            "{principal} may not act as {name:?}; that needs a certificate with this name"
+        ))),
+        Resource::Cluster | Resource::Topic(_) | Resource::ProcessName(_) => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Action::*;
+    use super::*;
+
+    fn principal(role: Role) -> Principal {
+        let name: Arc<str> = format!("{role}-1").into();
+        let names = [name.clone(), "db.example.com".into()].into();
+        Principal { name, names, role }
+    }
+
+    #[test]
+    fn each_role_may_take_its_own_actions_and_no_others() {
+        let client = [
+            UseRouter,
+            Write,
+            Read,
+            Describe,
+            DescribeHeads,
+            Create,
+            Alter,
+            Delete,
+            Operate,
+            AskStatus,
+            Watch,
+        ];
+        let router = [DescribeHeads, Watch, ReportUnreachable, UseSegments];
+        let allowed: [(Role, &[Action]); 4] = [
+            (Role::Client, &client),
+            (Role::Router, &router),
+            (Role::Segd, &[Watch, ActAsNode]),
+            (Role::Metad, &[AskStatus, ActAsMember]),
+        ];
+        for (role, own) in allowed {
+            for action in allowed.iter().flat_map(|(_, actions)| *actions) {
+                for resource in [Resource::Cluster, Resource::Topic("orders")] {
+                    let verdict = permit(&principal(role), *action, resource);
+                    assert_eq!(verdict.is_ok(), own.contains(action), "{role}: {action:?}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_process_needs_both_the_role_and_the_name_that_it_claims() {
+        let claim = |role, name| permit(&principal(role), ActAsNode, Resource::ProcessName(name));
+        assert_eq!(claim(Role::Segd, "segd-1"), Ok(()));
+        assert_eq!(claim(Role::Segd, "db.example.com"), Ok(()));
+        assert!(claim(Role::Segd, "segd-2").is_err());
+        assert!(claim(Role::Client, "db.example.com").is_err());
+    }
+}
