@@ -1,26 +1,25 @@
 //! The router's shell. It accepts clients, keeps connections to all segd nodes, watches metad, and
 //! carries out what `router-core` decides. It stores nothing on disk.
 //!
-//! An append passes `listen`, `produce`, `range` and `upstream`. A tail passes `listen`,
-//! `tail_bounds`, `tail`, `feeds` and `relay`. `server` assembles the parts.
+//! A listener speaks one protocol with clients, and calls only `service`. `native` is the listener
+//! for Seamlog's own frames. From `service` an append passes `range` and `upstream`, and a tail
+//! passes `feeds` and `relay`. `server` assembles the parts.
 
 mod config;
 mod feeds;
-mod listen;
 mod metadata;
 mod metrics;
+mod native;
 mod nodes;
-mod offsets;
 mod pings;
-mod produce;
 mod program;
 mod range;
 mod ranges;
 mod relay;
+mod replica;
 mod router;
 mod server;
-mod tail;
-mod tail_bounds;
+mod service;
 mod topic_metrics;
 mod traces;
 mod upstream;

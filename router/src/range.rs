@@ -3,7 +3,7 @@
 //! Any task may step the core. It carries out the effects under the same lock and without waiting,
 //! so that they keep the core's order.
 
-use crate::offsets::ReplicaAddress;
+use crate::replica::ReplicaAddress;
 use crate::router::Router;
 use crate::topic_metrics::TopicMetrics;
 use crate::traces::AppendSpans;
@@ -13,10 +13,9 @@ use router_core::forwarder::{
     ClientAppend, ClientStream, Effect, Input, RangeForwarder, UpstreamId,
 };
 use seam_transport::runner::Runner;
-use seam_transport::stream::{FrameSender, TrySendError};
 use seam_wire::frame::Frame;
-use seam_wire::msg::{FromRouter, ToSegd};
-use seam_wire::{RangeId, SegmentId, TraceContext};
+use seam_wire::msg::ToSegd;
+use seam_wire::{Offset, RangeId, SegmentId, TraceContext, WireError};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -49,16 +48,39 @@ struct RangeState {
     spans: AppendSpans,
 }
 
+/// The outcome of one append.
+pub struct Answer {
+    pub range: RangeId,
+    /// The number that the listener gave the append.
+    pub seq: u64,
+    /// The offset of the batch's first record, or why the append failed.
+    pub result: Result<Offset, WireError>,
+    pub trace: Option<TraceContext>,
+}
+
+/// A listener's way to one producing client. The range drops it after the last answer.
+pub trait AnswerSink: Send {
+    /// Writes or queues `answer`. The range calls this under its lock, so it must neither wait nor
+    /// call the range. After an error the client gets no more answers, and the listener must end
+    /// its stream.
+    fn try_send(&self, answer: Answer) -> Result<(), SinkError>;
+}
+
+/// Why a client cannot take an answer.
+pub enum SinkError {
+    /// The client has left too many answers unread.
+    Full,
+    /// The client is gone.
+    Closed,
+}
+
 /// The range's end of one client's produce stream.
-pub struct ProducingClient {
-    /// Queues acks and errors for the client.
-    pub replies: FrameSender<FromRouter>,
+struct ProducingClient {
+    answers: Box<dyn AnswerSink>,
     /// Counts the client's appends that have no answer yet.
-    pub unanswered: u64,
+    unanswered: u64,
     /// True once the client has sent its last append. The stream then ends with the last answer.
-    pub finished: bool,
-    /// The range cancels this token to end the stream of a client that does not read its answers.
-    pub too_slow: CancellationToken,
+    finished: bool,
 }
 
 /// One range's entry in `/status`.
@@ -156,7 +178,7 @@ impl ActiveRange {
         trace: Option<TraceContext>,
     ) {
         let range = self.id;
-        let (client, seq, answer) = match effect {
+        let (client, seq, result) = match effect {
             Effect::OpenUpstream { up, segment, node } => {
                 let primary = ReplicaAddress {
                     range,
@@ -188,27 +210,32 @@ impl ActiveRange {
                 took_us,
             } => {
                 self.metrics.topic_ack_seconds.observe_us(took_us);
-                (client, seq, FromRouter::AppendAck { seq, base_offset })
+                (client, seq, Ok(base_offset))
             }
             Effect::FailClient { client, seq, error } => {
                 self.metrics.topic_append_failures.inc();
-                (client, seq, FromRouter::AppendError { seq, error })
+                (client, seq, Err(error))
             }
         };
         state.spans.end(client, seq);
-        self.reply(state, client, Frame::new(answer).range(range).trace(trace));
+        let answer = Answer {
+            range,
+            seq,
+            result,
+            trace,
+        };
+        self.reply(state, client, answer);
     }
 
     /// Sends an answer. Drops the client after its last answer, or if it cannot take this one.
-    fn reply(&self, state: &mut RangeState, id: ClientStream, answer: Frame<FromRouter>) {
+    fn reply(&self, state: &mut RangeState, id: ClientStream, answer: Answer) {
         let Some(client) = state.clients.get_mut(&id) else {
             return;
         };
         client.unanswered = client.unanswered.saturating_sub(1);
-        let sent = client.replies.try_send(answer);
-        if let Err(TrySendError::Full(_)) = sent {
+        let sent = client.answers.try_send(answer);
+        if let Err(SinkError::Full) = sent {
             self.router.metrics.slow_clients.inc();
-            client.too_slow.cancel();
         }
         if sent.is_err() || (client.finished && client.unanswered == 0) {
             state.clients.remove(&id);
@@ -226,7 +253,12 @@ impl ActiveRange {
     }
 
     /// Adds a client's produce stream, and resets the range's idle time.
-    pub fn join(&self, id: ClientStream, client: ProducingClient) {
+    pub fn join(&self, id: ClientStream, answers: Box<dyn AnswerSink>) {
+        let client = ProducingClient {
+            answers,
+            unanswered: 0,
+            finished: false,
+        };
         let mut state = self.state.lock();
         state.idle_since = None;
         state.clients.insert(id, client);

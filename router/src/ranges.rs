@@ -1,6 +1,6 @@
 //! The table of the ranges that clients of this router produce to.
 
-use crate::range::{ActiveRange, ProducingClient, RangeStatus};
+use crate::range::{ActiveRange, AnswerSink, RangeStatus};
 use crate::router::Router;
 use parking_lot::Mutex;
 use router_core::forwarder::ClientStream;
@@ -23,14 +23,14 @@ impl ActiveRanges {
         &self,
         router: &Arc<Router>,
         range: RangeId,
-        client: ProducingClient,
+        answers: Box<dyn AnswerSink>,
     ) -> (Arc<ActiveRange>, ClientStream) {
         let id = ClientStream(self.next_client.fetch_add(1, Ordering::Relaxed));
         // Hold the lock until the client has joined, or `sweep` could close the range first.
         let mut ranges = self.ranges.lock();
         let start = || ActiveRange::start(range, router.clone());
         let range = ranges.entry(range).or_insert_with(start);
-        range.join(id, client);
+        range.join(id, answers);
         (range.clone(), id)
     }
 

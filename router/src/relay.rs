@@ -2,7 +2,7 @@
 //! slow feed thus stops only its own streams, each with `limits.tail_window_bytes` buffered.
 
 use crate::feeds::{Feed, Position, Records};
-use crate::offsets::ReplicaAddress;
+use crate::replica::ReplicaAddress;
 use crate::router::{Router, unavailable};
 use crate::traces::record_span;
 use router_core::tail::{Effect, Input, TailRelay, TailStream};

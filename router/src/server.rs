@@ -1,11 +1,12 @@
 //! Starts a router from its settings, and shuts it down.
 
 use crate::config::RouterConfig;
-use crate::listen::accept_loop;
 use crate::metrics::{ErrorMetrics, RouterMetrics};
+use crate::native::accept_loop;
 use crate::nodes::NodeConnections;
 use crate::range::RangeStatus;
 use crate::router::Router;
+use crate::service::Service;
 use crate::topic_metrics::TopicLabels;
 use seam_service::memory_limit::MemoryLimit;
 use seam_service::metrics::{MetricsServer, Registry, serve_metrics};
@@ -110,7 +111,8 @@ impl Server {
 
         let mut tasks = JoinSet::new();
         tasks.spawn(apply_updates(router.clone(), updates));
-        tasks.spawn(accept_loop(acceptor, router.clone(), quic.max_bidi_streams));
+        let service = Service::new(router.clone());
+        tasks.spawn(accept_loop(acceptor, service, quic.max_bidi_streams));
         let (swept, idle) = (router.clone(), Duration::from_millis(limits.range_idle_ms));
         tasks.spawn(async move { swept.ranges.sweep(idle).await });
         tracing::info!(listen = %endpoint.local_addr()?, metrics = %metrics.local_addr(), "ready");

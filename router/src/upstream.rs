@@ -1,7 +1,7 @@
 //! Runs an upstream: the append stream from one range of this router to a segment's primary.
 
-use crate::offsets::ReplicaAddress;
 use crate::range::ActiveRange;
+use crate::replica::ReplicaAddress;
 use crate::router::unavailable;
 use crate::traces::record_span;
 use router_core::forwarder::{Input, UpstreamId};

@@ -130,7 +130,7 @@ async fn only_clients_are_served() {
     for role in [Role::Segd, Role::Metad, Role::Router] {
         let connection = world.dial(role, &Default::default()).await;
         let closed = tokio::time::timeout(TIMEOUT, connection.closed()).await;
-        assert!(closed.unwrap().to_string().contains("clients only"));
+        assert!(closed.unwrap().to_string().contains("of role client"));
     }
     assert_eq!(world.metric("not_authorized").await, 3);
     world.producer().await;

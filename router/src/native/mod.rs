@@ -1,14 +1,17 @@
-//! Accepts the connections of clients, and dispatches each stream by its first frame.
+//! The listener for Seamlog's own protocol: frames over QUIC. It accepts the connections of
+//! clients, and dispatches each stream by its first frame.
+//!
+//! It only translates between frames and calls of `service`, which checks every request.
 
-use crate::router::Router;
-use crate::{offsets, produce, tail};
-use seam_transport::Role;
+mod produce;
+mod tail;
+
+use crate::service::{RangeName, Service, Session};
 use seam_transport::quic::{self, Acceptor, RecvStream, SendStream, code};
 use seam_transport::stream::{FrameReader, FrameWriter, StreamError};
 use seam_wire::frame::Frame;
 use seam_wire::msg::{FromRouter, ToRouter};
 use seam_wire::{ErrorCode, WireError};
-use std::sync::Arc;
 use std::time::Duration;
 
 /// How long the router waits for a client to receive a stream's last message.
@@ -16,22 +19,22 @@ const LAST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Serves each client connection in a task of its own. Closes the connections of other roles.
 /// A client may have `max_streams` streams open.
-pub async fn accept_loop(mut acceptor: Acceptor, router: Arc<Router>, max_streams: u32) {
+pub async fn accept_loop(mut acceptor: Acceptor, service: Service, max_streams: u32) {
     while let Some(accepted) = acceptor.accept().await {
-        let (connection, peer, router) = (accepted.connection, accepted.principal, router.clone());
-        if peer.role != Role::Client {
-            let reason = "a router serves clients only";
-            router.metrics.not_authorized.inc();
-            tracing::warn!(%peer, "{reason}");
-            quic::close(&connection, code::NOT_AUTHORIZED, reason);
-            continue;
-        }
+        let connection = accepted.connection;
+        let session = match service.admit(accepted.principal) {
+            Ok(session) => session,
+            Err(denied) => {
+                quic::close(&connection, code::NOT_AUTHORIZED, &denied.to_string());
+                continue;
+            }
+        };
         tokio::spawn(async move {
             let mut streams = quic::IncomingStreams::new(connection, max_streams);
             while let Some((send, recv, open)) = streams.accept().await {
-                let (serving, peer) = (router.clone(), peer.name.clone());
-                router.streams.spawn(async move {
-                    serve_stream(serving, peer, send, recv).await;
+                let serving = session.clone();
+                session.tasks().spawn(async move {
+                    serve_stream(&serving, send, recv).await;
                     drop(open);
                 });
             }
@@ -40,22 +43,16 @@ pub async fn accept_loop(mut acceptor: Acceptor, router: Arc<Router>, max_stream
 }
 
 /// Serves one stream to its end. Returns `None` where the client needs no last message from here.
-async fn serve_stream(
-    router: Arc<Router>,
-    peer: Arc<str>,
-    send: SendStream,
-    recv: RecvStream,
-) -> Option<()> {
+async fn serve_stream(session: &Session, send: SendStream, recv: RecvStream) -> Option<()> {
     let (mut reader, mut writer) = (FrameReader::new(recv), FrameWriter::new(send));
-    let resolve = |topic: String, id, index| router.metadata.read().resolve(&topic, id, index);
     let last = match reader.read().await.transpose()?.map(|frame| frame.msg) {
         Ok(ToRouter::ProduceOpen {
             topic,
             topic_id,
             range_index,
-        }) => match resolve(topic, topic_id, range_index) {
+        }) => match session.writable(RangeName::new(topic, topic_id, range_index)) {
             Ok(range) => {
-                produce::serve(&router, &peer, range, writer.into_inner(), reader).await;
+                produce::serve(session, range, writer.into_inner(), reader).await;
                 return None;
             }
             Err(error) => Err(error),
@@ -66,37 +63,40 @@ async fn serve_stream(
             range_index,
             from,
             follow,
-        }) => match resolve(topic, topic_id, range_index) {
-            Ok(range) => tail::serve(&router, range, from, follow, &mut writer).await?,
-            Err(error) => Err(error),
-        },
+        }) => {
+            let name = RangeName::new(topic, topic_id, range_index);
+            match session.read(name, from, follow).await {
+                Ok(tail) => tail::serve(tail, &mut writer).await?,
+                Err(error) => Err(error),
+            }
+        }
         Ok(ToRouter::Offsets {
             topic,
             topic_id,
             range_index,
-        }) => match resolve(topic, topic_id, range_index) {
-            Ok(range) => offsets::answer(&router, range).await,
-            Err(error) => Err(error),
-        },
+        }) => {
+            let name = RangeName::new(topic, topic_id, range_index);
+            let found = session.offsets(name).await;
+            found.map(|(range, log)| FromRouter::Offsets {
+                range,
+                earliest: log.start,
+                latest: log.end,
+            })
+        }
         Ok(ToRouter::FindTopic { topic }) => {
-            let chains = router.metadata.read();
-            chains
-                .find_topic(&topic, None)
-                .map(|found| FromRouter::TopicFound {
-                    id: found.id,
-                    ranges: found.ranges.len() as u32,
-                })
+            let found = session.find_topic(&topic);
+            found.map(|(id, ranges)| FromRouter::TopicFound { id, ranges })
         }
         Ok(ToRouter::Append { .. }) => {
             let detail = "a produce stream begins with ProduceOpen, not with an append";
-            router.errors.bad_frame(&peer, "order", &detail);
+            session.count_violation("order", &detail);
             reader.stop(code::BAD_FRAME);
             Err(WireError::refused(ErrorCode::InvalidArgument, detail))
         }
-        Err(error) => Err(count_read_error(&router, &peer, error)?),
+        Err(error) => Err(count_read_error(session, error)?),
     };
     let last = last.unwrap_or_else(|error| {
-        router.errors.stream_error(error.code);
+        session.count_error(error.code);
         FromRouter::Error { error }
     });
     writer.write(&Frame::new(last)).await.ok()?;
@@ -106,13 +106,13 @@ async fn serve_stream(
     Some(())
 }
 
-/// Counts an invalid or truncated frame from `peer`. Returns the error to send back if the frame
+/// Counts an invalid or truncated frame. Returns the error to send back if the frame
 /// was invalid, and `None` if the stream just ended or broke.
-pub fn count_read_error(router: &Router, peer: &str, error: StreamError) -> Option<WireError> {
+fn count_read_error(session: &Session, error: StreamError) -> Option<WireError> {
     if let StreamError::Truncated { .. } = error {
-        router.errors.bad_frame(peer, "truncated", &error);
+        session.count_violation("truncated", &error);
     } else if let StreamError::Frame(error) = error {
-        router.errors.bad_frame(peer, "frame", &error);
+        session.count_violation("frame", &error);
         return Some(error.into());
     }
     None

@@ -1,6 +1,6 @@
 //! Turns a client's `earliest`, `latest` or offset into the offsets where its tail starts and ends.
 
-use crate::offsets;
+use super::offsets;
 use crate::router::{Router, unavailable};
 use router_core::Chains;
 use seam_wire::admin::{RangeInfo, request};

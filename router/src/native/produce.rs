@@ -1,0 +1,111 @@
+//! Reads the appends of a client's produce stream, and turns their answers into frames.
+
+use super::count_read_error;
+use crate::service::{Answer, AnswerSink, Appender, Session, SinkError, WritableRange};
+use seam_transport::quic::{SendStream, code};
+use seam_transport::stream::{FrameReader, FrameSender, TrySendError, spawn_writer};
+use seam_wire::frame::Frame;
+use seam_wire::msg::{FromRouter, ToRouter};
+use seam_wire::{ErrorCode, WireError};
+use tokio_util::sync::CancellationToken;
+
+/// Writes answers to a produce stream from the task that has them (ADR 39).
+struct StreamSink {
+    replies: FrameSender<FromRouter>,
+    /// The sink cancels this token to end the stream of a client that does not read its answers.
+    too_slow: CancellationToken,
+}
+
+impl AnswerSink for StreamSink {
+    fn try_send(&self, answer: Answer) -> Result<(), SinkError> {
+        let seq = answer.seq;
+        let msg = match answer.result {
+            Ok(base_offset) => FromRouter::AppendAck { seq, base_offset },
+            Err(error) => FromRouter::AppendError { seq, error },
+        };
+        let frame = Frame::new(msg).range(answer.range).trace(answer.trace);
+        self.replies.try_send(frame).map_err(|error| match error {
+            TrySendError::Full(_) => {
+                self.too_slow.cancel();
+                SinkError::Full
+            }
+            TrySendError::Stream(_) => SinkError::Closed,
+        })
+    }
+}
+
+/// Sends `ProduceOpened`, and passes the client's appends to `target` until the client finishes or
+/// the router stops. Returns once the client has its last answer, or the stream breaks. An invalid
+/// batch fails alone; an invalid frame ends the stream.
+pub async fn serve(
+    session: &Session,
+    target: WritableRange<'_>,
+    send: SendStream,
+    mut reader: FrameReader,
+) {
+    let (range, limits) = (target.id(), session.limits());
+    let replies = spawn_writer(send, limits.client_acks);
+    let opened = Frame::new(FromRouter::ProduceOpened {
+        range,
+        max_batch_bytes: u32::try_from(limits.max_batch_bytes).unwrap_or(u32::MAX),
+    });
+    if replies.send(opened.range(range)).await.is_err() {
+        return;
+    }
+    let too_slow = CancellationToken::new();
+    let appender = target.open(Box::new(StreamSink {
+        replies: replies.clone(),
+        too_slow: too_slow.clone(),
+    }));
+    let reading = read_appends(session, &appender, &mut reader, &replies);
+    match too_slow.run_until_cancelled(reading).await {
+        Some(Ok(())) => {
+            appender.finish();
+            // A client that finishes its side but does not wait for the answers has left.
+            if replies.finish().await.is_ok() {
+                return;
+            }
+        }
+        Some(Err(Some(error))) => {
+            let _ = replies.send(Frame::new(FromRouter::Error { error })).await;
+            reader.stop(code::BAD_FRAME);
+        }
+        Some(Err(None)) => {}
+        None => reader.stop(code::CANCELLED),
+    }
+    appender.abandon();
+}
+
+/// Reads appends until the client finishes its side or the router stops. Fails with the error to
+/// send if the client breaks the protocol, and with `None` if the client has left.
+async fn read_appends(
+    session: &Session,
+    appender: &Appender,
+    reader: &mut FrameReader,
+    replies: &FrameSender<FromRouter>,
+) -> Result<(), Option<WireError>> {
+    let (stop, range) = (session.stop(), appender.range());
+    for seq in 0.. {
+        let read = stop.run_until_cancelled(reader.read::<ToRouter>());
+        let frame = match read.await {
+            Some(Ok(Some(frame))) => frame,
+            Some(Ok(None)) | None => break,
+            Some(Err(error)) => return Err(count_read_error(session, error)),
+        };
+        if frame.msg != (ToRouter::Append { seq }) {
+            let detail = format!("expected append {seq} on this stream, got {:?}", frame.msg);
+            session.count_violation("order", &detail);
+            return Err(Some(WireError::refused(ErrorCode::InvalidArgument, detail)));
+        }
+        let taken = tokio::select! {
+            biased;
+            taken = appender.append(seq, frame.payload, frame.trace) => taken,
+            _ = replies.closed() => return Err(None),
+        };
+        if let Err(error) = taken {
+            let answer = Frame::new(FromRouter::AppendError { seq, error }).range(range);
+            replies.send(answer).await.map_err(|_| None)?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,54 @@
+//! Writes a tail's records to the client's stream.
+
+use crate::service::{FeedItem, Records, Tail};
+use seam_transport::stream::FrameWriter;
+use seam_transport::telemetry::OpenSpan;
+use seam_wire::frame::Frame;
+use seam_wire::msg::FromRouter;
+use seam_wire::{RangeId, WireError};
+
+/// Writes `TailOpened` and the records to `client`. Returns the `TailEnd` or the error for the
+/// caller to send, or `None` if the client has left.
+pub async fn serve(
+    mut tail: Tail<'_>,
+    client: &mut FrameWriter,
+) -> Option<Result<FromRouter, WireError>> {
+    let (range, start) = (tail.range(), tail.offset());
+    let opened = Frame::new(FromRouter::TailOpened { range, start });
+    client.write(&opened.range(range)).await.ok()?;
+    loop {
+        let item = tokio::select! {
+            biased;
+            item = tail.next() => item,
+            _ = client.stopped() => return None,
+        };
+        let records = match item {
+            FeedItem::Records(records) => records,
+            FeedItem::End(end) => return Some(end.map(|end| FromRouter::TailEnd { end })),
+        };
+        let is_written = tokio::select! {
+            biased;
+            is_written = write(range, &records, client) => is_written,
+            never = tail.free_memory_if_slow() => match never {},
+        };
+        if !is_written {
+            return None;
+        }
+    }
+}
+
+/// Returns false if the client has left.
+async fn write(range: RangeId, records: &Records, client: &mut FrameWriter) -> bool {
+    let now = || tokio::time::Instant::now().into_std();
+    let begin_span = |trace| OpenSpan::child("router.first_delivery", &trace, now());
+    let span = records.roll_trace.and_then(begin_span);
+    let frame = Frame::new(FromRouter::Records { next: records.next })
+        .range(range)
+        .payload(records.payload.clone())
+        .trace(span.as_ref().map(OpenSpan::context));
+    let written = client.write(&frame).await;
+    if let Some(span) = span {
+        span.end();
+    }
+    written.is_ok()
+}

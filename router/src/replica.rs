@@ -1,0 +1,62 @@
+//! Addresses one replica of a segment, and asks it how far the segment reaches.
+
+use crate::router::{Router, unavailable};
+use seam_transport::stream::FrameReader;
+use seam_wire::frame::Frame;
+use seam_wire::msg::{Decision, FromSegd, ToSegd};
+use seam_wire::{ErrorCode, NodeId, Offset, RangeId, SegmentId, WireError};
+
+/// Names the replica of `segment` on `node`.
+#[derive(Clone, Copy)]
+pub struct ReplicaAddress {
+    pub range: RangeId,
+    pub segment: SegmentId,
+    pub node: NodeId,
+}
+
+impl ReplicaAddress {
+    /// Wraps `msg` in a frame for this range and segment.
+    pub fn frame(&self, msg: ToSegd) -> Frame<ToSegd> {
+        Frame::new(msg).range(self.range).segment(self.segment)
+    }
+
+    /// Asks the replica for its committed end and, if decided, the segment's final end. The caller
+    /// must bound the wait.
+    pub async fn committed(&self, router: &Router) -> Result<(Offset, Option<Offset>), WireError> {
+        let request = self.frame(ToSegd::Committed);
+        match next_answer(&mut router.nodes.request(self.node, request).await?).await? {
+            FromSegd::Committed { committed, end, .. } => Ok((committed, end)),
+            other => Err(self.unexpected(&other)),
+        }
+    }
+
+    /// Finds the successor of a segment that is decided to end at `end`.
+    pub async fn decision(&self, router: &Router, end: Offset) -> Result<Decision, WireError> {
+        if let Some(recorded) = router.metadata.read().decision(self.segment) {
+            return Ok(recorded);
+        }
+        // A tail at the end gets `TailOpened` and then `End`, which names the successor.
+        let from = Some(end);
+        let request = self.frame(ToSegd::TailOpen { from, until: None });
+        let mut answers = router.nodes.request(self.node, request).await?;
+        next_answer(&mut answers).await?;
+        match next_answer(&mut answers).await? {
+            FromSegd::End { end, next } => Ok(Decision { end, next }),
+            other => Err(self.unexpected(&other)),
+        }
+    }
+
+    fn unexpected(&self, msg: &FromSegd) -> WireError {
+        let detail = format!("{} sent the unexpected answer {msg:?}", self.node);
+        WireError::retry(ErrorCode::Internal, detail)
+    }
+}
+
+async fn next_answer(reader: &mut FrameReader) -> Result<FromSegd, WireError> {
+    let frame = reader.read().await.map_err(unavailable)?;
+    match frame.map(|frame| frame.msg) {
+        Some(FromSegd::Error { error }) => Err(error),
+        Some(answer) => Ok(answer),
+        None => Err(unavailable("the node ended the stream without an answer")),
+    }
+}

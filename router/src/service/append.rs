@@ -1,0 +1,107 @@
+//! Verifies a client's batches and hands them to their range, which sends the answers.
+
+use super::{RangeName, Session};
+use crate::range::{ActiveRange, AnswerSink};
+use crate::router::Router;
+use bytes::Bytes;
+use router_core::forwarder::{ClientAppend, ClientStream, Input, ProducerSeq};
+use seam_wire::access::Action;
+use seam_wire::{RangeId, TraceContext, WireError, batch};
+use std::sync::Arc;
+
+impl Session {
+    /// Finds a range to append to. Fails if the client may not write to the topic, or the range is
+    /// unknown.
+    pub fn writable(&self, name: RangeName) -> Result<WritableRange<'_>, WireError> {
+        let (router, id) = (&self.router, self.resolve(Action::Write, name)?);
+        Ok(WritableRange { router, id })
+    }
+}
+
+/// A range that the client may append to.
+pub struct WritableRange<'a> {
+    router: &'a Arc<Router>,
+    id: RangeId,
+}
+
+impl WritableRange<'_> {
+    pub fn id(&self) -> RangeId {
+        self.id
+    }
+
+    /// Adds the client to the range, which gives the outcome of each append to `answers`.
+    pub fn open(self, answers: Box<dyn AnswerSink>) -> Appender {
+        let (range, client) = self.router.ranges.join(self.router, self.id, answers);
+        self.router.metrics.produce_streams.inc();
+        Appender { range, client }
+    }
+}
+
+/// One client's ordered appends to one range. The listener must end them with [`Self::finish`] or
+/// [`Self::abandon`], or the range keeps the client.
+pub struct Appender {
+    range: Arc<ActiveRange>,
+    client: ClientStream,
+}
+
+impl Appender {
+    pub fn range(&self) -> RangeId {
+        self.range.id
+    }
+
+    /// Verifies the batch in `payload`, waits for room in the range, and forwards it. The sink gets
+    /// the answer under `seq`, which must rise with each call. A cancelled call appends nothing.
+    ///
+    /// # Errors
+    /// Refuses an invalid batch. The sink gets no answer for it, and later appends go on.
+    pub async fn append(
+        &self,
+        seq: u64,
+        payload: Bytes,
+        trace: Option<TraceContext>,
+    ) -> Result<(), WireError> {
+        let (range, router) = (&self.range, &self.range.router);
+        let producer = batch::verify_with(&payload, &router.limits.batch())
+            .map_err(WireError::from)
+            .inspect_err(|error| router.errors.bad_batch(error.code))?
+            .producer;
+        let bytes = payload.len() as u64;
+        router.metrics.append_bytes.inc_by(bytes);
+        range.metrics.topic_append_bytes.inc_by(bytes);
+        let mut append = ClientAppend {
+            client: self.client,
+            seq,
+            producer: producer.map(|(id, epoch, base_sequence)| ProducerSeq {
+                id,
+                epoch,
+                base_sequence,
+            }),
+            payload,
+            received: router.clock.now(),
+            deadline: Default::default(),
+            trace,
+        };
+        range.wait_for_room(&append).await;
+        let timeout_us = router.limits.append_deadline_ms.saturating_mul(1_000);
+        append.deadline = router.clock.now().after_us(timeout_us);
+        range.step(Input::Append(append), None);
+        Ok(())
+    }
+
+    /// Notes that no append follows. The range drops the sink after the last answer.
+    pub fn finish(&self) {
+        self.range.finish(self.client);
+    }
+
+    /// Notes that the client has left, and drops the sink. Forwarded appends may still commit.
+    pub fn abandon(self) {
+        let client = self.client;
+        self.range.step(Input::ClientGone { client }, None);
+    }
+}
+
+impl Drop for Appender {
+    fn drop(&mut self) {
+        self.range.router.metrics.produce_streams.dec();
+    }
+}

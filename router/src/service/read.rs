@@ -1,0 +1,147 @@
+//! Gives a client the records of a range in order, from whichever feed has them.
+
+use super::bounds::{TailBounds, explain};
+use super::{RangeName, Session, offsets};
+use crate::feeds::{FeedItem, FeedReader, Position};
+use crate::relay::SLOW_CLIENT;
+use crate::router::Router;
+use crate::topic_metrics::TopicMetrics;
+use seam_wire::access::Action;
+use seam_wire::msg::TailFrom;
+use seam_wire::{ErrorCode, Offset, RangeId, WireError};
+use std::convert::Infallible;
+use std::sync::Arc;
+use tokio::sync::SemaphorePermit;
+use tokio_util::task::AbortOnDropHandle;
+
+impl Session {
+    /// Opens a tail. With `follow` it goes on past the present committed end.
+    ///
+    /// # Errors
+    /// Fails if the client may not read the topic or the range is unknown, with `Overloaded` if
+    /// `limits.tails` tails are open, and as [`TailBounds::find`] does.
+    pub async fn read(
+        &self,
+        name: RangeName,
+        from: TailFrom,
+        follow: bool,
+    ) -> Result<Tail<'_>, WireError> {
+        let (router, range) = (&self.router, self.resolve(Action::Read, name)?);
+        router.metrics.tails_opened.inc();
+        let Ok(place) = router.tail_permits.try_acquire() else {
+            let name = &router.name;
+            let detail = format!("{name} has reached limits.tails; use another router");
+            return Err(WireError::retry(ErrorCode::Overloaded, detail));
+        };
+        let bounds = TailBounds::find(router, range, from, follow).await;
+        let bounds = bounds.inspect_err(|error| count_failure(router, error))?;
+        let real_end = bounds.sealed_only.then(|| {
+            let router = router.clone();
+            let query = async move { offsets::latest(&router, range).await };
+            AbortOnDropHandle::new(tokio::spawn(query))
+        });
+        let (next, until) = (bounds.start, bounds.until);
+        router.metrics.tails.inc();
+        Ok(Tail {
+            router,
+            metrics: router.topics.of(router.metadata.read().topic_name(range)),
+            position: Position { range, next, until },
+            feed: None,
+            real_end,
+            awaits_real_end: false,
+            _place: place,
+        })
+    }
+}
+
+/// One client's read of one range. It counts against `limits.tails` until it is dropped.
+pub struct Tail<'a> {
+    router: &'a Arc<Router>,
+    metrics: Arc<TopicMetrics>,
+    position: Position,
+    /// `None` while the tail belongs to no feed. It joins one when the client wants more.
+    feed: Option<FeedReader>,
+    /// The query for the committed end, while `position` ends with the sealed segments.
+    real_end: Option<AbortOnDropHandle<Result<Offset, WireError>>>,
+    /// True once the tail has delivered these sealed segments.
+    awaits_real_end: bool,
+    _place: SemaphorePermit<'a>,
+}
+
+impl Tail<'_> {
+    pub fn range(&self) -> RangeId {
+        self.position.range
+    }
+
+    /// Returns the first offset that the tail has yet to deliver.
+    pub fn offset(&self) -> Offset {
+        self.position.next
+    }
+
+    /// Waits for the next records or the tail's end. No call may follow the end. Cancel safe.
+    pub async fn next(&mut self) -> FeedItem {
+        let end = loop {
+            if self.awaits_real_end
+                && let Err(error) = self.extend_to_real_end().await
+            {
+                break Err(error);
+            }
+            let join = || FeedReader::join(self.router, self.position);
+            match self.feed.get_or_insert_with(join).next().await {
+                Some(FeedItem::Records(records)) => {
+                    self.position.next = records.next;
+                    let bytes = records.payload.len() as u64;
+                    self.router.metrics.tail_bytes.inc_by(bytes);
+                    self.metrics.topic_tail_bytes.inc_by(bytes);
+                    return FeedItem::Records(records);
+                }
+                Some(FeedItem::End(Ok(sealed_end))) if self.real_end.is_some() => {
+                    self.position.next = sealed_end;
+                    (self.feed, self.awaits_real_end) = (None, true);
+                }
+                Some(FeedItem::End(end)) => break end,
+                None => self.feed = None,
+            }
+        };
+        FeedItem::End(end.inspect_err(|error| count_failure(self.router, error)))
+    }
+
+    /// Moves the tail's end from that of the sealed segments to the committed end. Cancel safe.
+    async fn extend_to_real_end(&mut self) -> Result<(), WireError> {
+        let Position { range, next, .. } = self.position;
+        let query = self.real_end.as_mut();
+        let end = query.expect("only a tail with a query awaits it").await;
+        (self.real_end, self.awaits_real_end) = (None, false);
+        let end = end.map_err(|error| {
+            let detail = format!("the query for the end of {range} failed: {error}");
+            WireError::retry(ErrorCode::Internal, detail)
+        })?;
+        let end = end.map_err(|why| explain(self.router, range, TailFrom::Offset(next), why))?;
+        self.position.until = Some(end.max(next));
+        Ok(())
+    }
+
+    /// Frees all that was read ahead for this tail, once the client is slow and memory is short.
+    /// The listener polls this while it waits for the client to take records. Never returns.
+    pub async fn free_memory_if_slow(&mut self) -> Infallible {
+        tokio::time::sleep(SLOW_CLIENT).await;
+        self.router.memory.shortage().await;
+        self.router.metrics.tail_buffers_dropped.inc();
+        self.feed = None;
+        std::future::pending().await
+    }
+}
+
+impl Drop for Tail<'_> {
+    fn drop(&mut self) {
+        self.router.metrics.tails.dec();
+    }
+}
+
+fn count_failure(router: &Router, error: &WireError) {
+    if let ErrorCode::Trimmed { .. } = error.code {
+        router.metrics.tails_trimmed.inc();
+    } else {
+        router.metrics.tails_failed.inc();
+    }
+}
