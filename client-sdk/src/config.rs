@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 /// A router or a metad member to connect to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Peer {
     /// The name in the server's certificate, such as `router-1` or `metad-2`. For several routers
@@ -21,13 +22,10 @@ pub struct Peer {
 
 /// Facts about a local cluster. `seam dev up` writes them for test tools such as loadgen.
 ///
-/// ```
-/// # seamlog::example::run(async |client, _| {
-/// let dev = client.config().dev.as_ref().ok_or("this test needs a local cluster")?;
-/// assert!(dev.dir.is_some());
-/// # Ok(()) });
-/// ```
+/// The type is public only for Seamlog's own tools, and may change in any release.
+#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub struct DevConfig {
     /// The directory of the local cluster.
@@ -65,6 +63,7 @@ impl DevConfig {
 /// key = "client.key"
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ClientConfig {
     /// The routers for producing and consuming. The client starts with a random one and moves to
@@ -88,12 +87,14 @@ pub struct ClientConfig {
     /// Only a ping reveals that such a router has died, but pings are most of what an idle client
     /// costs. Must be above 0. Default: 500, and for a group member 3/10 of its session timeout.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(!skip_serializing_if))]
     pub router_ping_ms: Option<u64>,
     /// The deadline of each metadata call and offset query, retries included, in milliseconds. Must
     /// be above 0.
     #[serde(default = "default_request_timeout_ms")]
     pub request_timeout_ms: u64,
     /// Present only for a local cluster; `seam dev up` writes it.
+    #[doc(hidden)]
     #[serde(default)]
     pub dev: Option<DevConfig>,
 }
@@ -202,6 +203,26 @@ mod tests {
             config.dev.unwrap().metad_rtt_file,
             Some(dir.path().join("rtt"))
         );
+    }
+
+    #[test]
+    fn a_file_with_a_dev_section_loads_and_works_only_in_its_network() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("client.toml");
+        let validate = |netns: &str| {
+            let text = r#"
+                metad = [{ name = "metad-1", addr = "127.0.0.1:2" }]
+                tls = { ca = "ca.crt", cert = "client.crt", key = "client.key" }
+                [dev]
+                dir = "."
+                metad_rtt_file = "rtt"
+            "#;
+            std::fs::write(&path, format!("{text}netns = {netns:?}")).unwrap();
+            ClientConfig::load(&path).unwrap().validate()
+        };
+        validate("/proc/self/ns/net").unwrap();
+        let error = validate("/run/netns/absent").unwrap_err().to_string();
+        assert!(error.contains("seam dev exec"), "{error}");
     }
 
     #[test]

@@ -6,7 +6,7 @@
 //! cause and say whether a write may have taken effect.
 //!
 //! In the examples, `client` is a [`Client`], and `topic` names a topic whose only range holds the
-//! values `a`, `b` and `c`.
+//! values `a`, `b` and `c`. The crate's folder `examples` has three whole programs.
 //!
 //! The crate `client-core` makes the decisions; this crate does the I/O.
 
@@ -30,8 +30,8 @@ mod record;
 mod stall;
 
 pub use admin::{
-    AcceptedLoss, Admin, AlterTopic, NodeInfo, NodeOrphans, RangeInfo, RecoveryInfo,
-    RollAnnouncement, RollRecord, RollRecovery, SegmentInfo, Status, TopicInfo,
+    AcceptedLoss, Admin, AlterTopic, NodeInfo, NodeOrphans, NodeStatus, RangeInfo, RecoveryInfo,
+    RollAnnouncement, RollRecord, RollRecovery, SegmentInfo, SegmentStatus, Status, TopicInfo,
 };
 pub use client::{Client, Offsets};
 /// ```
@@ -73,6 +73,7 @@ pub use record::{Ack, ConsumedRecord};
 pub use seam_transport::TlsPaths;
 pub use seam_transport::quic::QuicConfig;
 /// Sets up logs and traces from environment variables, for programs without a tracer provider.
+/// The export of traces needs the feature `otlp`.
 ///
 /// ```
 /// # seamlog::example::run(async |_, _| {
@@ -99,6 +100,6 @@ pub use seam_wire::{Certainty, ErrorCode, Offset, WireError};
 /// Compiles the Rust examples of these pages as doctests.
 #[cfg(doctest)]
 #[doc = include_str!("../../README.md")]
-#[doc = include_str!("../../docs/produce.md")]
-#[doc = include_str!("../../docs/consume.md")]
+#[doc = include_str!("../../docs/guides/produce.md")]
+#[doc = include_str!("../../docs/guides/consume.md")]
 struct DocPages;

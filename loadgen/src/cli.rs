@@ -63,7 +63,7 @@ pub struct ClusterArgs {
     )]
     pub config: PathBuf,
     /// How long to wait for a router at the start [default: 4s].
-    #[arg(long, value_name = "TIME", value_parser = lab::reach::parse_wait)]
+    #[arg(long, value_name = "TIME", value_parser = seam_ops::reach::parse_wait)]
     pub wait: Option<std::time::Duration>,
     /// Also write the report to this file. Its keys are stable: `loadgen/tests/contract.json` and
     /// `contract_verify.json` list them.
@@ -194,7 +194,7 @@ impl LoadArgs {
 }
 
 #[cfg(test)]
-#[path = "../../deploy/quoted_commands.rs"]
+#[path = "../../tests/cluster/tests/pages/quoted_commands.rs"]
 mod quoted_commands;
 
 #[cfg(test)]

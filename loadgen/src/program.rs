@@ -9,7 +9,7 @@ use crate::verify::{self, FaultTarget, faults::open_lab};
 use crate::{cluster::ClusterTarget, environment, html, target::TargetError};
 use anyhow::{Context, Result, anyhow};
 use clap::Parser;
-use lab::{activity, reach::Tier};
+use seam_ops::{activity, reach::Tier};
 use seamlog::telemetry;
 use std::path::{Path, PathBuf};
 use std::{fs, process::ExitCode};
@@ -56,7 +56,7 @@ fn run(cli: Cli) -> Result<u8> {
     activity::enable();
     let runtime = match cli {
         // On two cores, further threads would take processor time from the cluster under test.
-        Cli::Bench(_) => seam_transport::service::runtime(0),
+        Cli::Bench(_) => seam_service::runtime(0),
         // The other commands make calls that block.
         _ => tokio::runtime::Runtime::new(),
     };

@@ -3,20 +3,22 @@
 //! Changes go to the planner. Reads are linearizable: the leader answers them from its state after
 //! a read barrier.
 
+use crate::access::{authorize, check, needed_for};
+use crate::audit::AuditLine;
 use crate::engine::{Engine, EngineGuard};
 use crate::log::Log;
-use crate::status::{authorize, bad_request, name_leader, not_leader, read_failed, rejection};
+use crate::status::{bad_request, name_leader, not_leader, read_failed, rejection};
 use crate::views::{cluster_health, node_infos, topic_info, topic_infos};
 use metad_core::{Answer, Input};
 use metad_log::raft::Dialer;
 use seam_grpc::admin_server::Admin;
 use seam_grpc::{AdminMessage, StatusRequest, StatusResponse};
-use seam_transport::Role;
-use seam_transport::memory_limit::MemoryLimit;
-use seam_wire::admin::{AcceptedLoss, AdminChange, AdminRequest};
+use seam_service::memory_limit::MemoryLimit;
+use seam_wire::access::{Action, Principal};
+use seam_wire::admin::{AcceptedLoss, AdminChange, AdminRequest, TopicInfo, request};
 use seam_wire::members::MemberAddr;
 use seam_wire::meta::TopicView;
-use seam_wire::{ErrorCode, WireError};
+use seam_wire::{ErrorCode, TopicId, WireError};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
@@ -74,28 +76,53 @@ impl AdminService {
         }
         let request = change.clone();
         let answer = self.engine.ask(|reply| Input::Admin { request, reply });
-        Ok(match answer.await {
-            Answer::Topic(id) => {
-                let guard = self.engine.lock();
-                let missing = || Status::internal(format!("{id} is missing: this is a bug"));
-                let topic = guard.meta().topic(id).ok_or_else(missing)?;
-                AdminMessage::pack(&topic_info(&guard, topic, self.listed_segments))
+        self.encode_outcome(&change, answer.await)
+    }
+
+    /// Turns the planner's answer into the one that `change` names, or into an error.
+    fn encode_outcome(&self, change: &AdminChange, answer: Answer) -> Result<AdminMessage, Status> {
+        use AdminChange::*;
+        Ok(match (change, answer) {
+            (CreateTopic { .. }, Answer::Topic(id)) => {
+                answer_to::<request::CreateTopic>(&self.describe(id)?)
             }
-            Answer::Deleted | Answer::Drained => AdminMessage::pack(&()),
-            Answer::Checked(check) => AdminMessage::pack(&check),
-            Answer::Rolling(segments) => AdminMessage::pack(&segments),
-            Answer::LossAccepted { epoch, candidate } => {
+            (AlterTopic { .. }, Answer::Topic(id)) => {
+                answer_to::<request::AlterTopic>(&self.describe(id)?)
+            }
+            (DeleteTopic { .. }, Answer::Recorded) => answer_to::<request::DeleteTopic>(&()),
+            (RollTopic { .. }, Answer::Rolling(heads)) => {
+                answer_to::<request::RollTopic>(&heads.iter().map(|head| head.0).collect())
+            }
+            (DrainNode { .. }, Answer::Recorded) => answer_to::<request::DrainNode>(&()),
+            (RemoveNode { .. }, Answer::Recorded) => answer_to::<request::RemoveNode>(&()),
+            (CheckNode { .. }, Answer::Checked(check)) => answer_to::<request::CheckNode>(&check),
+            (EndReservation { .. }, Answer::Recorded) => answer_to::<request::EndReservation>(&()),
+            (AcceptLoss { .. }, Answer::LossAccepted { epoch, candidate }) => {
                 tracing::warn!(?change, %epoch, %candidate, "an operator accepted a loss");
                 let (epoch, candidate) = (epoch.0, candidate.0);
-                AdminMessage::pack(&AcceptedLoss { epoch, candidate })
+                answer_to::<request::AcceptLoss>(&AcceptedLoss { epoch, candidate })
             }
-            Answer::HolesAccepted => {
+            (AcceptSealedLoss { .. }, Answer::Recorded) => {
                 tracing::warn!(?change, "an operator accepted the loss of sealed records");
-                AdminMessage::pack(&())
+                answer_to::<request::AcceptSealedLoss>(&())
             }
-            answer => return Err(rejection(&self.engine, answer)),
+            (AcknowledgeLosses, Answer::Recorded) => answer_to::<request::AcknowledgeLosses>(&()),
+            (_, answer) => return Err(rejection(&self.engine, answer)),
         })
     }
+
+    /// Describes a topic that the planner has just created or altered.
+    fn describe(&self, id: TopicId) -> Result<TopicInfo, Status> {
+        let guard = self.engine.lock();
+        let missing = || Status::internal(format!("{id} is missing: this is a bug"));
+        let topic = guard.meta().topic(id).ok_or_else(missing)?;
+        Ok(topic_info(&guard, topic, self.listed_segments))
+    }
+}
+
+/// Encodes the answer to `R`, which must have the type that the client decodes.
+pub fn answer_to<R: request::Request>(answer: &R::Answer) -> AdminMessage {
+    AdminMessage::pack(answer)
 }
 
 fn find_topic(guard: &EngineGuard<'_>, name: &str) -> Result<TopicView, Status> {
@@ -103,28 +130,28 @@ fn find_topic(guard: &EngineGuard<'_>, name: &str) -> Result<TopicView, Status> 
     topic.ok_or_else(|| Status::not_found(format!("topic {name:?} does not exist")))
 }
 
-#[tonic::async_trait]
-impl Admin for AdminService {
-    async fn call(&self, request: Request<AdminMessage>) -> Result<Response<AdminMessage>, Status> {
-        let body = request.get_ref().clone().unpack();
-        let roles: &[Role] = match body {
-            // A router checks the head before it refuses an offset as too high.
-            Ok(AdminRequest::DescribeHeads(_)) => &[Role::Client, Role::Router],
-            _ => &[Role::Client],
-        };
-        authorize(&self.engine, &request, roles)?;
-        let request = body.map_err(|status| bad_request(&self.engine, status.message()))?;
-        let mut response = Response::new(match request {
+impl AdminService {
+    /// Carries out `request` if `principal` may make it.
+    async fn serve(
+        &self,
+        principal: &Principal,
+        request: AdminRequest,
+    ) -> Result<AdminMessage, Status> {
+        let (action, resource) = needed_for(&request);
+        check(&self.engine, principal, action, resource)?;
+        Ok(match request {
             AdminRequest::Change(change) => self.change(change).await?,
             AdminRequest::Members(request) => self.serve_members(request).await?,
-            AdminRequest::FinishUpgrade => AdminMessage::pack(&self.finish_upgrade().await?),
+            AdminRequest::FinishUpgrade => {
+                answer_to::<request::FinishUpgrade>(&self.finish_upgrade().await?)
+            }
             AdminRequest::ListTopics => {
                 let guard = self.lock_current().await?;
-                AdminMessage::pack(&topic_infos(&guard, self.listed_segments))
+                answer_to::<request::ListTopics>(&topic_infos(&guard, self.listed_segments))
             }
             AdminRequest::DescribeTopic(name) => {
                 let guard = self.lock_current().await?;
-                AdminMessage::pack(&topic_info(
+                answer_to::<request::DescribeTopic>(&topic_info(
                     &guard,
                     find_topic(&guard, &name)?,
                     self.listed_segments,
@@ -132,15 +159,21 @@ impl Admin for AdminService {
             }
             AdminRequest::DescribeHeads(name) => {
                 let guard = self.lock_current().await?;
-                AdminMessage::pack(&topic_info(&guard, find_topic(&guard, &name)?, 0))
+                answer_to::<request::DescribeHeads>(&topic_info(
+                    &guard,
+                    find_topic(&guard, &name)?,
+                    0,
+                ))
             }
-            AdminRequest::ListNodes => AdminMessage::pack(&node_infos(&self.lock_current().await?)),
+            AdminRequest::ListNodes => {
+                answer_to::<request::ListNodes>(&node_infos(&self.lock_current().await?))
+            }
             AdminRequest::Health => {
-                AdminMessage::pack(&cluster_health(&self.lock_current().await?))
+                answer_to::<request::Health>(&cluster_health(&self.lock_current().await?))
             }
             AdminRequest::ListOrphans => {
                 let guard = self.lock_current().await?;
-                AdminMessage::pack(&guard.planner().orphans(guard.meta()))
+                answer_to::<request::ListOrphans>(&guard.planner().orphans(guard.meta()))
             }
             AdminRequest::SealedLoss { name, range_index } => {
                 let guard = self.lock_current().await?;
@@ -148,7 +181,7 @@ impl Admin for AdminService {
                     .planner()
                     .sealed_loss(guard.now, guard.meta(), &name, range_index);
                 drop(guard);
-                AdminMessage::pack(
+                answer_to::<request::SealedLoss>(
                     &loss.map_err(|why| rejection(&self.engine, Answer::Failed(why)))?,
                 )
             }
@@ -157,10 +190,27 @@ impl Admin for AdminService {
                 let ranges = find_topic(&guard, &name)?.ranges.into_iter();
                 let rolls = ranges.flat_map(|range| guard.meta().history(range, last as usize));
                 let trace = |segment| guard.meta().segment(segment)?.trace;
-                let rolls = rolls.map(|roll| (roll, trace(roll.segment)));
-                AdminMessage::pack(&Vec::from_iter(rolls))
+                let rolls = rolls.map(|roll| (*roll, trace(roll.segment)));
+                answer_to::<request::RollHistory>(&Vec::from_iter(rolls))
             }
-        });
+        })
+    }
+}
+
+#[tonic::async_trait]
+impl Admin for AdminService {
+    async fn call(&self, call: Request<AdminMessage>) -> Result<Response<AdminMessage>, Status> {
+        let request: AdminRequest = call.get_ref().clone().unpack().or_else(|status| {
+            authorize(&self.engine, &call, Action::Describe)?;
+            Err(bad_request(&self.engine, status.message()))
+        })?;
+        let peer = seam_transport::grpc::peer(&call)?;
+        let audit = AuditLine::begin(peer, &request);
+        let answer = self.serve(&peer.principal, request).await;
+        if let Some(audit) = audit {
+            audit.end(answer.as_ref().err());
+        }
+        let mut response = Response::new(answer?);
         name_leader(&self.engine, response.metadata_mut());
         Ok(response)
     }
@@ -169,7 +219,7 @@ impl Admin for AdminService {
         &self,
         request: Request<StatusRequest>,
     ) -> Result<Response<StatusResponse>, Status> {
-        authorize(&self.engine, &request, &[Role::Client, Role::Metad])?;
+        authorize(&self.engine, &request, Action::AskStatus)?;
         let log = self.engine.log().status();
         let leader = self.engine.log().leadership().borrow().leader.clone();
         let (version, counters) = {

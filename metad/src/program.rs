@@ -11,14 +11,14 @@ use std::process::ExitCode;
 #[derive(Parser)]
 #[command(version, about)]
 struct Args {
-    /// This member's settings file (TOML). See docs/settings.md.
+    /// This member's settings file (TOML). See docs/reference/settings.md.
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
     /// List all mistakes in the settings, and exit with 1 if there are any. Changes nothing.
     #[arg(long)]
     check_config: bool,
     /// After a majority of the members is lost for good: start a new log from the newest state that
-    /// this member or any node has, and exit. Stop all members first. See docs/metad-members.md.
+    /// this member or any node has, and exit. Stop all members first. See docs/operating/metad-members.md.
     #[arg(long)]
     found_again: bool,
     /// The address of any running segd node. Needed if this member's data folder is empty, or the
@@ -34,7 +34,7 @@ pub fn main() -> ExitCode {
 }
 
 fn run(args: Args) -> anyhow::Result<()> {
-    let config: MetadConfig = seam_transport::config::load_settings(&args.config)?;
+    let config: MetadConfig = seam_service::settings::load_settings(&args.config)?;
     if args.check_config {
         println!("{} has no mistakes", args.config.display());
         return Ok(());
@@ -44,11 +44,8 @@ fn run(args: Args) -> anyhow::Result<()> {
             seam_transport::install_default();
             return crate::found_again::run(&config, args.from_node).await;
         }
-        let (telemetry, stop) = seam_transport::service::init(
-            "metad",
-            &config.name,
-            seam_transport::service::STOP_LIMIT,
-        )?;
+        let (telemetry, stop) =
+            seam_service::init("metad", &config.name, seam_service::STOP_LIMIT)?;
         let outcome = Metad::start(config).await?.run_until(stop).await;
         telemetry.shutdown().await;
         Ok(outcome?)

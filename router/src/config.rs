@@ -1,10 +1,10 @@
 //! The settings in `router.toml`, with their defaults and bounds.
 
 use router_core::{ForwarderSettings, RelaySettings};
+use seam_service::memory_limit::MIN_MEMORY_BYTES;
+use seam_service::settings::{Mistakes, Settings};
 use seam_transport::Role;
-use seam_transport::config::{Mistakes, Settings};
 use seam_transport::grpc::GrpcConfig;
-use seam_transport::memory_limit::MIN_MEMORY_BYTES;
 use seam_transport::meta_client::MetaMember;
 use seam_transport::quic::QuicConfig;
 use seam_transport::tls::TlsPaths;
@@ -15,6 +15,7 @@ use std::time::Duration;
 
 /// Settings of one router.
 #[derive(Clone, Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct RouterConfig {
     /// The name in the router's certificate, such as `router-1`.
@@ -40,6 +41,7 @@ pub struct RouterConfig {
 
 /// The size limits and timeouts of a router.
 #[derive(Clone, Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct RouterLimits {
     /// The largest batch that a client may append, in bytes. At most 8 MiB.
@@ -168,7 +170,7 @@ impl RouterLimits {
 }
 
 impl Settings for RouterConfig {
-    const EXAMPLE: &'static str = r#"
+    const PLACEHOLDERS: &'static str = r#"
         name = "router-1"
         listen = "0.0.0.0:7000"
         metrics_listen = "10.0.0.1:7200"

@@ -1,16 +1,17 @@
 //! Starts a router from its settings, and shuts it down.
 
 use crate::config::RouterConfig;
-use crate::listen::accept_loop;
 use crate::metrics::{ErrorMetrics, RouterMetrics};
+use crate::native::accept_loop;
 use crate::nodes::NodeConnections;
 use crate::range::RangeStatus;
 use crate::router::Router;
+use crate::service::Service;
 use crate::topic_metrics::TopicLabels;
+use seam_service::memory_limit::MemoryLimit;
+use seam_service::metrics::{MetricsServer, Registry, serve_metrics};
 use seam_transport::clock::Clock;
-use seam_transport::memory_limit::MemoryLimit;
 use seam_transport::meta_client::MetaClient;
-use seam_transport::metrics::{MetricsServer, Registry, serve_metrics};
 use seam_transport::quic::{self, Acceptor};
 use seam_transport::tls::{CertWatch, TlsMaterial};
 use seam_wire::meta::MetaUpdate;
@@ -99,8 +100,8 @@ impl Server {
             streams: Default::default(),
         });
         let acceptor = Acceptor::new(endpoint.clone(), quic.handshake_timeout());
-        acceptor.failures().show(&registry);
-        CertWatch::start(&tls, &config.tls).show(&registry);
+        registry.show_handshakes(acceptor.failures());
+        registry.show_certificates(CertWatch::start(&tls, &config.tls));
         // The router owns the registry, so the registry must not own the router.
         let weak = Arc::downgrade(&router);
         registry.on_scrape(move || weak.upgrade().iter().for_each(refresh_gauges));
@@ -110,7 +111,8 @@ impl Server {
 
         let mut tasks = JoinSet::new();
         tasks.spawn(apply_updates(router.clone(), updates));
-        tasks.spawn(accept_loop(acceptor, router.clone(), quic.max_bidi_streams));
+        let service = Service::new(router.clone());
+        tasks.spawn(accept_loop(acceptor, service, quic.max_bidi_streams));
         let (swept, idle) = (router.clone(), Duration::from_millis(limits.range_idle_ms));
         tasks.spawn(async move { swept.ranges.sweep(idle).await });
         tracing::info!(listen = %endpoint.local_addr()?, metrics = %metrics.local_addr(), "ready");

@@ -4,7 +4,9 @@ use crate::cluster::{Cluster, TIMEOUT};
 use crate::nodes::FakeNodes;
 use seam_grpc as rpc;
 use seam_transport::meta_client::MetaClient;
-use seam_wire::admin::{AdminChange, AdminRequest, TopicInfo, TracedRoll};
+use seam_wire::admin::NodeStatus::{Draining, Filling};
+use seam_wire::admin::SegmentStatus::{Open, Sealed};
+use seam_wire::admin::{SegmentStatus, request};
 use seam_wire::roll::RollRecord;
 use seam_wire::{NodeId, Offset};
 use std::time::{Duration, Instant};
@@ -12,13 +14,15 @@ use tonic::Code;
 
 async fn history(admin: &MetaClient) -> Vec<RollRecord> {
     let (name, last) = ("clicks".to_owned(), 0);
-    let rolls = admin.admin::<Vec<TracedRoll>>(AdminRequest::RollHistory { name, last });
+    let rolls = admin.admin(request::RollHistory { name, last });
     rolls.await.unwrap().iter().map(|(roll, _)| *roll).collect()
 }
 
-async fn segment_states(admin: &MetaClient) -> Vec<String> {
-    let request = AdminRequest::DescribeTopic("clicks".into());
-    let topic: TopicInfo = admin.admin(request).await.unwrap();
+async fn segment_states(admin: &MetaClient) -> Vec<SegmentStatus> {
+    let request = request::DescribeTopic {
+        name: "clicks".into(),
+    };
+    let topic = admin.admin(request).await.unwrap();
     topic.segments().map(|s| s.state.clone()).collect()
 }
 
@@ -31,7 +35,7 @@ async fn a_chain_grows_roll_by_roll_and_all_members_agree() {
         head = nodes.roll(&head).await;
     }
     let states = segment_states(&nodes.admin).await;
-    assert_eq!(states, ["sealed", "sealed", "sealed", "open"]);
+    assert_eq!(states, [Sealed, Sealed, Sealed, Open]);
     assert_eq!(head.start(), Some(Offset(300)));
 
     let rolls = history(&nodes.admin).await;
@@ -66,7 +70,7 @@ async fn the_leader_may_die_at_every_step_of_a_roll() {
 
     assert_eq!(third.start(), Some(Offset(200)));
     let states = segment_states(&nodes.admin).await;
-    assert_eq!(states[..3], ["sealed", "sealed", "open"]);
+    assert_eq!(states[..3], [Sealed, Sealed, Open]);
     cluster.fingerprint().await;
 }
 
@@ -121,7 +125,7 @@ async fn a_restart_of_all_keeps_the_state_and_its_history() {
     assert!(after.topics().eq(before.topics()) && after.counters() == before.counters());
     assert_eq!(history(&admin).await, rolls);
     let states = segment_states(&admin).await;
-    assert_eq!(states.iter().filter(|s| *s == "sealed").count(), rolled);
+    assert_eq!(states.iter().filter(|s| **s == Sealed).count(), rolled);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -136,39 +140,33 @@ async fn operators_change_topics_and_nodes() {
         let result = admin.create_topic(name, Default::default()).await;
         assert_eq!(result.unwrap_err().code(), Some(code));
     }
-    let delete = |name: &str| admin.admin::<()>(AdminChange::DeleteTopic { name: name.into() });
+    let delete = |name: &str| admin.admin(request::DeleteTopic { name: name.into() });
     assert_eq!(delete("b").await.unwrap_err().code(), Some(Code::NotFound));
 
     let patch = seam_wire::topic::AlterTopic {
         segment_bytes: Some(1 << 20),
         ..Default::default()
     };
-    let altered = admin.admin::<TopicInfo>(AdminChange::AlterTopic {
+    let altered = admin.admin(request::AlterTopic {
         name: "clicks".into(),
         patch,
     });
     assert_eq!(altered.await.unwrap().config.segment_bytes, 1 << 20);
-    let topics = || admin.admin::<Vec<TopicInfo>>(AdminRequest::ListTopics);
+    let topics = || admin.admin(request::ListTopics);
     assert_eq!(topics().await.unwrap().len(), 1);
 
-    let roll = AdminChange::RollTopic {
+    let roll = request::RollTopic {
         name: "clicks".to_owned(),
         range_index: None,
     };
-    assert_eq!(
-        admin.admin::<Vec<u64>>(roll).await.unwrap(),
-        [head.spec.id.0]
-    );
+    assert_eq!(admin.admin(roll).await.unwrap(), [head.spec.id.0]);
 
-    let drain = AdminChange::DrainNode {
+    let drain = request::DrainNode {
         node: NodeId(4),
         drain: true,
     };
-    admin.admin::<()>(drain).await.unwrap();
-    assert_eq!(
-        nodes.states().await,
-        ["filling", "filling", "filling", "draining"]
-    );
+    admin.admin(drain).await.unwrap();
+    assert_eq!(nodes.states().await, [Filling, Filling, Filling, Draining]);
     delete("clicks").await.unwrap();
     assert_eq!(topics().await.unwrap(), []);
 }

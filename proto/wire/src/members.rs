@@ -55,8 +55,9 @@ pub struct MemberInfo {
 }
 
 /// What a member contributes to the log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, strum::IntoStaticStr)]
 #[serde(rename_all = "lowercase")]
+#[strum(serialize_all = "lowercase")]
 pub enum MemberState {
     Leader,
     /// The member votes and has every committed command.
@@ -78,25 +79,18 @@ impl MemberState {
     }
 
     pub fn as_str(self) -> &'static str {
-        match self {
-            MemberState::Leader => "leader",
-            MemberState::Follower => "follower",
-            MemberState::Lagging => "lagging",
-            MemberState::Learner => "learner",
-            MemberState::Awaited => "awaited",
-            MemberState::Silent => "silent",
-        }
+        self.into()
     }
 }
 
 /// An operator's request about metad's members.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MembersRequest {
-    /// Answered with `Vec<MemberInfo>`, sorted by name. It is empty if the log is in etcd.
+    /// Asks for all members, sorted by name. The list is empty if the log is in etcd.
     List,
-    /// Allows a member to join. Answered with `()`, also if it was added before.
+    /// Allows a member to join. Succeeds also if it was added before.
     Add(MemberAddr),
-    /// Removes the member with this name. Answered with `()`, also if there is none.
+    /// Removes the member with this name. Succeeds also if there is none.
     Remove(String),
 }
 

@@ -1,7 +1,7 @@
 //! `seam cluster`: changes that concern the whole cluster.
 
-use crate::args::Global;
 use crate::consent::Consent;
+use crate::global::Global;
 use crate::output::Out;
 use crate::session;
 use anyhow::Result;
@@ -11,7 +11,7 @@ use serde_json::json;
 #[derive(Clone, Debug, Subcommand)]
 pub enum ClusterCommand {
     /// Switch on the formats of the new release, once every process runs it. After that, a release
-    /// that does not know these formats cannot start. See docs/upgrade.md.
+    /// that does not know these formats cannot start. See docs/operating/upgrade.md.
     #[command(after_help = "Example:\n  seam cluster finish-upgrade")]
     FinishUpgrade(Consent),
 }

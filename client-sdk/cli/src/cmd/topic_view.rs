@@ -94,7 +94,7 @@ pub fn settings(topic: &TopicInfo, out: &mut Out) -> Result<()> {
     for setting in TopicConfig::SETTINGS {
         let value = match (setting.value)(&topic.config) {
             0 if setting.zero_is_unlimited() => "no limit".to_owned(),
-            bytes if setting.unit == SettingUnit::Bytes => units::bytes_rough(bytes),
+            bytes if matches!(setting.unit, SettingUnit::Bytes) => units::bytes_rough(bytes),
             value => setting.unit.format(value),
         };
         out.line(format!("  {:<16} {value}", setting.flag.replace('-', " ")))?;
@@ -114,7 +114,7 @@ fn segment_row(segment: &SegmentInfo) -> [String; 7] {
     };
     [
         format!("  {}", segment.id),
-        segment.state.clone() + warning,
+        format!("{}{warning}", segment.state),
         or_dash(segment.start),
         or_dash(segment.end),
         or_dash(offsets.map(|(start, end)| start.until(end))),

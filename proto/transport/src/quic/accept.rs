@@ -1,8 +1,8 @@
 //! Accepts QUIC connections. Handshakes run concurrently, and only verified peers come out.
 
-use super::{code, peer_identity};
+use super::{code, peer_principal};
+use crate::Principal;
 use crate::handshake::HandshakeFailures;
-use crate::identity::Identity;
 use crate::quic::{Connection, Endpoint, Incoming};
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +18,7 @@ const BACKLOG: usize = 64;
 #[derive(Clone, Debug)]
 pub struct Accepted {
     pub connection: Connection,
-    pub identity: Identity,
+    pub principal: Principal,
 }
 
 /// Accepts connections on an endpoint until dropped. The endpoint and its connections outlive it.
@@ -83,14 +83,17 @@ async fn accept_loop(
     }
 }
 
-async fn handshake(incoming: Incoming, timeout: Duration) -> anyhow::Result<Accepted> {
+async fn handshake(
+    incoming: Incoming,
+    timeout: Duration,
+) -> Result<Accepted, Box<dyn std::error::Error + Send + Sync>> {
     let Ok(connection) = tokio::time::timeout(timeout, incoming).await else {
-        anyhow::bail!("the handshake timed out")
+        return Err("the handshake timed out".into());
     };
     let connection = connection?;
     let refuse = |error: &_| super::close(&connection, code::NOT_AUTHORIZED, &format!("{error}"));
     Ok(Accepted {
-        identity: peer_identity(&connection).inspect_err(refuse)?,
+        principal: peer_principal(&connection).inspect_err(refuse)?,
         connection,
     })
 }

@@ -1,16 +1,17 @@
 //! `seam metrics`: the metrics of topics and groups, with a bounded number of labels.
 
-use super::sample::{Sample, Sampler};
-use crate::{args::Global, output::Out, units};
+use crate::{global::Global, output::Out, session, units};
 use anyhow::{Result, ensure};
 use clap::Args;
-use seam_transport::metrics::{Gauge, OTHER, Registry, serve_metrics};
+use seam_ops::sample::{Sample, Sampler};
+use seam_service::metrics::{Gauge, OTHER, Registry, serve_metrics};
 use seamlog::HealthState;
 use std::{cmp::Reverse, net::SocketAddr, time::Duration};
 
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "\
-The services have metrics of their own. docs/metrics.md explains all, and says when to worry.
+The services have metrics of their own. docs/reference/metrics.md explains all, and says when to
+worry.
 
 Examples:
   seam metrics | grep lag
@@ -28,7 +29,7 @@ pub struct Metrics {
     max_labels: usize,
 }
 
-seam_transport::metric_struct! {
+seam_service::metric_struct! {
     struct SampleMetrics {
         /// 1 if the latest sample got all its answers
         sample_complete: Gauge,
@@ -37,7 +38,7 @@ seam_transport::metric_struct! {
     }
 }
 
-seam_transport::metric_struct! {
+seam_service::metric_struct! {
     struct TopicMetrics {
         /// Size of one copy of the retained sealed segments
         topic_sealed_bytes: Gauge,
@@ -50,7 +51,7 @@ seam_transport::metric_struct! {
     }
 }
 
-seam_transport::metric_struct! {
+seam_service::metric_struct! {
     struct GroupMetrics {
         /// Records that the group has not committed
         group_lag_records: Gauge,
@@ -63,7 +64,7 @@ impl Metrics {
     /// Prints one sample, or serves samples until a signal ends the process.
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
         ensure!(!global.json, "for JSON, run `seam top --json`");
-        let mut sampler = Sampler::connect(global).await?;
+        let mut sampler = Sampler::connect(session::open(global)?.config(), global.wait).await?;
         let Some(addr) = self.listen else {
             let sample = sampler.take().await?;
             if let Some(why) = &sample.trouble {
@@ -81,7 +82,7 @@ impl Metrics {
                 ..Sample::default()
             });
             if let Some(why) = sample.trouble.as_ref().filter(|_| !was_troubled) {
-                lab::activity::say(&format!("figures are missing: {why}"));
+                seam_ops::activity::say(&format!("figures are missing: {why}"));
             }
             was_troubled = sample.trouble.is_some();
             shown.replace(register(sample, self.max_labels));

@@ -56,7 +56,7 @@ impl Planner {
     }
 
     /// Returns the answer for the operator whose `departure` was committed: a yes for `Reserve`,
-    /// and `Drained` for all others.
+    /// and `Recorded` for all others.
     pub(in crate::planner) fn departure_answer(
         &self,
         cx: Context<'_>,
@@ -64,7 +64,7 @@ impl Planner {
         departure: &Departure,
     ) -> Answer {
         if !matches!(departure, Departure::Reserve { .. }) {
-            return Answer::Drained;
+            return Answer::Recorded;
         }
         Answer::Checked(NodeCheck {
             answer: CheckAnswer::Yes,

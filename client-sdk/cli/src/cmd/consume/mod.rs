@@ -1,0 +1,91 @@
+//! `seam consume`: prints a topic's records, one per line.
+
+mod args;
+mod group;
+
+pub use args::Consume;
+
+use super::record_view::print;
+use super::stdout_pipe::reader_gone;
+use crate::global::Global;
+use crate::narrator::{Awaited, Flow, narrate};
+use crate::output::Out;
+use crate::session;
+use anyhow::{Result, ensure};
+use futures::FutureExt;
+use seamlog::Client;
+use tokio::task::JoinHandle;
+
+impl Consume {
+    /// Prints records until `--count`, an error or, without `--follow`, the end of the topic. Fails
+    /// if both `--group` and `--range` are given.
+    pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
+        let conflict = "a group assigns the ranges itself: leave out --range or --group";
+        ensure!(self.range.is_none() || self.group.is_none(), conflict);
+        let no_start = "a group gets no start from --count 0: leave it out";
+        ensure!(self.count != Some(0) || self.group.is_none(), no_start);
+        let mut client = session::connect(global).await?;
+        if self.follow && self.group.is_some() {
+            // Many members may wait on one machine for days, and pings are most of their cost.
+            let mut config = client.config().clone();
+            let session_ms = self.session_timeout.map_or(10_000, |it| it.as_millis());
+            let ping_ms = (session_ms as u64 / 10 * 3).max(1);
+            config.router_ping_ms.get_or_insert(ping_ms);
+            client = Client::connect(config)?;
+        }
+        let (lines, mut dial) = (out.lines(), None::<JoinHandle<bool>>);
+        let look = || {
+            // The call is ready at once while a router answers the connection's pings. Otherwise it
+            // dials, and needs a task because others may wait for that dial.
+            let client = client.clone();
+            let mut call = Box::pin(async move { client.connect_router().await.is_ok() });
+            let answer = (&mut call).now_or_never();
+            if answer.is_none() && dial.as_ref().is_none_or(JoinHandle::is_finished) {
+                dial = Some(tokio::spawn(call));
+            }
+            let awaited = match &self.group {
+                _ if answer != Some(true) => Awaited::Cluster("a router".into()),
+                _ if self.follow => Awaited::Source("records"),
+                Some(_) => Awaited::Cluster("the group, or the reader of the output".into()),
+                None => Awaited::Cluster("the nodes to send records".into()),
+            };
+            (lines.get(), awaited)
+        };
+        narrate(Flow::ToStdout, self.read(&client, out), look).await
+    }
+
+    async fn read(&self, client: &Client, out: &mut Out) -> Result<()> {
+        if let Some(group) = &self.group {
+            return group::run(client, group, self, out).await;
+        }
+        let builder = client.consumer(&self.topic);
+        let mut builder = builder
+            .from(self.from.resolve(client).await)
+            .follow(self.follow);
+        if let Some(range) = self.range {
+            builder = builder.range(range);
+        }
+        let mut consumer = builder.build().await?;
+        let mut left = self.count.unwrap_or(u64::MAX);
+        let mut reader_gone = std::pin::pin!(reader_gone());
+        while left > 0 {
+            let next = match consumer.next().now_or_never() {
+                Some(next) => next,
+                None => {
+                    // No record is ready, so show the buffered ones before waiting.
+                    out.flush()?;
+                    tokio::select! {
+                        next = consumer.next() => next,
+                        closed = &mut reader_gone => return Err(closed),
+                    }
+                }
+            };
+            let Some(record) = next else { break };
+            left -= print(record, self.follow, out)?;
+        }
+        if left == self.count.unwrap_or(u64::MAX) && left > 0 && !out.is_json() {
+            eprintln!("seam: 0 records from there to the end; --follow waits for more");
+        }
+        out.flush()
+    }
+}

@@ -1,0 +1,128 @@
+//! Drains segd nodes before they stop: metad places nothing new on them, and rolls move every
+//! unsealed segment away. Sealed segments stay.
+
+use crate::error::{OpsError, Result};
+use crate::progress::Progress;
+use seamlog::{Admin, NodeStatus, SegmentInfo, SegmentStatus, TopicInfo};
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+/// How long the heads may take to move away.
+const TIMEOUT: Duration = Duration::from_secs(90);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// The shortest time between two roll requests for one range.
+const ROLL_INTERVAL: Duration = Duration::from_secs(3);
+/// Most topics named in an error.
+const LISTED_MAX: usize = 10;
+
+/// Fails if a topic has more replicas than the number of nodes that would be `staying`.
+pub fn ensure_enough_nodes(topics: &[TopicInfo], staying: usize) -> Result<()> {
+    let replicas = |topic: &TopicInfo| usize::from(topic.config.replicas);
+    let most = topics.iter().map(replicas).max().unwrap_or(0);
+    let short = topics.iter().filter(|topic| replicas(topic) > staying);
+    let needs = short.map(|topic| format!("{} wants {} replicas", topic.name, replicas(topic)));
+    if most > staying {
+        return Err(OpsError::TooFewNodes {
+            staying,
+            needed: most,
+            topics: abridged(needs.collect()),
+        });
+    }
+    Ok(())
+}
+
+fn abridged(items: Vec<String>) -> String {
+    match items.len().saturating_sub(LISTED_MAX) {
+        0 => items.join(", "),
+        more => format!("{} and {more} more", items[..LISTED_MAX].join(", ")),
+    }
+}
+
+/// Marks the nodes as draining and rolls ranges until no unsealed segment is on the nodes. If that
+/// fails or times out, the nodes are put back into service. Changes nothing if too few working
+/// nodes would stay.
+pub async fn run(admin: &Admin, node_ids: &[u32], progress: &Progress) -> Result<()> {
+    let mut others = admin.list_nodes().await?;
+    others.retain(|other| !node_ids.contains(&other.id) && !other.disk_failed);
+    others.retain(|other| matches!(other.state, NodeStatus::Live | NodeStatus::Filling));
+    ensure_enough_nodes(&admin.list_topics().await?, others.len())?;
+    for id in node_ids {
+        admin.drain_node(*id, true).await?;
+    }
+    let moved = move_heads(admin, node_ids, progress).await;
+    progress.clear();
+    if moved.is_err() {
+        for id in node_ids {
+            admin.drain_node(*id, false).await?;
+        }
+    }
+    moved
+}
+
+async fn move_heads(admin: &Admin, node_ids: &[u32], progress: &Progress) -> Result<()> {
+    let deadline = Instant::now() + TIMEOUT;
+    let mut next_roll = BTreeMap::new();
+    loop {
+        let topics = admin.list_topics().await.map_err(OpsError::DrainFailed)?;
+        let unsealed: Vec<_> = segments(&topics, node_ids)
+            .filter(|(.., segment)| segment.state.is_unsealed())
+            .collect();
+        let Some((topic, range, SegmentInfo { id, .. })) = unsealed.first() else {
+            return Ok(());
+        };
+        progress.show(&format!("draining: {} segments to move", unsealed.len()));
+        let now = Instant::now();
+        if now >= deadline {
+            return Err(OpsError::DrainTimedOut {
+                segment: *id,
+                topic: (*topic).to_owned(),
+                range: *range,
+                waited: TIMEOUT,
+            });
+        }
+        for (topic, range, segment) in unsealed {
+            let due = next_roll.entry((topic.to_owned(), range)).or_insert(now);
+            if segment.state == SegmentStatus::Open && *due <= now {
+                let asked = admin.roll_topic(topic, Some(range)).await;
+                asked.map_err(OpsError::DrainFailed)?;
+                *due = Instant::now() + ROLL_INTERVAL;
+            }
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Yields the segments with a replica on one of `node_ids`, with topic name and range index.
+fn segments<'a>(
+    topics: &'a [TopicInfo],
+    node_ids: &[u32],
+) -> impl Iterator<Item = (&'a str, u32, &'a SegmentInfo)> {
+    let all = topics.iter().flat_map(|topic| {
+        topic.ranges.iter().flat_map(|range| {
+            let segments = range.segments.iter();
+            segments.map(|segment| (&*topic.name, range.index, segment))
+        })
+    });
+    all.filter(|(.., segment)| segment.replicas.iter().any(|id| node_ids.contains(id)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn topic(name: &str, replicas: u8) -> TopicInfo {
+        let mut topic = TopicInfo::default();
+        (topic.name, topic.config.replicas) = (name.into(), replicas);
+        topic
+    }
+
+    #[test]
+    fn a_topic_keeps_as_many_nodes_as_it_wants_replicas() {
+        let topics = [topic("events", 3), topic("wide", 5)];
+        ensure_enough_nodes(&topics, 5).expect("enough");
+        let error = ensure_enough_nodes(&topics, 2).expect_err("refused");
+        for part in ["2 segd", "events wants 3", "wide wants 5", "at least 5"] {
+            assert!(error.to_string().contains(part), "{error}");
+        }
+    }
+}

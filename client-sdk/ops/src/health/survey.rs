@@ -1,0 +1,259 @@
+//! Collects the state of a cluster. All processes are queried separately and concurrently, so one
+//! that is down neither hides nor delays the others.
+
+use super::clocks::{WrongClock, wrong_clocks};
+use super::members::{PeerState, PeerStatus};
+use super::releases::Releases;
+use super::space::{DiskWarning, disk_warnings};
+use crate::error::Result;
+use futures::future::{join, join_all, join3};
+use seam_wire::units::count;
+use seamlog::{
+    Client, ClientConfig, CopyHealth, HealthState, NodeInfo, NodeStatus, Peer, RangeHealth, Status,
+};
+use serde::Serialize;
+
+/// How long each process may take to answer.
+const TIMEOUT_MS: u64 = 3_000;
+
+/// The state of a cluster, as `seam status --json` prints it.
+#[derive(Debug, Default, Serialize)]
+pub struct Survey {
+    /// True if `state` is healthy.
+    pub healthy: bool,
+    /// The worst of the state of the copies and of [`Survey::troubles`], but always `Unknown` if
+    /// `unknown` is set. A wrong clock, an unprotected topic and a dead node that holds nothing do
+    /// not count.
+    pub state: HealthState,
+    /// `None` if `unknown` is set.
+    pub copies: Option<CopyHealth>,
+    pub metad: Vec<PeerStatus>,
+    /// The routers in the config file; the cluster may have more.
+    pub routers: Vec<PeerStatus>,
+    /// `None` if `unknown` is set.
+    pub nodes: Option<Vec<NodeInfo>>,
+    /// Only the ranges that are stuck or under-replicated. Empty if `unknown` is set.
+    pub ranges: Vec<RangeHealth>,
+    /// Number of ranges of all topics, healthy or not; 0 if `unknown` is set.
+    pub range_count: u64,
+    /// The topics that ask for a single copy.
+    pub unprotected: Vec<String>,
+    /// The losses of records that no operator has acknowledged, a sentence for each.
+    pub losses: Vec<String>,
+    /// The nodes that are not dead and have not listed their copies to the leader.
+    pub unknown_nodes: Vec<String>,
+    /// The members and nodes whose wall clocks are more than a minute from the median.
+    pub wrong_clocks: Vec<WrongClock>,
+    /// The disks that are low or full, or fill within three days. Only full ones change `state`.
+    pub disks: Vec<DiskWarning>,
+    /// The nodes to whose advertised address no other node can connect.
+    pub unreached_nodes: Vec<String>,
+    #[serde(flatten)]
+    pub releases: Releases,
+    /// The error, if metad's leader did not answer.
+    pub unknown: Option<String>,
+}
+
+impl Survey {
+    /// Queries the cluster. Fails only if no client can be created from `config`.
+    pub async fn take(config: &ClientConfig) -> Result<Survey> {
+        let mut bounded = config.clone();
+        bounded.request_timeout_ms = config.request_timeout_ms.min(TIMEOUT_MS);
+        let whole = Client::connect(bounded.clone())?;
+        let processes = join(
+            join_all(bounded.metad.iter().map(|peer| member(&bounded, peer))),
+            join_all(bounded.routers.iter().map(|peer| router(&bounded, peer))),
+        );
+        let admin = whole.admin();
+        let ((members, routers), health, listed) =
+            join3(processes, admin.health(), admin.list_members()).await;
+        let (metad, answers): (Vec<_>, Vec<_>) = members.into_iter().unzip();
+        let metad = super::members::combine(metad, listed.as_deref().unwrap_or_default().to_vec());
+        let mut survey = Survey {
+            metad,
+            routers,
+            wrong_clocks: wrong_clocks(answers.iter().flatten()),
+            releases: Releases::of(answers.iter().flatten()),
+            unreached_nodes: Vec::from_iter(
+                answers
+                    .iter()
+                    .flatten()
+                    .flat_map(|member| member.unreached_nodes.clone()),
+            ),
+            ..Survey::default()
+        };
+        match listed.and(health) {
+            Ok(health) => {
+                survey.copies = Some(health.copies);
+                survey.nodes = Some(health.nodes);
+                survey.ranges = health.ranges;
+                survey.range_count = health.range_count;
+                survey.unprotected = health.unprotected;
+                survey.losses = health.losses;
+                survey.unknown_nodes = health.unknown_nodes;
+            }
+            Err(error) => survey.unknown = Some(error.to_string()),
+        }
+        survey.disks = disk_warnings(answers.iter().flatten(), survey.nodes.iter().flatten());
+        survey.state = survey.judge();
+        survey.healthy = survey.state == HealthState::Healthy;
+        Ok(survey)
+    }
+
+    /// Returns what is wrong apart from lacking copies: how bad it is, and a few words.
+    pub fn troubles(&self) -> Vec<(HealthState, String)> {
+        let mut found = Vec::new();
+        for peer in self.metad.iter().chain(&self.routers) {
+            let state = match peer.state {
+                PeerState::Leader | PeerState::Follower | PeerState::Answers => continue,
+                PeerState::NoAnswer => HealthState::NeedsOperator,
+                PeerState::Lagging
+                | PeerState::Learner
+                | PeerState::Joining
+                | PeerState::NoLeader => HealthState::Healing,
+            };
+            found.push((state, format!("{} ({})", peer.name, peer.state)));
+        }
+        // Members that all lost their disks found an empty cluster, which the nodes refuse.
+        if self.nodes.as_ref().is_some_and(Vec::is_empty) {
+            let text = "no node has registered (if metad lost its data, see \
+                        docs/operating/metad-members.md)";
+            found.push((HealthState::NeedsOperator, text.to_owned()));
+        }
+        for node in self.nodes.iter().flatten() {
+            if node.disk_failed && node.state != NodeStatus::Dead && !node.leaving {
+                found.push((
+                    HealthState::NeedsOperator,
+                    format!("{} (disk failed)", node.name),
+                ));
+            } else if node.state == NodeStatus::Silent {
+                found.push((HealthState::Healing, format!("{} (silent)", node.name)));
+            }
+        }
+        if !self.losses.is_empty() {
+            let text = "records are LOST (to clear this: `seam nodes orphans --acknowledge`)";
+            found.push((HealthState::NeedsOperator, text.to_owned()));
+        }
+        for disk in self.disks.iter().filter(|disk| disk.is_full()) {
+            found.push((
+                HealthState::NeedsOperator,
+                format!("{} (disk full)", disk.name),
+            ));
+        }
+        for name in &self.unreached_nodes {
+            let text = format!("{name} (no node reaches its address: correct `advertise`)");
+            found.push((HealthState::NeedsOperator, text));
+        }
+        if let stuck @ 1.. = self.ranges.iter().flat_map(|range| &range.stuck).count() {
+            found.push((
+                HealthState::NeedsOperator,
+                count(stuck as u64, "stuck range"),
+            ));
+        }
+        found
+    }
+
+    fn judge(&self) -> HealthState {
+        let Some(copies) = self.copies else {
+            return HealthState::Unknown;
+        };
+        let severity = |state: &HealthState| match state {
+            HealthState::Healthy => 0,
+            HealthState::Healing => 1,
+            HealthState::Unknown => 2,
+            HealthState::NeedsOperator => 3,
+        };
+        let states = self.troubles().into_iter().map(|(state, _)| state);
+        states.fold(copies.state, |a, b| std::cmp::max_by_key(a, b, severity))
+    }
+}
+
+/// Queries one member. Also returns its answer, if it gave one.
+async fn member(config: &ClientConfig, peer: &Peer) -> (PeerStatus, Option<Status>) {
+    let mut alone = config.clone();
+    alone.metad = vec![peer.clone()];
+    alone.routers.clear();
+    let status = async { Client::connect(alone)?.admin().status().await }.await;
+    let answer = status.as_ref().ok().cloned();
+    let state = status.map(|status| match status.leader.as_str() {
+        _ if status.joining => PeerState::Joining,
+        "" => PeerState::NoLeader,
+        leader if leader == peer.name => PeerState::Leader,
+        _ => PeerState::Follower,
+    });
+    (peer_status(peer, state), answer)
+}
+
+async fn router(config: &ClientConfig, peer: &Peer) -> PeerStatus {
+    let mut alone = config.clone();
+    alone.routers = vec![peer.clone()];
+    let reached = async { Client::connect(alone)?.connect_router().await };
+    peer_status(peer, reached.await.map(|()| PeerState::Answers))
+}
+
+fn peer_status(peer: &Peer, answer: Result<PeerState, seamlog::Error>) -> PeerStatus {
+    PeerStatus {
+        name: peer.name.clone(),
+        addr: peer.addr.clone(),
+        state: answer.as_ref().map_or(PeerState::NoAnswer, |state| *state),
+        error: answer.err().map(|error| error.to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use HealthState::{Healing, Healthy, NeedsOperator, Unknown};
+    use NodeStatus::{Dead, Live, Silent};
+    use PeerState::{Leader, Learner, NoAnswer};
+
+    #[test]
+    fn peer_states_keep_their_words_in_json() {
+        for (state, word) in [
+            (PeerState::Leader, "leader"),
+            (PeerState::Follower, "follower"),
+            (PeerState::Answers, "answers"),
+            (PeerState::NoAnswer, "no answer"),
+            (PeerState::Joining, "joining"),
+            (PeerState::NoLeader, "no leader"),
+            (PeerState::Learner, "learner"),
+            (PeerState::Lagging, "lagging"),
+        ] {
+            assert_eq!(serde_json::json!(state), word);
+        }
+    }
+
+    #[test]
+    fn the_worst_of_copies_members_and_nodes_decides() {
+        assert_eq!(Survey::default().judge(), Unknown);
+        let peer = Peer {
+            name: "metad-1".into(),
+            addr: String::new(),
+        };
+        for (copies, member, node, disk_failed, expected) in [
+            (Healthy, Leader, Live, false, Healthy),
+            (Healthy, Leader, Dead, false, Healthy),
+            (Healthy, Leader, Silent, false, Healing),
+            (Healthy, Learner, Live, false, Healing),
+            (Healing, Leader, Live, false, Healing),
+            (Healing, Leader, Live, true, NeedsOperator),
+            (Unknown, Leader, Silent, false, Unknown),
+            (Unknown, NoAnswer, Live, false, NeedsOperator),
+        ] {
+            let survey = Survey {
+                copies: Some(CopyHealth {
+                    state: copies,
+                    ..CopyHealth::default()
+                }),
+                metad: vec![peer_status(&peer, Ok(member))],
+                nodes: Some(vec![NodeInfo {
+                    state: node,
+                    disk_failed,
+                    ..NodeInfo::default()
+                }]),
+                ..Survey::default()
+            };
+            assert_eq!(survey.judge(), expected, "{survey:?}");
+        }
+    }
+}

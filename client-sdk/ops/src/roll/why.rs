@@ -1,0 +1,145 @@
+//! Explains in a sentence why a roll or recovery started, and why the head switched.
+
+use seam_wire::meta::RollReason::{
+    DiskSpace, Drain, Expiry, Operator, ReplicaCount, ReplicaLost, Retention,
+};
+use seam_wire::roll::MarkBasis::{AtOpen, Floor, Lead, Off, Unmeasured};
+use seam_wire::roll::RollCause::{Age, Asked, Bytes, Records};
+use seam_wire::roll::{Announcement, RecoveryCause, RecoveryStats, RollRecord, RollStats};
+use seam_wire::units;
+
+/// Says what caused the recovery, or else why the primary asked for a successor when it did, or
+/// that it never asked.
+pub fn started(roll: &RollRecord) -> String {
+    match (&roll.recovery, &roll.stats.announced) {
+        (Some(recovery), _) => recovered(recovery),
+        (None, Some(announcement)) => announced(announcement),
+        (None, None) => "not announced: the primary did not ask for a successor".to_owned(),
+    }
+}
+
+fn announced(figures: &Announcement) -> String {
+    let amount = match figures.cause {
+        Records => |records| units::count(records, "record"),
+        Age => units::millis,
+        Bytes | Asked(_) => units::bytes_rough,
+    };
+    let fill = format!("at {} of {}", amount(figures.fill), amount(figures.hard));
+    let rate = match figures.cause {
+        Asked(Operator) => return format!("asked for by hand, {fill}"),
+        Asked(Drain) => return format!("one of its nodes is drained: asked for {fill}"),
+        Asked(Retention) => return format!("an age limit needed it: asked for {fill}"),
+        Asked(ReplicaLost) => return format!("a replica was lost: asked for {fill}"),
+        Asked(DiskSpace) => return format!("a disk has little room: asked for {fill}"),
+        Asked(ReplicaCount) => return format!("the replica count changed: asked for {fill}"),
+        Asked(Expiry) => return format!("metad checked whether the topic is in use, {fill}"),
+        Age => String::new(),
+        Bytes | Records => format!("{}/s x ", amount(figures.rate_per_s)),
+    };
+    let (mark, lead) = (amount(figures.mark), amount(figures.lead));
+    let latency = as_millis(figures.roll_latency_us);
+    let mut product = format!("{rate}{latency} of roll latency x {}", figures.safety);
+    if figures.basis == Unmeasured {
+        product += " (assumed: no roll was measured yet)";
+    }
+    let minimum = format!("the minimum lead of a tenth, because {product} is only {lead}");
+    let reason = match figures.basis {
+        Lead | Unmeasured if figures.lead >= figures.hard => {
+            format!("at once, because {product} is {lead}, more than the whole segment")
+        }
+        Unmeasured if figures.hard.saturating_sub(figures.mark) > figures.lead => minimum,
+        Lead | Unmeasured => format!("{lead} before the hard cap, for {product}"),
+        Floor => minimum,
+        AtOpen => "anticipation = at-open: as soon as the segment was open".to_owned(),
+        Off => "anticipation = off: not before the hard cap".to_owned(),
+    };
+    format!("announced {fill}, soft mark {mark}: {reason}")
+}
+
+/// Says why the head switched, whether a successor was ready, and how many appends waited. Empty if
+/// no cause is recorded.
+pub fn switched(stats: &RollStats) -> String {
+    let when = match stats.switched_by {
+        None => return String::new(),
+        Some(Bytes | Records) => "at the hard cap",
+        Some(Age) => "at the maximum age",
+        Some(Asked(_)) => "as soon as a successor was ready",
+    };
+    let overrun = units::bytes_rough(stats.overrun_bytes);
+    let ready = match stats.not_ready {
+        true => &format!("no successor was ready then: {overrun} written past the cap"),
+        false => "a ready successor stood by",
+    };
+    let waited = units::count(stats.appends_waited, "append");
+    format!("switched {when}; {ready}; {waited} waited")
+}
+
+fn recovered(recovery: &RecoveryStats) -> String {
+    let cause = match recovery.cause {
+        Some(RecoveryCause::Suspect) => "its primary's disk hung, or others could not reach it",
+        Some(RecoveryCause::Silent) => "its primary's node stopped sending heartbeats",
+        Some(RecoveryCause::SessionBroken) => "its primary's node lost its session with metad",
+        Some(RecoveryCause::Restarted) => "its primary's process was restarted",
+        Some(RecoveryCause::DiskFailed) => "its primary's disk failed",
+        Some(RecoveryCause::Stalled) => "a node reported that the segment made no progress",
+        None => "the cause is unknown because metad's leader changed",
+    };
+    let epoch = recovery.epoch.0;
+    let fenced = units::count(recovery.stats.promised.into(), "replica");
+    let copied = units::count(recovery.stats.copied_records, "record");
+    format!("recovered: {cause}; epoch {epoch}, {fenced} fenced, {copied} copied")
+}
+
+/// Formats microseconds as milliseconds with three decimals.
+pub fn as_millis(us: u64) -> String {
+    format!("{}.{:03} ms", us / 1000, us % 1000)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FIGURES: Announcement = Announcement {
+        cause: Bytes,
+        basis: Lead,
+        hard: 1 << 20,
+        mark: 900 << 10,
+        fill: 901 << 10,
+        lead: 60 << 10,
+        rate_per_s: 1 << 20,
+        roll_latency_us: 20_000,
+        safety: 3,
+    };
+
+    #[test]
+    fn each_cause_and_basis_has_its_explanation() {
+        let lead = "before the hard cap, for 1 MiB/s x 20.000 ms of roll latency x 3";
+        for (cause, basis, part) in [
+            (Bytes, Lead, lead),
+            (Bytes, Floor, "the minimum lead of a tenth, because 1 MiB/s"),
+            (Bytes, Unmeasured, "no roll was measured yet) is only"),
+            (Bytes, AtOpen, "at-open"),
+            (Bytes, Off, "not before the hard cap"),
+            (Records, Lead, "records before the hard cap"),
+            (Age, Floor, "because 20.000 ms of roll latency x 3 is only"),
+            (Asked(Operator), Floor, "by hand"),
+            (Asked(Drain), Floor, "drained"),
+            (Asked(ReplicaLost), Floor, "a replica was lost"),
+        ] {
+            let text = announced(&Announcement {
+                cause,
+                basis,
+                ..FIGURES
+            });
+            assert!(text.contains(part), "{cause:?} {basis:?}: {text}");
+        }
+    }
+
+    #[test]
+    fn a_lead_larger_than_the_segment_is_not_before_its_cap() {
+        let lead = 2 << 20;
+        let text = announced(&Announcement { lead, ..FIGURES });
+        assert!(text.ends_with("is 2 MiB, more than the whole segment"));
+        assert!(!text.contains("before"), "{text}");
+    }
+}

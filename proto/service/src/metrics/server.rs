@@ -1,0 +1,114 @@
+//! Serves `/metrics`, `/healthz` and `/status` over plain HTTP, read-only and without
+//! authentication.
+
+use super::Registry;
+use axum::Router;
+use axum::http::StatusCode;
+use axum::http::header::CONTENT_TYPE;
+use axum::routing::get;
+use hyper::server::conn::http1;
+use hyper_util::{rt::TokioIo, service::TowerToHyperService};
+use seam_transport::net::{HAS_SOCKETS, TcpListener};
+use std::collections::VecDeque;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::task::{JoinHandle, JoinSet};
+
+const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+/// A further connection closes the oldest. Anybody may connect, and must not take the descriptors
+/// that the service needs for its files.
+const MAX_CONNECTIONS: usize = 32;
+/// The pause after a failed accept, which usually means that the process has no descriptor left.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// A running server. Dropping it stops the server.
+#[derive(Debug)]
+pub struct MetricsServer {
+    local_addr: SocketAddr,
+    task: JoinHandle<()>,
+}
+
+impl MetricsServer {
+    /// Returns the bound address.
+    pub fn local_addr(&self) -> SocketAddr {
+        self.local_addr
+    }
+}
+
+impl Drop for MetricsServer {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+/// Serves `registry` at `/metrics`, `ok` at `/healthz`, and the JSON document that `status` returns
+/// at `/status`. The server calls `status` for each request, so it must not block.
+pub async fn serve_metrics(
+    addr: SocketAddr,
+    registry: Registry,
+    status: impl Fn() -> String + Send + Sync + 'static,
+) -> io::Result<MetricsServer> {
+    serve_health(addr, registry, || Ok("ok".to_owned()), status).await
+}
+
+/// Like [`serve_metrics`], but `/healthz` answers with the text from `health`: with status 200 for
+/// `Ok` and 503 for `Err`. `health` must not block.
+pub async fn serve_health(
+    addr: SocketAddr,
+    registry: Registry,
+    health: impl Fn() -> Result<String, String> + Send + Sync + 'static,
+    status: impl Fn() -> String + Send + Sync + 'static,
+) -> io::Result<MetricsServer> {
+    if !HAS_SOCKETS {
+        // The simulator has no sockets, and nobody scrapes it.
+        let (local_addr, task) = (addr, tokio::spawn(async {}));
+        return Ok(MetricsServer { local_addr, task });
+    }
+    let explain = |error: io::Error| {
+        io::Error::new(
+            error.kind(),
+            format!("cannot serve metrics on {addr}: {error}; choose a free address"),
+        )
+    };
+    let listener = TcpListener::bind(addr).await.map_err(explain)?;
+    let local_addr = listener.local_addr()?;
+    let (health, status) = (Arc::new(health), Arc::new(status));
+    let health = async move || match health() {
+        Ok(word) => (StatusCode::OK, word + "\n"),
+        Err(why) => (StatusCode::SERVICE_UNAVAILABLE, why + "\n"),
+    };
+    let routes = Router::new()
+        .route(
+            "/metrics",
+            get(async move || ([(CONTENT_TYPE, OPEN_METRICS)], registry.render())),
+        )
+        .route("/healthz", get(health))
+        .route(
+            "/status",
+            get(async move || ([(CONTENT_TYPE, "application/json")], status())),
+        );
+    let task = tokio::spawn(accept_loop(listener, routes));
+    Ok(MetricsServer { local_addr, task })
+}
+
+async fn accept_loop(listener: TcpListener, routes: Router) {
+    let (mut tasks, mut open) = (JoinSet::new(), VecDeque::new());
+    loop {
+        let Ok((tcp, _)) = listener.accept().await else {
+            tokio::time::sleep(ACCEPT_PAUSE).await;
+            continue;
+        };
+        let service = TowerToHyperService::new(routes.clone());
+        let serving = http1::Builder::new().serve_connection(TokioIo::new(tcp), service);
+        open.push_back(tasks.spawn(serving));
+        open.retain(|task| !task.is_finished());
+        if open.len() > MAX_CONNECTIONS
+            && let Some(oldest) = open.pop_front()
+        {
+            oldest.abort();
+        }
+        while tasks.try_join_next().is_some() {}
+    }
+}

@@ -1,0 +1,229 @@
+//! The client with which segd, routers and the SDK talk to metad.
+//!
+//! A call goes to the last known leader, and any other member redirects it. Each call has one
+//! deadline and ends in an answer or a [`MetaError`]. All calls are idempotent, so the client
+//! repeats one whose answer was lost.
+
+mod backup;
+mod call;
+mod config;
+mod error;
+mod level;
+mod members;
+mod seen;
+mod session;
+mod watch;
+
+pub use backup::BackupParts;
+pub use config::{MetaClientConfig, MetaMember};
+pub use error::{MetaError, RETRY_KEY};
+pub use level::WRONG_RELEASE_KEY;
+pub use members::{LEADER_KEY, MEMBERS_KEY};
+pub use seen::HISTORY_POINT_KEY;
+pub use session::MetaSession;
+pub use watch::MetaWatch;
+
+use crate::grpc::Channel;
+use crate::grpc::{ChannelError, GrpcConfig, MAX_MESSAGE_BYTES};
+use crate::telemetry::{inject, inject_context};
+use crate::tls::TlsMaterial;
+use members::Members;
+use seam_grpc as rpc;
+use seam_grpc::admin_client::AdminClient;
+use seam_grpc::metadata_client::MetadataClient;
+use seam_wire::admin::request::{self, CreateTopic, DescribeTopic};
+use seam_wire::admin::{AdminRequest, TopicInfo};
+use seam_wire::identity::Admission;
+use seam_wire::report::Report;
+use seam_wire::topic::TopicConfig;
+use seam_wire::{Incarnation, NodeId, TraceContext};
+use std::pin::Pin;
+use std::sync::Arc;
+use tonic::{Code, Request, Status};
+
+/// A client of the metadata cluster. Clones share the connections and the known leader.
+#[derive(Clone)]
+pub struct MetaClient {
+    members: Arc<Members>,
+    config: MetaClientConfig,
+}
+
+fn metadata(channel: Channel) -> MetadataClient<Channel> {
+    MetadataClient::new(channel)
+        .max_decoding_message_size(MAX_MESSAGE_BYTES)
+        .max_encoding_message_size(MAX_MESSAGE_BYTES)
+}
+
+fn admin(channel: Channel) -> AdminClient<Channel> {
+    AdminClient::new(channel)
+        .max_decoding_message_size(MAX_MESSAGE_BYTES)
+        .max_encoding_message_size(MAX_MESSAGE_BYTES)
+}
+
+/// Wraps `message` in a request that carries the current span's trace context.
+fn traced<T>(message: T) -> Request<T> {
+    let mut request = Request::new(message);
+    inject(request.metadata_mut());
+    request
+}
+
+type EncodedAnswer = Result<rpc::AdminMessage, MetaError>;
+
+fn decode_answer<R: request::Request>(answer: EncodedAnswer) -> Result<R::Answer, MetaError> {
+    answer?.unpack().map_err(MetaError::Undecodable)
+}
+
+impl MetaClient {
+    /// Creates a client that connects on first use. Fails if `members` is empty, or has an invalid
+    /// address or name.
+    pub fn new(
+        members: &[MetaMember],
+        tls: &TlsMaterial,
+        grpc: &GrpcConfig,
+        config: MetaClientConfig,
+    ) -> Result<MetaClient, ChannelError> {
+        let members = Arc::new(Members::new(members, tls, grpc)?);
+        Ok(MetaClient { members, config })
+    }
+
+    /// Returns the name of the presumed leader, without a call. `None` before the first answer, and
+    /// after that leader has failed.
+    pub fn leader(&self) -> Option<String> {
+        self.members.leader_name()
+    }
+
+    /// Announces a segd node to the leader after a start of its process, or when the leader no
+    /// longer knows it.
+    pub async fn register(
+        &self,
+        mut request: rpc::RegisterRequest,
+    ) -> Result<Admission, MetaError> {
+        request.release = Some(self.config.release.clone());
+        let attempt = |channel, body| async {
+            metadata(channel)
+                .register(self.members.seen.attach(traced(body)))
+                .await
+        };
+        let answer = self.call("register", &request, attempt).await?;
+        seam_wire::codec::decode(&answer.admission).map_err(|why| {
+            MetaError::Undecodable(Status::internal(format!(
+                "the answer does not parse: {why}"
+            )))
+        })
+    }
+
+    /// Asks the leader whether the other nodes can do without the damaged journal of `node`. A yes
+    /// also reserves `node` for a wipe, so that checks of other nodes count it as absent.
+    pub async fn give_up_journal(
+        &self,
+        node: NodeId,
+    ) -> Result<rpc::GiveUpJournalResponse, MetaError> {
+        let request = rpc::GiveUpJournalRequest { node_id: node.0 };
+        let attempt = |channel, body| async move {
+            let request = self.members.seen.attach(traced(body));
+            metadata(channel).give_up_journal(request).await
+        };
+        self.call("give up a journal", &request, attempt).await
+    }
+
+    /// Returns the status of the first member that answers, which is the leader if one is known.
+    pub async fn status(
+        &self,
+        request: rpc::StatusRequest,
+    ) -> Result<rpc::StatusResponse, MetaError> {
+        let attempt = |channel, body| async move { admin(channel).status(traced(body)).await };
+        self.call("status", &request, attempt).await
+    }
+
+    /// Opens a session with the leader and sends the heartbeat `first`. The caller must read its
+    /// answer next.
+    pub async fn open_session(
+        &self,
+        first: rpc::HeartbeatRequest,
+    ) -> Result<MetaSession, MetaError> {
+        let open = |channel, first| session::open(channel, first, &self.members);
+        let (beats, answers) = self.call("session", &first, open).await?;
+        let (members, timeout) = (self.members.clone(), self.config.attempt_timeout());
+        Ok(MetaSession::new(members, timeout, beats, answers))
+    }
+
+    /// Tells the leader that `nodes` do not answer this router.
+    pub async fn unreachable(&self, nodes: &[NodeId]) -> Result<(), MetaError> {
+        let node_ids = nodes.iter().map(|node| node.0).collect();
+        let request = rpc::UnreachableRequest { node_ids };
+        let attempt = |channel, request: rpc::UnreachableRequest| async move {
+            metadata(channel).unreachable(request).await
+        };
+        self.call("unreachable", &request, attempt).await.map(drop)
+    }
+
+    /// Sends a node's report to the leader, under `trace` if given and else under the current span.
+    /// If the answer's `done` is false, the node must send the report again later.
+    pub async fn report(
+        &self,
+        node: NodeId,
+        incarnation: Incarnation,
+        report: &Report,
+        trace: Option<TraceContext>,
+    ) -> Result<rpc::ReportResponse, MetaError> {
+        let body = seam_wire::codec::encode(report);
+        let request = rpc::ReportRequest {
+            node_id: node.0,
+            incarnation: incarnation.0,
+            report: body.into(),
+        };
+        self.call("report", &request, |channel, request| async move {
+            let mut request = self.members.seen.attach(traced(request));
+            inject_context(request.metadata_mut(), trace.as_ref());
+            metadata(channel).report(request).await
+        })
+        .await
+    }
+
+    /// Sends an admin request to the leader and returns its answer.
+    pub async fn admin<R: request::Request>(&self, request: R) -> Result<R::Answer, MetaError> {
+        decode_answer::<R>(self.send_admin(request.into(), &mut false).await)
+    }
+
+    /// Sends `request`, and sets `unsure` if an attempt may have taken effect without an answer.
+    /// The future is boxed so that the compiler builds the call once, for all requests and crates.
+    fn send_admin<'a>(
+        &'a self,
+        request: AdminRequest,
+        unsure: &'a mut bool,
+    ) -> Pin<Box<dyn Future<Output = EncodedAnswer> + Send + 'a>> {
+        let request = rpc::AdminMessage::pack(&request);
+        let attempt = |channel, request| async move { admin(channel).call(traced(request)).await };
+        Box::pin(async move { self.call_noting("admin", &request, attempt, unsure).await })
+    }
+
+    /// Creates a topic. Also succeeds if the answer to an attempt was lost and the topic now exists
+    /// with this `config`.
+    pub async fn create_topic(
+        &self,
+        name: &str,
+        config: TopicConfig,
+    ) -> Result<TopicInfo, MetaError> {
+        let mut unsure = false;
+        let create = CreateTopic {
+            name: name.to_owned(),
+            config: config.clone(),
+        };
+        match self.send_admin(create.into(), &mut unsure).await {
+            Err(MetaError::Refused(status)) if unsure && status.code() == Code::AlreadyExists => {
+                let topic = self.admin(DescribeTopic { name: name.into() }).await?;
+                let same = (topic.config == config).then_some(topic);
+                same.ok_or(MetaError::Refused(status))
+            }
+            answer => decode_answer::<CreateTopic>(answer),
+        }
+    }
+
+    /// Streams all updates after `after_version`. The stream starts with a snapshot if that version
+    /// is 0 or too old. It never fails or ends, because it moves on to another member. `who` names
+    /// this process in metad's log.
+    pub fn watch(&self, after_version: u64, who: &str) -> MetaWatch {
+        let (members, config) = (self.members.clone(), self.config.clone());
+        MetaWatch::start(members, config, after_version, who.to_owned())
+    }
+}

@@ -1,0 +1,69 @@
+//! QUIC endpoints and connections. `crate::stream` sends frames over them.
+//!
+//! One task drives all UDP traffic of an endpoint, so replication and clients should get an
+//! endpoint each. Keep and share connections: a handshake costs a millisecond, a stream nothing.
+
+mod accept;
+mod acks;
+#[cfg_attr(feature = "in-memory", expect(dead_code))]
+mod config;
+mod connect;
+#[cfg(not(feature = "in-memory"))]
+mod endpoint;
+mod incoming;
+mod silence;
+
+#[cfg(feature = "in-memory")]
+pub use crate::memory::{
+    Connection, Endpoint, EndpointError, Incoming, RecvStream, SendStream, client_endpoint,
+    endpoint,
+};
+pub use accept::{Accepted, Acceptor};
+pub use config::{QuicConfig, QuicConfigError};
+pub use connect::{ConnectError, connect};
+#[cfg(not(feature = "in-memory"))]
+pub use endpoint::{EndpointError, client_endpoint, endpoint};
+pub use incoming::IncomingStreams;
+#[cfg(not(feature = "in-memory"))]
+pub use quinn::{Connection, Endpoint, Incoming, RecvStream, SendStream};
+pub use silence::SilenceWatch;
+
+use crate::{IdentityError, Principal};
+use quinn::VarInt;
+
+/// The QUIC application error codes that say why a connection or a stream was closed.
+pub mod code {
+    use quinn::VarInt;
+
+    /// The close is normal.
+    pub const DONE: VarInt = VarInt::from_u32(0);
+    /// A frame did not parse. Only its stream ends.
+    pub const BAD_FRAME: VarInt = VarInt::from_u32(1);
+    /// The peer's certificate does not permit the request.
+    pub const NOT_AUTHORIZED: VarInt = VarInt::from_u32(2);
+    /// The process is shutting down.
+    pub const SHUTDOWN: VarInt = VarInt::from_u32(3);
+    /// The receiver no longer needs the stream's data.
+    pub const CANCELLED: VarInt = VarInt::from_u32(4);
+}
+
+/// Returns the principal of the peer that dialed an accepted connection.
+#[cfg(feature = "in-memory")]
+pub fn peer_principal(connection: &Connection) -> Result<Principal, IdentityError> {
+    Ok(connection.dialer())
+}
+
+/// Returns the peer's principal from its verified certificate.
+#[cfg(not(feature = "in-memory"))]
+pub fn peer_principal(connection: &Connection) -> Result<Principal, IdentityError> {
+    use rustls_pki_types::CertificateDer;
+    let chain = connection
+        .peer_identity()
+        .and_then(|any| any.downcast::<Vec<CertificateDer<'static>>>().ok());
+    crate::identity::principal_of_chain(chain.as_ref().map(|certs| certs.as_slice()))
+}
+
+/// Closes the connection with a readable reason. Data that has not arrived yet is dropped.
+pub fn close(connection: &Connection, code: VarInt, reason: &str) {
+    connection.close(code, reason.as_bytes());
+}

@@ -1,0 +1,180 @@
+//! Builds rustls configurations from three PEM files: mutual TLS 1.3 that trusts only the given CA.
+//!
+//! The configurations look up the current certificates at every handshake. A reload thus applies to
+//! all new connections, on QUIC and gRPC, as server and as client.
+
+mod current;
+mod load;
+mod watch;
+
+pub use load::{TlsError, TlsPaths};
+pub use watch::CertWatch;
+
+use crate::Principal;
+use crate::crypto::provider;
+use arc_swap::ArcSwap;
+use current::Current;
+use load::{Credentials, PemFiles};
+use rustls::pki_types::CertificateDer;
+use rustls::{ClientConfig, ServerConfig, version};
+use std::sync::Arc;
+
+/// The application protocol of our QUIC connections.
+pub const ALPN_QUIC: &[u8] = b"seamlog/1";
+/// The application protocol of gRPC.
+pub const ALPN_GRPC: &[u8] = b"h2";
+
+/// A process's certificates and the TLS configurations that use them. Clones share the
+/// certificates.
+#[derive(Clone)]
+pub struct TlsMaterial {
+    /// The certificates that were loaded last.
+    loaded: Arc<ArcSwap<Credentials>>,
+    grpc_server: Arc<ServerConfig>,
+    grpc_client: Arc<ClientConfig>,
+    quic_server: Arc<ServerConfig>,
+    quic_client: Arc<ClientConfig>,
+}
+
+impl TlsMaterial {
+    /// Loads the files, and checks that the key fits the certificate, that the CA accepts the
+    /// certificate today, and that it names a role. A process that peers would reject fails here.
+    pub fn load(paths: &TlsPaths) -> Result<TlsMaterial, TlsError> {
+        TlsMaterial::of(Credentials::parse(paths, PemFiles::read(paths)?)?.trusted(paths)?)
+    }
+
+    /// Like `load`, but accepts a certificate that has expired or that another CA has signed. Peers
+    /// are verified as usual.
+    pub fn load_untrusted(paths: &TlsPaths) -> Result<TlsMaterial, TlsError> {
+        TlsMaterial::of(Credentials::parse(paths, PemFiles::read(paths)?)?)
+    }
+
+    fn of(loaded: Credentials) -> Result<TlsMaterial, TlsError> {
+        let loaded = Arc::new(ArcSwap::from_pointee(loaded));
+        let current = Arc::new(Current(Arc::clone(&loaded)));
+        Ok(TlsMaterial {
+            grpc_server: server_config(&current, ALPN_GRPC)?,
+            grpc_client: client_config(&current, ALPN_GRPC)?,
+            quic_server: server_config(&current, ALPN_QUIC)?,
+            quic_client: client_config(&current, ALPN_QUIC)?,
+            loaded,
+        })
+    }
+
+    /// Derives a secret for `purpose` from the private key. It stays the same across restarts,
+    /// until the key is replaced.
+    pub(crate) fn secret(&self, purpose: &str) -> [u8; 32] {
+        let key = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, &self.loaded.load().files.key);
+        let tag = ring::hmac::sign(&key, purpose.as_bytes());
+        tag.as_ref().try_into().expect("SHA-256 gives 32 bytes")
+    }
+
+    /// Returns the name and role in this process's certificate.
+    pub fn principal(&self) -> Principal {
+        self.loaded.load().principal.clone()
+    }
+
+    /// Returns this process's certificate chain, leaf first.
+    pub fn chain(&self) -> Vec<CertificateDer<'static>> {
+        self.loaded.load().key.cert.clone()
+    }
+
+    /// Returns the configuration of a gRPC server, which requires a client certificate.
+    pub fn grpc_server(&self) -> Arc<ServerConfig> {
+        Arc::clone(&self.grpc_server)
+    }
+
+    pub fn grpc_client(&self) -> Arc<ClientConfig> {
+        Arc::clone(&self.grpc_client)
+    }
+
+    /// Returns the configuration of a QUIC server, which requires a client certificate.
+    pub fn quic_server(&self) -> Arc<ServerConfig> {
+        Arc::clone(&self.quic_server)
+    }
+
+    pub fn quic_client(&self) -> Arc<ClientConfig> {
+        Arc::clone(&self.quic_client)
+    }
+}
+
+fn server_config(current: &Arc<Current>, alpn: &[u8]) -> Result<Arc<ServerConfig>, TlsError> {
+    let (clients, shown) = (Arc::clone(current), Arc::clone(current));
+    let mut config = ServerConfig::builder_with_provider(provider())
+        .with_protocol_versions(&[&version::TLS13])?
+        .with_client_cert_verifier(clients)
+        .with_cert_resolver(shown);
+    config.alpn_protocols = vec![alpn.to_vec()];
+    // A resumed session could outlive the client's certificate, so there are no session tickets.
+    config.send_tls13_tickets = 0;
+    Ok(Arc::new(config))
+}
+
+fn client_config(current: &Arc<Current>, alpn: &[u8]) -> Result<Arc<ClientConfig>, TlsError> {
+    let (servers, shown) = (Arc::clone(current), Arc::clone(current));
+    let mut config = ClientConfig::builder_with_provider(provider())
+        .with_protocol_versions(&[&version::TLS13])?
+        // rustls calls any custom verifier "dangerous". Ours delegates to its standard verifier.
+        .dangerous()
+        .with_custom_certificate_verifier(servers)
+        .with_client_cert_resolver(shown);
+    config.alpn_protocols = vec![alpn.to_vec()];
+    Ok(Arc::new(config))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Role;
+    use crate::pki::DevCa;
+    use std::time::{Duration, SystemTime};
+
+    fn failure(paths: &TlsPaths) -> TlsError {
+        TlsMaterial::load(paths)
+            .err()
+            .expect("these certificates must not load")
+    }
+
+    #[test]
+    fn errors_name_the_file_and_the_remedy() {
+        let dir = tempfile::tempdir().unwrap();
+        let ca = DevCa::create(dir.path().join("a")).unwrap();
+        let other = DevCa::create(dir.path().join("b")).unwrap();
+        ca.issue("segd-1", Role::Segd).unwrap();
+        other.issue("segd-1", Role::Segd).unwrap();
+        let good = ca.paths("segd-1");
+
+        let missing = failure(&ca.paths("segd-9"));
+        assert!(missing.to_string().contains("segd-9.crt"), "{missing}");
+
+        let mixed = failure(&TlsPaths {
+            key: other.paths("segd-1").key,
+            ..good.clone()
+        });
+        assert!(matches!(mixed, TlsError::Mismatch { .. }), "{mixed}");
+
+        let foreign = failure(&TlsPaths {
+            ca: other.ca_cert(),
+            ..good.clone()
+        });
+        assert!(matches!(foreign, TlsError::NotTrusted { .. }), "{foreign}");
+
+        let key_as_cert = failure(&TlsPaths {
+            cert: good.key.clone(),
+            ..good.clone()
+        });
+        assert!(
+            matches!(key_as_cert, TlsError::BadCertificate { .. }),
+            "{key_as_cert}"
+        );
+    }
+
+    #[test]
+    fn an_expired_certificate_does_not_load() {
+        let dir = tempfile::tempdir().unwrap();
+        let ca = DevCa::create(dir.path()).unwrap();
+        let yesterday = SystemTime::now() - Duration::from_secs(86_400);
+        let error = failure(&ca.issue_until("segd-1", Role::Segd, yesterday).unwrap());
+        assert!(matches!(error, TlsError::NotTrusted { .. }), "{error}");
+    }
+}

@@ -1,0 +1,251 @@
+//! The requests and answers of metad's admin service.
+//!
+//! metad builds the answers, the SDK returns them unchanged, and `seam --json` prints them.
+
+pub mod request;
+mod status;
+
+pub use status::{NodeStatus, SegmentStatus};
+
+use crate::health::{CheckFor, CopyHealth, NodeCopies, SegmentCopies};
+use crate::roll::RollRecord;
+use crate::topic::{AlterTopic, TopicConfig};
+use crate::{NodeId, Offset, SegmentId, TraceContext};
+use serde::{Deserialize, Serialize};
+
+/// A request to metad's leader, as it goes on the wire. [`request`] has the types of the answers.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AdminRequest {
+    /// Changes the cluster's state.
+    Change(AdminChange),
+    /// Lists or changes metad's members.
+    Members(crate::members::MembersRequest),
+    /// Raises the format level to the newest that any process knows. Refused unless all know it.
+    /// The answer is the level, also if it was that high before.
+    FinishUpgrade,
+    /// Asks for all topics.
+    ListTopics,
+    /// Asks for the topic with this name.
+    DescribeTopic(String),
+    /// Like `DescribeTopic`, but lists no sealed segments, so its cost does not grow with them.
+    DescribeHeads(String),
+    /// Asks for all nodes.
+    ListNodes,
+    /// Asks for the orphans of each node.
+    ListOrphans,
+    /// Asks for the state of all copies.
+    Health,
+    /// Asks which sealed records of a range of the topic `name` no live node can read.
+    SealedLoss { name: String, range_index: u32 },
+    /// Asks for the `last` newest rolls of each range of the topic `name`; 0 asks for all that
+    /// metad keeps. The answer lists them range by range, oldest first.
+    RollHistory { name: String, last: u32 },
+}
+
+/// An operator's request that changes the cluster's state. `name` is the name of a topic.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AdminChange {
+    /// Creates the topic. Refused if the name is taken.
+    CreateTopic { name: String, config: TopicConfig },
+    /// Changes the topic's settings. The answer shows the new ones.
+    AlterTopic { name: String, patch: AlterTopic },
+    /// Deletes the topic with all its records.
+    DeleteTopic { name: String },
+    /// Asks the head of one range, or of all ranges for `None`, to roll. The answer has the ids of
+    /// these segments.
+    RollTopic {
+        name: String,
+        range_index: Option<u32>,
+    },
+    /// Starts draining the node, or stops if `drain` is `false`.
+    DrainNode { node: NodeId, drain: bool },
+    /// Drains the node, moves all its copies away and then forgets it. metad answers as soon
+    /// as the order is recorded. Ending the drain cancels the removal.
+    RemoveNode { node: NodeId },
+    /// Asks whether the node may be stopped or wiped. With `reserve`, a yes is recorded, and later
+    /// checks count the node as absent.
+    CheckNode {
+        node: NodeId,
+        purpose: CheckFor,
+        reserve: bool,
+    },
+    /// Ends the node's reservation, if it has one.
+    EndReservation { node: NodeId },
+    /// Gives up the records of the head `segment` that no reachable replica holds. Refused unless
+    /// the range is stuck.
+    AcceptLoss {
+        name: String,
+        range_index: u32,
+        segment: SegmentId,
+    },
+    /// Gives up the sealed records that no live node can read. Refused unless they are those that
+    /// [`AdminRequest::SealedLoss`] listed.
+    AcceptSealedLoss {
+        name: String,
+        range_index: u32,
+        consent: crate::loss::LossConsent,
+    },
+    /// Clears [`ClusterHealth::losses`](crate::health::ClusterHealth::losses), and deletes nothing.
+    AcknowledgeLosses,
+}
+
+impl From<AdminChange> for AdminRequest {
+    fn from(change: AdminChange) -> Self {
+        AdminRequest::Change(change)
+    }
+}
+
+/// The segments on one node that are in no chain, but may hold acknowledged records. Nobody serves
+/// or deletes them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeOrphans {
+    pub node: String,
+    /// How many the node has. `None` if it has not listed its copies to this leader.
+    pub count: Option<u64>,
+    /// The lowest of their ids, at most 10,000. The files are `segments/ID.log`.
+    pub segments: Vec<u64>,
+}
+
+/// A roll and its trace. The trace is `None` if there was none or the old segment is deleted.
+pub type TracedRoll = (RollRecord, Option<TraceContext>);
+
+/// A topic with its ranges and their segments.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TopicInfo {
+    pub id: u64,
+    pub name: String,
+    pub config: TopicConfig,
+    pub ranges: Vec<RangeInfo>,
+    pub copies: CopyHealth,
+}
+
+impl TopicInfo {
+    /// Iterates over the segments of all ranges, candidates included.
+    pub fn segments(&self) -> impl Iterator<Item = &SegmentInfo> {
+        self.ranges.iter().flat_map(|range| &range.segments)
+    }
+}
+
+/// One range of a topic.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RangeInfo {
+    /// Identifies the range in the whole cluster.
+    pub id: u64,
+    /// The position of the range in its topic, from 0.
+    pub index: u32,
+    /// The log start: the first offset that retention has not deleted.
+    pub start: Offset,
+    /// Total size of the retained sealed segments.
+    pub sealed_bytes: u64,
+    /// Set if writes have stopped because too many replicas of the head are lost to recover it. The
+    /// text names the replicas and the remedy.
+    pub stuck: Option<String>,
+    /// Set to an explanation if all nodes of the head are silent or lost. This may pass by itself.
+    pub unserved: Option<String>,
+    /// The chain in offset order, followed by the candidates.
+    pub segments: Vec<SegmentInfo>,
+    /// `segments` lacks the oldest of the chain, because of metad's `limits.listed_segments`.
+    pub truncated: bool,
+}
+
+impl RangeInfo {
+    /// Iterates over the sealed segments and the open one, in offset order.
+    pub fn chain(&self) -> impl Iterator<Item = &SegmentInfo> {
+        let segments = self.segments.iter();
+        segments
+            .filter(|segment| matches!(segment.state, SegmentStatus::Open | SegmentStatus::Sealed))
+    }
+
+    /// Returns the open segment, or `None` while the range's first segment is being prepared.
+    pub fn head(&self) -> Option<&SegmentInfo> {
+        self.segments
+            .iter()
+            .find(|segment| segment.state == SegmentStatus::Open)
+    }
+}
+
+/// One segment of a range.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SegmentInfo {
+    pub id: u64,
+    pub state: SegmentStatus,
+    /// The first offset; `None` for a candidate.
+    pub start: Option<Offset>,
+    /// The offset after the last record; `None` until the segment is sealed.
+    pub end: Option<Offset>,
+    /// The id of the successor; `None` until the segment is sealed.
+    pub next: Option<u64>,
+    /// The id of the segment that this one was prepared to follow; `None` for a range's first.
+    pub prior: Option<u64>,
+    /// The ids of the nodes that the segment was written to. The first one is the primary.
+    pub replicas: Vec<u32>,
+    /// The nodes that should have the segment now, and what they have.
+    pub copies: SegmentCopies,
+    /// Number of replicas that must hold a record before it is acknowledged.
+    pub ack_quorum: u32,
+    /// Counts the candidates that metad prepared for `prior`, from 1.
+    pub attempt: u32,
+    /// The latest recovery, if there was one. It is still running if the segment is open.
+    pub recovery: Option<RecoveryInfo>,
+    /// Size of the segment's batches; 0 until it is sealed.
+    pub bytes: u64,
+    /// When the segment was sealed, in Unix milliseconds on the metad leader's clock; 0 before.
+    pub sealed_at_ms: u64,
+}
+
+/// A recovery of a segment whose primary failed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecoveryInfo {
+    /// The epoch with which the agent fences the replicas.
+    pub epoch: u64,
+    /// The id of the node that runs the recovery.
+    pub agent: u32,
+    /// The id of the successor, unless the agent finds a seal entry that names another.
+    pub candidate: u64,
+    /// Whether an operator gave up the records that no reachable replica holds.
+    pub loss_accepted: bool,
+}
+
+/// The recovery that metad started because an operator accepted a loss.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AcceptedLoss {
+    /// The epoch of the recovery.
+    pub epoch: u64,
+    /// The id of the new segment, which starts with a gap entry.
+    pub candidate: u64,
+}
+
+/// A segd node as metad's leader sees it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeInfo {
+    pub id: u32,
+    /// The name in the node's certificate, such as `segd-3`.
+    pub name: String,
+    /// The QUIC address, as `host:port`.
+    pub addr: String,
+    /// The failure domain, such as a rack.
+    pub zone: String,
+    pub state: NodeStatus,
+    /// Rises with each start of the node's process.
+    pub incarnation: u64,
+    /// Free space on the data disk; 0 if this leader has had no heartbeat from the node.
+    pub free_bytes: u64,
+    pub space: crate::space::DiskSpace,
+    /// Up to three topics with the most bytes on the node. Empty unless `space` needs attention.
+    pub largest_topics: Vec<crate::space::TopicBytes>,
+    /// The node's recent write rate, from its heartbeats.
+    pub write_bytes_per_s: u64,
+    /// Number of unsealed segments whose primary is on this node.
+    pub primaries: u32,
+    /// Number of unsealed segments with a replica on this node.
+    pub replicas: u32,
+    /// Time since the last heartbeat; 0 if this leader has had none.
+    pub heartbeat_age_ms: u64,
+    /// The disk is broken. The node takes no writes until it is repaired and restarted.
+    pub disk_failed: bool,
+    /// An operator has ordered the node's removal. Also set while the node is dead.
+    pub leaving: bool,
+    /// What an operator has reserved the node for, if anything.
+    pub reserved: Option<CheckFor>,
+    pub copies: NodeCopies,
+}

@@ -1,0 +1,122 @@
+//! Turns a client's `earliest`, `latest` or offset into the offsets where its tail starts and ends.
+
+use super::offsets;
+use crate::router::{Router, unavailable};
+use router_core::Chains;
+use seam_wire::admin::{RangeInfo, request};
+use seam_wire::msg::TailFrom;
+use seam_wire::{ErrorCode, Offset, RangeId, SegmentId, WireError};
+
+/// The offsets that a tail delivers.
+pub struct TailBounds {
+    pub start: Offset,
+    /// The exclusive end. `None` if the tail follows the range for ever.
+    pub until: Option<Offset>,
+    /// True if `until` is only the end of the sealed segments. The caller delivers them while it
+    /// asks the head for the real end, so that an unreachable head does not hold them up.
+    pub sealed_only: bool,
+}
+
+impl TailBounds {
+    /// Finds the bounds in the metadata if possible, else asks the head. A tail that does not
+    /// `follow` ends at the present committed end.
+    ///
+    /// # Errors
+    /// `Trimmed` below the log start, `OffsetOutOfRange` above the committed end, or the failure to
+    /// reach the head. Only metad's leader can confirm that an offset is above the end; without
+    /// that, the error is a retryable `Unavailable`.
+    pub async fn find(
+        router: &Router,
+        range: RangeId,
+        from: TailFrom,
+        follow: bool,
+    ) -> Result<Self, WireError> {
+        if let Some(bounds) = Self::from_metadata(&router.metadata.read(), range, from, follow) {
+            return Ok(bounds);
+        }
+        let head = router.metadata.read().head(range);
+        let log = offsets::readable(router, range).await;
+        let log = log.map_err(|error| explain(router, range, from, error))?;
+        let start = match from {
+            TailFrom::Earliest => log.start,
+            TailFrom::Latest => log.end,
+            TailFrom::Offset(offset) => offset,
+        };
+        if start < log.start {
+            return Err(WireError::trimmed(start, log.start));
+        }
+        if start > log.end {
+            let detail = format!("offset {start} is outside of {}..={}", log.start, log.end);
+            if !is_still_head(router, range, head).await {
+                let doubt = "but metad does not confirm that this end is current";
+                return Err(unavailable(format!("{detail}, {doubt}; try again shortly")));
+            }
+            return Err(WireError::refused(ErrorCode::OffsetOutOfRange, detail));
+        }
+        Ok(TailBounds {
+            start,
+            until: (!follow).then_some(log.end),
+            sealed_only: false,
+        })
+    }
+
+    /// Returns the bounds of a tail that starts in a sealed segment, or follows from the log start.
+    fn from_metadata(
+        chains: &Chains,
+        range: RangeId,
+        from: TailFrom,
+        follow: bool,
+    ) -> Option<Self> {
+        let start = match from {
+            TailFrom::Earliest => chains.earliest(range)?,
+            TailFrom::Latest => return None,
+            TailFrom::Offset(offset) => {
+                let sealed = chains.decision(chains.locate(range, offset)?)?;
+                (offset <= sealed.end).then_some(offset)?
+            }
+        };
+        let until = if follow {
+            None
+        } else {
+            Some(chains.sealed_end(range).filter(|end| start < *end)?)
+        };
+        Some(TailBounds {
+            start,
+            until,
+            sealed_only: !follow,
+        })
+    }
+}
+
+/// Returns whether metad's leader says in time that `head` is the range's head, and that no
+/// recovery has begun. Otherwise an old primary may have answered, whose committed end is stale.
+async fn is_still_head(router: &Router, range: RangeId, head: Option<SegmentId>) -> bool {
+    let Some(metad) = router.metad.get() else {
+        return true;
+    };
+    let Some(topic) = router.metadata.read().topic_name(range).map(str::to_owned) else {
+        return false;
+    };
+    let question = metad.admin(request::DescribeHeads { name: topic });
+    let Ok(Ok(topic)) = tokio::time::timeout(router.limits.query(), question).await else {
+        return false;
+    };
+    let current = topic.ranges.iter().find(|it| it.id == range.0);
+    let current = current.and_then(RangeInfo::head);
+    current.is_some_and(|it| Some(SegmentId(it.id)) == head && it.recovery.is_none())
+}
+
+/// Replaces a retryable `error` of a query for the committed end with `NoCopy`, if `from` lies in a
+/// head that is under recovery or has only dead nodes. Never does so for `Latest`.
+pub fn explain(router: &Router, range: RangeId, from: TailFrom, error: WireError) -> WireError {
+    let chains = router.metadata.read();
+    let wanted = match from {
+        TailFrom::Earliest => chains.earliest(range),
+        TailFrom::Latest => None,
+        TailFrom::Offset(offset) => Some(offset),
+    };
+    let wanted = wanted.filter(|offset| error.retryable && *offset >= chains.decided_end(range));
+    wanted
+        .and_then(|offset| chains.no_copy(range, offset))
+        .unwrap_or(error)
+}

@@ -1,0 +1,226 @@
+//! The settings of a node, as read from `segd.toml`.
+
+mod check;
+
+use seam_transport::grpc::GrpcConfig;
+use seam_transport::meta_client::MetaMember;
+use seam_transport::quic::QuicConfig;
+use seam_transport::tls::TlsPaths;
+use segd_core::node::NodeSettings;
+use serde::Deserialize;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+/// Settings of one node.
+#[derive(Clone, Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct SegdConfig {
+    /// The node's number. It must be unique in the cluster.
+    pub id: u32,
+    /// The node's name. It must be `segd-<id>` and match the name in the node's certificate.
+    pub name: String,
+    /// The UDP address (`ip:port`) on which the node accepts QUIC connections from routers and
+    /// other nodes.
+    pub listen: SocketAddr,
+    /// The address (`host:port`) that other processes dial. If unset, they dial `listen`, which
+    /// must then not be 0.0.0.0.
+    pub advertise: Option<String>,
+    /// The node's failure domain, such as a rack. metad places a segment's replicas in different
+    /// zones when there are enough of them.
+    pub zone: String,
+    /// The directory for the journal and the segment files. It is created if missing.
+    pub data_dir: PathBuf,
+    /// The TCP address (`ip:port`) that serves `/metrics`, `/status` and `/healthz` over HTTP.
+    pub metrics_listen: SocketAddr,
+    /// The files with the cluster's CA certificate and this node's certificate and key.
+    pub tls: TlsPaths,
+    /// All members of the metadata cluster.
+    pub metad: Vec<MetaMember>,
+    /// Settings of the QUIC connections to routers and other nodes.
+    #[serde(default)]
+    pub quic: QuicConfig,
+    /// Settings of the gRPC connections to metad.
+    #[serde(default)]
+    pub grpc: GrpcConfig,
+    /// Sizes and intervals for the disk, queues and caches.
+    #[serde(default)]
+    pub limits: SegdLimits,
+    /// The same as `--without-journal`: the node replaces a missing or damaged journal without
+    /// asking. Leave it off, or a journal that is only unmounted costs its records.
+    #[serde(default)]
+    pub without_journal: bool,
+}
+
+/// Sizes and intervals for a node's disk, queues and caches.
+#[derive(Clone, Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields, default)]
+pub struct SegdLimits {
+    /// The size of each journal file, in bytes: a multiple of 4096, from 21 MiB to 1 GiB. A new
+    /// node needs free space for three such files.
+    pub journal_file_bytes: u64,
+    /// The most journal files; fewer if they would take more than an eighth of the disk, but never
+    /// fewer than 3. Writers slow down while more than half of them hold unsynced records.
+    pub journal_files: usize,
+    /// The most segment files that stay open between writes. The node opens others for each write.
+    pub open_files: usize,
+    /// With less free space than this, and less than a tenth of the disk, the node gets new
+    /// segments only if no other node can take them.
+    pub disk_low_bytes: u64,
+    /// With less free space than this, and less than a twentieth of the disk, the node takes no
+    /// appends.
+    pub disk_full_bytes: u64,
+    /// The forecast of a full disk uses the average rate of this many milliseconds.
+    pub disk_trend_ms: u64,
+    /// The number of received messages that may wait for processing; 0 counts as 1. When the queue
+    /// is full, the node stops reading from routers and other nodes.
+    pub input_queue: usize,
+    /// Milliseconds between two writes of how far the node has seen metad's history. If all nodes
+    /// crash, a backup of metad that is younger than this can pass for the newest state.
+    pub history_sync_ms: u64,
+    /// Milliseconds between two attempts to start with a damaged journal.
+    pub journal_retry_ms: u64,
+    /// Milliseconds that a clean stop may take after SIGTERM. Then the process exits anyway, which
+    /// counts as a crash.
+    pub stop_ms: u64,
+    /// The number of threads that serve the network, up to 1024. 0 means one for each core, but
+    /// only one on a machine with two cores.
+    pub threads: usize,
+    /// The memory that the node may use, in bytes; at least 64 MiB. A quarter caches records. The
+    /// node first frees those of the segments that were not written or read for the longest time.
+    pub memory_bytes: usize,
+    /// The node frees the cache of a segment that was not written or read for this many
+    /// milliseconds.
+    pub cache_idle_ms: u64,
+    /// A node that writes many segments rolls some of them early, to leave about this many
+    /// milliseconds between two rolls. With 0, every segment fills up to its hard cap.
+    pub roll_spacing_ms: u64,
+    /// The most bytes of one segment's newest records that stay in the cache for readers. Records
+    /// that are not yet in the segment file stay even beyond this.
+    pub cache_bytes: usize,
+    /// The most bytes of records in one message to a reader. A larger batch is still sent whole.
+    pub tail_chunk_bytes: u32,
+    /// While the node takes 100 batches a second or more, all readers of uncached records share
+    /// this many bytes per second, plus twice the bytes that it takes. 0 means 4 MiB for each core.
+    /// Each reader still gets about five messages a second, however large their batches are.
+    pub old_read_bytes_per_s: u64,
+    /// A segment file is synced once it has this many unsynced bytes. This frees journal space;
+    /// acknowledgements never wait for it.
+    pub sync_bytes: u64,
+    /// A segment file is also synced once its oldest unsynced write is this many milliseconds old.
+    pub sync_age_ms: u64,
+    /// The shortest time between two syncs of segment files, in milliseconds. The pause keeps these
+    /// syncs from delaying the journal's. It does not apply once the journal is a quarter full.
+    pub sync_pause_ms: u64,
+    /// How long records gather before the node writes them to their segment files, in
+    /// milliseconds. Acknowledgements and readers never wait for this.
+    pub write_step_ms: u64,
+    /// How long the node waits before it closes the file of a sealed segment, in milliseconds. The
+    /// wait keeps the file's syncs away from the roll.
+    pub close_delay_ms: u64,
+    /// The interval at which the node looks for deleted segment files, in milliseconds.
+    pub folder_check_ms: u64,
+    /// The scrub reads every copy and replica at least once in this many milliseconds of running,
+    /// to find damage. It reads as fast as that requires. 0 turns the scrub off.
+    pub scrub_period_ms: u64,
+    /// The scrub reads at least this many bytes per second, so a small node needs less than the
+    /// period. A file counts as at least 512 KiB.
+    pub scrub_bytes_per_s: u64,
+    /// The pause before each pass of the scrub over all copies, in milliseconds.
+    pub scrub_pause_ms: u64,
+    /// How long the node keeps the file of an interrupted repair to resume it, in milliseconds.
+    pub part_keep_ms: u64,
+    /// The most copies that one heartbeat lists, from 1 to 16,384.
+    pub inventory_copies: usize,
+    /// The most bytes per second that the node copies to itself for repairs and moves, and the most
+    /// that it sends to all other nodes for theirs. At least 1024.
+    pub repair_bytes_per_s: u64,
+    /// The number of segments that the node copies at once, from 1 to 256. They share the rate.
+    pub repair_parallel: usize,
+    /// The node copies at a quarter of the rate while its journal's syncs take more than this many
+    /// milliseconds on average. With 0, it does so whenever it takes appends.
+    pub repair_slow_sync_ms: u64,
+    /// How many milliseconds a repair waits for another node's answer before it asks the next node.
+    pub repair_timeout_ms: u64,
+    /// Repairs leave this many bytes of the disk free, or a tenth of the disk if that is less.
+    pub repair_reserve_bytes: u64,
+    /// How many milliseconds a node waits for another node to connect, before it reports
+    /// that nobody reaches its advertised address.
+    pub reach_wait_ms: u64,
+    /// The interval between heartbeats to metad, in milliseconds. Values below 10 count as 10.
+    pub heartbeat_ms: u64,
+    /// The interval at which the node asks for a newer backup of metad's state, in milliseconds.
+    /// Values below 10 count as 10.
+    pub meta_backup_ms: u64,
+}
+
+impl Default for SegdLimits {
+    fn default() -> Self {
+        SegdLimits {
+            journal_file_bytes: 64 << 20,
+            journal_files: 16,
+            open_files: 256,
+            disk_low_bytes: 4 << 30,
+            disk_full_bytes: 256 << 20,
+            disk_trend_ms: 900_000,
+            meta_backup_ms: 10_000,
+            input_queue: 8192,
+            history_sync_ms: 5000,
+            journal_retry_ms: 2000,
+            stop_ms: 20_000,
+            threads: 0,
+            memory_bytes: 2 << 30,
+            cache_idle_ms: 10_000,
+            roll_spacing_ms: 25,
+            cache_bytes: 8 << 20,
+            tail_chunk_bytes: 256 << 10,
+            old_read_bytes_per_s: 0,
+            sync_bytes: 16 << 20,
+            sync_age_ms: 10_000,
+            sync_pause_ms: 200,
+            write_step_ms: 25,
+            close_delay_ms: 500,
+            folder_check_ms: 20_000,
+            scrub_period_ms: 14 * 24 * 3_600_000,
+            scrub_bytes_per_s: 2 << 20,
+            scrub_pause_ms: 30_000,
+            part_keep_ms: 3_600_000,
+            repair_bytes_per_s: 32 << 20,
+            repair_parallel: 4,
+            repair_slow_sync_ms: 0,
+            repair_timeout_ms: 5_000,
+            repair_reserve_bytes: 1 << 30,
+            inventory_copies: seam_wire::copies::MAX_INVENTORY_COPIES,
+            reach_wait_ms: 5_000,
+            heartbeat_ms: 200,
+        }
+    }
+}
+
+impl SegdLimits {
+    /// Returns how many bytes of received records may wait for processing.
+    pub fn input_bytes(&self) -> usize {
+        self.memory_bytes / 32
+    }
+
+    /// Returns the settings of the core, with its shares of `memory_bytes`.
+    pub fn core(&self) -> NodeSettings {
+        let defaults = NodeSettings::default();
+        NodeSettings {
+            roll_spacing_us: self.roll_spacing_ms.saturating_mul(1000),
+            recent_bytes: self.memory_bytes / 32,
+            // More could overflow the queues to other nodes.
+            sent_bytes: defaults.sent_bytes.min(self.memory_bytes / 16),
+            held_bytes: self.memory_bytes / 16,
+            ..defaults
+        }
+    }
+}
+
+impl SegdConfig {
+    /// Returns the address that other processes dial.
+    pub fn advertised(&self) -> String {
+        self.advertise.clone().unwrap_or(self.listen.to_string())
+    }
+}
