@@ -105,7 +105,9 @@ async fn dropping_the_last_sender_finishes_after_what_is_queued() {
     assert_eq!(read(&mut reader).await, Ok(None));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+/// The test has one thread, so the owner task has taken frame 0 when `stuck` returns. On a thread
+/// of its own it could start late, take further frames along, and so make room in the queue.
+#[tokio::test]
 async fn both_bounds_of_the_queue_hold() {
     let pair = narrow().await;
     let (by_frames, _unread) = stuck(&pair, 3, 8 << 20).await;
