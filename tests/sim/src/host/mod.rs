@@ -5,7 +5,6 @@
 //! until it is idle, then jumps to the next event. Computing takes no simulated time.
 
 mod disks;
-mod heap;
 mod isolate;
 mod libc_hooks;
 mod net;
@@ -68,7 +67,6 @@ where
     F: Future<Output = T> + 'static,
 {
     isolate::in_child(|| {
-        heap::use_arena();
         libc_hooks::RANDOM.set(seam_wire::mix::SplitMix64(plan.seed));
         libc_hooks::CLOCK_US.set(Some(0));
         CLUSTER.set(Some(Cluster {
