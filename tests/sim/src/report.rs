@@ -14,7 +14,14 @@ use std::process::Command;
 pub const COVERAGE_MIN_SEEDS: u64 = 1_000;
 
 /// The folders whose code determines a campaign's result.
-const SOURCES: &[&str] = &["sim", "proto", "metad", "segd", "router", "client-sdk"];
+const SOURCES: &[&str] = &[
+    "tests/sim",
+    "proto",
+    "metad",
+    "segd",
+    "router",
+    "client-sdk",
+];
 
 /// The result of a campaign, or of one part of a campaign.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -73,7 +80,7 @@ impl CampaignReport {
 /// uncommitted changes. Returns `unknown` if git cannot read the source tree.
 pub fn commit() -> String {
     let git = |args: &[&str]| {
-        let root = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+        let root = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
         let mut git = Command::new("git");
         git.args(args).arg("--").args(SOURCES).current_dir(root);
         let output = git.output().ok().filter(|output| output.status.success())?;

@@ -1,9 +1,9 @@
-//! Runs the commands that README.md and docs/*.md show.
+//! Runs the commands that README.md and the pages below docs/ show.
 //!
 //! All `sh` blocks of a page run in order, in one shell, in an empty directory, with the built
 //! programs on the `PATH`. Any failing command fails the test. The first line of a block can exempt
 //! it: see [`NOT_RUN`] and [`NEEDS_ROOT`]. `SEAM_PAGE=topics` runs only pages with that text in
-//! their file name.
+//! their path.
 
 use crate::rig::{Background, Cluster};
 use rustix::process::{Pid, Signal, geteuid, kill_process_group};
@@ -53,15 +53,31 @@ fn run(script: &str) -> Result<(), String> {
     }
 }
 
+/// Returns the Markdown files at any depth below `folder`. All paths are relative to `root`.
+fn pages(root: &Path, folder: &str) -> Vec<String> {
+    let mut found = Vec::new();
+    for entry in fs::read_dir(root.join(folder)).expect("a folder") {
+        let entry = entry.expect("readable");
+        let name = format!("{folder}/{}", entry.file_name().display());
+        if entry.path().is_dir() {
+            found.extend(pages(root, &name));
+        } else if name.ends_with(".md") {
+            found.push(name);
+        }
+    }
+    found.sort();
+    found
+}
+
 #[test]
 fn the_commands_in_the_documents_work() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let docs = fs::read_dir(root.join("docs")).expect("docs").flatten();
-    let names = docs.map(|entry| format!("docs/{}", entry.file_name().display()));
+    let names = pages(&root, "docs");
+    assert!(names.len() > 20, "the search finds too little: {names:?}");
     let filter = env::var("SEAM_PAGE").unwrap_or_default();
     let (mut ran, mut failed) = (0, Vec::new());
-    for name in names.chain(["README.md".to_owned()]) {
-        if !name.ends_with(".md") || !name.contains(&filter) {
+    for name in names.into_iter().chain(["README.md".to_owned()]) {
+        if !name.contains(&filter) {
             continue;
         }
         let page = fs::read_to_string(root.join(&name)).expect("readable");
