@@ -6,13 +6,14 @@
 //! for a damaged one, metad's leader allows it.
 
 use crate::config::SegdConfig;
-use crate::identity::{Identity, IdentityFile};
+use crate::identity::{self, IdentityFile};
 use crate::store::{Store, StoredReplicas, segment_of};
 use anyhow::{Context, bail, ensure};
 use seam_journal::{Disk, OpenError, folder, open_dir, open_shared_dir};
 use seam_transport::meta_client::MetaClient;
 use seam_wire::NodeId;
 use seam_wire::identity::HistoryPoint;
+use segd_core::identity::Identity;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -80,8 +81,8 @@ pub fn try_open(config: &SegdConfig, may_give_up: bool) -> anyhow::Result<DataDi
     folder::claim(&*home)?;
     let path = config.data_dir.join("journal");
     let locked = open_dir(&path)?;
-    let own = Identity::read(&*home)?;
-    let copy = Identity::read(&*locked).context("in journal/")?;
+    let own = identity::read(&*home)?;
+    let copy = identity::read(&*locked).context("in journal/")?;
     let mut identity = reconcile(config, own, copy.as_ref())?;
     let has_files = !journal_files(&*locked)?.is_empty();
     drop(locked); // The store takes the lock itself.
@@ -189,7 +190,7 @@ fn give_up_journal(
 ) -> std::io::Result<()> {
     identity.vouches_for.clear();
     identity.journal_given_up = true;
-    identity.write(home)?;
+    identity::write(identity, home)?;
     for name in journal_files(journal)? {
         journal.remove(&name)?;
     }

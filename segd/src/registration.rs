@@ -1,12 +1,13 @@
 //! Registers this process with metad, passes the verdict on its disk to the core, and stores how
 //! much of metad's history the node has seen.
 
-use crate::identity::{Identity, IdentityFile};
+use crate::identity::IdentityFile;
 use crate::meta::MetadLink;
 use seam_grpc::RegisterRequest;
 use seam_journal::Journal;
 use seam_transport::meta_client::MetaError;
 use seam_wire::identity::{Admission, HistoryPoint, Verdict};
+use segd_core::identity::Identity;
 use segd_core::io::Input;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

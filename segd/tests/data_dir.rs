@@ -5,7 +5,7 @@
 use seam_wire::identity::MAX_EARLIER_INCARNATIONS;
 use segd::SegdConfig;
 use segd::data_dir::{DamagedJournal, try_open};
-use segd::identity::Identity;
+use segd_core::identity::Identity;
 use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;

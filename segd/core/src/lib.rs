@@ -14,6 +14,7 @@ pub mod fence;
 pub mod fill;
 pub mod gate;
 pub mod handoff;
+pub mod identity;
 pub mod inventory;
 pub mod io;
 mod marks;

@@ -4,7 +4,6 @@ use super::contents::{Contents, Index};
 use super::footer::{self, SealedSegment};
 use super::{Checkpoint, Summary, clean_stop};
 use crate::entry;
-use crate::identity::Identity;
 use seam_golden::{Golden, sample};
 use seam_journal::Disk;
 use seam_journal::sim::SimDisk;
@@ -13,6 +12,7 @@ use seam_wire::meta::SegmentSpec;
 use seam_wire::msg::{Decision, SealEntry};
 use seam_wire::table::TableSnapshot;
 use seam_wire::{Epoch, Offset, SegmentId};
+use segd_core::identity::Identity;
 use segd_core::io::Write;
 
 #[test]

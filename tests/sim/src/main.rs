@@ -39,7 +39,7 @@ enum Command {
     /// Switch on each known bug in turn. Fails if no check catches one.
     Traps(sim::traps::TrapArgs),
     /// Check rolls and healing in every order of their steps.
-    Model(sim::model::ModelArgs),
+    Model(sim::check_model::ModelArgs),
     /// Run one seed or one saved scenario.
     Replay(ReplayArgs),
 }
@@ -100,7 +100,7 @@ fn main() -> Result<()> {
     match Command::parse() {
         Command::Run(args) => run(&args),
         Command::Sum { files, json } => print_and_judge(&CampaignReport::sum(&files)?, json),
-        Command::Model(args) => sim::model::run(args),
+        Command::Model(args) => sim::check_model::run(args),
         Command::Traps(args) => sim::traps::run(&args),
         Command::Replay(args) => replay(&args),
         Command::Shrink { source, setup, out } => shrink(&source, setup, &out),

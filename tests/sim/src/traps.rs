@@ -4,10 +4,10 @@
 //! checker, then an ordinary campaign. A bug that all three miss shows a hole in the checks.
 
 use crate::campaign::Campaign;
-use crate::model::{self, HealingModel, LIVE, TRAP_BOUND, TrapCase, Until};
 use crate::scenario::{Scenario, rule_of};
 use crate::world::plan::FaultMode;
 use anyhow::{Context, Result, ensure};
+use model::{HealingModel, LIVE, TRAP_BOUND, TrapCase, Until};
 use seam_wire::traps::{self, Trap};
 use serde::Serialize;
 use std::path::Path;

@@ -1,4 +1,5 @@
-//! Tests `sim traps` with a sample of traps that a campaign catches quickly.
+//! Tests `sim traps` with a sample of traps that a campaign catches quickly, and `sim model` with
+//! the traps of healing.
 
 #![cfg(feature = "simulated")]
 
@@ -41,6 +42,16 @@ fn a_trap_that_is_not_caught_fails_the_command() {
         String::from_utf8_lossy(&output.stderr).contains("not caught"),
         "{output:?}"
     );
+}
+
+#[test]
+fn the_models_of_healing_catch_their_traps() {
+    for (trap, rule) in model::HEALING.iter().flat_map(|model| model.catches) {
+        let output = sim(&format!("model --trap {}", trap.name()));
+        let printed = String::from_utf8_lossy(&output.stdout);
+        assert!(!output.status.success(), "{trap:?}: {printed}");
+        assert_eq!(sim::scenario::rule_of(&printed), *rule, "{printed}");
+    }
 }
 
 #[test]

@@ -12,7 +12,7 @@ use super::{MS, World, plan, world};
 use crate::host;
 use seam_journal::sim::machine::Image;
 use seam_wire::Incarnation;
-use segd::identity::Identity;
+use segd::identity;
 use std::path::Path;
 
 /// How long a node is down while its disk is changed.
@@ -55,7 +55,7 @@ pub async fn bring_back(n: u8, kind: OldDisk, age_us: u64) {
 /// Returns the newest incarnation on the disk of node `n`, and the end that a start would find in
 /// its journal. `None` for a blank disk.
 fn journal_reach(n: u8) -> Option<(Incarnation, u64)> {
-    let identity = Identity::read(&node_dir(n, "")).ok()??;
+    let identity = identity::read(&node_dir(n, "")).ok()??;
     let scratch = Path::new("/scratch");
     Image::of(&host::data_dir(Proc::Segd(n))).restore(scratch);
     let limits = super::servers::segd_config(n).limits;
@@ -68,7 +68,7 @@ fn journal_reach(n: u8) -> Option<(Incarnation, u64)> {
 /// segment is deleted from it. Does nothing unless metad has admitted the next node's disk.
 pub async fn mount_foreign(n: u8, other_cluster: bool, for_us: u64) {
     let (who, donor) = (Proc::Segd(n), (n + 1) % plan().sizes.segds);
-    let Ok(Some(mut identity)) = Identity::read(&node_dir(donor, "")) else {
+    let Ok(Some(mut identity)) = identity::read(&node_dir(donor, "")) else {
         return;
     };
     let Some(seen) = &mut identity.seen else {
@@ -83,9 +83,7 @@ pub async fn mount_foreign(n: u8, other_cluster: bool, for_us: u64) {
     if other_cluster {
         (seen.cluster.0, identity.node) = (!seen.cluster.0, id_of(n));
         for folder in ["", "journal"] {
-            identity
-                .write(&node_dir(n, folder))
-                .expect("a new image has no fault");
+            identity::write(&identity, &node_dir(n, folder)).expect("a new image has no fault");
         }
     }
     // A start may finish the deletions that the disk's journal has recorded.
@@ -113,7 +111,7 @@ impl World {
         let shadow = self.node_by_id(new.id);
         if shadow.has_foreign_disk
             && new.incarnation > shadow.committed_reach.0
-            && let Ok(Some(disk)) = Identity::read(&node_dir(index_of(new.id), ""))
+            && let Ok(Some(disk)) = identity::read(&node_dir(index_of(new.id), ""))
         {
             assert_ne!(
                 disk.incarnation, new.incarnation,

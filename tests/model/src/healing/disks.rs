@@ -9,7 +9,7 @@ use super::metas::{MetaId, Metas, SEGMENT, create_topic, registration};
 use metad_core::{Command, Registration};
 use seam_wire::identity::{ClusterId, DiskClaim, HistoryPoint, Verdict};
 use seam_wire::{Incarnation, NodeId};
-use segd::identity::Identity;
+use segd_core::identity::Identity;
 use std::rc::Rc;
 
 const NODE: NodeId = NodeId(1);

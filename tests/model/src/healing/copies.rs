@@ -8,9 +8,8 @@
 //! is complete and synced. A fill fetches a copy from other nodes, its sources.
 
 use super::explore::{Protocol, only_if};
-use super::leader::{Decisions, Heard, NODES, decide};
+use super::leader::{Decisions, Heard, NODES, decide, id_of, index_of};
 use super::metas::{MetaId, Metas, SEGMENT, TOPIC, create_topic, registration, topic_config};
-use crate::world::process::{id_of, index_of};
 use metad_core::{Command, Departure, Meta, RollBy, RollDecision};
 use seam_wire::copies::{CopyOrder, CopyState, Digest};
 use seam_wire::meta::NodeState;

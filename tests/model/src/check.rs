@@ -1,8 +1,8 @@
 //! Checks the safety properties of one configuration with stateright.
 
-use super::config::ModelConfig;
-use super::roll::RollModel;
-use super::step::Action;
+use crate::config::ModelConfig;
+use crate::roll::RollModel;
+use crate::step::Action;
 use segd_core::traps::{self, Trap};
 use stateright::{Checker, Expectation, HasDiscoveries, Model};
 use std::fmt;

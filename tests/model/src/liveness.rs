@@ -4,14 +4,14 @@
 //! search that hits its bound has finished most of the paths that it started. A crash or a lost
 //! disk may lead into a state, but does not count as a way out of it.
 
-use super::check::write_path;
-use super::config::ModelConfig;
-use super::graph::{Graph, Reachability};
-use super::properties::{LIVE, head_can_commit};
-use super::roll::RollModel;
-use super::shared::hash_of;
-use super::state::ModelState;
-use super::step::Action;
+use crate::check::write_path;
+use crate::config::ModelConfig;
+use crate::graph::{Graph, Reachability};
+use crate::properties::{LIVE, head_can_commit};
+use crate::roll::RollModel;
+use crate::shared::hash_of;
+use crate::state::ModelState;
+use crate::step::Action;
 use seam_wire::traps::{self, Trap};
 use stateright::Model;
 use std::collections::HashMap;

@@ -1,10 +1,10 @@
 //! Steps in which a node of the old segment crashes or loses its disk.
 
 use super::Step;
-use crate::model::layout::{OLD, PRIMARY_NODE, START, epochs};
-use crate::model::message::Msg;
-use crate::model::shared::Shared;
-use crate::model::state::OldPrimary;
+use crate::layout::{OLD, PRIMARY_NODE, START, epochs};
+use crate::message::Msg;
+use crate::shared::Shared;
+use crate::state::OldPrimary;
 use seam_wire::NodeId;
 use seam_wire::msg::SealEntry;
 use segd_core::primary::Primary;

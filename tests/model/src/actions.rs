@@ -1,11 +1,11 @@
 //! Lists the actions that are possible in a state. The checker drops those that change nothing.
 
-use super::config::ModelConfig;
-use super::layout::{EPOCHS, NEW, OLD, PRIMARY_NODE, SPARE, START, epochs};
-use super::message::Msg;
-use super::site::QueuedWrite;
-use super::state::ModelState;
-use super::step::{Action, To, sent_by};
+use crate::config::ModelConfig;
+use crate::layout::{EPOCHS, NEW, OLD, PRIMARY_NODE, SPARE, START, epochs};
+use crate::message::Msg;
+use crate::site::QueuedWrite;
+use crate::state::ModelState;
+use crate::step::{Action, To, sent_by};
 use seam_wire::{Epoch, SegmentId};
 use segd_core::primary::Phase;
 use segd_core::traps::Trap;

@@ -2,9 +2,9 @@
 //! any successor. The real producer table decides whether the record is a duplicate.
 
 use super::Step;
-use crate::model::ghost::Breach;
-use crate::model::layout::{NEW, OLD, START, boundary, slot};
-use crate::model::message::Records;
+use crate::ghost::Breach;
+use crate::layout::{NEW, OLD, START, boundary, slot};
+use crate::message::Records;
 use seam_wire::{Offset, ProducerId, SegmentId};
 use segd_core::table::{Claim, ProducerTable, Verdict};
 use segd_core::traps::Trap;

@@ -1,14 +1,14 @@
 //! One state of the model: all actors, the network and the observed history.
 
-use super::config::ModelConfig;
-use super::ghost::Ghost;
-use super::layout::{
+use crate::config::ModelConfig;
+use crate::ghost::Ghost;
+use crate::layout::{
     EPOCHS, Layout, NEW, OLD, PRIMARY_NODE, REPLICAS, SPARE, START, SUCCESSORS, slot,
 };
-use super::message::{MessageSet, Msg, Records};
-use super::metad::{Metad, MetadFacts};
-use super::shared::Shared;
-use super::site::{Completion, Site};
+use crate::message::{MessageSet, Msg, Records};
+use crate::metad::{Metad, MetadFacts};
+use crate::shared::Shared;
+use crate::site::{Completion, Site};
 use seam_wire::meta::BeginRight;
 use seam_wire::{Epoch, NodeId, Offset, SegmentId};
 use segd_core::handoff::Handoff;

@@ -3,10 +3,8 @@
 //! Each configuration has its own test so that they can run in parallel. Only `recovery` and
 //! `limit` run to their own bounds unless `SEAM_FULL` is set.
 
-#![cfg(feature = "simulated")]
-
+use model::{ALL, Until, check, check_liveness, named};
 use segd_core::traps::Trap;
-use sim::model::{ALL, Until, check, check_liveness, named};
 
 /// The bounds of the short safety check and of the short liveness check.
 const SHORT_BOUNDS: [usize; 2] = [150_000, 50_000];

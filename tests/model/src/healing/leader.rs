@@ -4,16 +4,24 @@
 //! therefore stay out of the model's states, and so does the way in which it updates its findings.
 
 use super::metas::SEGMENT;
-use crate::world::process::id_of;
 use metad_core::{
     Answer, Command, Departure, Effect, Heartbeat, Input, InventoryPage, Meta, Planner,
     PlannerTiming, ReplyId, SessionId,
 };
 use seam_wire::copies::{CopyOrder, CopyState, Inventory};
 use seam_wire::health::HealthState;
-use seam_wire::{Machine, Tick};
+use seam_wire::{Machine, NodeId, Tick};
 
 pub const NODES: usize = 3;
+
+/// Returns the id of the model's node at `index`. Indexes count from 0, and ids from 1.
+pub fn id_of(index: u8) -> NodeId {
+    NodeId(u32::from(index) + 1)
+}
+
+pub fn index_of(node: NodeId) -> u8 {
+    node.0 as u8 - 1
+}
 
 /// By node index, what the node has told the leader about its copy of the model's one segment;
 /// `None` if it has no session.

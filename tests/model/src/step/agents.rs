@@ -1,9 +1,9 @@
 //! Recovery steps: metad appoints an agent, which fences, copies, begins its candidate and reports.
 
 use super::Step;
-use crate::model::layout::{NEW, OLD, SPARE, START};
-use crate::model::message::{Msg, Records};
-use crate::model::shared::Shared;
+use crate::layout::{NEW, OLD, SPARE, START};
+use crate::message::{Msg, Records};
+use crate::shared::Shared;
 use seam_wire::meta::BeginRight;
 use seam_wire::msg::{Decision, SealEntry};
 use seam_wire::{Epoch, NodeId, Offset};

@@ -1,6 +1,6 @@
 //! The model's configurations: the steps and faults that each allows, and what each must reach.
 
-use super::layout::{Layout, Replication};
+use crate::layout::{Layout, Replication};
 use Witness::*;
 
 /// A situation that a configuration must reach, to show that its properties are not vacuous.

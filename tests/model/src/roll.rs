@@ -1,11 +1,11 @@
 //! Presents the model to stateright.
 
-use super::actions;
-use super::config::ModelConfig;
-use super::ghost::Breach;
-use super::properties;
-use super::state::ModelState;
-use super::step::{Action, Step};
+use crate::actions;
+use crate::config::ModelConfig;
+use crate::ghost::Breach;
+use crate::properties;
+use crate::state::ModelState;
+use crate::step::{Action, Step};
 use segd_core::traps::Trap;
 use stateright::{Model, Property};
 

@@ -2,8 +2,8 @@
 //!
 //! Methods that return messages return what metad publishes after the change.
 
-use super::layout::{Layout, NEW, OLD, ROOT, SPARE, START, boundary};
-use super::message::Msg;
+use crate::layout::{Layout, NEW, OLD, ROOT, SPARE, START, boundary};
+use crate::message::Msg;
 use metad_core::{Command, Meta, MetaLimits, OpeningStats, Outcome, RollBy};
 use seam_wire::meta::{BeginRight, MetaItem, SegmentSpec, SegmentState};
 use seam_wire::msg::Decision;

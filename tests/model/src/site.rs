@@ -3,8 +3,8 @@
 //! Writes reach the disk in queue order, and a crash keeps any prefix of the queue. In the
 //! `unordered` configuration a promise may overtake records.
 
-use super::layout::{OLD, START};
-use super::message::Records;
+use crate::layout::{OLD, START};
+use crate::message::Records;
 use seam_wire::msg::{Decision, ReplicaTail, SealEntry};
 use seam_wire::{Epoch, NodeId, Offset};
 use segd_core::fence::Raise;

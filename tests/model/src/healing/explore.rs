@@ -1,8 +1,8 @@
 //! Visits every state of a small model, breadth first. Checks its assertions, that every kind of
 //! step is taken, and that every state can reach the goal without another fault.
 
-use crate::model::graph::Graph;
-use crate::model::shared::hash_of;
+use crate::graph::Graph;
+use crate::shared::hash_of;
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::fmt;
 use std::hash::Hash;

@@ -3,12 +3,12 @@
 //! The constants are the names of the properties in reports. The numbers in them are those of the
 //! invariants in ARCHITECTURE.md.
 
-use super::config::Witness;
-use super::ghost::Breach;
-use super::layout::{NEW, OLD, SPARE, START, epochs};
-use super::roll::RollModel;
-use super::state::ModelState;
-use super::step::ANONYMOUS;
+use crate::config::Witness;
+use crate::ghost::Breach;
+use crate::layout::{NEW, OLD, SPARE, START, epochs};
+use crate::roll::RollModel;
+use crate::state::ModelState;
+use crate::step::ANONYMOUS;
 use seam_wire::msg::Decision;
 use seam_wire::{Offset, SegmentId};
 use segd_core::primary::Phase;

@@ -1,7 +1,7 @@
 //! The traps (deliberate bugs) that the model can catch, with the configuration that shows each.
 
-use super::config::{self, ModelConfig};
-use super::properties::*;
+use crate::config::{self, ModelConfig};
+use crate::properties::*;
 use seam_wire::traps::Trap;
 
 /// The most states to generate while looking for a trap's violation.

@@ -2,11 +2,11 @@
 
 use super::Step;
 use super::producers::{record_name, sent_by};
-use crate::model::ghost::Breach;
-use crate::model::layout::{OLD, PRIMARY_NODE, SPARE, START};
-use crate::model::message::{Msg, Records};
-use crate::model::shared::Shared;
-use crate::model::state::OldPrimary;
+use crate::ghost::Breach;
+use crate::layout::{OLD, PRIMARY_NODE, SPARE, START};
+use crate::message::{Msg, Records};
+use crate::shared::Shared;
+use crate::state::OldPrimary;
 use seam_wire::meta::BeginRight;
 use seam_wire::msg::Decision;
 use seam_wire::{Epoch, Offset};

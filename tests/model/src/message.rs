@@ -3,8 +3,8 @@
 //! The network is the set of all messages ever sent. Delivery does not remove a message, so each
 //! may arrive late, repeatedly or never, at any actor that it concerns.
 
-use super::layout::{Layout, OLD, PRIMARY_NODE};
-use super::shared::hash_of;
+use crate::layout::{Layout, OLD, PRIMARY_NODE};
+use crate::shared::hash_of;
 use seam_wire::meta::BeginRight;
 use seam_wire::msg::{Decision, ReplicaTail, SealEntry};
 use seam_wire::{Epoch, NodeId, Offset, SegmentId};

@@ -1,11 +1,11 @@
 //! Steps of the old segment's replicas: a message arrives, or a journal write completes.
 
 use super::Step;
-use crate::model::ghost::Breach;
-use crate::model::layout::{OLD, PRIMARY_NODE, START};
-use crate::model::message::Msg;
-use crate::model::shared::Shared;
-use crate::model::site::{Completion, Site};
+use crate::ghost::Breach;
+use crate::layout::{OLD, PRIMARY_NODE, START};
+use crate::message::Msg;
+use crate::shared::Shared;
+use crate::site::{Completion, Site};
 use seam_wire::msg::SealEntry;
 use seam_wire::{Epoch, NodeId};
 use segd_core::replica::{Stored, WriteRequest};

@@ -4,9 +4,9 @@
 
 use super::Step;
 use super::producers::ANONYMOUS;
-use crate::model::ghost::Breach;
-use crate::model::layout::{NEW, OLD, SPARE, START, boundary, slot};
-use crate::model::message::{Msg, Records};
+use crate::ghost::Breach;
+use crate::layout::{NEW, OLD, SPARE, START, boundary, slot};
+use crate::message::{Msg, Records};
 use seam_wire::meta::BeginRight;
 use seam_wire::msg::Decision;
 use seam_wire::{Epoch, Offset, SegmentId};

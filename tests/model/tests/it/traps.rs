@@ -2,10 +2,8 @@
 //!
 //! A trap applies to a whole process, so each test runs itself again in a child process.
 
-#![cfg(feature = "simulated")]
-
+use model::{TRAP_BOUND, TrapCase, Until, check, check_liveness};
 use seam_wire::traps::Trap;
-use sim::model::{TRAP_BOUND, TrapCase, Until, check, check_liveness};
 use std::env;
 use std::process::Command;
 
@@ -15,11 +13,13 @@ const CHILD: &str = "SIM_MODEL_TRAP";
 fn caught(test: &str) {
     let name = &test.replace('_', "-");
     if env::var_os(CHILD).is_some() {
-        return assert_caught(sim::traps::named(name).expect("a test names a trap"));
+        let trap = Trap::ALL.iter().find(|trap| trap.name() == name);
+        return assert_caught(*trap.expect("a test names a trap"));
     }
     let this = env::current_exe().expect("a test has a program");
     let child = Command::new(this)
-        .args([test, "--exact", "--nocapture"])
+        .arg(format!("traps::{test}"))
+        .args(["--exact", "--nocapture"])
         .env(CHILD, name)
         .output();
     let child = child.expect("the test can run itself");
