@@ -6,9 +6,6 @@
 
 #![allow(clippy::unwrap_used)]
 
-#[path = "model/producer_table.rs"]
-mod producer_table;
-
 use bytes::Bytes;
 use client_core::SendError;
 use client_core::accumulate::ClosedBatch;
@@ -17,6 +14,7 @@ use proptest::prelude::*;
 use seam_wire::batch::{BatchBuilder, BatchHeader, Compression, records, sequence_after};
 use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::{Machine, Offset, ProducerId, Tick};
+use segd_core::table::{ProducerTable, Verdict, claim};
 use std::collections::{BTreeMap, VecDeque};
 
 const DEADLINE_US: u64 = 30_000_000;
@@ -31,7 +29,7 @@ fn record_numbers(batch: &Bytes) -> Vec<u32> {
 #[derive(Default)]
 struct Segd {
     /// Recognizes retries, and refuses old epochs and gaps in the sequences.
-    table: producer_table::ModelTable,
+    table: ProducerTable,
     /// The number of the record at each offset.
     log: Vec<u32>,
 }
@@ -39,11 +37,21 @@ struct Segd {
 impl Segd {
     fn append(&mut self, batch: &Bytes) -> Result<Offset, WireError> {
         let end = Offset(self.log.len() as u64);
-        let offset = self.table.admit(&BatchHeader::parse(batch).unwrap(), end)?;
-        if offset == end {
-            self.log.extend(record_numbers(batch));
+        let claim = claim(&BatchHeader::parse(batch).unwrap()).unwrap();
+        match self.table.judge(&claim) {
+            Verdict::New => {
+                self.table.record(&claim, end);
+                self.log.extend(record_numbers(batch));
+                Ok(end)
+            }
+            Verdict::Duplicate { base_offset } => Ok(base_offset),
+            Verdict::Fenced { .. } => {
+                Err(WireError::refused(ErrorCode::ProducerFenced, "old epoch"))
+            }
+            Verdict::OutOfSequence { .. } => {
+                Err(WireError::refused(ErrorCode::OutOfSequence, "gap"))
+            }
         }
-        Ok(offset)
     }
 }
 

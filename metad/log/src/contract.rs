@@ -100,7 +100,7 @@ fn hint(leader: Option<&str>) -> String {
 
 /// One member of a replicated command log, which applies the commands to a [`StateMachine`].
 ///
-/// The suite in `tests/conformance/suite` checks these guarantees for each implementation:
+/// The suite in the crate `metad-rig` checks these guarantees for each implementation:
 ///
 /// 1. All members apply the same commands at the same indexes.
 /// 2. A proposal that returned `Ok` is durable on a quorum and applied on this member. It is never

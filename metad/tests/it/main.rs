@@ -8,8 +8,6 @@ mod memory;
 mod million;
 mod nodes;
 mod process;
-#[path = "../../log/tests/conformance/relay.rs"]
-mod relay;
 mod roles;
 mod rolls;
 mod sessions;

@@ -3,7 +3,7 @@
 
 use crate::cluster::{Cluster, TIMEOUT};
 use crate::nodes::FakeNodes;
-use crate::relay::relay;
+use metad_rig::relay::relay;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};

@@ -4,13 +4,7 @@
 //! `costs` fails if a count is more than a tenth above the one in `recorded.txt`, and
 //! `costs --record` prints that file anew. Both need valgrind and a release build.
 
-// The cores' tests have the set-up that the scripts need.
-#[allow(dead_code, unused_imports, clippy::unwrap_used)]
-#[path = "../../../segd/core/tests/node/rig.rs"]
-mod node_rig;
-#[allow(dead_code, clippy::unwrap_used)]
-#[path = "../../../router/core/tests/it/support.rs"]
-mod router_rig;
+mod range;
 mod scripts;
 
 use anyhow::{Context, Result, bail, ensure};

@@ -1,15 +1,12 @@
 //! The fixed inputs. Each step of a script takes one append through one part of the data path, and
 //! asserts its outcome.
 
-use crate::node_rig::{AS_FOLLOWER, AS_PRIMARY, OLD, Rig, old, open};
-use crate::router_rig;
+use crate::range::{self, Nodes, PRIMARY, RANGE, STREAM};
 use bytes::Bytes;
 use client_core::accumulate::{Accumulator, BatchSettings};
 use seam_wire::batch::{self, BatchBuilder, BatchHeader, BatchLimits, Compression};
-use seam_wire::meta::SegmentState;
-use seam_wire::msg::{FromSegd, Peer, ToSegd};
-use seam_wire::{Machine, NodeId, Offset, ProducerId, Tick, frame::Frame};
-use std::collections::VecDeque;
+use seam_wire::msg::{FromSegd, ToSegd};
+use seam_wire::{Machine, Offset, ProducerId, Tick, frame::Frame};
 
 /// Carries out the append with the given number. The numbers count from 0.
 pub type Step = Box<dyn FnMut(u64)>;
@@ -36,10 +33,15 @@ fn batch_of(seq: u64, records: u64) -> Bytes {
     builder.build().expect("it has records")
 }
 
-/// Steps `core`, 100 us after the last append, and returns its effects.
+/// Returns the time of append number `seq`. Appends are 100 us apart.
+fn time_of(seq: u64) -> Tick {
+    Tick(1000 + seq * 100)
+}
+
+/// Steps `core` at the time of append number `seq`, and returns its effects.
 fn step<M: Machine>(core: &mut M, seq: u64, input: M::Input, shared: &M::Shared) -> Vec<M::Effect> {
     let mut effects = Vec::new();
-    core.step(Tick(1000 + seq * 100), input, shared, &mut effects);
+    core.step(time_of(seq), input, shared, &mut effects);
     effects
 }
 
@@ -94,8 +96,11 @@ fn producer() -> Step {
 /// Forwards an append to the primary, and its ack to the client.
 fn router() -> Step {
     use router_core::forwarder::*;
-    let chains = router_rig::chains([router_rig::segment(1, None, router_rig::open(0))]);
-    let mut core = RangeForwarder::new(router_rig::RANGE, Default::default());
+    let mut chains = router_core::Chains::default();
+    for update in range::updates() {
+        chains.apply(update);
+    }
+    let mut core = RangeForwarder::new(RANGE, Default::default());
     let (up, msg, batch) = (UpstreamId(0), FromSegd::AppendOpened, batch_of(0, 1));
     step(&mut core, 0, Input::ChainChanged, &chains);
     step(&mut core, 0, Input::FromSegd { up, msg }, &chains);
@@ -123,61 +128,16 @@ fn router() -> Step {
 
 /// Takes an append through a primary and its two followers, with disks that sync at once.
 fn segd() -> Step {
-    use segd_core::io::{Effect, Input, StreamId};
-    let view = |replicas, state| {
-        let mut view = old(replicas, state);
-        view.spec.config.segment_bytes = 1 << 30;
-        view
-    };
-    // Each rig calls itself node 2. The primary calls its followers 1 and 3, and they call it 1.
-    let mut rigs = [(); 3].map(|()| Rig::new(Vec::new()));
-    rigs[1].start_head(view(AS_PRIMARY, SegmentState::Planned));
-    for follower in [0, 2] {
-        rigs[follower].see([view(AS_FOLLOWER, SegmentState::Planned)]);
-        rigs[follower].receive(1, OLD, Peer::Open);
-        rigs[follower].see([view(AS_FOLLOWER, open(Offset(0)))]);
-    }
-    rigs[1].sync();
-    let mut inputs = VecDeque::new();
+    let mut nodes = Nodes::start();
     Box::new(move |seq| {
-        let (batch, mut acks) = (batch_of(seq, 1), 0);
-        let append = Input::Append {
-            stream: StreamId(OLD.0),
+        let batch = batch_of(seq, 1);
+        let append = segd_core::io::Input::Append {
+            stream: STREAM,
             seq,
             header: BatchHeader::parse(&batch).expect("valid"),
             batch,
             trace: None,
         };
-        inputs.push_back((1, append));
-        while let Some((index, input)) = inputs.pop_front() {
-            for effect in step(&mut rigs[index].node, seq, input, &()) {
-                match effect {
-                    Effect::Persist { token, .. } => {
-                        inputs.push_back((index, Input::Persisted { token }));
-                    }
-                    Effect::Send {
-                        to, msg, payload, ..
-                    } => {
-                        let (receiver, from) = match index {
-                            1 => (to.0 as usize - 1, NodeId(1)),
-                            _ => (1, NodeId(index as u32 + 1)),
-                        };
-                        let message = Input::Peer {
-                            from,
-                            segment: OLD,
-                            msg,
-                            payload,
-                            trace: None,
-                        };
-                        inputs.push_back((receiver, message));
-                    }
-                    Effect::Reply { reply, .. } => {
-                        acks += u32::from(matches!(reply, FromSegd::AppendAck { .. }));
-                    }
-                    _ => {}
-                }
-            }
-        }
-        assert_eq!(acks, 1);
+        assert_eq!(nodes.deliver(time_of(seq), PRIMARY, append), 1);
     })
 }

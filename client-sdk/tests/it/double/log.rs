@@ -1,18 +1,16 @@
 //! The in-memory log of one range, which all router doubles share.
 
-#[path = "../../../core/tests/model/producer_table.rs"]
-mod producer_table;
-
 use bytes::Bytes;
 use parking_lot::Mutex;
 use seam_wire::batch::{self, BatchHeader, stamped};
-use seam_wire::{Offset, WireError};
+use seam_wire::{ErrorCode, Offset, WireError};
+use segd_core::table::{ProducerTable, Verdict, claim};
 use tokio::sync::watch;
 
 #[derive(Default)]
 pub struct RangeLog {
     /// Recognizes retries, and refuses old epochs and gaps in the sequences.
-    table: Mutex<producer_table::ModelTable>,
+    table: Mutex<ProducerTable>,
     /// The encoded batches, in offset order.
     batches: Mutex<Vec<Bytes>>,
     /// The time at which batches arrive, in Unix milliseconds; `None` if it is unknown.
@@ -28,13 +26,23 @@ impl RangeLog {
         let header = batch::verify(batch, 64 << 20)?;
         let mut table = self.table.lock();
         let end = *self.end.borrow();
-        let offset = table.admit(&header, end)?;
-        if offset == end {
-            let batch = batch::with_arrival(batch.clone(), *self.clock_ms.lock());
-            self.batches.lock().push(stamped(batch, end)?);
-            self.end.send_replace(end.plus(header.record_count.into()));
+        let claim = claim(&header).expect("the SDK always sends a producer id");
+        match table.judge(&claim) {
+            Verdict::New => {
+                table.record(&claim, end);
+                let batch = batch::with_arrival(batch.clone(), *self.clock_ms.lock());
+                self.batches.lock().push(stamped(batch, end)?);
+                self.end.send_replace(end.plus(header.record_count.into()));
+                Ok(end)
+            }
+            Verdict::Duplicate { base_offset } => Ok(base_offset),
+            Verdict::Fenced { .. } => {
+                Err(WireError::refused(ErrorCode::ProducerFenced, "old epoch"))
+            }
+            Verdict::OutOfSequence { .. } => {
+                Err(WireError::refused(ErrorCode::OutOfSequence, "gap"))
+            }
         }
-        Ok(offset)
     }
 
     /// Returns the batch that holds `offset`, and the offset after that batch. Panics unless
@@ -52,7 +60,8 @@ impl RangeLog {
 
     /// Returns the newest epoch of each producer that has written.
     pub fn epochs(&self) -> Vec<i16> {
-        self.table.lock().epochs.values().copied().collect()
+        let producers = self.table.lock().snapshot().entries;
+        producers.iter().map(|producer| producer.epoch).collect()
     }
 
     /// Returns the values of all records, in offset order.

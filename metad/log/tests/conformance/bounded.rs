@@ -1,9 +1,9 @@
 //! The Raft log's disk use and restart time stay bounded, however much is written.
 
-use crate::suite::{PATIENCE, until};
 use bytes::Bytes;
 use metad_log::raft::{Dialer, RaftLog, RaftMember, RaftSettings, RaftTiming};
 use metad_log::{MetaLog, RestoreError, StateMachine};
+use metad_rig::suite::{PATIENCE, until};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -6,6 +6,4 @@ mod bounded;
 mod members;
 mod memory;
 mod raft;
-mod relay;
 mod slow;
-mod suite;

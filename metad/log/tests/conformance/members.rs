@@ -1,9 +1,9 @@
 //! Members of the Raft log lose their folders, leave, join, and found the log again.
 
 use crate::raft::Embedded;
-use crate::suite::{Backend, Cluster, PATIENCE, Recorder, name, until};
 use metad_log::raft::{MembersError, RaftLog, StoppedMember};
 use metad_log::{MetaLog, StateMachine};
+use metad_rig::suite::{Backend, Cluster, PATIENCE, Recorder, name, until};
 use std::time::{Duration, Instant};
 
 async fn started() -> Cluster<Embedded> {

@@ -1,10 +1,10 @@
 //! Runs the conformance suite and two regression tests against three Raft members in this process,
 //! with real disks and real gRPC over mutual TLS.
 
-use crate::relay::{Delay, relay};
-use crate::suite::{self, Backend, Cluster, Recorder, until};
 use metad_log::MetaLog;
 use metad_log::raft::{Dialer, RaftLog, RaftMember, RaftSettings, RaftStorageLimits, RaftTiming};
+use metad_rig::relay::{Delay, relay};
+use metad_rig::suite::{self, Backend, Cluster, Recorder, until};
 use seam_transport::grpc::{GrpcConfig, GrpcServer, channel};
 use seam_transport::pki::DevCa;
 use seam_transport::{Role, TlsMaterial};
@@ -16,7 +16,7 @@ use tempfile::TempDir;
 use tokio::task::JoinSet;
 use tonic::service::Routes;
 
-suite::conformance_tests!(Embedded::new());
+metad_rig::conformance_tests!(Embedded::new());
 
 /// The last byte of the next member's loopback address.
 static NEXT_HOST: AtomicU8 = AtomicU8::new(1);

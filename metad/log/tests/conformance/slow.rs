@@ -1,9 +1,9 @@
 //! Raft over slow links: the default timeouts hold, and a proposal costs one round trip.
 
 use crate::raft::Embedded;
-use crate::suite::{Cluster, PATIENCE, until};
 use bytes::Bytes;
 use metad_log::MetaLog;
+use metad_rig::suite::{Cluster, PATIENCE, until};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};

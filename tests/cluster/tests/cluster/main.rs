@@ -9,8 +9,6 @@ mod bad_input;
 mod certificates;
 mod disk_space;
 mod docs;
-#[path = "../../../../metad/etcd/tests/conformance/etcd_server.rs"]
-mod etcd_server;
 mod explain;
 mod faults;
 mod group_stories;

@@ -1,9 +1,9 @@
 //! metad's members change under load, and a cluster in etcd is founded again. The test in `docs`
 //! types the other disasters from docs/operating/metad-members.md.
 
-use crate::etcd_server::EtcdServer;
 use crate::rig::{Cluster, assert_contains, find};
 use lab::Progress;
+use metad_rig::etcd_server::EtcdServer;
 use std::{fs, process::Command};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,7 +1,8 @@
 //! With metad's log in etcd, segments roll as usual, and appends continue while metad's leader or
 //! etcd is down.
 
-use crate::{etcd_server::EtcdServer, rig::Cluster};
+use crate::rig::Cluster;
+use metad_rig::etcd_server::EtcdServer;
 
 const RATE_PER_S: u64 = 200;
 

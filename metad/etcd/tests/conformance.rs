@@ -1,23 +1,19 @@
-//! Runs metad-log's conformance suite, and tests for etcd alone, against a real etcd server.
+//! Runs the conformance suite, and tests for etcd alone, against a real etcd server.
 
 #![allow(clippy::unwrap_used)]
 
-mod etcd_server;
-#[path = "../../../log/tests/conformance/suite/mod.rs"]
-mod suite;
-
-use etcd_server::EtcdServer;
 use metad_etcd::{EtcdLog, EtcdSettings, StartError, TlsFiles};
+use metad_rig::etcd_server::EtcdServer;
+use metad_rig::suite::{self, Backend, Cluster, Recorder};
 use rcgen::{
     BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, SanType,
 };
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use suite::{Backend, Cluster, Recorder};
 use tempfile::TempDir;
 
-suite::conformance_tests!(InEtcd::new(Vec::new(), None));
+metad_rig::conformance_tests!(InEtcd::new(Vec::new(), None));
 
 struct InEtcd {
     server: EtcdServer,

@@ -1,7 +1,7 @@
-//! The conformance suite for [`MetaLog`]. The tests of `metad-etcd` include this module too.
+//! The conformance suite for [`MetaLog`].
 //!
-//! An implementation provides a [`Backend`] and calls [`conformance_tests`]. A cluster has three
-//! members, which are identified by their position `at`, from 0 to 2.
+//! An implementation provides a [`Backend`] and calls [`crate::conformance_tests`]. A cluster has
+//! three members, which are identified by their position `at`, from 0 to 2.
 
 pub mod guarantees;
 
@@ -12,9 +12,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Declares a test for each function in [`guarantees`]. Each test evaluates `$backend` anew.
+#[macro_export]
 macro_rules! conformance_tests {
     ($backend:expr) => {
-        crate::suite::conformance_tests!(
+        $crate::conformance_tests!(
             $backend; order concurrent followers_refuse leader_change hand_over restart_all
             snapshot_to_laggard no_quorum shutdown
         );
@@ -22,11 +23,10 @@ macro_rules! conformance_tests {
     ($backend:expr; $($name:ident)*) => {$(
         #[tokio::test(flavor = "multi_thread")]
         async fn $name() {
-            crate::suite::guarantees::$name(crate::suite::Cluster::start($backend).await).await;
+            $crate::suite::guarantees::$name($crate::suite::Cluster::start($backend).await).await;
         }
     )*};
 }
-pub(crate) use conformance_tests;
 
 /// The timeout of every wait. It is long enough for any machine, so reaching it fails the test.
 pub const PATIENCE: Duration = Duration::from_secs(60);
@@ -104,6 +104,7 @@ impl StateMachine for Recorder {
 }
 
 /// Starts and stops the members of one implementation.
+#[allow(async_fn_in_trait)] // The suite sends none of these futures to another thread.
 pub trait Backend: Sized {
     type Log: MetaLog;
     type Error: std::fmt::Display;

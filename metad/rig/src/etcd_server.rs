@@ -1,4 +1,4 @@
-//! An etcd server process that is killed when the test drops it. The cluster tests use it too.
+//! An etcd server process that is killed when the test drops it.
 
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
