@@ -194,10 +194,6 @@ impl LoadArgs {
 }
 
 #[cfg(test)]
-#[path = "../../tests/cluster/tests/pages/quoted_commands.rs"]
-mod quoted_commands;
-
-#[cfg(test)]
 mod tests {
     use super::*;
     use clap::CommandFactory;

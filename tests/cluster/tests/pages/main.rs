@@ -1,4 +1,5 @@
 //! Checks the documents against the code, without a cluster.
 
+mod quoted_commands;
 mod schema;
 mod settings;

@@ -1,7 +1,6 @@
-//! Checks the commands that messages, help texts, comments and documents quote. The tests of `seam`
-//! and of `loadgen` both include this file.
+//! Checks the commands that messages, help texts, comments and documents quote.
 
-use clap::{Command, error::ErrorKind};
+use clap::{Command, CommandFactory, error::ErrorKind};
 use std::{fs, path::Path};
 
 /// Returns the commands of `program` in `text`: those in backticks, those after `run:`, and
@@ -85,23 +84,28 @@ fn check(dir: &Path, command: &Command, faults: &mut Vec<String>) -> usize {
     count
 }
 
-#[test]
-fn every_quoted_command_parses() {
-    let command = <super::Cli as clap::CommandFactory>::command();
+fn assert_all_parse(command: Command) {
     for wrong in ["rol", "roll --rang {index}", "roll --wait soon"] {
         assert!(
             fault(&command, &format!("{} {wrong}", command.get_name())).is_some(),
             "{wrong}"
         );
     }
-    let mut folders = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
-    let root = folders
-        .find(|dir| dir.join("Cargo.lock").exists())
-        .expect("a workspace");
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let mut faults = Vec::new();
     assert!(
-        check(root, &command, &mut faults) > 20,
+        check(&root, &command, &mut faults) > 20,
         "the search finds too little"
     );
     assert!(faults.is_empty(), "{}", faults.join("\n"));
+}
+
+#[test]
+fn every_quoted_seam_command_parses() {
+    assert_all_parse(seam_cli::command());
+}
+
+#[test]
+fn every_quoted_loadgen_command_parses() {
+    assert_all_parse(loadgen::cli::Cli::command());
 }
