@@ -1,14 +1,17 @@
-# The scripts in this folder source these helpers to find and install their tools.
+# The scripts here and in tests/scripts source these helpers to find and install their tools.
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
-target=${CARGO_TARGET_DIR:-$root/target}
+script=$(realpath "$0")
+target=$(cd "$root" && realpath -ms "${CARGO_TARGET_DIR:-target}")
 bin=$target/release
 
 say() { printf '%s\n' "$*"; }
 die() { printf '%s: %s\n' "${0##*/}" "$*" >&2; exit 1; }
 has() { command -v "$1" >/dev/null 2>&1; }
+# is_in WORD LIST...: succeeds if the list has the word.
+is_in() { printf '%s\n' "${@:2}" | grep -xF -- "$1" >/dev/null; }
 # Prints the comment at the top of the running script, and exits.
-usage() { sed -n '2,/^set/{/^set/d;s/^# \{0,1\}//;p}' "$root/deploy/${0##*/}"; exit 0; }
+usage() { sed -n '2,/^set/{/^set/d;s/^# \{0,1\}//;p}' "$script"; exit 0; }
 
 # need COMMAND PACKAGE: installs the Debian package if the command is missing. That needs root.
 need() {
@@ -34,10 +37,11 @@ need_etcd() {
         mkdir -p "$tools"
         (
             cd "$tools" || exit 1
-            [ "$(id -u)" != 0 ] || apt-get update >/dev/null
-            apt-get download etcd-server >/dev/null &&
-                dpkg-deb -x etcd-server_*.deb . && rm etcd-server_*.deb
-        ) || die "cannot get etcd: run 'apt-get update && apt-get download etcd-server' as root"
+            # With package lists of its own, apt needs no root.
+            apt=(apt-get -qq -o "Dir::State::Lists=$tools/apt" -o "Dir::Cache=$tools/apt")
+            mkdir -p apt/partial && "${apt[@]}" update && "${apt[@]}" download etcd-server &&
+                dpkg-deb -x etcd-server_*.deb . && rm -r etcd-server_*.deb apt
+        ) || die "cannot download the package etcd-server: put an etcd on your PATH"
     fi
     PATH=$tools/usr/bin:$PATH
 }
@@ -52,7 +56,13 @@ need_cargo_tool() {
         micromamba create --yes --quiet --prefix "$tools" --override-channels -c conda-forge "$1" ||
             say "cannot get conda-forge's $1: compiling it instead"
     fi
-    has "$1" || cargo install --locked "$1"
+    has "$1" || cargo install --locked --debug --root "$tools" "$1"
+}
+
+# need_rust_component SUBCOMMAND COMPONENT: has rustup add a subcommand of cargo if it is missing.
+need_rust_component() {
+    cargo "$1" --version >/dev/null 2>&1 || rustup component add "$2" ||
+        die "cargo $1 is missing: run 'rustup component add $2'"
 }
 
 # Finds cargo, also in rustup's usual folder, and checks its version.

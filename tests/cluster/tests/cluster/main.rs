@@ -2,7 +2,8 @@
 //! crate and the commands, and removes it whatever happens. Tests check what applications,
 //! `/metrics` and the roll history show. They wait for conditions, with a time limit.
 //!
-//! Build the programs first: `cargo build --release --locked --workspace --exclude sim --bins`.
+//! `tests/scripts/suites.sh` divides the modules among the suites of `deploy/verify`. To run one
+//! test, type `cargo build --all-targets && cargo test --test cluster NAME`.
 //! Only one cluster runs at a time. `SEAM_FULL=1` selects the long variants.
 
 mod bad_input;
@@ -11,8 +12,11 @@ mod disk_space;
 mod docs;
 mod explain;
 mod faults;
+mod full_disks;
 mod group_stories;
 mod groups;
+mod healing;
+mod host_names;
 mod identity;
 mod links_and_disks;
 mod loss;

@@ -1,17 +1,11 @@
-//! A topic's name passes to a new topic, and a host's name has many addresses.
+//! A topic's name passes to a new topic.
 
 use crate::rig::{Cluster, TOPIC, assert_contains, eventually, soon};
 use seamlog::{ConsumeError, ErrorCode, ReadFrom, Record, TopicConfig};
-use std::{fs, process::Command};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn names_lead_to_the_right_topic_and_server() {
+async fn clients_outlive_their_topic() {
     let cluster = Cluster::up("--metad 1 --segd 3 --router 1");
-    clients_outlive_their_topic(&cluster).await;
-    one_address_of_many_answers(&cluster);
-}
-
-async fn clients_outlive_their_topic(cluster: &Cluster) {
     let mut config = TopicConfig::default();
     let old = cluster.create(TOPIC, config.clone()).await;
     let producer = old.producer().await;
@@ -62,21 +56,4 @@ async fn clients_outlive_their_topic(cluster: &Cluster) {
     })
     .await;
     assert_refused().await;
-}
-
-/// Gives the name its addresses in a mount namespace, which needs root.
-fn one_address_of_many_answers(cluster: &Cluster) {
-    let (hosts, config) = (cluster.scratch().join("hosts"), cluster.lab.client_file());
-    let ipv4 = String::from_iter((1..30).rev().map(|host| format!("127.0.0.{host} many\n")));
-    fs::write(&hosts, format!("::1 many\n{ipv4}")).expect("written");
-    let settings = fs::read_to_string(&config).expect("read");
-    assert_contains(&settings, &["127.0.0.1:"]);
-    let config = config.with_file_name("many.toml");
-    fs::write(&config, settings.replace("127.0.0.1:", "many:")).expect("written");
-    let script = r#"mount --bind "$0" /etc/hosts && "$1" topic list && "$1" consume events"#;
-    let mut shell = Command::new("unshare");
-    shell.args(["-m", "sh", "-c", script]).arg(hosts);
-    shell.arg(cluster.command("status").get_program());
-    let output = shell.env("SEAM_CONFIG", config).output().expect("started");
-    assert!(output.stdout.ends_with(&b"new\n".repeat(20)), "{output:?}");
 }

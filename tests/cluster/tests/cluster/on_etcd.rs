@@ -1,8 +1,9 @@
 //! With metad's log in etcd, segments roll as usual, and appends continue while metad's leader or
-//! etcd is down.
+//! etcd is down. A cluster whose etcd is lost can be founded again.
 
-use crate::rig::Cluster;
+use crate::rig::{Cluster, assert_contains, find};
 use metad_rig::etcd_server::EtcdServer;
+use std::{fs, process::Command};
 
 const RATE_PER_S: u64 = 200;
 
@@ -35,4 +36,53 @@ async fn a_cluster_with_its_log_in_etcd_rolls_on() {
     await_more_rolls(2).await;
     load.finish().await;
     topic.assert_continuous().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_is_founded_again_in_an_empty_etcd() {
+    let disk = tempfile::tempdir().expect("a temporary directory");
+    let etcd = EtcdServer::start(disk.path(), Vec::new());
+    let flags = "--metad 1 --segd 3 --router 1 --set segd.limits.meta_backup_ms=100";
+    let cluster = Cluster::up(&format!("{flags} --etcd {}", etcd.endpoint()));
+    cluster.refuses("metad add metad-2 127.0.0.1:1", &["the log is in etcd"]);
+    cluster.seam("topic create events");
+    cluster.feed("produce events", "one\ntwo\n");
+    cluster.seam("roll events");
+    cluster.seam("topic create marker");
+    let backup = cluster.lab.data_dir("segd-1").join("metad-backup");
+    find("a backup", async || {
+        String::from_utf8_lossy(&fs::read(&backup).ok()?).find("marker")
+    })
+    .await;
+
+    let config = cluster.lab.root().join("conf/metad-1.toml");
+    let found_again = |expected| {
+        let mut metad = Command::new(lab::program_dir().expect("a path").join("metad"));
+        metad.args([
+            "--found-again",
+            "--from-node",
+            &cluster.addr("segd-1"),
+            "--config",
+        ]);
+        let output = metad.arg(&config).output().expect("metad runs");
+        assert_contains(
+            &String::from_utf8_lossy(&[output.stdout, output.stderr].concat()),
+            &[expected],
+        );
+    };
+    found_again("has a leader, so the cluster works");
+    cluster.kill("metad-1");
+    found_again("etcd has a log");
+
+    // Another prefix is as empty as a new etcd.
+    let settings = fs::read_to_string(&config).expect("readable");
+    fs::write(&config, settings.replace("/seamlog/dev-", "/seamlog/new-")).expect("written");
+    fs::remove_dir_all(cluster.lab.data_dir("metad-1")).expect("removed");
+    found_again("is founded again");
+    cluster.restart("metad-1").await;
+    cluster.seam("status --wait 60s");
+    assert_eq!(
+        cluster.seam("consume events --from earliest --count 2"),
+        "one\ntwo\n"
+    );
 }

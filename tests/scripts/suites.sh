@@ -1,0 +1,142 @@
+# deploy/verify sources this file for its suites. Each has a row in the list and a function.
+# The functions read `length` (short, normal or full), `profile`, and the programs' folder `bin`.
+
+list_suites() {
+    cat <<'LIST'
+suite     minutes  --short  checks                                    needs
+default        12           unit and integration tests, one cluster
+lint            7           format, clippy, licences, layout          cargo-deny*, clippy*, rustfmt*
+docs            6        2  the examples and commands in the docs
+etcd            2           metad with its log in etcd                etcd*
+sim            20        9  the model checker and the fast simulator
+sim-full       15           the simulator with QUIC, TLS and Raft
+cluster        20        3  what users and operators do to a cluster
+faults         10        3  kills, cut links and failing disks        root, FUSE, ip**, nft**
+upgrade        25           from the last release and back            git history, a quiet machine
+costs           3           instructions and allocations per append   valgrind**
+rolls          20           300 rolls against placebo windows         a quiet machine
+compare        20           the comparison with other systems         nats-server**, redis-server**
+
+The minutes are for 2 cores: `default` in a fresh clone, and the others after it.
+* The suite installs this.  ** The suite installs this only if you are root.
+LIST
+}
+
+# Filters that divide the tests of real clusters. The suite `cluster` runs all that none of them
+# matches, so every test is in a suite.
+default_tests=(healing::)
+docs_tests=(docs::)
+etcd_tests=(on_etcd::)
+faults_tests=(faults:: links_and_disks:: full_disks:: host_names::)
+
+# All suites that start programs share this one build.
+build() { step build count_one cargo build --locked --profile "$profile" --all-targets; }
+cluster_tests() { run_tests processes "$profile" --test cluster -- "$@"; }
+
+suite_default() {
+    build || return
+    run_tests tests "$profile" --tests
+    cluster_tests "${default_tests[@]}"
+}
+
+suite_lint() {
+    need_rust_component fmt rustfmt
+    need_rust_component clippy clippy
+    need_cargo_tool cargo-deny || die "cannot install cargo-deny: see above"
+    step format count_one cargo fmt --all --check
+    step tidy count_one tests/scripts/tidy
+    step deny count_one cargo deny check bans licenses sources
+    run_tests generated-code dev -p codegen --tests
+    step package count_one package
+    clippy clippy --workspace --all-targets
+    clippy clippy-suites --workspace --test cluster --test etcd
+    # These features change the services, so each needs a run of its own.
+    clippy clippy-sdk -p seamlog
+    clippy clippy-sim "${simulator[@]}" --all-targets
+    clippy clippy-sim-full "${full_simulator[@]}" --all-targets
+}
+
+clippy() { step "$1" count_one cargo clippy --locked "${@:2}" -- -D warnings; }
+
+# Packages the SDK and the crates that it needs, and fails on a warning. --full builds them too.
+package() {
+    cargo package --locked --allow-dirty $([ "$length" = full ] || say --no-verify) \
+        --package={seam-{wire,group,grpc,work,transport},client-core,seamlog} 2>&1 |
+        awk '{ print } /^warning/ && !/spurious network/ { warned = 1 } END { exit warned }'
+}
+
+suite_docs() {
+    build || return
+    step examples count_libtest examples
+    [ "$(id -u)" = 0 ] || say "You are not root, so the blocks marked '# Needs root' do not run."
+    SEAM_PAGE=$([ "$length" != short ] || say README) cluster_tests "${docs_tests[@]}"
+}
+
+# The SDK's examples share one cluster. They take turns, because some change its nodes.
+examples() (
+    cluster=$(mktemp -d)/cluster
+    trap '"$bin/seam" dev down --wipe --dir "$cluster" && rm -r "${cluster%/*}"' EXIT
+    "$bin/seam" dev up --metad 1 --segd 4 --router 1 --dir "$cluster" || exit
+    for example in produce consume group; do
+        SEAM_CONFIG=$cluster/client.toml timeout 120 "$bin/examples/$example" || exit
+    done
+    SEAM_EXAMPLES=$cluster/client.toml RUST_TEST_THREADS=1 \
+        cargo test --no-fail-fast --locked --profile "$profile" --doc
+)
+
+suite_etcd() {
+    need_etcd
+    build || return
+    run_tests log "$profile" --test etcd
+    cluster_tests "${etcd_tests[@]}"
+    run_tests switched-off "$profile" --no-default-features --lib -- a_build_without_etcd
+}
+
+# Each simulator is built alone: its traps and its simulated I/O must not reach the services.
+simulator=(-p sim -p model --features sim/simulated,model/traps)
+full_simulator=(-p sim-full --features simulated)
+
+suite_sim() {
+    local filters=()
+    [ "$length" != short ] || filters=(--skip rolls::)
+    run_tests tests sim "${simulator[@]}" --tests -- "${filters[@]}"
+    [ "$length" = full ] || return
+    step model count_one "$target/sim/sim" model --max-states 5000000
+    step seeds count_one "$target/sim/sim" run --seeds 10000
+    step traps count_one "$target/sim/sim" traps
+}
+
+suite_sim_full() { run_tests tests sim "${full_simulator[@]}" --tests; }
+
+suite_cluster() {
+    local filters=() other
+    for other in "${default_tests[@]}" "${docs_tests[@]}" "${etcd_tests[@]}" "${faults_tests[@]}"
+    do filters+=(--skip "$other"); done
+    [ "$length" != short ] || filters+=(bad_input:: recoveries:: restarts:: strangers:: traces::)
+    build && cluster_tests "${filters[@]}"
+}
+
+suite_faults() {
+    need ip iproute2
+    need nft nftables
+    local filters=("${faults_tests[@]}")
+    [ "$length" != short ] || filters=(::killed_replicas ::a_primary_that_is_cut_off ::lost_power)
+    build && cluster_tests "${filters[@]}"
+}
+
+# SEAM_EARLIER_DIR may name a folder with the earlier programs.
+suite_upgrade() {
+    step both-ways count_libtest tests/scripts/upgrade ${SEAM_EARLIER_DIR:+"$SEAM_EARLIER_DIR"}
+}
+
+suite_costs() {
+    need valgrind valgrind
+    step append count_one cargo run --locked --release -p costs
+}
+
+suite_rolls() { step claims count_one deploy/demo --strict --rtt-ms 0,20,60 --rolls 100; }
+
+suite_compare() {
+    clippy clippy -p loadgen --features compare
+    step run count_one deploy/compare --pairs 1 --duration-s 1 --allow-late
+}
