@@ -42,6 +42,9 @@ jobs:
 
       - run: .ci/run
 
+      - name: Take back the files that root made, so that the cache can read them
+        run: sudo chown -R "$USER" ~/.cache/seamlog ~/.cargo
+
       - name: Keep the logs
         if: failure()
         uses: actions/upload-artifact@v4
