@@ -23,7 +23,7 @@ pub mod crypto;
 pub mod grpc;
 pub mod handshake;
 pub mod identity;
-#[cfg(feature = "in-memory")]
+#[cfg(feature = "sim")]
 pub mod memory;
 pub mod meta_client;
 pub mod net;
@@ -33,7 +33,7 @@ pub mod quic;
 pub mod runner;
 pub mod stream;
 pub mod telemetry;
-#[cfg_attr(feature = "in-memory", path = "memory/tls.rs")]
+#[cfg_attr(feature = "sim", path = "memory/tls.rs")]
 pub mod tls;
 
 pub use crypto::{install_default, provider};

@@ -12,7 +12,7 @@
 //! on a clone of the alarm.
 
 use crate::clock::Clock;
-#[cfg(feature = "in-memory")]
+#[cfg(feature = "sim")]
 use crate::memory::{Seen, probe};
 use parking_lot::Mutex;
 use seam_wire::{Machine, Tick};
@@ -73,14 +73,14 @@ impl<M: Machine + 'static> Runner<M> {
     }
 
     fn take_at(&mut self, now: Tick, input: M::Input, shared: &M::Shared) {
-        #[cfg(feature = "in-memory")]
+        #[cfg(feature = "sim")]
         probe(&self.machine, Seen::Input(&input));
         self.queue_effects(|machine, out| machine.take(now, input, shared, out));
     }
 
     fn settle_at(&mut self, now: Tick, shared: &M::Shared) {
         self.queue_effects(|machine, out| machine.settle(now, shared, out));
-        #[cfg(feature = "in-memory")]
+        #[cfg(feature = "sim")]
         probe(&self.machine, Seen::Stepped);
     }
 
@@ -93,7 +93,7 @@ impl<M: Machine + 'static> Runner<M> {
 
     /// Removes and returns the oldest effect that the shell has not yet carried out.
     pub fn next_effect(&mut self) -> Option<M::Effect> {
-        #[cfg(feature = "in-memory")]
+        #[cfg(feature = "sim")]
         if !probe(&self.machine, Seen::Effect(self.effects.front()?)) {
             self.effects.clear();
         }

@@ -4,24 +4,24 @@
 //! Generated clients and servers decode at most 4 MiB by default. Set
 //! `.max_decoding_message_size(MAX_MESSAGE_BYTES)` on both sides.
 
-#[cfg(all(feature = "grpc-server", not(feature = "in-memory")))]
+#[cfg(all(feature = "grpc-server", not(feature = "sim")))]
 mod accept;
-#[cfg(not(feature = "in-memory"))]
+#[cfg(not(feature = "sim"))]
 mod client;
 mod config;
 mod error;
-#[cfg(feature = "in-memory")]
+#[cfg(feature = "sim")]
 mod memory;
 mod peer;
-#[cfg(all(feature = "grpc-server", not(feature = "in-memory")))]
+#[cfg(all(feature = "grpc-server", not(feature = "sim")))]
 mod server;
 
 pub use config::{GrpcConfig, MAX_MESSAGE_BYTES};
 pub use error::{ChannelError, GrpcError, NoConnection, root_cause};
-#[cfg(feature = "in-memory")]
+#[cfg(feature = "sim")]
 pub use memory::{Channel, GrpcServer, channel};
 pub use peer::{Peer, authorize, peer};
-#[cfg(all(feature = "grpc-server", not(feature = "in-memory")))]
+#[cfg(all(feature = "grpc-server", not(feature = "sim")))]
 pub use server::GrpcServer;
-#[cfg(not(feature = "in-memory"))]
+#[cfg(not(feature = "sim"))]
 pub use {client::channel, tonic::transport::Channel};

@@ -1,4 +1,4 @@
-//! In-memory stand-ins for QUIC and TLS, for the simulator (feature `in-memory`).
+//! In-memory stand-ins for QUIC and TLS, for the simulator (feature `sim`).
 //!
 //! The types have the methods of quinn's that Seamlog uses. Whatever a process sends becomes a
 //! [`Packet`] in this thread's outbox, and the simulator decides if and when to deliver it. There

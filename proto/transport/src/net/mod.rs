@@ -1,17 +1,17 @@
-//! Sockets: the operating system's, or with the feature `simulated` those of a simulated network.
+//! Sockets: the operating system's, or with the feature `sim-full` those of a simulated network.
 
-#[cfg(not(feature = "simulated"))]
+#[cfg(not(feature = "sim-full"))]
 mod machine;
 pub(crate) mod race;
-#[cfg(feature = "simulated")]
+#[cfg(feature = "sim-full")]
 pub mod simulated;
 
-#[cfg(not(feature = "simulated"))]
+#[cfg(not(feature = "sim-full"))]
 pub use machine::{TcpListener, TcpStream, udp};
-#[cfg(feature = "simulated")]
+#[cfg(feature = "sim-full")]
 pub use simulated::{TcpListener, TcpStream, udp};
 
 /// False in the simulator that replaces connections with queues in memory.
-pub const HAS_SOCKETS: bool = !cfg!(feature = "in-memory");
+pub const HAS_SOCKETS: bool = !cfg!(feature = "sim");
 /// True in both simulators, where all services share one process.
-pub const IS_SIMULATED: bool = cfg!(any(feature = "in-memory", feature = "simulated"));
+pub const IS_SIMULATED: bool = cfg!(any(feature = "sim", feature = "sim-full"));

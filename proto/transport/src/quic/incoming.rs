@@ -34,7 +34,7 @@ impl IncomingStreams {
         let (send, recv) = self.connection.accept_bi().await.ok()?;
         if self.allowed < self.most && Arc::strong_count(&self.open) > self.allowed as usize / 2 {
             self.allowed = self.allowed.saturating_mul(2).min(self.most);
-            #[cfg(not(feature = "in-memory"))]
+            #[cfg(not(feature = "sim"))]
             self.connection
                 .set_max_concurrent_bi_streams(self.allowed.into());
         }

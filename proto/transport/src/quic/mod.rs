@@ -5,15 +5,15 @@
 
 mod accept;
 mod acks;
-#[cfg_attr(feature = "in-memory", expect(dead_code))]
+#[cfg_attr(feature = "sim", expect(dead_code))]
 mod config;
 mod connect;
-#[cfg(not(feature = "in-memory"))]
+#[cfg(not(feature = "sim"))]
 mod endpoint;
 mod incoming;
 mod silence;
 
-#[cfg(feature = "in-memory")]
+#[cfg(feature = "sim")]
 pub use crate::memory::{
     Connection, Endpoint, EndpointError, Incoming, RecvStream, SendStream, client_endpoint,
     endpoint,
@@ -21,10 +21,10 @@ pub use crate::memory::{
 pub use accept::{Accepted, Acceptor};
 pub use config::{QuicConfig, QuicConfigError};
 pub use connect::{ConnectError, connect};
-#[cfg(not(feature = "in-memory"))]
+#[cfg(not(feature = "sim"))]
 pub use endpoint::{EndpointError, client_endpoint, endpoint};
 pub use incoming::IncomingStreams;
-#[cfg(not(feature = "in-memory"))]
+#[cfg(not(feature = "sim"))]
 pub use quinn::{Connection, Endpoint, Incoming, RecvStream, SendStream};
 pub use silence::SilenceWatch;
 
@@ -48,13 +48,13 @@ pub mod code {
 }
 
 /// Returns the principal of the peer that dialed an accepted connection.
-#[cfg(feature = "in-memory")]
+#[cfg(feature = "sim")]
 pub fn peer_principal(connection: &Connection) -> Result<Principal, IdentityError> {
     Ok(connection.dialer())
 }
 
 /// Returns the peer's principal from its verified certificate.
-#[cfg(not(feature = "in-memory"))]
+#[cfg(not(feature = "sim"))]
 pub fn peer_principal(connection: &Connection) -> Result<Principal, IdentityError> {
     use rustls_pki_types::CertificateDer;
     let chain = connection

@@ -12,11 +12,7 @@ use tokio::io::AsyncReadExt;
 /// The size of the buffer that small frames share, and all that an idle stream holds. A larger
 /// frame gets a buffer of exactly its size, so that its payload keeps no other memory alive.
 /// The simulator has many short streams of tiny frames, so it uses small buffers.
-const READ_AHEAD: usize = if cfg!(feature = "in-memory") {
-    960
-} else {
-    4 << 10
-};
+const READ_AHEAD: usize = if cfg!(feature = "sim") { 960 } else { 4 << 10 };
 
 /// The reading end of a stream of frames. Belongs to one task.
 #[derive(Debug)]
