@@ -18,7 +18,8 @@ struct Args {
     #[arg(long)]
     check_config: bool,
     /// After a majority of the members is lost for good: start a new log from the newest state that
-    /// this member or any node has, and exit. Stop all members first. See docs/operating/metad-members.md.
+    /// this member or any node has, and exit. Stop all members first. See
+    /// docs/operating/metad-members.md.
     #[arg(long)]
     found_again: bool,
     /// The address of any running segd node. Needed if this member's data folder is empty, or the

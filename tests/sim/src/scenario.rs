@@ -1,5 +1,5 @@
-//! Plans saved as files in `tests/sim/bugbase`. A seed changes its meaning when the simulator learns to
-//! draw new faults; a saved plan does not.
+//! Plans saved as files in `tests/sim/bugbase`. A seed changes its meaning when the simulator
+//! learns to draw new faults; a saved plan does not.
 
 use crate::campaign::{Violation, run_plan};
 use crate::world::plan::Plan;
@@ -8,7 +8,8 @@ use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::path::Path;
 
-/// The labels of the rules that have no invariant number. `docs/internals/testing.md` explains them.
+/// The labels of the rules that have no invariant number. `docs/internals/testing.md` explains
+/// them.
 const NAMED_RULES: &[&str] = &[
     "liveness", "promise", "order", "outcome", "copies", "traffic",
 ];

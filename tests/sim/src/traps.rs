@@ -1,7 +1,7 @@
 //! `sim traps`: switches on each known bug in turn and requires that the checks catch it.
 //!
-//! The cheapest check goes first: a scenario saved for the trap in `tests/sim/bugbase`, then the model
-//! checker, then an ordinary campaign. A bug that all three miss shows a hole in the checks.
+//! The cheapest check goes first: a scenario saved for the trap in `tests/sim/bugbase`, then the
+//! model checker, then an ordinary campaign. A bug that all three miss shows a hole in the checks.
 
 use crate::campaign::Campaign;
 use crate::scenario::{Scenario, rule_of};

@@ -2,8 +2,9 @@
 //!
 //! Each setting is declared once, in the table below. Its bound check, its flag, its help and its
 //! line in `seam topic describe` all come from there. To add a setting, add a row and regenerate
-//! `docs/reference/settings.md` as that page says. Stored settings that lack the row get its default, so the
-//! default must mean what such topics did before. `docs/internals/formats.md` says how to keep upgrades safe.
+//! `docs/reference/settings.md` as that page says. Stored settings that lack the row get its
+//! default, so the default must mean what such topics did before. `docs/internals/formats.md` says
+//! how to keep upgrades safe.
 
 mod setting;
 

@@ -1,8 +1,8 @@
 //! Under load, a cluster restarts process by process, is upgraded, goes back, is upgraded again,
 //! and finishes the upgrade. Clients of both builds use it all along.
 //!
-//! `tests/scripts/upgrade` names the folder of an earlier release in `SEAM_EARLIER`. Without that, the
-//! test takes only the last two steps, from this build's programs in another folder.
+//! `tests/scripts/upgrade` names the folder of an earlier release in `SEAM_EARLIER`. Without that,
+//! the test takes only the last two steps, from this build's programs in another folder.
 
 use crate::rig::{Background, Cluster, assert_contains, text, until};
 use std::path::{Path, PathBuf};
