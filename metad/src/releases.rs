@@ -5,7 +5,7 @@
 
 use crate::admin::AdminService;
 use crate::engine::Engine;
-use crate::status::{bad_request, denied, read_failed};
+use crate::status::{bad_request, read_failed};
 use futures::{Stream, StreamExt};
 use metad_core::{Command, FormatLevel};
 use metad_log::raft::Dialer;
@@ -103,8 +103,9 @@ pub fn check_caller(engine: &Engine, release: Option<&Release>) -> Result<(), St
     if release.knows(level.number) || (level.number < release.oldest_level && !leads) {
         return Ok(());
     }
+    engine.metrics.bad_requests.inc();
     Err(marked(
-        denied(engine, mismatch(release, &level)),
+        Status::permission_denied(mismatch(release, &level)),
         WRONG_RELEASE_KEY,
     ))
 }

@@ -10,15 +10,14 @@ async fn a_cluster_rolls_loses_a_node_and_heals() {
 
     let lost = primary(&topic.head().await);
     cluster.kill(&lost);
+    for file in cluster.lab.segment_files(&lost).expect("listed") {
+        std::fs::remove_file(file.path).expect("removed");
+    }
     topic.await_rolls(topic.rolls().await.len() + 3).await;
     let records = load.finish().await;
     topic.assert_continuous().await;
 
     // Each of the three other nodes must get every segment.
     cluster.audit().await;
-    let mut others = (1..=4)
-        .map(|id| format!("segd-{id}"))
-        .filter(|node| *node != lost);
-    cluster.kill(&others.next().expect("three nodes are left"));
     assert_eq!(read_all(&topic).await, records);
 }
