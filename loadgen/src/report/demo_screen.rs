@@ -22,7 +22,7 @@ pub fn render(report: &RunReport, input: &Path) -> String {
             "NOT JUDGED: all records are right, but the machine was too busy to judge \
              pauses:\n{why}"
         ),
-        Verdict::Failed(why) => format!("FAILED: {why}"),
+        Verdict::Failed(why) => format!("FAILED:\n{why}"),
     };
     format!(
         "\n{}\n\
