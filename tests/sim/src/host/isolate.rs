@@ -17,6 +17,12 @@ const CPU_LIMIT: libc::rlimit = libc::rlimit {
     rlim_max: 600,
 };
 
+/// A simulation that takes more bytes than this fails, so that it cannot exhaust the machine.
+const MEMORY_LIMIT: libc::rlimit = libc::rlimit {
+    rlim_cur: 4 << 30,
+    rlim_max: 4 << 30,
+};
+
 /// Where the child writes its result, as one line of JSON. Unset in the parent.
 static TO_PARENT: OnceLock<PipeWriter> = OnceLock::new();
 
@@ -50,7 +56,10 @@ fn fork<T: Serialize>(work: impl FnOnce() -> T) -> std::io::Result<String> {
     match child {
         0 => {
             // SAFETY: `setrlimit` only reads the limit.
-            unsafe { libc::setrlimit(libc::RLIMIT_CPU, &CPU_LIMIT) };
+            unsafe {
+                libc::setrlimit(libc::RLIMIT_CPU, &CPU_LIMIT);
+                libc::setrlimit(libc::RLIMIT_DATA, &MEMORY_LIMIT);
+            }
             exit_with(TO_PARENT.get_or_init(|| writer), Ok(work()))
         }
         -1 => return Err(std::io::Error::last_os_error()),
