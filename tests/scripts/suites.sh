@@ -97,9 +97,10 @@ simulator=(-p sim -p model --features sim/simulated,model/traps)
 full_simulator=(-p sim-full --features simulated)
 
 suite_sim() {
-    local filters=()
-    [ "$length" != short ] || filters=(--skip rolls::)
-    run_tests tests sim "${simulator[@]}" --tests -- "${filters[@]}"
+    local filters=(rolls::)
+    [ "$length" != short ] || filters=(rolls::{planned,limit,crash})
+    run_tests tests sim "${simulator[@]}" --tests -- --skip rolls::
+    run_tests rolls sim "${simulator[@]}" --test it -- "${filters[@]}"
     [ "$length" = full ] || return
     step model count_one "$target/sim/sim" model --max-states 5000000
     step seeds count_one "$target/sim/sim" run --seeds 10000

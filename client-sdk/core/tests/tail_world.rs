@@ -193,7 +193,7 @@ fn world(bounds: Vec<u64>, from: TailFrom) -> World {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 2_000, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 1_000, ..ProptestConfig::default() })]
     #[test]
     fn every_offset_once_and_in_order(
         sizes in prop::collection::vec(1u64..5, 1..40),

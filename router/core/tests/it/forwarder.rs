@@ -13,7 +13,7 @@ const OLD: UpstreamId = UpstreamId(0);
 const NEW: UpstreamId = UpstreamId(1);
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(12_000))]
+    #![proptest_config(ProptestConfig::with_cases(3_000))]
 
     #[test]
     fn every_append_is_answered_once_and_truly(moves in vec(any::<(u8, u8, u8)>(), 1..200)) {

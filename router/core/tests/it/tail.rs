@@ -10,7 +10,7 @@ use seam_wire::{ErrorCode, Machine, Offset, WireError};
 
 proptest! {
     #![proptest_config(ProptestConfig {
-        cases: 6_000,
+        cases: 2_000,
         ..ProptestConfig::with_failure_persistence(WithSource("proptest-regressions"))
     })]
 

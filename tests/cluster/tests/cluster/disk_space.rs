@@ -1,7 +1,7 @@
 //! Under full load, a node keeps its journal and its open files within their limits.
 
 use crate::rig::{Cluster, short_or_full};
-use seamlog::{Record, TopicConfig};
+use seamlog::Record;
 use std::fs::read_dir;
 use std::time::{Duration, Instant};
 
