@@ -5,17 +5,24 @@ use seamlog::Record;
 use std::fs::read_dir;
 use std::time::{Duration, Instant};
 
+/// Unoptimized programs miss heartbeats under this load on a busy machine. With these settings,
+/// metad does not answer that by recovering all 512 ranges.
+const PATIENT: &str =
+    "--set metad.timing.node_suspect_ms=120s --set metad.timing.session_grace_ms=60s";
+
 /// With `SEAM_FULL` this writes 6 GB, and also judges the longest time without an ack.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn full_load_over_512_ranges_keeps_the_journal_small_and_few_files_open() {
     let small = "--set segd.limits.journal_files=4 --set segd.limits.journal_file_bytes=24MiB";
-    let (limits, journal_mib) = short_or_full((small, 96), ("", 1024));
+    let small = format!("{small} {PATIENT}");
+    let (limits, journal_mib) = short_or_full((&*small, 96), ("", 1024));
     let cluster = Cluster::up(&format!("--metad 1 --segd 1 --router 1 {limits}"));
     let (client, mut waits) = (cluster.client(), tokio::task::JoinSet::new());
     let mut producers = Vec::new();
     for name in ["a", "b"] {
         cluster.seam(&format!("topic create {name} --ranges 256 --replicas 1"));
-        producers.push(client.producer(name).build().await.expect("a producer"));
+        let producer = client.producer(name).deadline(Duration::from_secs(300));
+        producers.push(producer.build().await.expect("a producer"));
     }
     let node = cluster.lab.select("segd-1").expect("a node");
     let fds = format!(
