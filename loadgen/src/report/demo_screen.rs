@@ -17,7 +17,9 @@ pub fn render(report: &RunReport, input: &Path) -> String {
     };
     let (records, errors) = totals(run, file);
     let verdict = match Verdict::of(&report.claims) {
-        Verdict::Passed => "PASSED: all records are right, and clients do not notice a roll".into(),
+        Verdict::Passed => "PASSED: all records are right, and clients do not notice a roll.\n\
+             A pause counts as noticed if it is significantly longer, and twice as long"
+            .into(),
         Verdict::TooBusy(why) => format!(
             "NOT JUDGED: all records are right, but the machine was too busy to judge \
              pauses:\n{why}"
@@ -70,5 +72,9 @@ fn table(report: &RunReport, run: &Run) -> String {
             };
         }
     }
-    out + "Seamlog's rolls are anticipatory. The placebo is the same load between rolls.\n"
+    out += match is_off {
+        true => "This run is meant to fail.",
+        false => "Seamlog's rolls are anticipatory.",
+    };
+    out + " The placebo is the same load between rolls.\n"
 }
