@@ -6,18 +6,18 @@ list_suites() {
 suite     minutes  --short  checks                                    needs
 default        12           unit and integration tests, one cluster
 lint            7           format, clippy, licences, layout          cargo-deny*, clippy*, rustfmt*
-docs            6        2  the examples and commands in the docs
+docs            4        1  the examples and commands in the docs
 etcd            2           metad with its log in etcd                etcd*
-sim            20        9  the model checker and the fast simulator
+sim            13       12  the model checker and the fast simulator
 sim-full       15           the simulator with QUIC, TLS and Raft
-cluster        20        3  what users and operators do to a cluster
-faults         10        3  kills, cut links and failing disks        root, FUSE, ip**, nft**
+cluster        15        2  what users and operators do to a cluster
+faults          7        2  kills, cut links and failing disks        root, FUSE, ip**, nft**
 upgrade        25           from the last release and back            git history, a quiet machine
-costs           3           instructions and allocations per append   valgrind**
+costs           2           instructions and allocations per append   valgrind**
 rolls          20           300 rolls against placebo windows         a quiet machine
 compare        20           the comparison with other systems         nats-server**, redis-server**
 
-The minutes are for 2 cores: `default` in a fresh clone, and the others after it.
+The minutes are rough, and for 2 cores: `default` in a fresh clone, and the others after it.
 * The suite installs this.  ** The suite installs this only if you are root.
 LIST
 }
