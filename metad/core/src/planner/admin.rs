@@ -1,19 +1,23 @@
 //! Turns operators' requests into commands.
 
-use super::proposals::Waiter;
+use super::copies::reservation_request;
+use super::outbox::Waiter;
+use super::requests::{find_heads, find_topic, invalid, unavailable};
+use super::rolls::roll_request;
 use super::{Answer, Context, Planner, ReplyId};
 use crate::{Command, Departure, Meta, Refusal};
+use seam_wire::TopicId;
 use seam_wire::admin::AdminChange;
-use seam_wire::error::{ErrorCode, WireError};
+use seam_wire::error::WireError;
+use seam_wire::health::CheckAnswer;
 use seam_wire::meta::{NodeState, RollReason, TopicView};
 use seam_wire::topic::{AlterTopic, TopicConfig, is_internal, validate_name};
-use seam_wire::{SegmentId, TopicId};
 
 impl Planner {
     /// Proposes the commands for `request`, or answers immediately if it is invalid or needs none.
     pub(super) fn on_admin(&mut self, cx: Context<'_>, request: AdminChange, reply: ReplyId) {
         if let Err(error) = self.try_admin(cx, request, reply) {
-            self.reply(reply, Answer::Failed(error));
+            self.out.reply(reply, Answer::Failed(error));
         }
     }
 
@@ -30,10 +34,13 @@ impl Planner {
                 if cx.meta.topic_named(&name).is_some() {
                     return Err(WireError::from(&Refusal::TopicExists { name }));
                 }
-                self.check_room_for_topic(cx, &config)?;
+                self.nodes.check_room_for_topic(cx, &config)?;
                 Command::CreateTopic {
                     id: self.unused_topic_id(cx.meta),
-                    placements: self.place_topic(cx, &config).map_err(unavailable)?,
+                    placements: self
+                        .nodes
+                        .place_topic(cx, &self.out, &config)
+                        .map_err(unavailable)?,
                     name,
                     config,
                 }
@@ -74,11 +81,23 @@ impl Planner {
                 node,
                 purpose,
                 reserve,
-            } => return self.on_check(cx, node, purpose, reserve, reply),
+            } => {
+                let unknown = || invalid(Refusal::UnknownNode(node));
+                let incarnation = cx.meta.incarnation(node).ok_or_else(unknown)?;
+                self.count_copies(cx);
+                let check =
+                    self.copies
+                        .check_and_verify(cx, &self.nodes, &self.rolls, node, purpose);
+                if !reserve || check.answer != CheckAnswer::Yes {
+                    self.out.reply(reply, Answer::Checked(check));
+                    return Ok(());
+                }
+                reservation_request(cx, node, incarnation, purpose)
+            }
             AdminChange::EndReservation { node } => {
                 let Some(departure) = cx.meta.reservation(node).map(Departure::EndReservation)
                 else {
-                    self.reply(reply, Answer::Recorded);
+                    self.out.reply(reply, Answer::Recorded);
                     return Ok(());
                 };
                 Command::Depart { node, departure }
@@ -94,32 +113,36 @@ impl Planner {
                         "the head of this range is {head}, not {segment}: nothing was given up"
                     )));
                 }
-                return self.accept_loss(cx, head, reply);
+                return self
+                    .recoveries
+                    .accept_loss(cx, &self.nodes, &mut self.out, head, reply);
             }
             AdminChange::AcceptSealedLoss {
                 name,
                 range_index,
                 consent,
-            } => self.accept_sealed_loss(cx, &name, range_index, &consent)?,
+            } => self
+                .copies
+                .accept_sealed_loss(cx, &self.nodes, &name, range_index, &consent)?,
             AdminChange::AcknowledgeLosses => Command::AcknowledgeLosses,
             AdminChange::RollTopic { name, range_index } => {
                 let heads = find_heads(cx.meta, &name, range_index)?;
-                self.roll_calls.entry(reply).or_default().outstanding = heads.len();
+                self.out.expect_rolls(reply, heads.len());
                 for head in heads {
                     let command = roll_request(cx.meta, head, RollReason::Operator);
-                    self.propose_for(cx, command, Waiter::Roll(reply, head));
+                    self.out.propose_for(cx, command, Waiter::Roll(reply, head));
                 }
                 return Ok(());
             }
         };
-        self.propose_for(cx, command, Waiter::Request(reply));
+        self.out.propose_for(cx, command, Waiter::Request(reply));
         Ok(())
     }
 
     /// Returns an id above those of all topics, including topics that are only proposed.
     fn unused_topic_id(&self, meta: &Meta) -> TopicId {
         let mut next = meta.next_topic;
-        for command in self.proposals.commands() {
+        for command in self.out.proposed_commands() {
             if let Command::CreateTopic { id, .. } = command {
                 next = next.max(id.0 + 1);
             }
@@ -157,53 +180,4 @@ fn altered_config(
         }));
     }
     Ok(new)
-}
-
-/// Returns the command that asks the primary of `head` to roll. Panics if the segment is unknown.
-pub(super) fn roll_request(meta: &Meta, head: SegmentId, reason: RollReason) -> Command {
-    Command::RequestRoll {
-        segment: head,
-        expected: meta.record(head).roll_requested,
-        reason,
-        trace: meta.record(head).trace,
-    }
-}
-
-/// Returns a non-retryable `InvalidArgument` error.
-pub(super) fn invalid(why: impl ToString) -> WireError {
-    WireError::refused(ErrorCode::InvalidArgument, why.to_string())
-}
-
-/// Returns a retryable `Unavailable` error.
-pub(super) fn unavailable(why: impl ToString) -> WireError {
-    WireError::retry(ErrorCode::Unavailable, why.to_string())
-}
-
-fn find_topic(meta: &Meta, name: &str) -> Result<TopicView, WireError> {
-    meta.topic_named(name).ok_or_else(|| {
-        let why = format!("topic {name:?} does not exist");
-        WireError::refused(ErrorCode::UnknownTopic, why)
-    })
-}
-
-/// Returns the heads of a topic, or only the head of the range at `index`. Fails if there is none.
-pub(super) fn find_heads(
-    meta: &Meta,
-    name: &str,
-    index: Option<u32>,
-) -> Result<Vec<SegmentId>, WireError> {
-    let topic = find_topic(meta, name)?;
-    let last = topic.ranges.len() - 1;
-    if let Some(index) = index.filter(|index| *index as usize > last) {
-        let why = format!("topic {name:?} has ranges 0 to {last}, not {index}");
-        return Err(WireError::refused(ErrorCode::UnknownRange, why));
-    }
-    let ranges = topic.ranges.iter().filter_map(|id| meta.range(*id));
-    let selected = ranges.filter(|range| index.is_none_or(|index| index == range.index));
-    let heads: Vec<SegmentId> = selected.filter_map(|range| range.head).collect();
-    if heads.is_empty() {
-        let why = format!("no segment of topic {name:?} is open yet: try again");
-        return Err(unavailable(why));
-    }
-    Ok(heads)
 }

@@ -6,61 +6,43 @@
 //! An input only marks ranges as dirty. The planner then compares each dirty range with the state
 //! that the range should have, and proposes the next missing step. Periodic sweeps go round all
 //! ranges, so a lost event delays a roll but never blocks it.
+//!
+//! Five parts make the decisions: `nodes`, `rolls`, `recoveries`, `copies` and `retention`. A part
+//! keeps its fields private. It gets a `Context` to read, the `Outbox` to act, and shared
+//! references to the parts that it reads. Only this file, `admin`, `applied`, `reports` and
+//! `queries` have the whole planner, and they pass each event to the parts.
 
 mod admin;
 mod applied;
+mod clock;
+mod context;
 mod copies;
-mod expiry;
 mod io;
-mod journals;
-mod liveness;
-mod loss;
 mod nodes;
-mod proposals;
-mod range;
-mod recovery;
-mod registration;
+mod outbox;
+mod queries;
+mod recoveries;
 mod reports;
+mod requests;
 mod retention;
-mod space;
-mod suspects;
-mod turns;
-mod uptime;
+mod rolls;
+mod schedule;
 
 pub use copies::{InventoryPage, RepairSettings};
 pub use io::*;
 pub use nodes::NodeReport;
+pub use queries::Backlog;
 
 use crate::{Command, Meta, PlannerTiming};
+use clock::Clock;
+use context::Context;
 use copies::Copies;
-use liveness::Liveness;
-use proposals::{Proposals, RollCall};
-use range::{CandidateTimes, SuccessorRequest};
-use recovery::{AgentTimes, Detection};
-use seam_wire::{Machine, NodeId, RangeId, SegmentId, Tick};
-use std::collections::{BTreeMap, BTreeSet};
-
-/// A sweep looks at this many ranges in turn, beside those that have changed since the last one.
-const RANGES_PER_SWEEP: usize = 512;
-
-/// Counts of the leader's unfinished work.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Backlog {
-    /// Recoveries that have an agent and are not finished.
-    pub recoveries: usize,
-    /// Ranges whose recovery waits because too many other recoveries are running.
-    pub paced: usize,
-    /// Proposals that the log has not applied yet.
-    pub proposals: usize,
-}
-
-/// What every handler of the planner reads.
-#[derive(Clone, Copy)]
-struct Context<'a> {
-    now: Tick,
-    /// The replicated state, as far as this member has applied the log.
-    meta: &'a Meta,
-}
+use nodes::Nodes;
+use outbox::Outbox;
+use recoveries::Recoveries;
+use rolls::Rolls;
+use seam_wire::{Machine, RangeId, SegmentId, Tick};
+use std::collections::BTreeSet;
 
 /// The decision maker of one member. While the member does not lead, the planner answers every
 /// request with `NotLeader`.
@@ -69,55 +51,12 @@ pub struct Planner {
     timing: PlannerTiming,
     /// Whether this member is the leader.
     leads: bool,
-    /// Effects that the current call of `take` or `settle` has produced so far.
-    out: Vec<Effect>,
-    /// When the latest input arrived. A long gap after it means that this process was paused.
-    last_input_at: Tick,
-    /// The latest reading of the wall clock: when it was read, and the Unix time in milliseconds.
-    /// Both are 0 until the first reading.
-    wall_clock: (Tick, u64),
-    /// When this member became the leader, and the committed uptime in milliseconds at that time.
-    uptime_at_election: (Tick, u64),
-    liveness: Liveness,
-    /// How far the nodes' journals reach, where the log has not committed that yet.
-    journals: journals::Journals,
-    proposals: Proposals,
-    /// Which copies the nodes have, and which need a repair or a move.
+    clock: Clock,
+    out: Outbox,
+    nodes: Nodes,
+    rolls: Rolls,
+    recoveries: Recoveries,
     copies: Copies,
-    /// Unanswered `RollTopic` requests.
-    roll_calls: BTreeMap<ReplyId, RollCall>,
-    /// Primaries' requests for a successor, by the old segment.
-    successor_requests: BTreeMap<SegmentId, SuccessorRequest>,
-    /// Times of each candidate, kept until it is sealed or reclaimed.
-    candidate_times: BTreeMap<SegmentId, CandidateTimes>,
-    /// Microseconds that each `CommitRoll` took, by the new segment. They are proposed as
-    /// `RollRecorded` later, so that the write does not compete with the new segment's first
-    /// records.
-    commit_durations_us: BTreeMap<SegmentId, u64>,
-    /// Time of the latest `Stalled` report, for each head that has no recovery agent yet.
-    stalled_at: BTreeMap<SegmentId, Tick>,
-    /// Why and since when each head needs a recovery.
-    detections: BTreeMap<SegmentId, Detection>,
-    /// The current recovery agent's deadline and measurements, by the segment under recovery.
-    recoveries: BTreeMap<SegmentId, AgentTimes>,
-    /// For each segment that an agent reported `Undecidable`: the replicas that lost their copy or
-    /// do not know its end.
-    damaged_replicas: BTreeMap<SegmentId, Vec<NodeId>>,
-    /// `CommitRoll` commands of agents that finished before their candidate was ready, by
-    /// candidate. Each is proposed as soon as its candidate is ready.
-    deferred_commits: BTreeMap<SegmentId, Command>,
-    /// Ranges whose recovery waits because too many other recoveries are running.
-    paced: BTreeSet<RangeId>,
-    /// The rolls that are being prepared, and those that wait for that.
-    turns: turns::Turns,
-    /// The ranges for which a command was applied or proposed since the last sweep.
-    changed: BTreeSet<RangeId>,
-    /// The range at which the next sweep continues the round.
-    sweep_from: RangeId,
-    /// Ranges that the next `settle` reconciles.
-    dirty: BTreeSet<RangeId>,
-    /// Timers that each mark a range as dirty at the given time.
-    wakeups: BTreeSet<(Tick, RangeId)>,
     /// When the planner sweeps next.
     next_sweep: Tick,
 }
@@ -128,17 +67,24 @@ impl Machine for Planner {
     type Shared = Meta;
 
     fn take(&mut self, now: Tick, input: Input, meta: &Meta, out: &mut Vec<Effect>) {
-        let cx = Context { now, meta };
-        if self.leads && self.was_paused(now) {
-            self.liveness.resume_after_pause(now);
+        if self.leads && self.context(now, meta).was_paused() {
+            self.nodes.resume_after_pause(now);
         }
-        self.last_input_at = now;
+        self.clock.last_input_at = now;
+        // The context borrows local values, so that the handlers can borrow the whole planner.
+        let (timing, clock) = (self.timing, self.clock);
+        let cx = Context {
+            now,
+            meta,
+            timing: &timing,
+            clock: &clock,
+        };
         match input {
             Input::BecameLeader => {
                 self.stop_leading();
                 self.leads = true;
-                self.uptime_at_election = (now, meta.uptime_ms());
-                self.liveness = Liveness::new(cx);
+                self.clock.uptime_at_election = (now, meta.uptime_ms());
+                self.nodes = Nodes::new(now, meta);
                 self.next_sweep = now;
             }
             Input::LostLeadership => self.stop_leading(),
@@ -150,13 +96,18 @@ impl Machine for Planner {
             | Input::Admin { reply, .. }
                 if !self.leads =>
             {
-                self.reply(reply, Answer::NotLeader)
+                self.out.reply(reply, Answer::NotLeader)
             }
             _ if !self.leads => {}
-            Input::Unreachable { nodes } => self.on_unreachable(cx, &nodes),
-            Input::SessionBroken { session } => self.on_session_broken(now, session),
-            Input::Register(registration, reply) => self.on_register(cx, registration, reply),
-            Input::Heartbeat(heartbeat, reply) => self.on_heartbeat(cx, heartbeat, reply),
+            Input::Unreachable { nodes } => self.nodes.on_unreachable(cx, &mut self.out, &nodes),
+            Input::SessionBroken { session } => self.nodes.on_session_broken(cx, session),
+            Input::Register(registration, reply) => {
+                self.nodes
+                    .on_register(cx, &mut self.out, registration, reply)
+            }
+            Input::Heartbeat(heartbeat, reply) => {
+                self.nodes.on_heartbeat(cx, &mut self.out, heartbeat, reply)
+            }
             Input::Inventory(page, reply) => self.on_inventory(cx, page, reply),
             Input::Report {
                 node,
@@ -171,45 +122,50 @@ impl Machine for Planner {
                 outcome,
                 segments,
             } => {
-                self.note_copy_changes(cx, &command, &segments);
+                self.copies.note_copy_changes(cx, &command, &segments);
                 self.on_applied(cx, token, &command, &outcome);
             }
-            Input::Lost { token } => self.abandon_proposal(token),
+            Input::Lost { token } => self.abandon(token),
         }
-        out.append(&mut self.out);
+        self.out.drain_into(out);
     }
 
     fn settle(&mut self, now: Tick, meta: &Meta, out: &mut Vec<Effect>) {
         if !self.leads {
             return;
         }
-        let cx = Context { now, meta };
-        while let Some((_, token)) = self.next_proposal_timeout().filter(|(at, _)| *at <= now) {
-            self.abandon_proposal(token);
+        let (timing, clock) = (self.timing, self.clock);
+        let cx = Context {
+            now,
+            meta,
+            timing: &timing,
+            clock: &clock,
+        };
+        while let Some((at, token)) = self.out.next_proposal_timeout(cx.timing)
+            && at <= now
+        {
+            self.abandon(token);
         }
-        if now >= self.liveness.next_check {
-            self.detect_dead_nodes(cx);
-            self.update_suspects(cx);
-        }
+        self.nodes.check_if_due(cx, &mut self.out);
         self.count_copies(cx);
         if now >= self.next_sweep {
             self.sweep(cx);
         }
-        while let Some(&(_, range)) = self.wakeups.first().filter(|(at, _)| *at <= now) {
-            self.wakeups.pop_first();
-            self.dirty.insert(range);
-        }
-        while let Some(range) = self.dirty.pop_first().or_else(|| self.next_in_turn(now)) {
+        self.out.schedule.wake_due(now);
+        while let Some(range) = self.next_to_reconcile(cx) {
             self.reconcile(cx, range);
         }
-        out.append(&mut self.out);
+        self.out.drain_into(out);
     }
 
     fn next_deadline(&self) -> Option<Tick> {
-        let periodic = self.next_sweep.min(self.liveness.next_check);
-        let timeout = self.next_proposal_timeout().map(|(at, _)| at);
-        let wakeup = self.wakeups.first().map(|(at, _)| *at);
-        let timers = [timeout, wakeup, self.copies.next_step];
+        let periodic = self.next_sweep.min(self.nodes.next_check());
+        let timeout = self
+            .out
+            .next_proposal_timeout(&self.timing)
+            .map(|(at, _)| at);
+        let wakeup = self.out.schedule.next_wakeup();
+        let timers = [timeout, wakeup, self.copies.next_step()];
         let earliest = timers.into_iter().flatten().fold(periodic, Tick::min);
         self.leads.then_some(earliest)
     }
@@ -224,33 +180,31 @@ impl Planner {
         }
     }
 
-    /// Returns whether this member leads: it got `BecameLeader`, and no `LostLeadership` since.
-    pub fn leads(&self) -> bool {
-        self.leads
+    /// Tells the planner that the wall clock read `unix_ms` at `now`. The clock may jump: it only
+    /// dates seals for operators to read. Ages count in uptime.
+    pub fn set_wall_clock(&mut self, now: Tick, unix_ms: u64) {
+        self.clock.wall_clock = (now, unix_ms);
     }
 
-    /// Counts the unfinished work. All counts are 0 on a member that does not lead.
-    pub fn backlog(&self) -> Backlog {
-        Backlog {
-            recoveries: self.recoveries.len(),
-            paced: self.paced.len(),
-            proposals: self.proposals.commands().count(),
+    /// Returns the context for a call that changes nothing.
+    fn context<'a>(&'a self, now: Tick, meta: &'a Meta) -> Context<'a> {
+        Context {
+            now,
+            meta,
+            timing: &self.timing,
+            clock: &self.clock,
         }
-    }
-
-    fn reply(&mut self, id: ReplyId, answer: Answer) {
-        self.out.push(Effect::Reply { id, answer });
     }
 
     /// Answers all waiting callers with `NotLeader` and forgets what this term has learned.
     fn stop_leading(&mut self) {
-        self.cancel_proposals();
+        self.out.end_term();
         *self = Planner {
             out: std::mem::take(&mut self.out),
-            last_input_at: self.last_input_at,
-            wall_clock: self.wall_clock,
-            // Keeps the token counter, so that an outcome of this term matches no later proposal.
-            proposals: std::mem::take(&mut self.proposals),
+            clock: Clock {
+                uptime_at_election: Default::default(),
+                ..self.clock
+            },
             ..Planner::new(self.timing)
         };
     }
@@ -258,45 +212,95 @@ impl Planner {
     /// Does the periodic work: marks ranges as dirty, trims them, and proposes waiting
     /// measurements.
     fn sweep(&mut self, cx: Context<'_>) {
-        self.next_sweep = cx.now.after_ms(self.timing.sweep_ms);
+        self.next_sweep = cx.now.after_ms(cx.timing.sweep_ms);
         self.commit_uptime(cx);
-        self.expire_turns(cx.now);
-        self.commit_journal_ends(cx);
-        let mut ranges = std::mem::take(&mut self.changed);
-        let mut round = cx.meta.ranges.range(self.sweep_from..).map(|(id, _)| *id);
-        ranges.extend(round.by_ref().take(RANGES_PER_SWEEP));
-        self.sweep_from = round.next().unwrap_or_default();
-        if self.sweep_from == RangeId::default() {
+        self.rolls.expire_turns(cx);
+        self.rolls.expire_renewals(cx);
+        self.nodes.commit_journal_ends(cx, &mut self.out);
+        let (ranges, ends_round) = self.out.schedule.start_sweep(cx.meta);
+        if ends_round {
             self.forget_finished_segments(cx.meta);
         }
-        self.dirty.extend(&ranges);
         for range in &ranges {
-            if let Some(trim) = self.due_trim(cx, *range) {
-                self.propose(cx, trim);
-            }
-            if let Some(roll) = self.due_retention_roll(cx, *range) {
-                self.propose(cx, roll);
-            }
-            if let Some(step) = self.due_expiry(cx, *range) {
-                self.propose(cx, step);
-            }
+            retention::sweep(cx, &mut self.out, *range);
         }
-        self.sweep_copies(cx);
-        for (segment, record_us) in std::mem::take(&mut self.commit_durations_us) {
-            self.propose(cx, Command::RollRecorded { segment, record_us });
-        }
+        self.copies.sweep(cx, &self.nodes, &mut self.out);
+        self.rolls.propose_durations(cx, &mut self.out);
     }
 
     /// Drops the entries of segments that are no longer planned, ready or open.
     fn forget_finished_segments(&mut self, meta: &Meta) {
         let active = |id: &SegmentId| meta.try_record(*id).is_ok_and(|s| s.state.is_unsealed());
-        self.successor_requests.retain(|id, _| active(id));
-        self.candidate_times.retain(|id, _| active(id));
-        self.stalled_at.retain(|id, _| active(id));
-        self.detections.retain(|id, _| active(id));
-        self.deferred_commits.retain(|id, _| active(id));
-        while let Some(&finished) = self.recoveries.keys().find(|id| !active(id)) {
-            self.end_recovery(finished);
+        self.rolls.retain(active);
+        self.recoveries.retain(active);
+    }
+
+    /// Proposes the uptime if the committed one is `uptime_commit_ms` behind. Every roll commits it
+    /// too, so a busy cluster needs no extra command.
+    fn commit_uptime(&mut self, cx: Context<'_>) {
+        let uptime_ms = cx.uptime_ms();
+        if uptime_ms.saturating_sub(cx.meta.uptime_ms()) >= cx.timing.uptime_commit_ms {
+            self.out.propose(cx, Command::AdvanceUptime { uptime_ms });
         }
+    }
+
+    /// Removes and returns a dirty range, or else one whose recovery or roll has its turn.
+    fn next_to_reconcile(&mut self, cx: Context<'_>) -> Option<RangeId> {
+        self.out
+            .schedule
+            .pop_dirty()
+            .or_else(|| self.recoveries.next_paced(cx, &self.out))
+            .or_else(|| self.rolls.next_in_turn(cx))
+    }
+
+    /// Proposes what the range lacks: a first segment, a recovery, a roll off lost or draining
+    /// nodes, or requested successors. Ignores an unknown or deleted range.
+    fn reconcile(&mut self, cx: Context<'_>, range: RangeId) {
+        let Ok(config) = cx.meta.live_config(range) else {
+            return;
+        };
+        let (nodes, out) = (&self.nodes, &mut self.out);
+        let Some(id) = cx.meta.ranges[&range].head else {
+            return self
+                .rolls
+                .ensure_first_segment(cx, nodes, out, range, config);
+        };
+        if self.recoveries.needs_recovery(cx, nodes, out, id) {
+            self.recoveries.ensure_recovery(cx, nodes, out, id);
+        } else {
+            self.rolls.reconcile_head(cx, nodes, &self.copies, out, id);
+        }
+        self.rolls.reconcile_candidates(cx, nodes, out, id);
+    }
+
+    /// Gives up on a proposal that was lost or timed out. Ignores an unknown token.
+    fn abandon(&mut self, token: ProposalId) {
+        if let Some(command) = self.out.abandon_proposal(token) {
+            self.rolls.on_abandoned(&command);
+        }
+    }
+
+    /// Records a page and answers with the node's orders, or with the reason for its refusal.
+    fn on_inventory(&mut self, cx: Context<'_>, page: InventoryPage, reply: ReplyId) {
+        if let Err(error) = self.copies.accept_page(cx, &page) {
+            return self.out.reply(reply, Answer::Failed(error));
+        }
+        let (node, mut inventory) = (page.node, page.inventory);
+        let filling = BTreeSet::from_iter(std::mem::take(&mut inventory.filling));
+        let silent = std::mem::take(&mut inventory.silent_peers);
+        self.copies.note_inventory(cx, node, inventory);
+        self.nodes
+            .note_silent_peers(cx, &mut self.out, node, page.number == 0, silent);
+        self.count_copies(cx);
+        let orders = self.copies.orders_for(cx, &self.nodes, node, &filling);
+        self.out.reply(reply, Answer::Orders(orders));
+    }
+
+    /// Updates the nodes' standings, forgets removed nodes, and assesses segments.
+    fn count_copies(&mut self, cx: Context<'_>) {
+        for node in self.copies.update_standings(cx, &self.nodes) {
+            self.nodes.forget(node);
+        }
+        self.copies.assess_step(cx);
     }
 }

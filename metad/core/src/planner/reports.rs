@@ -1,10 +1,10 @@
 //! Turns nodes' reports into commands. A report that needs a command is answered when the command
 //! is applied. All others are answered immediately, either as done or as to be repeated later.
 
-use super::proposals::{Subject, Waiter};
-use super::range::{Provision, SuccessorRequest};
+use super::outbox::{Provision, Subject, Waiter};
+use super::rolls::SuccessorRequest;
 use super::{Answer, Context, Planner, ReplyId};
-use crate::{Command, OpeningStats, RollBy, RollDecision};
+use crate::{Command, RollBy, RollDecision};
 use seam_wire::meta::SegmentState;
 use seam_wire::report::Report;
 use seam_wire::{Incarnation, NodeId, SegmentId};
@@ -48,13 +48,10 @@ impl Planner {
             ReportAction::Done => Answer::report(true, String::new()),
             ReportAction::Ignore(why) => Answer::report(true, why),
             ReportAction::Retry(why) => Answer::report(false, why),
-            ReportAction::Propose(command) => return self.propose_for(cx, command, waiter),
-            ReportAction::Join(subject) => match self.proposals.get_mut(&subject) {
-                Some(proposal) => return proposal.waiters.push(waiter),
-                None => Answer::report(false, "try again".to_owned()),
-            },
+            ReportAction::Propose(command) => return self.out.propose_for(cx, command, waiter),
+            ReportAction::Join(subject) => return self.out.join_report(&subject, reply),
         };
-        self.reply(reply, answer);
+        self.out.reply(reply, answer);
     }
 
     fn judge(
@@ -117,21 +114,16 @@ impl Planner {
                 if nothing_new && opened_by == Some(incarnation) {
                     return ReportAction::Done;
                 }
-                let opening = self.candidate_times.get(&id).map(|times| OpeningStats {
-                    open_us: cx.now.since(times.planned_at),
-                    ..times.opening
-                });
+                let opening = self.rolls.opening_stats(cx.now, id);
                 ReportAction::Propose(Command::MarkReady {
                     segment: id,
                     open_on,
                     incarnation,
-                    opening: opening.unwrap_or_default(),
+                    opening,
                 })
             }
             Report::GateOpened { segment, gate } if from_primary => {
-                if let Some(record_us) = self.commit_durations_us.remove(&segment) {
-                    self.propose(cx, Command::RollRecorded { segment, record_us });
-                }
+                self.rolls.propose_duration(cx, &mut self.out, segment);
                 ReportAction::Propose(Command::GateOpened { segment, gate })
             }
             Report::SoftMark { .. } | Report::Ready { .. } | Report::GateOpened { .. } => {
@@ -169,7 +161,11 @@ impl Planner {
                 }
                 let mut roll = RollDecision::new(id, end, next, RollBy::Recovery(epoch));
                 roll.bytes = stats.bytes;
-                roll.recovery = Some(self.recovery_stats(cx.now, id, (epoch, node), stats).into());
+                roll.recovery = Some(
+                    self.recoveries
+                        .recovery_stats(cx.now, id, (epoch, node), stats)
+                        .into(),
+                );
                 self.on_decision(cx, roll)
             }
             Report::Released { .. } if segment.state.is_discarded() => ReportAction::Done,
@@ -208,7 +204,7 @@ impl Planner {
             }
             Report::Undecidable { epoch, damaged, .. } => {
                 if agent_in(epoch) == Some(node) {
-                    self.damaged_replicas.insert(id, damaged);
+                    self.recoveries.note_damaged(id, damaged);
                 }
                 ReportAction::Done
             }
@@ -219,8 +215,7 @@ impl Planner {
     fn on_decision(&mut self, cx: Context<'_>, mut roll: RollDecision) -> ReportAction {
         let (subject, next) = (Subject::CommitRoll(roll.segment), roll.next);
         // A repeated report would get a later `sealed_at_ms`, so compare only the decision.
-        if let Some(Command::CommitRoll(first)) =
-            self.proposals.get_mut(&subject).map(|p| &p.command)
+        if let Some(Command::CommitRoll(first)) = self.out.proposed_command(&subject)
             && (first.decision(), first.by) == (roll.decision(), roll.by)
         {
             return ReportAction::Join(subject);
@@ -228,13 +223,12 @@ impl Planner {
         if cx.meta.record(roll.segment).state.decision() == Some(roll.decision()) {
             return ReportAction::Done;
         }
-        roll.ready_us = self.candidate_times.get(&next).map_or(0, |t| t.ready_us);
-        roll.sealed_at_ms = self.unix_ms(cx.now);
-        roll.sealed_uptime_ms = self.uptime_ms(cx.now);
+        roll.ready_us = self.rolls.ready_us(next);
+        roll.sealed_at_ms = cx.unix_ms();
+        roll.sealed_uptime_ms = cx.uptime_ms();
         let next_state = cx.meta.segments.get(&next).map(|next| &next.state);
         if roll.by != RollBy::Planned && next_state == Some(&SegmentState::Planned) {
-            self.deferred_commits
-                .insert(next, Command::CommitRoll(roll));
+            self.recoveries.defer_commit(roll);
             return ReportAction::Retry(format!("{next} is not ready yet"));
         }
         ReportAction::Propose(Command::CommitRoll(roll))
@@ -253,15 +247,20 @@ impl Planner {
         if !segment.state.is_unsealed() {
             return ReportAction::Ignore(format!("{id} is {}", segment.state.name()));
         }
-        let request = self.successor_requests.entry(id).or_insert(new);
-        if new.min_attempt > request.min_attempt {
-            *request = new;
-        }
-        if segment.open_start().is_some() && self.needs_recovery(cx, id) {
-            self.dirty.insert(segment.range);
+        self.rolls.note_request(id, new);
+        if segment.open_start().is_some()
+            && self
+                .recoveries
+                .needs_recovery(cx, &self.nodes, &self.out, id)
+        {
+            self.out.schedule.mark(segment.range);
             return ReportAction::Retry(format!("{id} is being recovered"));
         }
-        ReportAction::of(self.ensure_successor(cx, id), id)
+        ReportAction::of(
+            self.rolls
+                .ensure_successor(cx, &self.nodes, &mut self.out, id),
+            id,
+        )
     }
 
     /// Starts a recovery of the stalled head. A stalled candidate waits for the head's end, so the
@@ -275,8 +274,12 @@ impl Planner {
             return ReportAction::Ignore(format!("{id} is {}", segment.state.name()));
         }
         if segment.recovery.is_none() {
-            self.stalled_at.insert(id, cx.now);
+            self.recoveries.note_stalled(cx.now, id);
         }
-        ReportAction::of(self.ensure_recovery(cx, id), id)
+        ReportAction::of(
+            self.recoveries
+                .ensure_recovery(cx, &self.nodes, &mut self.out, id),
+            id,
+        )
     }
 }

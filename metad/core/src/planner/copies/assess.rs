@@ -60,7 +60,7 @@ impl Survey<'_> {
                 .findings
                 .extend(self.next_change().map(|_| Finding::Due(Task::Change)));
             if self.count(CatchingUp) > 0 {
-                found.review(self.cx.now, self.planner.catch_up_deadline(self.id));
+                found.review(self.cx.now, self.known.catch_up_deadline(self.cx, self.id));
             }
         }
         self.plan_deletions(&mut found);
@@ -140,8 +140,8 @@ impl Survey<'_> {
             // After an accepted loss, any other copy may have records that the holders lack.
             let has_loss = !self.segment.holes.is_empty() || self.segment.last_records_given_up();
             if spare.condition == Confirmed || !has_loss {
-                let since = self.planner.copies.spares[&(self.id, spare.node)];
-                let at = since.after_ms(self.planner.timing.repair.spare_ms);
+                let since = self.known.spares[&(self.id, spare.node)];
+                let at = since.after_ms(self.cx.timing.repair.spare_ms);
                 found.schedule(self.cx.now, at, Task::DeleteSpare(spare.node));
             }
         }

@@ -8,12 +8,13 @@
 //! spare is a copy on another node. A witness is a holder with a confirmed copy that is neither
 //! leaving nor reserved.
 
+use super::Copies;
 use super::ledger::Task;
 use super::spread::Spread;
 use super::standing::Presence;
 use super::survey::{NodeCopy, Survey};
-use crate::planner::proposals::Subject;
-use crate::planner::{Context, Planner};
+use crate::planner::outbox::Subject;
+use crate::planner::{Context, Nodes, Outbox};
 use crate::{Command, CopyChange, CopyStep};
 use seam_wire::copies::Digest;
 use seam_wire::health::CopyCondition::*;
@@ -85,7 +86,7 @@ impl Survey<'_> {
     /// Iterates over the working nodes that have listed their copies, and are not holders, leaving
     /// or reserved.
     pub(super) fn possible_holders(&self) -> impl Iterator<Item = NodeId> {
-        let standings = self.planner.copies.standings.iter();
+        let standings = self.known.standings.iter();
         let nodes = standings.filter_map(|(id, node)| node.is_dependable().then_some(*id));
         nodes.filter(|id| !self.segment.holders().contains(id))
     }
@@ -104,7 +105,7 @@ impl Survey<'_> {
     pub(super) fn patience_ends_at(&self, copy: &NodeCopy<'_>) -> Option<Tick> {
         let fails = matches!(copy.condition, Missing | Damaged) && self.good() > 0;
         let since = copy.failure.filter(|_| fails)?.failing_since?;
-        Some(since.after_ms(self.planner.timing.repair.fill_patience_ms))
+        Some(since.after_ms(self.cx.timing.repair.fill_patience_ms))
     }
 
     /// Chooses the node for the next change, and books the change in `spread`.
@@ -127,7 +128,7 @@ impl Survey<'_> {
         };
         spread.remove(node, self.segment.bytes);
         let witnesses = self.witnesses().filter(|witness| *witness != node);
-        let witnesses = witnesses.map(|id| (id, self.planner.copies.inventories[&id].incarnation));
+        let witnesses = witnesses.map(|id| (id, self.known.inventories[&id].incarnation));
         Some(CopyStep::DropHolder {
             node,
             witnesses: witnesses.collect(),
@@ -144,23 +145,28 @@ impl Survey<'_> {
     }
 }
 
-impl Planner {
+impl Copies {
     /// Proposes the most urgent changes as one command, and uses any room left for rebalancing.
     /// Does nothing while such a command is in flight, or the leader awaits a node's list of
     /// copies.
-    pub(super) fn propose_copy_changes(&mut self, cx: Context<'_>) {
-        if self.copies.awaits_inventory() || self.proposals.contains(&Subject::ChangeCopies) {
+    pub(super) fn propose_copy_changes(
+        &mut self,
+        cx: Context<'_>,
+        nodes: &Nodes,
+        out: &mut Outbox,
+    ) {
+        if self.awaits_inventory() || out.is_proposed(&Subject::ChangeCopies) {
             return;
         }
-        let mut spread = self.spread(cx);
-        let due = self.copies.ledger.queue(Task::Change).take(MAX_CHANGES);
+        let mut spread = self.spread(cx, nodes);
+        let due = self.ledger.queue(Task::Change).take(MAX_CHANGES);
         let mut changes: Vec<_> = due
             .filter_map(|id| self.survey(cx, id))
             .filter_map(|survey| Some(survey.change(survey.next_step(&mut spread)?)))
             .collect();
         changes.extend(self.rebalance(cx, &mut spread, MAX_CHANGES - changes.len()));
         if !changes.is_empty() {
-            self.propose(cx, Command::ChangeCopies(changes));
+            out.propose(cx, Command::ChangeCopies(changes));
         }
     }
 }

@@ -1,15 +1,16 @@
 //! Answers whether a node may be stopped or wiped. Reserved nodes count as absent, so a reserved
 //! yes stays true whatever other operators ask (invariant H10).
 
+use super::Copies;
 use super::ledger::Finding;
 use super::survey::Survey;
 use super::unsealed::unsealed_segments;
 use crate::Meta;
-use crate::planner::{Context, Planner};
+use crate::planner::{Context, Nodes, Rolls};
 use seam_wire::health::CopyCondition::{self, *};
 use seam_wire::health::{CheckAnswer, CheckFor, NodeCheck};
 use seam_wire::meta::SegmentState;
-use seam_wire::{NodeId, SegmentId, Tick};
+use seam_wire::{NodeId, SegmentId};
 
 impl Survey<'_> {
     /// Adds `ForbidsStop` and `ForbidsWipe` for the nodes that the segment cannot do without. A
@@ -36,17 +37,20 @@ impl Survey<'_> {
     }
 }
 
-impl Planner {
-    /// Checks whether the cluster can do without `node` now, by the inventories alone. Answers
-    /// `Unknown` while the leader awaits or counts copies, or a node is late or suspect. If
-    /// only `node` itself is late, a stop still gets an answer. A topic with a single copy on the
-    /// node forbids a wipe, but not a stop.
-    pub fn check_node(&self, now: Tick, meta: &Meta, node: NodeId, purpose: CheckFor) -> NodeCheck {
-        let cx = Context { now, meta };
-        let unprotected = unprotected_on(meta, node);
-        let (answer, reasons) = match self.doubt(cx, node, purpose) {
+impl Copies {
+    /// Answers [`crate::Planner::check_node`].
+    pub fn check_node(
+        &self,
+        cx: Context<'_>,
+        nodes: &Nodes,
+        rolls: &Rolls,
+        node: NodeId,
+        purpose: CheckFor,
+    ) -> NodeCheck {
+        let unprotected = unprotected_on(cx.meta, node);
+        let (answer, reasons) = match self.doubt(cx, nodes, node, purpose) {
             Some(doubt) => (CheckAnswer::Unknown, vec![doubt]),
-            None => match self.objections(cx, node, purpose, &unprotected) {
+            None => match self.objections(cx, rolls, node, purpose, &unprotected) {
                 none if none.is_empty() => (CheckAnswer::Yes, none),
                 objections => (CheckAnswer::No, objections),
             },
@@ -61,16 +65,22 @@ impl Planner {
     }
 
     /// Returns why the leader cannot answer yet, if it cannot.
-    fn doubt(&self, cx: Context<'_>, node: NodeId, purpose: CheckFor) -> Option<String> {
+    fn doubt(
+        &self,
+        cx: Context<'_>,
+        nodes: &Nodes,
+        node: NodeId,
+        purpose: CheckFor,
+    ) -> Option<String> {
         let unheard = cx.meta.nodes().find(|other| {
             let standing = self.standing(other.id);
-            let is_late = standing.is_present() && !self.is_prompt(cx, other.id);
+            let is_late = standing.is_present() && !nodes.is_prompt(cx, other.id);
             // A late node may hold replicas that it has not listed yet.
             standing.is_unknown() || (is_late && (other.id != node || purpose != CheckFor::Stop))
         });
         let what = match unheard {
             Some(other) => format!("cannot tell whether {} serves its copies", other.name),
-            None if self.copies.is_counting() => "is counting copies".to_owned(),
+            None if self.is_counting() => "is counting copies".to_owned(),
             None => return None,
         };
         Some(format!("metad's leader {what}: ask again in a moment"))
@@ -79,6 +89,7 @@ impl Planner {
     fn objections(
         &self,
         cx: Context<'_>,
+        rolls: &Rolls,
         node: NodeId,
         purpose: CheckFor,
         unprotected: &[String],
@@ -90,14 +101,14 @@ impl Planner {
                 (Finding::ForbidsWipe(node), "keep too few copies")
             }
         };
-        let sealed = self.copies.ledger.total(finding).count;
+        let sealed = self.ledger.total(finding).count;
         if sealed > 0 {
             reasons.push(format!(
                 "{sealed} of the sealed segments would {harm}: wait for the repairs and absent \
                  nodes that `seam status` shows"
             ));
         }
-        let needs = |id: &SegmentId| self.unsealed_needs(cx, *id, node, purpose);
+        let needs = |id: &SegmentId| self.unsealed_needs(cx, rolls, *id, node, purpose);
         let open = unsealed_segments(cx.meta).filter(needs).count();
         if open > 0 {
             reasons.push(format!(
@@ -127,11 +138,12 @@ impl Planner {
     fn unsealed_needs(
         &self,
         cx: Context<'_>,
+        rolls: &Rolls,
         id: SegmentId,
         node: NodeId,
         purpose: CheckFor,
     ) -> bool {
-        let (segment, replicas) = (cx.meta.record(id), self.replicas(cx, id));
+        let (segment, replicas) = (cx.meta.record(id), self.replicas(cx, rolls, id));
         let own = replicas.iter().find(|(other, _)| *other == node);
         let Some(&(_, own)) =
             own.filter(|_| replicas.len().max(cx.meta.wanted_copies(segment)) > 1)

@@ -14,7 +14,7 @@ enum Packed {
 }
 
 #[derive(Clone, Debug, Default)]
-pub(in crate::planner) struct CopyMap {
+pub(super) struct CopyMap {
     /// The key is a segment id without its lowest byte. Each block is sorted by that byte.
     blocks: BTreeMap<u64, Vec<(u8, Packed)>>,
     /// The number of entries in all blocks.

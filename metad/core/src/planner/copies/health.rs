@@ -4,10 +4,11 @@
 //! In a fill, a node fetches the records of a copy that it lacks. A node is present if it works and
 //! has listed its copies.
 
+use super::Copies;
 use super::ledger::Finding;
 use super::unsealed::unsealed_segments;
 use crate::Meta;
-use crate::planner::{Context, Planner};
+use crate::planner::{Context, Nodes, Outbox, Recoveries, Rolls};
 use crate::tally::Amount;
 use seam_wire::health::CopyCondition::{Damaged, Missing, Unknown};
 use seam_wire::health::{
@@ -20,11 +21,18 @@ use std::collections::BTreeMap;
 /// A measured rate counts after this many fills. Before that, most bytes are in unfinished ones.
 const MIN_MEASURED_FILLS: u64 = 8;
 
-impl Planner {
-    /// Sums up the copies of one topic, or of the cluster for `None`. The state is `Unknown`, and
-    /// the numbers may be outdated, unless this member leads and has finished counting.
-    pub fn copy_health(&self, now: Tick, meta: &Meta, topic: Option<&TopicView>) -> CopyHealth {
-        let (cx, ledger) = (Context { now, meta }, &self.copies.ledger);
+impl Copies {
+    /// Answers [`crate::Planner::copy_health`] as if this member leads.
+    pub fn copy_health(
+        &self,
+        cx: Context<'_>,
+        nodes: &Nodes,
+        rolls: &Rolls,
+        recoveries: &Recoveries,
+        out: &Outbox,
+        topic: Option<&TopicView>,
+    ) -> CopyHealth {
+        let ledger = &self.ledger;
         let sum = |finding| -> Amount {
             match topic {
                 Some(topic) => topic
@@ -35,16 +43,16 @@ impl Planner {
                 None => ledger.total(finding),
             }
         };
-        let sealed = &meta.holdings.by_topic;
+        let sealed = &cx.meta.holdings.by_topic;
         let (sealed, ranges) = match topic {
             Some(topic) => (sealed.get(topic.id), topic.ranges.clone()),
             None => (
                 sealed.range(..).map(|(_, amount)| amount).sum(),
-                Vec::from_iter(meta.ranges.keys().copied()),
+                Vec::from_iter(cx.meta.ranges.keys().copied()),
             ),
         };
-        let heads = ranges.iter().filter_map(|id| meta.ranges[id].head);
-        let to_fill = meta.nodes.keys().map(|node| sum(Finding::ToFill(*node)));
+        let heads = ranges.iter().filter_map(|id| cx.meta.ranges[id].head);
+        let to_fill = cx.meta.nodes.keys().map(|node| sum(Finding::ToFill(*node)));
         let mut health = CopyHealth {
             sealed: sealed.count,
             missing: sum(Finding::Missing).count,
@@ -55,7 +63,9 @@ impl Planner {
             blocked: sum(Finding::Blocked).count,
             failing: sum(Finding::Failing).count,
             moving: sum(Finding::Moving).count,
-            open_under_replicated: heads.filter(|id| self.lacks_replica(cx, *id)).count() as u64,
+            open_under_replicated: heads
+                .filter(|id| self.lacks_replica(cx, rolls, *id))
+                .count() as u64,
             bytes_left: to_fill
                 .chain([sum(Finding::Unplaced)])
                 .sum::<Amount>()
@@ -64,8 +74,10 @@ impl Planner {
             ..CopyHealth::default()
         };
         health.under_replicated = health.missing + health.damaged + health.away + health.disputed;
-        let is_stuck = ranges.iter().any(|id| self.stuck(now, meta, *id).is_some());
-        health.state = if !self.leads || self.copies.is_counting() {
+        let is_stuck = ranges
+            .iter()
+            .any(|id| recoveries.stuck(cx, nodes, out, *id).is_some());
+        health.state = if self.is_counting() {
             HealthState::Unknown
         } else if is_stuck
             || health.unreadable + health.disputed + health.blocked + health.failing > 0
@@ -83,7 +95,7 @@ impl Planner {
     /// all nodes together fill the copies that have no node yet.
     fn seconds_left(&self, cx: Context<'_>, sum: impl Fn(Finding) -> Amount) -> Option<u64> {
         let (mut slowest, mut joint_rate) = (0, 0u64);
-        for (&node, standing) in &self.copies.standings {
+        for (&node, standing) in &self.standings {
             if sum(Finding::Hopeless(node)).count > 0 {
                 return None;
             }
@@ -111,24 +123,38 @@ impl Planner {
         rates.filter(|rate| *rate > 0).min()
     }
 
-    /// Describes the ranges that are stuck or have an under-replicated segment. Omits a range that
-    /// has no head yet.
-    pub fn unhealthy_ranges(&self, now: Tick, meta: &Meta) -> Vec<RangeHealth> {
-        let ranges = meta.ranges.keys();
+    /// Answers [`crate::Planner::unhealthy_ranges`].
+    pub fn unhealthy_ranges(
+        &self,
+        cx: Context<'_>,
+        nodes: &Nodes,
+        rolls: &Rolls,
+        recoveries: &Recoveries,
+        out: &Outbox,
+    ) -> Vec<RangeHealth> {
+        let ranges = cx.meta.ranges.keys();
         ranges
-            .filter_map(|id| self.range_health(Context { now, meta }, *id))
+            .filter_map(|id| self.range_health(cx, nodes, rolls, recoveries, out, *id))
             .collect()
     }
 
-    fn range_health(&self, cx: Context<'_>, id: RangeId) -> Option<RangeHealth> {
-        let (range, ledger) = (&cx.meta.ranges[&id], &self.copies.ledger);
-        let (head, stuck) = (range.head?, self.stuck(cx.now, cx.meta, id));
+    fn range_health(
+        &self,
+        cx: Context<'_>,
+        nodes: &Nodes,
+        rolls: &Rolls,
+        recoveries: &Recoveries,
+        out: &Outbox,
+        id: RangeId,
+    ) -> Option<RangeHealth> {
+        let (range, ledger) = (&cx.meta.ranges[&id], &self.ledger);
+        let (head, stuck) = (range.head?, recoveries.stuck(cx, nodes, out, id));
         let under_replicated =
-            ledger.under_replicated(Some(id)) + u64::from(self.lacks_replica(cx, head));
+            ledger.under_replicated(Some(id)) + u64::from(self.lacks_replica(cx, rolls, head));
         if under_replicated == 0 && stuck.is_none() {
             return None;
         }
-        let mut lacking = self.replicas(cx, head);
+        let mut lacking = self.replicas(cx, rolls, head);
         lacking.retain(|(_, condition)| !condition.is_good());
         let missing = cx.meta.nodes().filter(|node| {
             ledger.in_range(id, Finding::LackingOn(node.id)).count > 0
@@ -145,13 +171,13 @@ impl Planner {
     }
 
     /// Describes the copies of every node.
-    pub fn node_copies(&self, now: Tick, meta: &Meta) -> BTreeMap<NodeId, NodeCopies> {
+    pub fn node_copies(&self, cx: Context<'_>, rolls: &Rolls) -> BTreeMap<NodeId, NodeCopies> {
         let describe = |&node: &NodeId| {
-            let held = meta.holdings.by_node.get(node);
-            let left = self.copies.ledger.total(Finding::ToFill(node));
-            let hopeless = self.copies.ledger.total(Finding::Hopeless(node)).count;
+            let held = cx.meta.holdings.by_node.get(node);
+            let left = self.ledger.total(Finding::ToFill(node));
+            let hopeless = self.ledger.total(Finding::Hopeless(node)).count;
             let rate = self
-                .fill_rate(now, node)
+                .fill_rate(cx.now, node)
                 .filter(|_| left.count > 0 && hopeless == 0);
             let copies = NodeCopies {
                 held: held.count,
@@ -166,9 +192,9 @@ impl Planner {
             };
             (node, copies)
         };
-        let mut nodes: BTreeMap<_, _> = meta.nodes.keys().map(describe).collect();
-        for id in unsealed_segments(meta) {
-            for (node, condition) in self.replicas(Context { now, meta }, id) {
+        let mut nodes: BTreeMap<_, _> = cx.meta.nodes.keys().map(describe).collect();
+        for id in unsealed_segments(cx.meta) {
+            for (node, condition) in self.replicas(cx, rolls, id) {
                 let lacks = matches!(condition, Missing | Damaged);
                 nodes.entry(node).or_default().open_lacking += u64::from(lacks);
             }
@@ -176,28 +202,22 @@ impl Planner {
         nodes
     }
 
-    /// Returns whether the node lacks a copy or an open replica, or should have some and the leader
-    /// has not counted its list. `copies` is its entry in [`Planner::node_copies`].
+    /// Answers [`crate::Planner::is_filling`].
     pub fn is_filling(&self, meta: &Meta, node: NodeId, copies: &NodeCopies) -> bool {
         let is_used = copies.held > 0 || meta.nodes.get(&node).is_some_and(|n| n.replicas > 0);
         let counted = self.present_inventory(node).is_some_and(|i| i.counted);
         copies.to_fill + copies.open_lacking > 0 || (is_used && !counted)
     }
 
-    /// Returns the names of the nodes that are not present, except those that are dead or have a
-    /// failed disk.
-    pub fn unknown_nodes(&self, now: Tick, meta: &Meta) -> Vec<String> {
-        let working = meta
-            .nodes()
-            .filter(|node| !self.is_lost(Context { now, meta }, node.id));
+    /// Answers [`crate::Planner::unknown_nodes`].
+    pub fn unknown_nodes(&self, cx: Context<'_>, nodes: &Nodes) -> Vec<String> {
+        let working = cx.meta.nodes().filter(|node| !nodes.is_lost(cx, node.id));
         let unknown = working.filter(|node| !self.standing(node.id).is_present());
         unknown.map(|node| node.name.clone()).collect()
     }
 
-    /// Describes the holders of a sealed segment, or the replicas of an unsealed one. The answer is
-    /// empty for an unknown or discarded segment.
-    pub fn segment_copies(&self, now: Tick, meta: &Meta, id: SegmentId) -> SegmentCopies {
-        let cx = Context { now, meta };
+    /// Answers [`crate::Planner::segment_copies`].
+    pub fn segment_copies(&self, cx: Context<'_>, rolls: &Rolls, id: SegmentId) -> SegmentCopies {
         let info = |(NodeId(node), condition)| HolderInfo { node, condition };
         match self.survey(cx, id) {
             Some(survey) => SegmentCopies {
@@ -209,9 +229,9 @@ impl Planner {
                 under_replicated: survey.good() + survey.count(Unknown) < survey.wanted,
                 unreadable: survey.is_unreadable(),
             },
-            None if meta.try_record(id).is_ok_and(|s| s.state.is_unsealed()) => SegmentCopies {
-                holders: self.replicas(cx, id).into_iter().map(info).collect(),
-                under_replicated: self.lacks_replica(cx, id),
+            None if cx.meta.try_record(id).is_ok_and(|s| s.state.is_unsealed()) => SegmentCopies {
+                holders: self.replicas(cx, rolls, id).into_iter().map(info).collect(),
+                under_replicated: self.lacks_replica(cx, rolls, id),
                 unreadable: false,
             },
             None => SegmentCopies::default(),
@@ -220,6 +240,6 @@ impl Planner {
 
     /// Returns how many fills have succeeded and how many have failed since the last call.
     pub fn take_fill_counts(&mut self) -> [u64; 2] {
-        [&mut self.copies.fills_done, &mut self.copies.fills_failed].map(std::mem::take)
+        [&mut self.fills_done, &mut self.fills_failed].map(std::mem::take)
     }
 }

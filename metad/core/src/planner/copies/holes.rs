@@ -6,50 +6,47 @@
 //! A holder is a node that should have a copy. In a fill, it fetches the records from the nodes
 //! that have some, its sources. A hole is a run of offsets that none of them can read.
 
+use super::Copies;
 use super::survey::{NodeCopy, Survey};
-use crate::planner::admin::{find_heads, invalid, unavailable};
-use crate::planner::{Context, Planner};
-use crate::{AcceptedHoles, Command, Meta, SegmentHoles};
+use crate::planner::requests::{find_heads, invalid, unavailable};
+use crate::planner::{Context, Nodes};
+use crate::{AcceptedHoles, Command, SegmentHoles};
 use seam_wire::batch::{self, BatchHeader};
 use seam_wire::copies::{Digest, MAX_HOLES};
 use seam_wire::loss::{LossConsent, SealedLoss, SegmentLoss};
 use seam_wire::mix::Fnv;
 use seam_wire::traps::{self, Trap};
-use seam_wire::{NodeId, Offset, Tick, WireError};
+use seam_wire::{NodeId, Offset, WireError};
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-impl Planner {
-    /// Lists the unreadable sealed records of range number `index` of `topic`, except those given
-    /// up earlier. Only counts the segments that holders are still searching, and those that follow
-    /// once the list has reached `MAX_HOLES` holes.
-    ///
-    /// Fails if the range is unknown or has no head, and while the leader awaits or counts copies.
+impl Copies {
+    /// Answers [`crate::Planner::sealed_loss`].
     pub fn sealed_loss(
         &self,
-        now: Tick,
-        meta: &Meta,
+        cx: Context<'_>,
         topic: &str,
         index: u32,
     ) -> Result<SealedLoss, WireError> {
-        Ok(self.find_holes(Context { now, meta }, topic, index)?.0)
+        Ok(self.find_holes(cx, topic, index)?.0)
     }
 
-    /// Returns the command that gives up what [`Planner::sealed_loss`] lists now, and fails where
+    /// Returns the command that gives up what [`Self::sealed_loss`] lists now, and fails where
     /// that fails. Asks for a retry while a node that has not failed has not listed its copies.
     ///
     /// Refuses an internal topic, an empty list, a `consent` with the code of another list, and one
     /// that omits an absent node which may have the records. Also refuses if no node can take the
     /// new copies.
-    pub(in crate::planner) fn accept_sealed_loss(
+    pub fn accept_sealed_loss(
         &self,
         cx: Context<'_>,
+        nodes: &Nodes,
         topic: &str,
         index: u32,
         consent: &LossConsent,
     ) -> Result<Command, WireError> {
         // A node that returns counts as absent until its list is complete.
-        if let Some(name) = self.unknown_nodes(cx.now, cx.meta).first() {
+        if let Some(name) = self.unknown_nodes(cx, nodes).first() {
             return Err(unavailable(format!(
                 "{name} has not listed its copies, and may have the records: try again, or stop it"
             )));
@@ -90,12 +87,12 @@ impl Planner {
             .meta
             .record(find_heads(cx.meta, topic, Some(index))?[0])
             .range;
-        if self.copies.is_counting() {
+        if self.is_counting() {
             return Err(unavailable("the leader is counting copies: try again"));
         }
         let (mut loss, mut changes) = (SealedLoss::default(), Vec::new());
         let (mut absent, mut code, mut hole_count) = (BTreeSet::new(), Fnv::default(), 0);
-        let lacking = self.copies.ledger.without_good_copy(range);
+        let lacking = self.ledger.without_good_copy(range);
         for survey in lacking.filter_map(|id| self.survey(cx, id)) {
             let Some((holes, digest)) = survey.holes() else {
                 loss.searching += u64::from(survey.good() == 0 && survey.has_records());

@@ -3,11 +3,11 @@
 //! A holder is a node that should have a copy, and a spare is a copy on another node. In a fill, a
 //! holder fetches the records of a copy that it lacks.
 
-use super::copies_of;
 use super::copy_map::CopyMap;
 use super::orders::{FillOrder, FillProgress};
-use crate::planner::admin::{invalid, unavailable};
-use crate::planner::{Answer, Context, Planner, ReplyId, SessionId};
+use super::{Copies, copies_of};
+use crate::planner::requests::{invalid, unavailable};
+use crate::planner::{Context, SessionId};
 use seam_wire::copies::{CopyState, Inventory, MAX_INVENTORY_COPIES};
 use seam_wire::traps::{self, Trap};
 use seam_wire::{Incarnation, NodeId, SegmentId, Tick, WireError};
@@ -30,7 +30,7 @@ pub struct InventoryPage {
 
 /// The sum of the pages of one session.
 #[derive(Clone, Debug, Default)]
-pub(in crate::planner) struct NodeInventory {
+pub(super) struct NodeInventory {
     pub incarnation: Incarnation,
     pub session: SessionId,
     /// The `number` that the next page must have.
@@ -53,8 +53,6 @@ pub(in crate::planner) struct NodeInventory {
     pub verifying: bool,
     /// The followers of this node's heads that lack committed records.
     pub lagging: BTreeSet<(SegmentId, NodeId)>,
-    /// The processes that do not answer this node.
-    pub silent_peers: BTreeMap<NodeId, Incarnation>,
     /// The fills that the leader ordered on this session, and that have not ended.
     pub ordered: BTreeMap<SegmentId, FillOrder>,
     /// `None` while the node has no fills.
@@ -67,22 +65,10 @@ pub(in crate::planner) struct NodeInventory {
     pub disk_bytes: u64,
 }
 
-impl Planner {
-    /// Records a page and answers with the node's orders. The first page of a newer session
-    /// replaces all that the node has listed. Refuses a page that is too long, out of sequence, or
-    /// from a dead or outdated incarnation.
-    pub(in crate::planner) fn on_inventory(
-        &mut self,
-        cx: Context<'_>,
-        page: InventoryPage,
-        reply: ReplyId,
-    ) {
-        if let Err(error) = self.accept_page(cx, &page) {
-            return self.reply(reply, Answer::Failed(error));
-        }
-        let InventoryPage {
-            node, inventory, ..
-        } = page;
+impl Copies {
+    /// Records the inventory of a page that [`Self::accept_page`] has accepted. Does not look at
+    /// its running fills or silent peers.
+    pub fn note_inventory(&mut self, cx: Context<'_>, node: NodeId, inventory: Inventory) {
         for (id, state) in inventory.copies {
             self.note_copy(cx, node, id, state);
         }
@@ -95,19 +81,12 @@ impl Planner {
         known.disk_bytes = inventory.disk_bytes;
         known.verifying = inventory.verifying;
         known.lagging = BTreeSet::from_iter(inventory.lagging);
-        let mut silent = BTreeMap::from_iter(inventory.silent_peers);
-        silent.retain(|peer, _| cx.meta.nodes.contains_key(peer));
-        if known.silent_peers != silent {
-            known.silent_peers = silent;
-            self.update_suspects(cx);
-        }
-        self.count_copies(cx);
-        let orders = self.orders_for(cx, node, &BTreeSet::from_iter(inventory.filling));
-        self.reply(reply, Answer::Orders(orders));
     }
 
-    /// Checks that the page starts a new session or continues the newest one.
-    fn accept_page(&mut self, cx: Context<'_>, page: &InventoryPage) -> Result<(), WireError> {
+    /// Checks that the page starts a new session or continues the newest one. The first page of a
+    /// newer session replaces all that the node has listed. Refuses a page that is too long, out of
+    /// sequence, or from a dead or outdated incarnation.
+    pub fn accept_page(&mut self, cx: Context<'_>, page: &InventoryPage) -> Result<(), WireError> {
         let Inventory {
             copies,
             filling,
@@ -128,7 +107,7 @@ impl Planner {
         }
         let alive = cx.meta.check_alive(page.node, page.incarnation);
         alive.map_err(unavailable)?;
-        let known = self.copies.inventories.get_mut(&page.node);
+        let known = self.inventories.get_mut(&page.node);
         if page.number == 0
             && known
                 .as_ref()
@@ -146,7 +125,7 @@ impl Planner {
                 new.copies = std::mem::take(&mut old.copies);
             }
             self.forget_inventory(page.node);
-            self.copies.inventories.insert(page.node, new);
+            self.inventories.insert(page.node, new);
             return Ok(());
         }
         let expected = (page.incarnation, page.session, page.number);
@@ -159,14 +138,14 @@ impl Planner {
 
     /// Forgets the node's list of copies, its spares and its failed fills.
     pub(super) fn forget_inventory(&mut self, node: NodeId) {
-        self.copies.inventories.remove(&node);
-        self.copies.spares.retain(|(_, on), _| *on != node);
-        self.copies.failures.retain(|(_, on), _| *on != node);
+        self.inventories.remove(&node);
+        self.spares.retain(|(_, on), _| *on != node);
+        self.failures.retain(|(_, on), _| *on != node);
     }
 
     /// Returns the inventory of a node whose page was just accepted. Panics if the node has none.
     pub(super) fn inventory_mut(&mut self, node: NodeId) -> &mut NodeInventory {
-        let inventory = self.copies.inventories.get_mut(&node);
+        let inventory = self.inventories.get_mut(&node);
         inventory.expect("the first page of a session creates the inventory")
     }
 
@@ -189,11 +168,11 @@ impl Planner {
         inventory.copies.set(id, state);
         // A scan follows the complete list, so its pages mark no segments.
         if inventory.complete && is_known {
-            self.copies.dirty.insert(id);
+            self.dirty.insert(id);
             match state {
                 CopyState::Closed(_) => self.note_closed_copy(cx, node, id),
                 // The copy is not late but gone.
-                CopyState::Absent => _ = self.copies.sealed_at.remove(&id),
+                CopyState::Absent => _ = self.sealed_at.remove(&id),
                 CopyState::Open | CopyState::Damaged => {}
             }
         }
@@ -210,13 +189,13 @@ impl Planner {
             .meta
             .sealed(id)
             .map_or(&[][..], |segment| segment.holders());
-        let failures = &mut self.copies.failures;
+        let failures = &mut self.failures;
         let obsolete = failures.extract_if(copies_of(id), |(_, node), _| !holders.contains(node));
         obsolete.for_each(drop);
     }
 
     fn index_copy(&mut self, cx: Context<'_>, node: NodeId, id: SegmentId) {
-        let Some(inventory) = self.copies.inventories.get_mut(&node) else {
+        let Some(inventory) = self.inventories.get_mut(&node) else {
             return;
         };
         let exists = inventory.copies.get(id) != CopyState::Absent;
@@ -232,9 +211,9 @@ impl Planner {
             inventory.orphans.remove(&id);
         }
         if sealed.is_some_and(|segment| !segment.holders().contains(&node)) {
-            self.copies.spares.entry((id, node)).or_insert(cx.now);
+            self.spares.entry((id, node)).or_insert(cx.now);
         } else {
-            self.copies.spares.remove(&(id, node));
+            self.spares.remove(&(id, node));
         }
     }
 }

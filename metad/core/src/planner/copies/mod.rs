@@ -1,4 +1,5 @@
-//! Closes the difference between where copies should be and where they are.
+//! This part closes the difference between where copies should be and where they are. It reads
+//! the nodes, the rolls and the recoveries.
 //!
 //! [`Meta`](crate::Meta) names each sealed segment's holders, and each node's `inventory` says what
 //! it has. A `survey` compares the two for one segment, and `assess` turns it into findings. The
@@ -29,16 +30,17 @@ mod survey;
 mod unsealed;
 mod verify;
 
+pub(super) use departures::{departure_answer, reservation_request};
 pub use inventory::InventoryPage;
 pub use settings::RepairSettings;
 
-use super::{Context, Planner};
+use super::{Context, Nodes, Outbox};
 use crate::Command;
 use inventory::NodeInventory;
 use ledger::Ledger;
 use orders::FillFailure;
 use rebalance::Rebalancing;
-use seam_wire::{NodeId, RangeId, SegmentId, Tick};
+use seam_wire::{NodeId, SegmentId, Tick};
 use standing::Standing;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -52,15 +54,15 @@ const STEP_INTERVAL_MS: u64 = 2;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Copies {
     /// What each node has listed on its newest session.
-    pub inventories: BTreeMap<NodeId, NodeInventory>,
-    /// Whether the leader can count on each node, as of the last `count_copies`.
+    inventories: BTreeMap<NodeId, NodeInventory>,
+    /// Whether the leader can count on each node, as of the last `update_standings`.
     standings: BTreeMap<NodeId, Standing>,
     /// The copies on nodes that are no holders, and when this leader first saw each as a spare.
     spares: BTreeMap<(SegmentId, NodeId), Tick>,
     /// When each segment was sealed. An entry goes after `catch_up_ms`, or once a copy is gone.
     sealed_at: BTreeMap<SegmentId, Tick>,
     /// The holders whose latest fill failed.
-    pub failures: BTreeMap<(SegmentId, NodeId), FillFailure>,
+    failures: BTreeMap<(SegmentId, NodeId), FillFailure>,
     ledger: Ledger,
     /// The segments whose findings may be out of date.
     dirty: BTreeSet<SegmentId>,
@@ -69,11 +71,7 @@ pub(super) struct Copies {
     /// A scan must start, after the running one if there is one.
     scan_due: bool,
     /// When the next step may run. `None` if the last step left no work.
-    pub next_step: Option<Tick>,
-    /// For each range that replaced a segment for a lost replica in the last `reroll_ms`: the next
-    /// free segment id then, and the time. Meanwhile only segments below that id are replaced for a
-    /// loss that may recur.
-    rerolled: BTreeMap<RangeId, (SegmentId, Tick)>,
+    next_step: Option<Tick>,
     rebalancing: Rebalancing,
     /// The readings that checks have started, by the node that is to be wiped.
     verifications: BTreeMap<NodeId, verify::Verification>,
@@ -83,6 +81,11 @@ pub(super) struct Copies {
     fills_failed: u64,
 }
 
+/// Returns the keys of all copies of a segment, for maps such as [`Copies::failures`].
+fn copies_of(id: SegmentId) -> RangeInclusive<(SegmentId, NodeId)> {
+    (id, NodeId(0))..=(id, NodeId(u32::MAX))
+}
+
 impl Copies {
     /// Returns whether a node may be about to list its copies. The leader then plans nothing.
     fn awaits_inventory(&self) -> bool {
@@ -90,108 +93,93 @@ impl Copies {
     }
 
     /// Returns whether the ledger may be out of date.
-    pub fn is_counting(&self) -> bool {
+    fn is_counting(&self) -> bool {
         self.awaits_inventory()
             || self.scan_due
             || self.scan_from.is_some()
             || !self.dirty.is_empty()
     }
-}
 
-/// Returns the keys of all copies of a segment, for maps such as [`Copies::failures`].
-pub(super) fn copies_of(id: SegmentId) -> RangeInclusive<(SegmentId, NodeId)> {
-    (id, NodeId(0))..=(id, NodeId(u32::MAX))
-}
+    /// Returns when the next step of assessments may run. `None` if the last one left no work.
+    pub fn next_step(&self) -> Option<Tick> {
+        self.next_step
+    }
 
-impl Planner {
     /// Marks for assessment what an applied command affects: `segments`, whose views it changed, or
     /// all segments if it changed a replica count. Notes the time of a seal.
-    pub(super) fn note_copy_changes(
+    pub fn note_copy_changes(
         &mut self,
         cx: Context<'_>,
         command: &Command,
         segments: &[SegmentId],
     ) {
-        let copies = &mut self.copies;
-        copies.dirty.extend(segments);
+        self.dirty.extend(segments);
         match command {
             Command::CommitRoll(roll) if segments.contains(&roll.segment) => {
-                copies.sealed_at.insert(roll.segment, cx.now);
+                self.sealed_at.insert(roll.segment, cx.now);
             }
             Command::AlterTopic {
                 expected, config, ..
             } => {
-                copies.scan_due |= expected.replicas != config.replicas;
+                self.scan_due |= expected.replicas != config.replicas;
             }
             Command::ChangeCopies(changes) => {
-                copies
-                    .dirty
+                self.dirty
                     .extend(changes.iter().map(|change| change.segment));
             }
             _ => {}
         }
     }
 
-    /// Updates the standings, and assesses up to [`SEGMENTS_PER_STEP`] segments for the ledger.
+    /// Assesses up to [`SEGMENTS_PER_STEP`] segments for the ledger.
     /// Assesses none before `next_step`, or while the leader awaits a node's list of copies.
-    pub(super) fn count_copies(&mut self, cx: Context<'_>) {
-        self.update_standings(cx);
-        if self.copies.awaits_inventory() {
-            self.copies.next_step = None;
+    pub fn assess_step(&mut self, cx: Context<'_>) {
+        if self.awaits_inventory() {
+            self.next_step = None;
             return;
         }
-        if self.copies.next_step.is_some_and(|at| cx.now < at) {
+        if self.next_step.is_some_and(|at| cx.now < at) {
             return;
         }
         for _ in 0..SEGMENTS_PER_STEP {
-            let due = self.copies.dirty.pop_first();
-            if let Some(id) = due.or_else(|| self.copies.ledger.due_review(cx.now)) {
+            let due = self.dirty.pop_first();
+            if let Some(id) = due.or_else(|| self.ledger.due_review(cx.now)) {
                 self.index_copies(cx, id);
                 self.reassess(cx, id);
             } else if let Some(id) = self.next_to_scan(cx) {
                 self.reassess(cx, id);
             } else {
-                self.copies.next_step = None;
-                for inventory in self.copies.inventories.values_mut() {
+                self.next_step = None;
+                for inventory in self.inventories.values_mut() {
                     inventory.counted = inventory.complete;
                 }
                 return;
             }
         }
-        self.copies.next_step = Some(cx.now.after_ms(STEP_INTERVAL_MS));
+        self.next_step = Some(cx.now.after_ms(STEP_INTERVAL_MS));
     }
 
     fn next_to_scan(&mut self, cx: Context<'_>) -> Option<SegmentId> {
-        let copies = &mut self.copies;
         let first_from = |from: SegmentId| cx.meta.segments.range(from..).next().map(|(id, _)| *id);
-        let mut next = copies.scan_from.and_then(first_from);
-        if next.is_none() && std::mem::take(&mut copies.scan_due) {
+        let mut next = self.scan_from.and_then(first_from);
+        if next.is_none() && std::mem::take(&mut self.scan_due) {
             next = first_from(SegmentId(0));
         }
-        copies.scan_from = next.map(|id| SegmentId(id.0 + 1));
+        self.scan_from = next.map(|id| SegmentId(id.0 + 1));
         next
     }
 
     fn reassess(&mut self, cx: Context<'_>, id: SegmentId) {
         let assessment = self.survey(cx, id).map(|survey| survey.assess());
-        self.copies.ledger.replace(id, assessment);
+        self.ledger.replace(id, assessment);
     }
 
     /// Does the periodic work: proposes digests, changes of holders, and departures of nodes.
-    pub(super) fn sweep_copies(&mut self, cx: Context<'_>) {
-        let RepairSettings {
-            catch_up_ms,
-            reroll_ms,
-            ..
-        } = self.timing.repair;
-        let copies = &mut self.copies;
-        copies
-            .sealed_at
+    pub fn sweep(&mut self, cx: Context<'_>, nodes: &Nodes, out: &mut Outbox) {
+        let catch_up_ms = cx.timing.repair.catch_up_ms;
+        self.sealed_at
             .retain(|_, at| cx.now < at.after_ms(catch_up_ms));
-        copies
-            .rerolled
-            .retain(|_, (_, at)| cx.now < at.after_ms(reroll_ms));
-        self.propose_departures(cx);
-        self.propose_copy_changes(cx);
+        self.propose_departures(cx, out);
+        self.propose_copy_changes(cx, nodes, out);
     }
 }

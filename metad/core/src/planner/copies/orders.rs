@@ -5,9 +5,9 @@
 //! A holder is a node that should have a copy. In a fill, it fetches the records from other nodes.
 //! A closed copy is a finished one, with a digest.
 
-use super::copies_of;
 use super::ledger::Task;
-use crate::planner::{Context, Planner};
+use super::{Copies, copies_of};
+use crate::planner::{Context, Nodes};
 use crate::state::records::SegmentRecord;
 use seam_wire::copies::{CopyOrder, CopyState, FailedFill, Fill};
 use seam_wire::{NodeId, SegmentId, Tick, backoff};
@@ -23,7 +23,7 @@ const PERSISTENT_FAILURES: u32 = 6;
 
 /// What a fill was ordered with.
 #[derive(Clone, Debug)]
-pub(in crate::planner) struct FillOrder {
+pub(super) struct FillOrder {
     /// The version of the segment's holders at the time of the order.
     holders_version: u32,
     /// A node has arrived since the order, or a closed copy since its failure. The failure then
@@ -33,7 +33,7 @@ pub(in crate::planner) struct FillOrder {
 
 /// How much a node has filled since it last had no fills.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::planner) struct FillProgress {
+pub(super) struct FillProgress {
     pub since: Tick,
     /// The number of fills that have succeeded.
     pub fills: u64,
@@ -43,7 +43,7 @@ pub(in crate::planner) struct FillProgress {
 
 /// The failed fills of one holder for one segment.
 #[derive(Clone, Debug)]
-pub(in crate::planner) struct FillFailure {
+pub(super) struct FillFailure {
     /// Number of failures in a row.
     pub count: u32,
     /// Since when the fills fail for another reason than unreadable offsets, such as a full disk.
@@ -83,14 +83,15 @@ impl FillFailure {
     }
 }
 
-impl Planner {
+impl Copies {
     /// Returns the next orders for a node that has the fills `filling` already, and records them as
     /// given: a copy to delete counts as absent at once. While the leader awaits any node's list of
     /// copies, it orders only the deletion of discarded segments. Panics if the node has no
     /// inventory.
-    pub(super) fn orders_for(
+    pub fn orders_for(
         &mut self,
         cx: Context<'_>,
+        nodes: &Nodes,
         node: NodeId,
         filling: &BTreeSet<SegmentId>,
     ) -> Vec<CopyOrder> {
@@ -100,8 +101,8 @@ impl Planner {
         let mut orders: Vec<_> = discarded
             .map(|&segment| CopyOrder::DeleteDiscarded { segment })
             .collect();
-        if !self.copies.awaits_inventory() {
-            orders.extend(self.due_deletions(cx, node));
+        if !self.awaits_inventory() {
+            orders.extend(self.due_deletions(cx, nodes, node));
             orders.extend(self.due_fills(cx, node, filling));
             orders.extend(self.due_verification(cx, node));
         }
@@ -131,12 +132,12 @@ impl Planner {
         orders
     }
 
-    fn due_deletions(&self, cx: Context<'_>, node: NodeId) -> Vec<CopyOrder> {
+    fn due_deletions(&self, cx: Context<'_>, nodes: &Nodes, node: NodeId) -> Vec<CopyOrder> {
         let task = Task::DeleteSpare(node);
-        let due = self.copies.ledger.queue(task).take(MAX_DELETIONS);
+        let due = self.ledger.queue(task).take(MAX_DELETIONS);
         due.filter_map(|id| self.survey(cx, id))
             .filter(|survey| survey.is_due(task))
-            .filter(|survey| survey.witnesses().all(|id| self.is_prompt(cx, id)))
+            .filter(|survey| survey.witnesses().all(|id| nodes.is_prompt(cx, id)))
             .map(|survey| CopyOrder::DeleteSpare {
                 segment: survey.id,
                 holders_version: survey.segment.holders_version,
@@ -150,16 +151,12 @@ impl Planner {
         node: NodeId,
         filling: &BTreeSet<SegmentId>,
     ) -> Vec<CopyOrder> {
-        let (settings, task) = (&self.timing.repair, Task::Fill(node));
+        let (settings, task) = (&cx.timing.repair, Task::Fill(node));
         let sizes = filling
             .iter()
             .filter_map(|id| Some(cx.meta.sealed(*id)?.bytes));
         let mut queued_bytes = sizes.fold(0, u64::saturating_add);
-        let due = self
-            .copies
-            .ledger
-            .queue(task)
-            .filter(|id| !filling.contains(id));
+        let due = self.ledger.queue(task).filter(|id| !filling.contains(id));
         let due = due.take(settings.queued_fills.max(1).saturating_sub(filling.len()));
         let mut orders = Vec::new();
         for survey in due.filter_map(|id| self.survey(cx, id)) {
@@ -186,11 +183,11 @@ impl Planner {
         let Some(order) = self.inventory_mut(node).ordered.remove(&id) else {
             return;
         };
-        let earlier = self.copies.failures.get(&(id, node));
+        let earlier = self.failures.get(&(id, node));
         let count = earlier.map_or(0, |earlier| earlier.count);
         let since = earlier.and_then(|earlier| earlier.failing_since);
         let doublings = count.min(if report.holes.is_empty() { 5 } else { 10 });
-        let wait_ms = backoff(self.timing.repair.fill_retry_ms, u64::MAX, doublings);
+        let wait_ms = backoff(cx.timing.repair.fill_retry_ms, u64::MAX, doublings);
         let failure = FillFailure {
             count: count.saturating_add(1),
             failing_since: report.holes.is_empty().then(|| since.unwrap_or(cx.now)),
@@ -202,9 +199,9 @@ impl Planner {
         if failure.persists() && self.survey(cx, id).is_some_and(|survey| survey.good() > 0) {
             self.inventory_mut(node).failing_at = Some(cx.now);
         }
-        self.copies.failures.insert((id, node), failure);
-        self.copies.fills_failed += 1;
-        self.copies.dirty.insert(id);
+        self.failures.insert((id, node), failure);
+        self.fills_failed += 1;
+        self.dirty.insert(id);
     }
 
     /// Ends the node's fill of a known segment, and lets the other holders try again at once.
@@ -215,10 +212,10 @@ impl Planner {
         {
             progress.bytes = progress.bytes.saturating_add(cx.meta.record(id).bytes);
             progress.fills += 1;
-            self.copies.fills_done += 1;
+            self.fills_done += 1;
         }
-        self.copies.failures.remove(&(id, node));
-        for (_, failure) in self.copies.failures.range_mut(copies_of(id)) {
+        self.failures.remove(&(id, node));
+        for (_, failure) in self.failures.range_mut(copies_of(id)) {
             failure.order.outdated = true;
         }
     }
@@ -226,13 +223,8 @@ impl Planner {
     /// Ends all waits after failed fills, because a node has arrived that may have the records.
     /// Marks the orders of failed and running fills as outdated.
     pub(super) fn retry_all_fills(&mut self) {
-        let failed = self
-            .copies
-            .failures
-            .values_mut()
-            .map(|failure| &mut failure.order);
+        let failed = self.failures.values_mut().map(|failure| &mut failure.order);
         let running = self
-            .copies
             .inventories
             .values_mut()
             .flat_map(|i| i.ordered.values_mut());

@@ -1,8 +1,9 @@
 //! Lists the orphans: copies of segments that the metadata neither has nor lets a node delete, such
 //! as those created after the backup from which the cluster was founded again.
 
+use super::Copies;
+use crate::Meta;
 use crate::state::losses::Shortening;
-use crate::{Meta, Planner};
 use seam_wire::admin::NodeOrphans;
 use seam_wire::meta::NodeView;
 use std::collections::BTreeSet;
@@ -10,7 +11,7 @@ use std::collections::BTreeSet;
 /// The most ids that the answer names for one node.
 const MAX_LISTED: usize = 10_000;
 
-impl Planner {
+impl Copies {
     /// Describes the orphans and the shortened segments that no operator has acknowledged.
     pub fn losses(&self, meta: &Meta) -> Vec<String> {
         let (shortened, new_from) = meta.unacknowledged_losses();
@@ -23,7 +24,7 @@ impl Planner {
             offsets.start, offsets.end, id.0
         )
     }));
-        let listed = self.copies.inventories.values();
+        let listed = self.inventories.values();
         let orphans = BTreeSet::from_iter(listed.flat_map(|node| node.orphans.range(new_from..)));
         losses.extend((!orphans.is_empty()).then(|| {
             format!(
@@ -35,12 +36,10 @@ impl Planner {
         losses
     }
 
-    /// Returns for each node the number of its orphans and the lowest `MAX_LISTED` of their ids. A
-    /// node that has not listed all its copies has no number and no ids.
+    /// Answers [`crate::Planner::orphans`].
     pub fn orphans(&self, meta: &Meta) -> Vec<NodeOrphans> {
         let list = |node: &NodeView| {
             let known = self
-                .copies
                 .inventories
                 .get(&node.id)
                 .filter(|known| known.complete);

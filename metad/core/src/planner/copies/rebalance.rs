@@ -3,9 +3,10 @@
 //! A search walks over the sealed segments, a part at each sweep, and waits until the moves of that
 //! part are done. It starts with the newest segments, which retention keeps longest.
 
+use super::Copies;
 use super::ledger::Finding;
 use super::spread::Spread;
-use crate::planner::{Context, Planner};
+use crate::planner::Context;
 use crate::{CopyChange, CopyStep};
 use seam_wire::{NodeId, SegmentId, Tick};
 use std::collections::BTreeSet;
@@ -43,7 +44,7 @@ impl Search {
     }
 }
 
-impl Planner {
+impl Copies {
     /// Starts or continues a search that is due. Returns at most `limit` changes that each add a
     /// holder, and books the moves in `spread`; a later sweep drops the old holders. Returns none
     /// while copies are being counted, lacking or moving, a node is reserved, or `rebalance_ms` is
@@ -54,7 +55,7 @@ impl Planner {
         spread: &mut Spread<'_>,
         limit: usize,
     ) -> Vec<CopyChange> {
-        let (settings, mut changes) = (self.timing.repair, Vec::new());
+        let (settings, mut changes) = (cx.timing.repair, Vec::new());
         let Some(mut search) = self.due_search(cx) else {
             return changes;
         };
@@ -84,7 +85,7 @@ impl Planner {
                 search.moved = true;
             }
         }
-        let state = &mut self.copies.rebalancing;
+        let state = &mut self.rebalancing;
         state.next_at = cx.now.after_ms(settings.rebalance_ms);
         state.search = match ids.next() {
             Some(_) => Some(search),
@@ -95,17 +96,16 @@ impl Planner {
 
     /// Returns the search to continue or start now, if any.
     fn due_search(&mut self, cx: Context<'_>) -> Option<Search> {
-        let copies = &mut self.copies;
-        let is_busy = copies.is_counting()
-            || copies.ledger.under_replicated(None) > 0
-            || copies.ledger.total(Finding::Moving).count > 0
+        let is_busy = self.is_counting()
+            || self.ledger.under_replicated(None) > 0
+            || self.ledger.total(Finding::Moving).count > 0
             || !cx.meta.departures.reservations.is_empty();
-        if is_busy || self.timing.repair.rebalance_ms == 0 {
+        if is_busy || cx.timing.repair.rebalance_ms == 0 {
             return None;
         }
-        let state = &mut copies.rebalancing;
+        let state = &mut self.rebalancing;
         let mut starts = state.search.is_none() && cx.now >= state.next_at;
-        for (id, node) in &copies.standings {
+        for (id, node) in &self.standings {
             starts |= node.is_dependable() && state.nodes.insert(*id);
         }
         starts

@@ -3,7 +3,8 @@
 //! A disk's fill is the size of the node's sealed segments divided by the size of the disk. Free
 //! space would mislead: it lags behind each move, and nodes may share a file system.
 
-use crate::planner::{Context, Planner};
+use super::Copies;
+use crate::planner::{Context, Nodes};
 use seam_wire::NodeId;
 use seam_wire::space::SpaceLevel;
 use std::collections::BTreeMap;
@@ -25,15 +26,15 @@ struct Disk<'a> {
 /// The disks of all nodes, as they will be after the changes that are planned so far.
 pub(super) struct Spread<'a>(BTreeMap<NodeId, Disk<'a>>);
 
-impl Planner {
+impl Copies {
     /// Returns the disks as the committed holders fill them, with no change planned yet.
-    pub(super) fn spread<'a>(&self, cx: Context<'a>) -> Spread<'a> {
+    pub(super) fn spread<'a>(&self, cx: Context<'a>, nodes: &Nodes) -> Spread<'a> {
         let disks = cx.meta.nodes.iter().map(|(&id, node)| {
             let disk_bytes = self.present_inventory(id).map_or(0, |i| i.disk_bytes);
 
             let failing_at = self.present_inventory(id).and_then(|i| i.failing_at);
             let fails = failing_at.is_some_and(|at| cx.now < at.after_ms(SHUN_MS));
-            let is_low = self.space_level(cx, id) != SpaceLevel::Ok;
+            let is_low = nodes.space_level(cx, id) != SpaceLevel::Ok;
             let disk = Disk {
                 zone: &node.view.zone,
                 held_bytes: cx.meta.holdings.by_node.get(id).bytes,

@@ -1,8 +1,9 @@
 //! Condenses all that the assessment of a segment needs to know about a node. While no standing
 //! changes, the findings of an unchanged segment stay true.
 
+use super::Copies;
 use super::inventory::NodeInventory;
-use crate::planner::{Context, Planner, SessionId};
+use crate::planner::{Context, Nodes, SessionId};
 use seam_wire::NodeId;
 use std::collections::BTreeMap;
 
@@ -51,36 +52,28 @@ impl Standing {
     }
 }
 
-impl Planner {
+impl Copies {
     /// Returns the node's standing as of the last update, or an `Unknown` one if it has none.
     pub(super) fn standing(&self, node: NodeId) -> Standing {
-        self.copies
-            .standings
-            .get(&node)
-            .copied()
-            .unwrap_or_default()
+        self.standings.get(&node).copied().unwrap_or_default()
     }
 
     /// Returns the inventory of a node that is present.
-    pub(in crate::planner) fn present_inventory(&self, node: NodeId) -> Option<&NodeInventory> {
-        let inventory = self.copies.inventories.get(&node);
+    pub(super) fn present_inventory(&self, node: NodeId) -> Option<&NodeInventory> {
+        let inventory = self.inventories.get(&node);
         inventory.filter(|_| self.standing(node).is_present())
     }
 
-    /// Returns whether the node's heartbeats are on time and it is not suspect. That changes too
-    /// quickly to be part of a standing, but it postpones deletions and the answers to checks.
-    pub(super) fn is_prompt(&self, cx: Context<'_>, node: NodeId) -> bool {
-        self.is_responsive(cx, node) && !self.suspects().contains(&node)
-    }
-
     /// Recomputes all standings, and asks for a scan of all segments if one has changed. Lets all
-    /// failed repairs retry at once if a node has become present. Forgets removed nodes.
-    pub(super) fn update_standings(&mut self, cx: Context<'_>) {
-        let nodes = cx.meta.nodes.keys();
-        let mut standings: BTreeMap<_, _> = nodes.map(|&id| (id, self.observe(cx, id))).collect();
+    /// failed repairs retry at once if a node has become present. Forgets the nodes that the
+    /// cluster has removed, and returns them.
+    pub fn update_standings(&mut self, cx: Context<'_>, nodes: &Nodes) -> Vec<NodeId> {
+        let ids = cx.meta.nodes.keys();
+        let mut standings: BTreeMap<_, _> =
+            ids.map(|&id| (id, self.observe(cx, nodes, id))).collect();
         self.end_waits(cx, &mut standings);
-        if standings == self.copies.standings {
-            return;
+        if standings == self.standings {
+            return Vec::new();
         }
         let arrived = |(id, new): (&NodeId, &Standing)| {
             new.is_present() && new.presence != self.standing(*id).presence
@@ -88,25 +81,27 @@ impl Planner {
         if standings.iter().any(arrived) {
             self.retry_all_fills();
         }
-        self.copies.scan_due = true;
-        for node in std::mem::replace(&mut self.copies.standings, standings).into_keys() {
+        self.scan_due = true;
+        let mut removed = Vec::new();
+        for node in std::mem::replace(&mut self.standings, standings).into_keys() {
             if cx.meta.node(node).is_none() {
                 self.forget_inventory(node);
-                self.liveness.nodes.remove(&node);
+                removed.push(node);
             }
         }
+        removed
     }
 
     /// Returns the node's standing, with `Away` for an absence of any length.
-    fn observe(&self, cx: Context<'_>, id: NodeId) -> Standing {
+    fn observe(&self, cx: Context<'_>, nodes: &Nodes, id: NodeId) -> Standing {
         let mut standing = Standing {
             leaving: cx.meta.is_leaving(id),
             reserved: cx.meta.reservation(id).is_some(),
             ..Standing::default()
         };
-        let failed = self.is_lost(cx, id) || self.is_silent(cx, id);
-        let session = self.health(cx, id).open_session();
-        if let Some(inventory) = self.copies.inventories.get(&id)
+        let failed = nodes.is_lost(cx, id) || nodes.is_silent(cx, id);
+        let session = nodes.health(cx, id).open_session();
+        if let Some(inventory) = self.inventories.get(&id)
             && Some(inventory.incarnation) == cx.meta.incarnation(id)
             && Some(inventory.session) == session
             && inventory.complete
@@ -115,7 +110,7 @@ impl Planner {
             standing.presence = Presence::Present(inventory.session);
             return standing;
         }
-        let (old, uptime_ms) = (self.copies.standings.get(&id), self.uptime_ms(cx.now));
+        let (old, uptime_ms) = (self.standings.get(&id), cx.uptime_ms());
         let committed = cx.meta.departures.absent_since_ms.get(&id).copied();
         let since_ms = old
             .map_or(committed, |old| old.absent_since_ms)
@@ -123,7 +118,7 @@ impl Planner {
         standing.absent_since_ms = Some(since_ms);
         // A node that keeps crashing must not hold up all repairs at each start.
         let was_away = old.is_some_and(|old| !old.is_present() && !old.is_unknown());
-        let overdue = uptime_ms.saturating_sub(since_ms) >= self.timing.repair.inventory_wait_ms;
+        let overdue = uptime_ms.saturating_sub(since_ms) >= cx.timing.repair.inventory_wait_ms;
         if failed || was_away || overdue {
             standing.presence = Presence::Away;
         }
@@ -133,7 +128,7 @@ impl Planner {
     /// Marks the nodes that have been away for too long. When many nodes go together, they usually
     /// return together, and copying all their data would swamp the others.
     fn end_waits(&self, cx: Context<'_>, standings: &mut BTreeMap<NodeId, Standing>) {
-        let (settings, uptime_ms) = (&self.timing.repair, self.uptime_ms(cx.now));
+        let (settings, uptime_ms) = (&cx.timing.repair, cx.uptime_ms());
         let away_ms = |node: &Standing| {
             let since_ms = node.absent_since_ms.filter(|_| !node.is_unknown());
             since_ms.map(|since_ms| uptime_ms.saturating_sub(since_ms))

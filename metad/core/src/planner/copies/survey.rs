@@ -6,10 +6,10 @@
 //! A node is present if it works and has listed its copies. A holder is a node that should have a
 //! copy, and it fills that copy by fetching the records.
 
-use super::copies_of;
 use super::orders::FillFailure;
 use super::standing::Standing;
-use crate::planner::{Context, Planner};
+use super::{Copies, copies_of};
+use crate::planner::Context;
 use crate::state::records::SegmentRecord;
 use seam_wire::copies::{CopyState, Digest};
 use seam_wire::health::CopyCondition::{self, *};
@@ -17,7 +17,7 @@ use seam_wire::{NodeId, SegmentId, Tick};
 
 /// What one node has, or should have, of a segment.
 #[derive(Clone, Copy)]
-pub(in crate::planner) struct NodeCopy<'a> {
+pub(super) struct NodeCopy<'a> {
     pub node: NodeId,
     /// Whether the node is present, leaving or reserved.
     pub(super) standing: Standing,
@@ -48,8 +48,9 @@ impl NodeCopy<'_> {
 }
 
 /// All copies of one sealed segment.
-pub(in crate::planner) struct Survey<'a> {
-    pub(super) planner: &'a Planner,
+pub(super) struct Survey<'a> {
+    /// What the leader knows about the copies of all segments.
+    pub(super) known: &'a Copies,
     pub(super) cx: Context<'a>,
     pub id: SegmentId,
     pub segment: &'a SegmentRecord,
@@ -63,13 +64,9 @@ pub(in crate::planner) struct Survey<'a> {
     pub spares: Vec<NodeCopy<'a>>,
 }
 
-impl Planner {
+impl Copies {
     /// Surveys a segment. `None` unless it is sealed and not trimmed.
-    pub(in crate::planner) fn survey<'a>(
-        &'a self,
-        cx: Context<'a>,
-        id: SegmentId,
-    ) -> Option<Survey<'a>> {
+    pub(super) fn survey<'a>(&'a self, cx: Context<'a>, id: SegmentId) -> Option<Survey<'a>> {
         let segment = cx.meta.sealed(id)?;
         let reported = |&node: &NodeId| NodeCopy {
             node,
@@ -78,14 +75,10 @@ impl Planner {
                 .present_inventory(node)
                 .map_or(CopyState::Absent, |i| i.copies.get(id)),
             condition: Unknown,
-            failure: self.copies.failures.get(&(id, node)),
+            failure: self.failures.get(&(id, node)),
         };
         let mut holders: Vec<_> = segment.holders().iter().map(reported).collect();
-        let spares = self
-            .copies
-            .spares
-            .range(copies_of(id))
-            .map(|((_, node), _)| node);
+        let spares = self.spares.range(copies_of(id)).map(|((_, node), _)| node);
         let spares = spares.filter(|node| !segment.holders().contains(node));
         let mut spares: Vec<_> = spares.map(reported).collect();
         let digest = segment.digest.or_else(|| leading_digest(&holders));
@@ -104,7 +97,7 @@ impl Planner {
         }
         let wanted = cx.meta.wanted_copies(segment);
         Some(Survey {
-            planner: self,
+            known: self,
             cx,
             id,
             segment,
@@ -118,18 +111,18 @@ impl Planner {
     /// Returns when the replicas of a segment must have reported finished copies: `catch_up_ms`
     /// after the seal. `None` if this leader did not see the seal, a copy has gone since, or a
     /// sweep found that time over.
-    pub(super) fn catch_up_deadline(&self, id: SegmentId) -> Option<Tick> {
-        let sealed_at = self.copies.sealed_at.get(&id)?;
-        Some(sealed_at.after_ms(self.timing.repair.catch_up_ms))
+    pub(super) fn catch_up_deadline(&self, cx: Context<'_>, id: SegmentId) -> Option<Tick> {
+        let sealed_at = self.sealed_at.get(&id)?;
+        Some(sealed_at.after_ms(cx.timing.repair.catch_up_ms))
     }
 
     /// Returns whether the node's report of a closed copy may simply be on its way. That needs a
     /// session from before the seal, so a node that returns with a blank disk never qualifies.
     fn is_catching_up(&self, cx: Context<'_>, id: SegmentId, copy: &NodeCopy<'_>) -> bool {
-        let inventory = &self.copies.inventories[&copy.node];
+        let inventory = &self.inventories[&copy.node];
         let segment = cx.meta.record(id);
-        self.catch_up_deadline(id).is_some_and(|at| cx.now < at)
-            && inventory.began_at < self.copies.sealed_at[&id]
+        self.catch_up_deadline(cx, id).is_some_and(|at| cx.now < at)
+            && inventory.began_at < self.sealed_at[&id]
             && (copy.state == CopyState::Open || id >= inventory.first_new_segment)
             && segment.replicas.contains(&copy.node)
     }
@@ -200,7 +193,7 @@ impl<'a> Survey<'a> {
     pub fn sources(&self, receiver: NodeId) -> Vec<NodeId> {
         let others = self.copies().filter(|copy| copy.node != receiver);
         let mut sources: Vec<_> = others.filter(|copy| copy.is_source()).collect();
-        let failure = self.planner.copies.failures.get(&(self.id, receiver));
+        let failure = self.known.failures.get(&(self.id, receiver));
         let turn = self.id.0 + failure.map_or(0, |failure| u64::from(failure.count));
         let first = turn % sources.len().max(1) as u64;
         sources.rotate_left(first as usize);

@@ -4,8 +4,10 @@
 //! The reading starts with the first question, and serves one yes. It ends early if nobody asks any
 //! more. A new session or leader starts it again.
 
-use crate::planner::{Context, Planner, SessionId};
+use super::Copies;
+use crate::planner::{Context, Nodes, Rolls, SessionId};
 use seam_wire::copies::{CopyOrder, CopyState};
+use seam_wire::health::{CheckAnswer, CheckFor, NodeCheck};
 use seam_wire::{NodeId, SegmentId, Tick};
 use std::collections::BTreeMap;
 
@@ -30,11 +32,11 @@ pub(super) struct Verification {
     ordered_bytes: u64,
 }
 
-impl Planner {
+impl Copies {
     /// Starts or continues the reading for a wipe of `node`, and describes its progress. Returns
     /// `None` once when all is read; the inventories then show what was found.
-    pub(super) fn verify_for(&mut self, cx: Context<'_>, node: NodeId) -> Option<String> {
-        let known = self.copies.verifications.remove(&node);
+    fn verify_for(&mut self, cx: Context<'_>, node: NodeId) -> Option<String> {
+        let known = self.verifications.remove(&node);
         let mut run = known
             .filter(|run| cx.now < run.expires_at)
             .unwrap_or(Verification {
@@ -55,7 +57,7 @@ impl Planner {
             .now
             .after_ms(LINGER_MS)
             .after_us(cx.now.since(run.began_at));
-        self.copies.verifications.insert(node, run);
+        self.verifications.insert(node, run);
         Some(format!(
             "the other holders, such as {name}, read their copies ({mib} MiB so far)"
         ))
@@ -68,9 +70,9 @@ impl Planner {
         cx: Context<'_>,
         reader: NodeId,
     ) -> Option<CopyOrder> {
-        let runs = &mut self.copies.verifications;
+        let runs = &mut self.verifications;
         runs.retain(|_, run| cx.now < run.expires_at);
-        let listed = self.copies.inventories.get_mut(&reader)?;
+        let listed = self.inventories.get_mut(&reader)?;
         if listed.verifying || !listed.complete {
             return None;
         }
@@ -93,5 +95,25 @@ impl Planner {
         run.ordered_bytes = run.ordered_bytes.saturating_add(bytes);
         listed.verifying = !ids.is_empty();
         listed.verifying.then_some(CopyOrder::Verify(ids))
+    }
+
+    /// Answers whether `node` may be stopped or wiped. Before a yes to a wipe, it has the other
+    /// holders read their copies, and answers `Unknown` meanwhile.
+    pub fn check_and_verify(
+        &mut self,
+        cx: Context<'_>,
+        nodes: &Nodes,
+        rolls: &Rolls,
+        node: NodeId,
+        purpose: CheckFor,
+    ) -> NodeCheck {
+        let mut check = self.check_node(cx, nodes, rolls, node, purpose);
+        if (purpose, check.answer) == (CheckFor::Wipe, CheckAnswer::Yes)
+            && let Some(progress) = self.verify_for(cx, node)
+        {
+            (check.answer, check.verifying) = (CheckAnswer::Unknown, true);
+            check.reasons.push(progress);
+        }
+        check
     }
 }

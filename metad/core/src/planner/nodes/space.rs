@@ -2,31 +2,31 @@
 //!
 //! A full node still counts as usable, so that rolls and recoveries go on when all nodes are full.
 
-use super::{Context, Planner};
-use crate::Meta;
+use super::Nodes;
 use crate::placement::Fitness;
+use crate::planner::{Context, Outbox};
 use crate::state::records::SegmentRecord;
 use seam_wire::space::{SpaceLevel, TopicBytes, largest_text};
 use seam_wire::topic::TopicConfig;
-use seam_wire::{ErrorCode, NodeId, Tick, WireError};
+use seam_wire::{ErrorCode, NodeId, WireError};
 
-impl Planner {
+impl Nodes {
     /// Returns the level in the node's latest heartbeat; `Ok` before the first.
-    pub(super) fn space_level(&self, cx: Context<'_>, id: NodeId) -> SpaceLevel {
+    pub fn space_level(&self, cx: Context<'_>, id: NodeId) -> SpaceLevel {
         let beat = self.health(cx, id).heartbeat;
         beat.map_or(SpaceLevel::Ok, |beat| beat.space.disk.level)
     }
 
     /// Returns the largest topics that the node has reported, with their names.
-    pub fn largest_topics(&self, now: Tick, meta: &Meta, id: NodeId) -> Vec<TopicBytes> {
-        let beat = self.health(Context { now, meta }, id).heartbeat;
+    pub fn largest_topics(&self, cx: Context<'_>, id: NodeId) -> Vec<TopicBytes> {
+        let beat = self.health(cx, id).heartbeat;
         let largest = beat
             .into_iter()
             .flat_map(|beat| beat.space.largest)
             .flatten();
         let named = |(topic, bytes)| {
             Some(TopicBytes {
-                topic: meta.topic(topic)?.name,
+                topic: cx.meta.topic(topic)?.name,
                 bytes,
             })
         };
@@ -34,13 +34,12 @@ impl Planner {
     }
 
     /// Returns the reachable nodes whose disk is full, each with a remark on its largest topics.
-    pub fn full_disks(&self, now: Tick, meta: &Meta) -> Vec<(NodeId, String)> {
-        let cx = Context { now, meta };
+    pub fn full_disks(&self, cx: Context<'_>) -> Vec<(NodeId, String)> {
         let is_full = |id: &&NodeId| {
             self.space_level(cx, **id) == SpaceLevel::Full && self.is_reachable(cx, **id)
         };
-        let describe = |id: &NodeId| (*id, largest_text(&self.largest_topics(now, meta, *id)));
-        meta.nodes.keys().filter(is_full).map(describe).collect()
+        let describe = |id: &NodeId| (*id, largest_text(&self.largest_topics(cx, *id)));
+        cx.meta.nodes.keys().filter(is_full).map(describe).collect()
     }
 
     /// Like [`Self::space_level`], but a node that is not usable has no room to offer.
@@ -53,13 +52,13 @@ impl Planner {
     }
 
     /// Fails if full disks leave a new topic without an ack quorum.
-    pub(super) fn check_room_for_topic(
+    pub fn check_room_for_topic(
         &self,
         cx: Context<'_>,
         config: &TopicConfig,
     ) -> Result<(), WireError> {
         let has_room = |id: &&NodeId| self.offered_space(cx, **id) != SpaceLevel::Full;
-        let full = self.full_disks(cx.now, cx.meta);
+        let full = self.full_disks(cx);
         if full.is_empty() || cx.meta.nodes.keys().filter(has_room).count() >= config.quorum().ack {
             return Ok(());
         }
@@ -73,7 +72,12 @@ impl Planner {
     /// Returns whether a successor would have fewer full disks than `head`, or a primary that is no
     /// longer full, or else fewer low disks. Each such roll is a gain, so they cannot go on
     /// forever.
-    pub(super) fn has_more_room_elsewhere(&self, cx: Context<'_>, head: &SegmentRecord) -> bool {
+    pub fn has_more_room_elsewhere(
+        &self,
+        cx: Context<'_>,
+        out: &Outbox,
+        head: &SegmentRecord,
+    ) -> bool {
         let worst = head
             .replicas
             .iter()
@@ -96,7 +100,7 @@ impl Planner {
                 at(SpaceLevel::Low, nodes),
             )
         };
-        let placed = self.place_candidate(cx, cx.meta.config_of(head), &head.replicas, &[]);
+        let placed = self.place_candidate(cx, out, cx.meta.config_of(head), &head.replicas, &[]);
         placed.is_ok_and(|replicas| lack(&replicas) < lack(&head.replicas))
     }
 }

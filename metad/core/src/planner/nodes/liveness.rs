@@ -8,11 +8,11 @@
 //! node gets a full timeout. A leader that receives no heartbeats at all assumes that it is
 //! isolated itself, and declares no node dead.
 
-use super::{Answer, Context, Heartbeat, Planner, ReplyId, SessionId};
+use super::Nodes;
 use crate::Command;
+use crate::planner::{Answer, Context, Heartbeat, Outbox, ReplyId, SessionId};
 use seam_wire::meta::NodeState;
 use seam_wire::{Incarnation, NodeId, Tick};
-use std::collections::BTreeMap;
 
 /// The newest session of a node.
 #[derive(Clone, Copy, Debug, Default)]
@@ -28,7 +28,7 @@ pub(super) struct Session {
 
 /// What this leader has observed of one node since the node last registered.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct NodeLiveness {
+pub(in crate::planner) struct NodeLiveness {
     /// Time of the last heartbeat or registration, or the time at which the leader restarted the
     /// timeout.
     pub last_seen: Tick,
@@ -38,7 +38,7 @@ pub(super) struct NodeLiveness {
     pub heartbeat: Option<Heartbeat>,
     /// `None` before the first heartbeat, and after a broken session was forgotten because the
     /// leader had been paused.
-    pub session: Option<Session>,
+    pub(super) session: Option<Session>,
     /// This leader has declared the node dead. The log may not have recorded that yet. An accepted
     /// heartbeat clears the flag.
     pub declared_dead: bool,
@@ -53,7 +53,7 @@ pub(super) struct NodeLiveness {
 }
 
 impl NodeLiveness {
-    fn new(last_seen: Tick) -> Self {
+    pub(super) fn new(last_seen: Tick) -> Self {
         NodeLiveness {
             last_seen,
             ..NodeLiveness::default()
@@ -76,43 +76,13 @@ impl NodeLiveness {
     }
 }
 
-/// The state of the failure detector.
-#[derive(Debug, Default)]
-pub(super) struct Liveness {
-    pub nodes: BTreeMap<NodeId, NodeLiveness>,
-    /// No node was responsive at the last check, so the leader declares none dead. All timeouts
-    /// restart when that ends.
-    isolated: bool,
-    /// The suspect nodes, in id order.
-    pub suspects: Vec<NodeId>,
-    /// No node is suspect before this time, because most nodes were unwell a moment ago.
-    pub no_suspects_until: Tick,
-    /// When this leader was elected or last resumed from a pause.
-    pub observing_since: Tick,
-    /// When the leader next looks for dead nodes.
-    pub next_check: Tick,
-}
-
-impl Liveness {
-    /// Starts a full timeout for every registered node.
-    pub fn new(cx: Context<'_>) -> Self {
-        let ids = cx.meta.nodes.keys();
-        Liveness {
-            nodes: ids.map(|id| (*id, NodeLiveness::new(cx.now))).collect(),
-            isolated: false,
-            suspects: Vec::new(),
-            no_suspects_until: cx.now,
-            observing_since: cx.now,
-            next_check: cx.now,
-        }
-    }
-
+impl Nodes {
     /// Resets the observations of a node that has registered, and starts a full timeout. Keeps only
     /// the old `last_seen`, as `last_seen_before_restart`.
     pub fn note_registered(&mut self, now: Tick, id: NodeId) {
         let mut health = NodeLiveness::new(now);
-        health.last_seen_before_restart = self.nodes.get(&id).map(|old| old.last_seen);
-        self.nodes.insert(id, health);
+        health.last_seen_before_restart = self.observed.get(&id).map(|old| old.last_seen);
+        self.observed.insert(id, health);
     }
 
     /// Restarts all timeouts, forgets broken sessions, and stops counting a break of the others as
@@ -120,43 +90,41 @@ impl Liveness {
     pub fn resume_after_pause(&mut self, now: Tick) {
         self.restart_timeouts(now);
         self.observing_since = now;
-        for NodeLiveness { session, .. } in self.nodes.values_mut() {
+        for NodeLiveness { session, .. } in self.observed.values_mut() {
             session.take_if(|s| s.grace_ends_at.is_some());
             session.iter_mut().for_each(|s| s.predates_pause = true);
         }
     }
 
     fn restart_timeouts(&mut self, now: Tick) {
-        for node in self.nodes.values_mut() {
+        for node in self.observed.values_mut() {
             node.last_seen = now;
             node.missed_checks = 0;
             // The new `last_seen` must not count as proof that the node outlived a rival's try.
             node.rival = None;
         }
     }
-}
 
-impl Planner {
     /// Returns the observations of a node. A node that this member does not observe counts as seen
     /// just now, without a heartbeat or session.
-    pub(super) fn health(&self, cx: Context<'_>, id: NodeId) -> NodeLiveness {
-        let observed = self.liveness.nodes.get(&id).copied();
+    pub fn health(&self, cx: Context<'_>, id: NodeId) -> NodeLiveness {
+        let observed = self.observed.get(&id).copied();
         observed.unwrap_or(NodeLiveness::new(cx.now))
-    }
-
-    /// Returns whether so much time has passed since the last input that this process must have
-    /// been paused.
-    pub(super) fn was_paused(&self, now: Tick) -> bool {
-        now.since(self.last_input_at) > self.timing.pause_us()
     }
 
     /// Answers a heartbeat, and records it if the node is alive and registered in that incarnation.
     /// Marks all ranges for reconciling if the node was unreachable, or its disk has just failed or
     /// has another level of free space.
-    pub(super) fn on_heartbeat(&mut self, cx: Context<'_>, beat: Heartbeat, reply: ReplyId) {
+    pub fn on_heartbeat(
+        &mut self,
+        cx: Context<'_>,
+        out: &mut Outbox,
+        beat: Heartbeat,
+        reply: ReplyId,
+    ) {
         let known = cx.meta.check_alive(beat.node, beat.incarnation).is_ok()
             && self.journals.note(cx.meta, &beat);
-        self.reply(reply, Answer::Heartbeat { known });
+        out.reply(reply, Answer::Heartbeat { known });
         if !known {
             return;
         }
@@ -166,9 +134,9 @@ impl Planner {
             !self.is_reachable(cx, beat.node)
         };
         if has_changed || beat.space.disk.level != self.space_level(cx, beat.node) {
-            self.dirty.extend(cx.meta.ranges.keys());
+            out.schedule.mark_all(cx.meta);
         }
-        let health = self.liveness.nodes.entry(beat.node).or_default();
+        let health = self.observed.entry(beat.node).or_default();
         health.last_seen = cx.now;
         health.heartbeat = Some(beat);
         health.declared_dead = false;
@@ -182,23 +150,25 @@ impl Planner {
         if session.id == beat.session {
             session.round_trip_us = beat.round_trip_us;
         }
-        if beat.disk_wait_ms > self.timing.node_disk_wait_ms {
-            self.update_suspects(cx);
+        if beat.disk_wait_ms > cx.timing.node_disk_wait_ms {
+            self.update_suspects(cx, out);
         }
     }
 
     /// Starts the grace period of the session's node, unless the session was replaced or is broken
     /// already. A session that predates a pause is only forgotten.
-    pub(super) fn on_session_broken(&mut self, now: Tick, id: SessionId) {
-        for NodeLiveness { session, .. } in self.liveness.nodes.values_mut() {
+    pub fn on_session_broken(&mut self, cx: Context<'_>, id: SessionId) {
+        for NodeLiveness { session, .. } in self.observed.values_mut() {
             session.take_if(|s| s.id == id && s.predates_pause);
             if let Some(session) = session
                 && session.id == id
                 && session.grace_ends_at.is_none()
             {
-                let end = now.after_us(self.timing.session_grace_us(session.round_trip_us));
+                let end = cx
+                    .now
+                    .after_us(cx.timing.session_grace_us(session.round_trip_us));
                 session.grace_ends_at = Some(end);
-                self.liveness.next_check = self.liveness.next_check.min(end);
+                self.next_check = self.next_check.min(end);
             }
         }
     }
@@ -206,34 +176,34 @@ impl Planner {
     /// Proposes `Dead` for every node whose timeout or grace period has ended, and schedules the
     /// next check. Proposes nothing while no node is responsive, and restarts all timeouts when one
     /// responds again.
-    pub(super) fn detect_dead_nodes(&mut self, cx: Context<'_>) {
+    pub(super) fn detect_dead_nodes(&mut self, cx: Context<'_>, out: &mut Outbox) {
         let responsive = |id: &NodeId| cx.meta.is_alive(*id) && self.is_responsive(cx, *id);
         let isolated = !cx.meta.nodes.keys().any(responsive);
-        if std::mem::replace(&mut self.liveness.isolated, isolated) && !isolated {
-            self.liveness.restart_timeouts(cx.now);
+        if std::mem::replace(&mut self.isolated, isolated) && !isolated {
+            self.restart_timeouts(cx.now);
         }
-        self.liveness.next_check = cx.now.after_ms(self.timing.node_heartbeat_ms);
+        self.next_check = cx.now.after_ms(cx.timing.node_heartbeat_ms);
         for node in cx.meta.nodes() {
-            let health = self.liveness.nodes.entry(node.id);
+            let health = self.observed.entry(node.id);
             let health = health.or_insert(NodeLiveness::new(cx.now));
             health.missed_checks += 1;
-            let mut timed_out = cx.now > health.last_seen.after_ms(self.timing.node_suspect_ms);
+            let mut timed_out = cx.now > health.last_seen.after_ms(cx.timing.node_suspect_ms);
             match health.session.and_then(|session| session.grace_ends_at) {
                 Some(end) if end <= cx.now => timed_out = true,
-                Some(end) => self.liveness.next_check = self.liveness.next_check.min(end),
+                Some(end) => self.next_check = self.next_check.min(end),
                 None => {}
             }
             if timed_out && !isolated && node.state != NodeState::Dead {
                 // Recoveries need not wait for the log: they are safe even if the node is alive.
                 if !std::mem::replace(&mut health.declared_dead, true) {
-                    self.dirty.extend(cx.meta.ranges.keys());
+                    out.schedule.mark_all(cx.meta);
                 }
                 let command = Command::SetNodeState {
                     id: node.id,
                     incarnation: node.incarnation,
                     state: NodeState::Dead,
                 };
-                self.propose(cx, command);
+                out.propose(cx, command);
             }
         }
     }

@@ -4,7 +4,8 @@
 //! wait, and go on taking appends. Segments whose primary has asked go first, oldest first, so
 //! neither a drain nor a topic that rolls very often delays the rest.
 
-use super::{Context, Planner};
+use super::Rolls;
+use crate::planner::Context;
 use seam_wire::{NodeId, RangeId, SegmentId, Tick};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,12 +20,12 @@ pub(super) struct NodeTurns {
 
 pub(super) type Turns = BTreeMap<NodeId, NodeTurns>;
 
-impl Planner {
+impl Rolls {
     /// Returns whether segment `id` may roll now. If not, [`Self::next_in_turn`] names it later.
     pub(super) fn take_turn(&mut self, cx: Context<'_>, id: SegmentId) -> bool {
         let segment = cx.meta.record(id);
         let turns = self.turns.entry(segment.primary()).or_default();
-        if turns.running.contains_key(&id) || turns.running.len() < self.timing.rolls_per_node {
+        if turns.running.contains_key(&id) || turns.running.len() < cx.timing.rolls_per_node {
             turns.running.entry(id).or_insert(cx.now);
             return true;
         }
@@ -41,22 +42,19 @@ impl Planner {
     }
 
     /// Ends the turns that have lasted `ready_timeout_ms`, so that stuck rolls block no others.
-    pub(super) fn expire_turns(&mut self, now: Tick) {
+    pub fn expire_turns(&mut self, cx: Context<'_>) {
         self.turns.retain(|_, turns| {
             turns
                 .running
-                .retain(|_, since| now < since.after_ms(self.timing.ready_timeout_ms));
+                .retain(|_, since| cx.now < since.after_ms(cx.timing.ready_timeout_ms));
             !turns.running.is_empty() || !turns.waiting.is_empty()
         });
     }
 
-    /// Removes and returns a range whose roll or recovery has waited, and may start now.
-    pub(super) fn next_in_turn(&mut self, now: Tick) -> Option<RangeId> {
-        if !self.paced.is_empty() && self.may_start_recovery(now, None) {
-            return self.paced.pop_first();
-        }
+    /// Removes and returns a range whose roll has waited, and may start now.
+    pub fn next_in_turn(&mut self, cx: Context<'_>) -> Option<RangeId> {
         let nodes = self.turns.values_mut();
-        let mut free = nodes.filter(|turns| turns.running.len() < self.timing.rolls_per_node);
+        let mut free = nodes.filter(|turns| turns.running.len() < cx.timing.rolls_per_node);
         free.find_map(|turns| Some(turns.waiting.pop_first()?.2))
     }
 }

@@ -1,7 +1,8 @@
 //! Follows how far each node's journal reaches. A journal that later ends earlier was rolled back,
 //! or its disk lied about a sync.
 
-use super::{Context, Heartbeat, Planner};
+use super::Nodes;
+use crate::planner::{Context, Heartbeat, Outbox};
 use crate::{Command, Meta};
 use seam_wire::traps::{self, Trap};
 use seam_wire::{Incarnation, NodeId, Tick};
@@ -37,10 +38,10 @@ impl Journals {
     }
 }
 
-impl Planner {
+impl Nodes {
     /// Proposes the new journal ends once in `journal_commit_ms`, and as soon as one of their
     /// processes has stopped, because its disk may be restored next.
-    pub(super) fn commit_journal_ends(&mut self, cx: Context<'_>) {
+    pub fn commit_journal_ends(&mut self, cx: Context<'_>, out: &mut Outbox) {
         self.journals.ends.retain(|&(node, incarnation), end| {
             let disk = cx.meta.disk(node, incarnation);
             disk.is_some_and(|disk| disk.journal_end < *end)
@@ -54,8 +55,8 @@ impl Planner {
                 .iter()
                 .map(|(&(node, run), &end)| (node, run, end))
                 .collect();
-            self.journals.next_commit = cx.now.after_ms(self.timing.journal_commit_ms);
-            self.propose(cx, Command::RecordJournals { ends });
+            self.journals.next_commit = cx.now.after_ms(cx.timing.journal_commit_ms);
+            out.propose(cx, Command::RecordJournals { ends });
         }
     }
 }

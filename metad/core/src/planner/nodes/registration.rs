@@ -5,30 +5,37 @@
 //! the log. A broken session shows that a process has ended. After a power loss or an election no
 //! session breaks, so a short silence counts too.
 
-use super::admin::unavailable;
-use super::proposals::Waiter;
-use super::{Answer, Context, Planner, ReplyId};
+use super::Nodes;
+use crate::planner::outbox::Waiter;
+use crate::planner::requests::unavailable;
+use crate::planner::{Answer, Context, Outbox, ReplyId};
 use crate::{Command, Registration};
 use seam_wire::NodeId;
 use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::identity::Admission;
 
-impl Planner {
+impl Nodes {
     /// Proposes the registration, and answers `reply` when it is applied. Refuses immediately if id
     /// and name conflict, the incarnation is outdated, or another process may be running with this
     /// id. The last refusal is retryable until that process proves to be alive.
-    pub(super) fn on_register(&mut self, cx: Context<'_>, mut node: Registration, reply: ReplyId) {
+    pub fn on_register(
+        &mut self,
+        cx: Context<'_>,
+        out: &mut Outbox,
+        mut node: Registration,
+        reply: ReplyId,
+    ) {
         if let Some(current) = cx
             .meta
             .incarnation(node.id)
             .filter(|known| *known > node.incarnation)
         {
-            return self.reply(reply, Answer::Registration(Admission::Outdated { current }));
+            return out.reply(reply, Answer::Registration(Admission::Outdated { current }));
         }
         let synced_by = |incarnation| self.journals.end(cx.meta, node.id, incarnation);
         let (claim, synced) = (&mut node.disk, synced_by(node.incarnation));
         if claim.journal_end < synced {
-            return self.reply(
+            return out.reply(
                 reply,
                 Answer::Registration(Admission::RolledBack { synced }),
             );
@@ -38,8 +45,8 @@ impl Planner {
             .earlier
             .retain(|earlier| claim.journal_end >= synced_by(*earlier));
         match self.admit(cx, &node) {
-            Ok(()) => self.propose_for(cx, Command::RegisterNode(node), Waiter::Request(reply)),
-            Err(error) => self.reply(reply, Answer::Failed(error)),
+            Ok(()) => out.propose_for(cx, Command::RegisterNode(node), Waiter::Request(reply)),
+            Err(error) => out.reply(reply, Answer::Failed(error)),
         }
     }
 
@@ -54,11 +61,11 @@ impl Planner {
         if cx.meta.incarnation(new.id) == Some(new.incarnation) || !self.may_run(cx, new.id) {
             return Ok(());
         }
-        let holder = self.liveness.nodes.entry(new.id).or_default();
+        let holder = self.observed.entry(new.id).or_default();
         holder.rival.take_if(|(rival, _)| *rival != new.incarnation);
         let (_, first_try) = *holder.rival.get_or_insert((new.incarnation, cx.now));
         // A heartbeat soon after the first try may be a late one from a process that has ended.
-        if holder.last_seen <= first_try.after_ms(self.timing.unresponsive_ms()) {
+        if holder.last_seen <= first_try.after_ms(cx.timing.unresponsive_ms()) {
             let why = format!("another process may still be running as {name}, at {addr}");
             return Err(unavailable(why));
         }
@@ -71,12 +78,12 @@ impl Planner {
 
     /// Returns whether the process that is registered under `id` may still be running.
     fn may_run(&self, cx: Context<'_>, id: NodeId) -> bool {
-        let is_recent = |at| cx.now.since(at) <= self.timing.unresponsive_ms() * 1000;
-        self.liveness.nodes.get(&id).is_some_and(|health| {
+        let is_recent = |at| cx.now.since(at) <= cx.timing.unresponsive_ms() * 1000;
+        self.observed.get(&id).is_some_and(|health| {
             let connected = match health.session {
                 Some(_) => !health.session_is_broken(),
                 // The node may not have had time to open a session with this leader.
-                None => is_recent(self.liveness.observing_since),
+                None => is_recent(self.observing_since),
             };
             let alive = cx.meta.is_alive(id) && !health.declared_dead;
             alive && connected && is_recent(health.last_seen)

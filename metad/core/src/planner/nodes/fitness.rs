@@ -1,13 +1,14 @@
 //! Combines the replicated state with the leader's observations to tell which nodes are usable, and
 //! places segments on them.
 
-use super::{Context, Planner};
+use super::Nodes;
+use crate::Command;
 use crate::placement::{Fitness, NodeLoad, PlacementRequest, TooFewNodes, add_load, place};
+use crate::planner::{Context, Outbox};
 use crate::state::records::{NodeRecord, SegmentRecord};
-use crate::{Command, Meta};
 use seam_wire::meta::{NodeState, NodeView};
 use seam_wire::topic::TopicConfig;
-use seam_wire::{NodeId, SegmentId, Tick};
+use seam_wire::{NodeId, RangeId, SegmentId};
 
 /// A node as operators see it: its committed view and its latest heartbeat.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,10 +34,9 @@ pub struct NodeReport {
     pub silent: bool,
 }
 
-impl Planner {
+impl Nodes {
     /// Describes every registered node, in id order.
-    pub fn nodes(&self, now: Tick, meta: &Meta) -> Vec<NodeReport> {
-        let cx = Context { now, meta };
+    pub fn describe(&self, cx: Context<'_>) -> Vec<NodeReport> {
         let report = |(&id, node): (&NodeId, &NodeRecord)| {
             let health = self.health(cx, id);
             NodeReport {
@@ -47,47 +47,49 @@ impl Planner {
                 write_bytes_per_s: health.heartbeat.map_or(0, |beat| beat.write_bytes_per_s),
                 disk_failed: health.disk_failed(),
                 space: health.heartbeat.map(|beat| beat.space).unwrap_or_default(),
-                heartbeat_age_ms: health.heartbeat.map(|_| now.since(health.last_seen) / 1000),
-                silent: meta.is_alive(id) && self.is_silent(cx, id),
+                heartbeat_age_ms: health
+                    .heartbeat
+                    .map(|_| cx.now.since(health.last_seen) / 1000),
+                silent: cx.meta.is_alive(id) && self.is_silent(cx, id),
             }
         };
-        meta.nodes.iter().map(report).collect()
+        cx.meta.nodes.iter().map(report).collect()
     }
 
     /// Returns whether the node sent no heartbeat for `node_suspect_ms` while this member led and
     /// was not paused. Always false on a member that does not lead.
-    pub(super) fn is_silent(&self, cx: Context<'_>, id: NodeId) -> bool {
+    pub fn is_silent(&self, cx: Context<'_>, id: NodeId) -> bool {
         let last_seen = self.health(cx, id).last_seen;
-        !self.was_paused(cx.now) && cx.now > last_seen.after_ms(self.timing.node_suspect_ms)
+        !cx.was_paused() && cx.now > last_seen.after_ms(cx.timing.node_suspect_ms)
     }
 
     /// Returns whether the node sent this leader a heartbeat within `unresponsive_ms` and its
     /// session is not broken.
     pub(super) fn is_responsive(&self, cx: Context<'_>, id: NodeId) -> bool {
         let health = self.health(cx, id);
-        let recent = cx.now <= health.last_seen.after_ms(self.timing.unresponsive_ms());
+        let recent = cx.now <= health.last_seen.after_ms(cx.timing.unresponsive_ms());
         health.heartbeat.is_some() && recent && !health.session_is_broken()
     }
 
     /// Returns whether the node is responsive and not lost.
-    pub(super) fn is_reachable(&self, cx: Context<'_>, id: NodeId) -> bool {
+    pub fn is_reachable(&self, cx: Context<'_>, id: NodeId) -> bool {
         self.is_responsive(cx, id) && !self.is_lost(cx, id)
     }
 
     /// Returns whether the node is unknown, is dead or has a failed disk. It counts as dead as soon
     /// as this leader declares it so, even before the log records that.
-    pub(super) fn is_lost(&self, cx: Context<'_>, id: NodeId) -> bool {
+    pub fn is_lost(&self, cx: Context<'_>, id: NodeId) -> bool {
         matches!(self.fitness(cx, id), Fitness::Dead | Fitness::DiskFailed)
     }
 
     /// Returns whether the segment's primary is lost, or has restarted since it opened the segment.
-    pub(super) fn primary_failed(&self, cx: Context<'_>, segment: &SegmentRecord) -> bool {
+    pub fn primary_failed(&self, cx: Context<'_>, segment: &SegmentRecord) -> bool {
         cx.meta.primary_restarted(segment) || self.is_lost(cx, segment.primary())
     }
 
     /// Returns whether a replica is on a lost or draining node, and a successor would be better
     /// off.
-    pub(super) fn should_move(&self, cx: Context<'_>, segment: &SegmentRecord) -> bool {
+    pub fn should_move(&self, cx: Context<'_>, out: &Outbox, segment: &SegmentRecord) -> bool {
         let can_stay = |id: &NodeId| {
             matches!(
                 self.fitness(cx, *id),
@@ -96,14 +98,15 @@ impl Planner {
         };
         let working = segment.replicas.iter().filter(|id| !self.is_lost(cx, **id));
         !segment.replicas.iter().all(can_stay)
-            && self.can_place_better(cx, segment, working.count())
+            && self.can_place_better(cx, out, segment, working.count())
     }
 
     /// Returns whether a successor of the segment could have all its replicas on usable nodes,
     /// or more than the segment's `working` ones if those are enough for a roll.
-    pub(super) fn can_place_better(
+    pub fn can_place_better(
         &self,
         cx: Context<'_>,
+        out: &Outbox,
         segment: &SegmentRecord,
         working: usize,
     ) -> bool {
@@ -112,15 +115,16 @@ impl Planner {
         if config.quorum() == segment.quorum() && working >= config.quorum().open() {
             request.min_usable = request.min_usable.min(working + 1);
         }
-        place(&self.node_loads(cx), &request).is_ok()
+        place(&self.node_loads(cx, out), &request).is_ok()
     }
 
     /// Chooses the replicas of a candidate, primary first. Only the quorum that opens the candidate
     /// must be healthy. `prior` holds the old segment's replicas. The primaries of the `earlier`
     /// candidates are chosen last.
-    pub(super) fn place_candidate(
+    pub fn place_candidate(
         &self,
         cx: Context<'_>,
+        out: &Outbox,
         config: &TopicConfig,
         prior: &[NodeId],
         earlier: &[SegmentId],
@@ -130,17 +134,18 @@ impl Planner {
         request.min_usable = config.quorum().open();
         request.avoid = earlier.iter().map(primary).collect();
         request.suspects = self.suspects();
-        place(&self.node_loads(cx), &request)
+        place(&self.node_loads(cx, out), &request)
     }
 
     /// Chooses the replicas for the first segment of each range of a new topic, in range order.
     /// Only the quorum that opens a segment must be healthy.
-    pub(super) fn place_topic(
+    pub fn place_topic(
         &self,
         cx: Context<'_>,
+        out: &Outbox,
         config: &TopicConfig,
     ) -> Result<Vec<Vec<NodeId>>, TooFewNodes> {
-        let mut nodes = self.node_loads(cx);
+        let mut nodes = self.node_loads(cx, out);
         let mut request = PlacementRequest::new(config, &[]);
         request.min_usable = config.quorum().open();
         request.suspects = self.suspects();
@@ -165,7 +170,7 @@ impl Planner {
     }
 
     /// Returns the load of every node, including the segments of proposals in flight.
-    fn node_loads(&self, cx: Context<'_>) -> Vec<NodeLoad> {
+    fn node_loads(&self, cx: Context<'_>, out: &Outbox) -> Vec<NodeLoad> {
         let load = |node: NodeReport| NodeLoad {
             id: node.view.id,
             zone: node.view.zone,
@@ -176,10 +181,21 @@ impl Planner {
             primaries: node.primaries,
             replicas: node.replicas,
         };
-        let mut nodes: Vec<_> = self.nodes(cx.now, cx.meta).into_iter().map(load).collect();
-        for replicas in self.proposals.commands().flat_map(Command::placements) {
+        let mut nodes: Vec<_> = self.describe(cx).into_iter().map(load).collect();
+        for replicas in out.proposed_commands().flat_map(Command::placements) {
             add_load(&mut nodes, replicas);
         }
         nodes
+    }
+
+    /// Answers [`crate::Planner::unserved`].
+    pub fn unserved(&self, cx: Context<'_>, range: RangeId) -> Option<String> {
+        let replicas = &cx.meta.record(cx.meta.ranges.get(&range)?.head?).replicas;
+        let is_absent = |id: &NodeId| self.is_silent(cx, *id) || self.is_lost(cx, *id);
+        replicas.iter().all(is_absent).then(|| {
+            let nodes = replicas.iter().filter_map(|id| cx.meta.node(*id));
+            let names = Vec::from_iter(nodes.map(|node| node.name.as_str())).join(", ");
+            format!("no heartbeats from {names}: start them, or repair their network path to metad")
+        })
     }
 }

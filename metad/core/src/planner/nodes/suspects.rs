@@ -7,10 +7,12 @@
 //! Suspicion is relative. Unless most live nodes are clearly well, the cause is likely this leader,
 //! the network or an overload, where recoveries would only add work. No node is suspect then.
 
+use super::Nodes;
 use super::liveness::NodeLiveness;
-use super::{Context, Planner};
+use crate::planner::{Context, Outbox};
 use crate::state::records::SegmentRecord;
-use seam_wire::{NodeId, SegmentId};
+use seam_wire::{Incarnation, NodeId, SegmentId};
+use std::collections::BTreeMap;
 
 /// How a node looks by itself, from best to worst.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,25 +40,25 @@ impl Condition {
     }
 }
 
-impl Planner {
+impl Nodes {
     /// Returns the suspect nodes, in id order.
     pub fn suspects(&self) -> &[NodeId] {
-        &self.liveness.suspects
+        &self.suspects
     }
 
     /// Notes that a router cannot reach `nodes`, which counts for `node_suspect_ms`, and updates
     /// the suspects at once. Ignores unknown nodes.
-    pub(super) fn on_unreachable(&mut self, cx: Context<'_>, nodes: &[NodeId]) {
+    pub fn on_unreachable(&mut self, cx: Context<'_>, out: &mut Outbox, nodes: &[NodeId]) {
         for id in nodes {
-            if let Some(health) = self.liveness.nodes.get_mut(id) {
-                health.unreachable_until = cx.now.after_ms(self.timing.node_suspect_ms);
+            if let Some(health) = self.observed.get_mut(id) {
+                health.unreachable_until = cx.now.after_ms(cx.timing.node_suspect_ms);
             }
         }
-        self.update_suspects(cx);
+        self.update_suspects(cx, out);
     }
 
     /// Decides which nodes are suspect, and marks all ranges for reconciling if that changed.
-    pub(super) fn update_suspects(&mut self, cx: Context<'_>) {
+    pub(super) fn update_suspects(&mut self, cx: Context<'_>, out: &mut Outbox) {
         let (mut live, mut well, mut suspects) = (0, 0, Vec::new());
         for &id in cx.meta.nodes.keys().filter(|id| !self.is_lost(cx, **id)) {
             live += 1;
@@ -69,14 +71,14 @@ impl Planner {
         }
         if well * 2 <= live && !suspects.is_empty() {
             // Nodes also leave a common stall one after another. Do not blame the last of them.
-            self.liveness.no_suspects_until = cx.now.after_ms(3 * self.timing.node_heartbeat_ms);
+            self.no_suspects_until = cx.now.after_ms(3 * cx.timing.node_heartbeat_ms);
         }
-        if cx.now < self.liveness.no_suspects_until {
+        if cx.now < self.no_suspects_until {
             suspects.clear();
         }
-        if suspects != self.liveness.suspects {
-            self.liveness.suspects = suspects;
-            self.dirty.extend(cx.meta.ranges.keys());
+        if suspects != self.suspects {
+            self.suspects = suspects;
+            out.schedule.mark_all(cx.meta);
         }
     }
 
@@ -90,14 +92,12 @@ impl Planner {
 
     /// Returns the nodes that do not answer `node`, although they look well to the leader.
     fn silent_peers(&self, cx: Context<'_>, node: NodeId) -> Vec<NodeId> {
-        let listed = self.copies.inventories.get(&node).into_iter();
-        let well = listed
-            .flat_map(|it| &it.silent_peers)
-            .filter(|&(&peer, &run)| {
-                cx.meta.incarnation(peer) == Some(run)
-                    && self.is_reachable(cx, peer)
-                    && self.condition(cx, &self.health(cx, peer)) == Condition::Well
-            });
+        let listed = self.silent_peers.get(&node).into_iter();
+        let well = listed.flatten().filter(|&(&peer, &run)| {
+            cx.meta.incarnation(peer) == Some(run)
+                && self.is_reachable(cx, peer)
+                && self.condition(cx, &self.health(cx, peer)) == Condition::Well
+        });
         well.map(|(peer, _)| *peer).collect()
     }
 
@@ -105,7 +105,7 @@ impl Planner {
         if cx.now < health.unreachable_until {
             return Condition::Bad;
         }
-        let (Some(beat), timing) = (health.heartbeat, &self.timing) else {
+        let (Some(beat), timing) = (health.heartbeat, cx.timing) else {
             return Condition::Doubtful;
         };
         // A node waits for each answer, so a distant one sends fewer heartbeats.
@@ -116,18 +116,52 @@ impl Planner {
     }
 
     /// Returns whether the segment's primary is suspect, and a new segment would get a better one.
-    pub(super) fn has_suspect_primary(&self, cx: Context<'_>, segment: &SegmentRecord) -> bool {
-        let place = || self.place_candidate(cx, cx.meta.config_of(segment), &segment.replicas, &[]);
+    pub fn has_suspect_primary(
+        &self,
+        cx: Context<'_>,
+        out: &Outbox,
+        segment: &SegmentRecord,
+    ) -> bool {
+        let place =
+            || self.place_candidate(cx, out, cx.meta.config_of(segment), &segment.replicas, &[]);
         self.suspects().contains(&segment.primary())
             && place().is_ok_and(|replicas| !self.suspects().contains(&replicas[0]))
     }
 
     /// Returns whether head `id` has a suspect primary, and its other replicas can recover it and
     /// acknowledge records without that node.
-    pub(super) fn should_take_over(&self, cx: Context<'_>, id: SegmentId) -> bool {
+    pub fn should_take_over(&self, cx: Context<'_>, out: &Outbox, id: SegmentId) -> bool {
         let head = cx.meta.record(id);
         let helps = |id: &&NodeId| self.is_reachable(cx, **id) && !self.suspects().contains(id);
-        self.has_suspect_primary(cx, head)
+        self.has_suspect_primary(cx, out, head)
             && head.replicas.iter().filter(helps).count() >= head.quorum().open()
+    }
+
+    /// Records the processes that do not answer `node`, and updates the suspects if they differ
+    /// from those that it listed before on this session. Ignores unknown nodes.
+    pub fn note_silent_peers(
+        &mut self,
+        cx: Context<'_>,
+        out: &mut Outbox,
+        node: NodeId,
+        starts_session: bool,
+        peers: Vec<(NodeId, Incarnation)>,
+    ) {
+        let known = self.silent_peers.entry(node).or_default();
+        if starts_session {
+            known.clear();
+        }
+        let mut silent = BTreeMap::from_iter(peers);
+        silent.retain(|peer, _| cx.meta.nodes.contains_key(peer));
+        if *known != silent {
+            *known = silent;
+            self.update_suspects(cx, out);
+        }
+    }
+
+    /// Returns whether the node's heartbeats are on time and it is not suspect. That changes too
+    /// quickly to be a reason for repairs, but it postpones deletions and the answers to checks.
+    pub fn is_prompt(&self, cx: Context<'_>, node: NodeId) -> bool {
+        self.is_responsive(cx, node) && !self.suspects().contains(&node)
     }
 }

@@ -4,9 +4,9 @@
 //! safe. The number of concurrent recoveries is limited, because after a power loss every range
 //! needs one.
 
-use super::proposals::Subject;
-use super::range::Provision;
-use super::{Context, Planner};
+use super::Recoveries;
+use crate::planner::outbox::{Provision, Subject};
+use crate::planner::{Context, Nodes, Outbox};
 use crate::{Appointment, Command, RecoveryCause, RecoveryStats};
 use seam_wire::meta::Recovery;
 use seam_wire::report::AgentStats;
@@ -44,50 +44,68 @@ pub(super) struct AgentTimes {
     reported_at: Option<Tick>,
 }
 
-impl Planner {
+impl Recoveries {
     /// Returns whether head `id` is under recovery, has a failed primary or a suspect one that the
     /// other replicas can do without, was recently reported stalled, or dates from before the
     /// cluster was founded again.
-    pub(super) fn needs_recovery(&self, cx: Context<'_>, id: SegmentId) -> bool {
+    pub fn needs_recovery(
+        &self,
+        cx: Context<'_>,
+        nodes: &Nodes,
+        out: &Outbox,
+        id: SegmentId,
+    ) -> bool {
         let segment = cx.meta.record(id);
-        let expiry_ms = self.timing.recovery_patience_ms * STALL_EXPIRY_FACTOR;
+        let expiry_ms = cx.timing.recovery_patience_ms * STALL_EXPIRY_FACTOR;
         let stalled_at = self.stalled_at.get(&id);
         let stalled = stalled_at.is_some_and(|at| cx.now < at.after_ms(expiry_ms));
-        let failed = self.primary_failed(cx, segment) || cx.meta.is_inherited(id);
-        segment.recovery.is_some() || failed || stalled || self.should_take_over(cx, id)
+        let failed = nodes.primary_failed(cx, segment) || cx.meta.is_inherited(id);
+        segment.recovery.is_some() || failed || stalled || nodes.should_take_over(cx, out, id)
     }
 
     /// Proposes a recovery agent for head `id`, unless one is in flight or working; for a working
     /// one, sets a timer for its deadline. Returns `Blocked` if too many recoveries are running,
     /// too few replicas are reachable, or no candidate can be placed.
-    pub(super) fn ensure_recovery(&mut self, cx: Context<'_>, id: SegmentId) -> Provision {
-        if self.proposals.contains(&Subject::CandidateAfter(id)) {
+    pub fn ensure_recovery(
+        &mut self,
+        cx: Context<'_>,
+        nodes: &Nodes,
+        out: &mut Outbox,
+        id: SegmentId,
+    ) -> Provision {
+        if out.is_proposed(&Subject::CandidateAfter(id)) {
             return Provision::Proposed;
         }
         let segment = cx.meta.record(id);
-        self.note_detection(cx, id);
+        self.note_detection(cx, nodes, id);
         if let Some(recovery) = segment.recovery.as_deref() {
             // A new leader gives the agent that it finds the full time.
-            if self.recoveries.get(&id).map(|times| times.epoch) != Some(recovery.epoch) {
-                self.start_agent_timer(cx.now, id, recovery.epoch, None);
+            if self.agents.get(&id).map(|times| times.epoch) != Some(recovery.epoch) {
+                self.start_agent_timer(cx, id, recovery.epoch, None);
             }
-            if self.agent_is_working(cx, id, recovery) {
-                self.wakeups
-                    .insert((self.recoveries[&id].deadline, segment.range));
+            if self.agent_is_working(cx, nodes, id, recovery) {
+                out.schedule
+                    .wake_at(self.agents[&id].deadline, segment.range);
                 return Provision::Exists;
             }
         }
-        if !self.may_start_recovery(cx.now, Some(id)) {
+        if !self.may_start_recovery(cx, out, Some(id)) {
             self.paced.insert(segment.range);
             return Provision::Blocked("too many other recoveries are running".to_owned());
         }
         let inherited = cx.meta.is_inherited(id);
-        if inherited && !segment.last_records_given_up() && !self.may_end_inherited(cx, id) {
+        if inherited && !segment.last_records_given_up() && !self.may_end_inherited(cx, nodes, id) {
             return Provision::Blocked(format!("the replicas of {id} have not registered yet"));
         }
-        match self.next_appointment(cx, id, segment.last_records_given_up() || inherited) {
+        match self.next_appointment(
+            cx,
+            nodes,
+            out,
+            id,
+            segment.last_records_given_up() || inherited,
+        ) {
             Ok(command) => {
-                self.propose(cx, command);
+                out.propose(cx, command);
                 Provision::Proposed
             }
             Err(why) => Provision::Blocked(why),
@@ -101,22 +119,26 @@ impl Planner {
     pub(super) fn next_appointment(
         &self,
         cx: Context<'_>,
+        nodes: &Nodes,
+        out: &Outbox,
         id: SegmentId,
         loss_accepted: bool,
     ) -> Result<Command, String> {
         let segment = cx.meta.record(id);
         let (all, needed) = (&segment.replicas, segment.quorum().recovery());
         let mut reachable = all.clone();
-        reachable.retain(|node| self.is_reachable(cx, *node));
+        reachable.retain(|node| nodes.is_reachable(cx, *node));
         if reachable.len() < needed && !loss_accepted {
             return Err(format!(
                 "recovery of {id} needs {needed} of {all:?}, but only {reachable:?} are reachable"
             ));
         }
-        let placed = self.place_candidate(cx, cx.meta.config_of(segment), all, &[]);
+        let placed = nodes.place_candidate(cx, out, cx.meta.config_of(segment), all, &[]);
         let replicas = placed.map_err(|error| error.to_string())?;
         // Without any reachable replica, any node can report that no records are left.
-        let agent = self.choose_agent(cx, id, reachable).unwrap_or(replicas[0]);
+        let agent = self
+            .choose_agent(cx, nodes, id, reachable)
+            .unwrap_or(replicas[0]);
         Ok(Command::Recover(Appointment {
             segment: id,
             agent,
@@ -128,26 +150,27 @@ impl Planner {
         }))
     }
 
-    /// Picks one of `nodes`. Above all it avoids damaged replicas, which have nothing to copy from;
-    /// then suspect nodes; then full disks; then the agent that just failed; then the primary,
-    /// where the fault most likely is.
+    /// Picks one of `choices`. Above all it avoids damaged replicas, which have nothing to copy
+    /// from; then suspect nodes; then full disks; then the agent that just failed; then the
+    /// primary, where the fault most likely is.
     fn choose_agent(
         &self,
         cx: Context<'_>,
+        nodes: &Nodes,
         id: SegmentId,
-        mut nodes: Vec<NodeId>,
+        mut choices: Vec<NodeId>,
     ) -> Option<NodeId> {
         let segment = cx.meta.record(id);
         let previous = segment.recovery.as_ref().map(|recovery| recovery.agent);
         let damaged = self.damaged_replicas.get(&id);
-        let rotation = segment.epoch().0 as usize % nodes.len().max(1);
-        nodes.rotate_left(rotation);
-        nodes.into_iter().min_by_key(|&node| {
+        let rotation = segment.epoch().0 as usize % choices.len().max(1);
+        choices.rotate_left(rotation);
+        choices.into_iter().min_by_key(|&node| {
             let is_damaged = damaged.is_some_and(|damaged| damaged.contains(&node));
             (
                 is_damaged,
-                self.suspects().contains(&node),
-                self.space_level(cx, node),
+                nodes.suspects().contains(&node),
+                nodes.space_level(cx, node),
                 Some(node) == previous,
                 node == segment.primary(),
             )
@@ -159,15 +182,16 @@ impl Planner {
     pub(super) fn agent_is_working(
         &self,
         cx: Context<'_>,
+        nodes: &Nodes,
         id: SegmentId,
         recovery: &Recovery,
     ) -> bool {
-        let times = self.recoveries.get(&id);
+        let times = self.agents.get(&id);
         let candidate = cx.meta.segments.get(&recovery.candidate);
         times.is_none_or(|times| times.epoch != recovery.epoch || cx.now < times.deadline)
             && cx.meta.incarnation(recovery.agent) == Some(recovery.agent_incarnation)
-            && !self.is_lost(cx, recovery.agent)
-            && candidate.is_some_and(|c| c.state.is_candidate() && !self.primary_failed(cx, c))
+            && !nodes.is_lost(cx, recovery.agent)
+            && candidate.is_some_and(|c| c.state.is_candidate() && !nodes.primary_failed(cx, c))
     }
 
     /// Sets the deadline of a new agent for segment `id`, and clears the segment's `Stalled`
@@ -175,37 +199,31 @@ impl Planner {
     /// feeds the measurements; it is `None` for an earlier leader's agent.
     pub(super) fn start_agent_timer(
         &mut self,
-        now: Tick,
+        cx: Context<'_>,
         id: SegmentId,
         epoch: Epoch,
         proposed_at: Option<Tick>,
     ) {
-        let retries = self.recoveries.get(&id).map_or(0, |old| old.retries + 1);
+        let retries = self.agents.get(&id).map_or(0, |old| old.retries + 1);
         let times = AgentTimes {
             epoch,
-            deadline: now.after_ms(self.timing.recovery_patience_ms << retries.min(4)),
+            deadline: cx
+                .now
+                .after_ms(cx.timing.recovery_patience_ms << retries.min(4)),
             retries,
             proposed_at,
-            appointed_at: now,
+            appointed_at: cx.now,
             reported_at: None,
         };
-        self.recoveries.insert(id, times);
+        self.agents.insert(id, times);
         self.stalled_at.remove(&id);
-    }
-
-    /// Forgets the recovery of segment `id`.
-    pub(super) fn end_recovery(&mut self, id: SegmentId) {
-        self.stalled_at.remove(&id);
-        self.detections.remove(&id);
-        self.damaged_replicas.remove(&id);
-        self.recoveries.remove(&id);
     }
 
     /// Records why the segment needs a recovery, unless a cause is recorded already.
-    fn note_detection(&mut self, cx: Context<'_>, id: SegmentId) {
+    fn note_detection(&mut self, cx: Context<'_>, nodes: &Nodes, id: SegmentId) {
         let (segment, at) = (cx.meta.record(id), cx.now);
-        let primary = self.health(cx, segment.primary());
-        let lost = self.is_lost(cx, segment.primary());
+        let primary = nodes.health(cx, segment.primary());
+        let lost = nodes.is_lost(cx, segment.primary());
         let (cause, since) = if cx.meta.primary_restarted(segment) {
             let last_seen = primary.last_seen_before_restart.unwrap_or(at);
             (RecoveryCause::Restarted, last_seen)
@@ -217,8 +235,8 @@ impl Planner {
             (RecoveryCause::Silent, primary.last_seen)
         } else if let Some(reported_at) = self.stalled_at.get(&id) {
             (RecoveryCause::Stalled, *reported_at)
-        } else if self.suspects().contains(&segment.primary()) {
-            let is_late = primary.missed_checks > self.timing.node_late_heartbeats;
+        } else if nodes.suspects().contains(&segment.primary()) {
+            let is_late = primary.missed_checks > cx.timing.node_late_heartbeats;
             if is_late {
                 (RecoveryCause::Silent, primary.last_seen)
             } else {
@@ -234,7 +252,7 @@ impl Planner {
     /// Returns the measurements of a recovery whose agent has reported its result. Durations that
     /// this leader did not observe are 0. Stores the time of the first report, so that repeated
     /// reports get the same durations.
-    pub(super) fn recovery_stats(
+    pub fn recovery_stats(
         &mut self,
         now: Tick,
         id: SegmentId,
@@ -252,7 +270,7 @@ impl Planner {
             work_us: 0,
             stats,
         };
-        if let Some(times) = self.recoveries.get_mut(&id).filter(|t| t.epoch == epoch)
+        if let Some(times) = self.agents.get_mut(&id).filter(|t| t.epoch == epoch)
             && let Some(proposed_at) = times.proposed_at
         {
             let reported_at = times.reported_at.get_or_insert(now);
@@ -265,14 +283,16 @@ impl Planner {
 
     /// Returns whether few enough recoveries are proposed or within their deadline. That of
     /// `except` does not count.
-    pub(super) fn may_start_recovery(&self, now: Tick, except: Option<SegmentId>) -> bool {
-        let others = self
-            .recoveries
-            .iter()
-            .filter(|(id, _)| Some(**id) != except);
+    pub(super) fn may_start_recovery(
+        &self,
+        cx: Context<'_>,
+        out: &Outbox,
+        except: Option<SegmentId>,
+    ) -> bool {
+        let others = self.agents.iter().filter(|(id, _)| Some(**id) != except);
         let is_appointment = |command: &&Command| matches!(command, Command::Recover(_));
-        others.filter(|(_, times)| now < times.deadline).count()
-            + self.proposals.commands().filter(is_appointment).count()
-            < self.timing.recoveries as usize
+        others.filter(|(_, times)| cx.now < times.deadline).count()
+            + out.proposed_commands().filter(is_appointment).count()
+            < cx.timing.recoveries as usize
     }
 }

@@ -4,8 +4,10 @@
 //! At most one proposal per subject is in flight, so reconciling the same state twice proposes only
 //! once. Forgetting a proposal is safe, because every command is a compare-and-set.
 
-use super::{Answer, Context, Effect, Planner, ProposalId, ReplyId};
-use crate::{Command, Outcome};
+use super::Outbox;
+use crate::planner::copies::departure_answer;
+use crate::planner::{Answer, Context, Effect, ProposalId, ReplyId};
+use crate::{Command, Outcome, PlannerTiming};
 use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::identity::Admission;
 use seam_wire::{NodeId, RangeId, SegmentId, Tick, TopicId};
@@ -14,7 +16,7 @@ use std::collections::BTreeMap;
 /// What a proposal changes. A variant without a comment stands for the [`Command`] of the same
 /// name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Subject {
+pub(in crate::planner) enum Subject {
     BeginTerm,
     RecordJournals,
     /// A node's registration or state.
@@ -81,7 +83,7 @@ impl Subject {
 
 /// A caller that waits for the outcome of a proposal.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Waiter {
+pub(in crate::planner) enum Waiter {
     /// A node that sent a report.
     Report(ReplyId),
     /// A registration, or an admin request that needs only this one command.
@@ -94,17 +96,17 @@ pub(super) enum Waiter {
 #[derive(Clone, Debug, Default)]
 pub(super) struct RollCall {
     /// Number of `RequestRoll` commands that have no outcome yet.
-    pub outstanding: usize,
+    outstanding: usize,
     /// The heads that were successfully asked to roll so far.
     rolling: Vec<SegmentId>,
 }
 
 /// A command in flight, with the callers that wait for its outcome.
 #[derive(Clone, Debug)]
-pub(super) struct Proposal {
-    pub command: Command,
+struct Proposal {
+    command: Command,
     /// Empty if no caller waits, as for the planner's own proposals.
-    pub waiters: Vec<Waiter>,
+    waiters: Vec<Waiter>,
     /// The proposal times out `propose_timeout_ms` after this.
     proposed_at: Tick,
 }
@@ -122,18 +124,8 @@ pub(super) struct Proposals {
 
 impl Proposals {
     /// Returns the proposal in flight for `subject`.
-    pub fn get_mut(&mut self, subject: &Subject) -> Option<&mut Proposal> {
+    fn get_mut(&mut self, subject: &Subject) -> Option<&mut Proposal> {
         self.by_token.get_mut(self.by_subject.get(subject)?)
-    }
-
-    /// Returns whether a proposal for `subject` is in flight.
-    pub fn contains(&self, subject: &Subject) -> bool {
-        self.by_subject.contains_key(subject)
-    }
-
-    /// Returns the commands in flight, oldest first.
-    pub fn commands(&self) -> impl Iterator<Item = &Command> {
-        self.by_token.values().map(|proposal| &proposal.command)
     }
 
     fn remove(&mut self, token: ProposalId) -> Option<Proposal> {
@@ -143,14 +135,14 @@ impl Proposals {
     }
 }
 
-impl Planner {
+impl Outbox {
     /// Proposes `command`, unless a proposal with the same subject is in flight.
-    pub(super) fn propose(&mut self, cx: Context<'_>, command: Command) {
+    pub fn propose(&mut self, cx: Context<'_>, command: Command) {
         let subject = Subject::of(&command);
-        if self.proposals.contains(&subject) {
+        if self.is_proposed(&subject) {
             return;
         }
-        self.changed.extend(command.range(cx.meta));
+        self.schedule.note_changed(command.range(cx.meta));
         self.proposals.last_token += 1;
         let token = ProposalId(self.proposals.last_token);
         let proposal = Proposal {
@@ -160,13 +152,13 @@ impl Planner {
         };
         self.proposals.by_subject.insert(subject, token);
         self.proposals.by_token.insert(token, proposal);
-        self.out.push(Effect::Propose { token, command });
+        self.effects.push(Effect::Propose { token, command });
     }
 
     /// Proposes `command` and answers `waiter` when it is applied. The waiter joins an equal
     /// command in flight. If a different command with the same subject is in flight, the waiter is
     /// told to retry, except that a `Waiter::Roll` counts as served.
-    pub(super) fn propose_for(&mut self, cx: Context<'_>, command: Command, waiter: Waiter) {
+    pub fn propose_for(&mut self, cx: Context<'_>, command: Command, waiter: Waiter) {
         self.propose(cx, command.clone());
         match (self.proposals.get_mut(&Subject::of(&command)), waiter) {
             (Some(proposal), _) if proposal.command == command => proposal.waiters.push(waiter),
@@ -180,15 +172,15 @@ impl Planner {
     }
 
     /// Returns the time at which the oldest proposal times out, and its token.
-    pub(super) fn next_proposal_timeout(&self) -> Option<(Tick, ProposalId)> {
+    pub fn next_proposal_timeout(&self, timing: &PlannerTiming) -> Option<(Tick, ProposalId)> {
         let (token, oldest) = self.proposals.by_token.first_key_value()?;
-        let timeout = oldest.proposed_at.after_ms(self.timing.propose_timeout_ms);
+        let timeout = oldest.proposed_at.after_ms(timing.propose_timeout_ms);
         Some((timeout, *token))
     }
 
     /// Removes an applied proposal and answers its waiters. Returns when it was proposed, or `None`
     /// if it was abandoned earlier.
-    pub(super) fn finish_proposal(
+    pub fn finish_proposal(
         &mut self,
         cx: Context<'_>,
         token: ProposalId,
@@ -203,7 +195,7 @@ impl Planner {
                 (_, Some(refusal)) => self.fail(waiter, refusal.into()),
                 (Waiter::Report(id), None) => self.reply(id, Answer::report(true, String::new())),
                 (Waiter::Request(id), None) => {
-                    self.reply(id, self.success_answer(cx, &proposal.command, outcome))
+                    self.reply(id, success_answer(cx, &proposal.command, outcome))
                 }
             }
         }
@@ -211,19 +203,14 @@ impl Planner {
     }
 
     /// Removes a proposal that was lost or timed out, and tells its waiters that the outcome is
-    /// unknown. A `RollRecorded` is kept to be proposed again. Ignores an unknown token.
-    pub(super) fn abandon_proposal(&mut self, token: ProposalId) {
-        let Some(proposal) = self.proposals.remove(token) else {
-            return;
-        };
-        // Only this leader knows the measurement, so no caller would repeat it.
-        if let Command::RollRecorded { segment, record_us } = proposal.command {
-            self.commit_durations_us.insert(segment, record_us);
-        }
+    /// unknown. Returns its command, or `None` for an unknown token.
+    pub fn abandon_proposal(&mut self, token: ProposalId) -> Option<Command> {
+        let proposal = self.proposals.remove(token)?;
         let why = "the log did not answer in time: the change may or may not have been made";
         for waiter in proposal.waiters {
             self.fail(waiter, WireError::unknown(ErrorCode::Unavailable, why));
         }
+        Some(proposal.command)
     }
 
     /// Removes all proposals and answers their waiters with `NotLeader`.
@@ -264,32 +251,63 @@ impl Planner {
         self.roll_calls.insert(id, call);
     }
 
-    fn success_answer(&self, cx: Context<'_>, command: &Command, outcome: &Outcome) -> Answer {
-        match (command, outcome) {
-            (Command::RegisterNode(node), _) => Answer::Registration(Admission::Admitted {
-                verdict: cx
-                    .meta
-                    .verdict(node.id)
-                    .expect("the node has just registered"),
-                at: cx.meta.history_point().unwrap_or_default(),
-            }),
-            (Command::AlterTopic { topic, .. }, _) => Answer::Topic(*topic),
-            (
-                Command::DeleteTopic { .. }
-                | Command::AcknowledgeLosses
-                | Command::AcceptHoles(_)
-                | Command::SetNodeState { .. },
-                _,
-            ) => Answer::Recorded,
-            (Command::Depart { node, departure }, _) => self.departure_answer(cx, *node, departure),
-            (_, Outcome::Created { topic }) => Answer::Topic(*topic),
-            (_, &Outcome::Appointed { epoch, candidate }) => {
-                Answer::LossAccepted { epoch, candidate }
-            }
-            _ => {
-                let why = format!("an admin request became {command:?}: this is a bug");
-                Answer::Failed(WireError::unknown(ErrorCode::Internal, why))
-            }
+    /// Returns whether a proposal for `subject` is in flight.
+    pub fn is_proposed(&self, subject: &Subject) -> bool {
+        self.proposals.by_subject.contains_key(subject)
+    }
+
+    /// Returns the commands in flight, oldest first.
+    pub fn proposed_commands(&self) -> impl Iterator<Item = &Command> {
+        self.proposals
+            .by_token
+            .values()
+            .map(|proposal| &proposal.command)
+    }
+
+    /// Returns the command in flight for `subject`.
+    pub fn proposed_command(&self, subject: &Subject) -> Option<&Command> {
+        let token = self.proposals.by_subject.get(subject)?;
+        Some(&self.proposals.by_token.get(token)?.command)
+    }
+
+    /// Has the report `reply` answered when the proposal for `subject` is applied. Tells the node
+    /// to try again if none is in flight.
+    pub fn join_report(&mut self, subject: &Subject, reply: ReplyId) {
+        match self.proposals.get_mut(subject) {
+            Some(proposal) => proposal.waiters.push(Waiter::Report(reply)),
+            None => self.reply(reply, Answer::report(false, "try again".to_owned())),
+        }
+    }
+
+    /// Has the `RollTopic` request `reply` answered after the outcomes for this many `heads`.
+    pub fn expect_rolls(&mut self, reply: ReplyId, heads: usize) {
+        self.roll_calls.entry(reply).or_default().outstanding = heads;
+    }
+}
+
+fn success_answer(cx: Context<'_>, command: &Command, outcome: &Outcome) -> Answer {
+    match (command, outcome) {
+        (Command::RegisterNode(node), _) => Answer::Registration(Admission::Admitted {
+            verdict: cx
+                .meta
+                .verdict(node.id)
+                .expect("the node has just registered"),
+            at: cx.meta.history_point().unwrap_or_default(),
+        }),
+        (Command::AlterTopic { topic, .. }, _) => Answer::Topic(*topic),
+        (
+            Command::DeleteTopic { .. }
+            | Command::AcknowledgeLosses
+            | Command::AcceptHoles(_)
+            | Command::SetNodeState { .. },
+            _,
+        ) => Answer::Recorded,
+        (Command::Depart { node, departure }, _) => departure_answer(cx, *node, departure),
+        (_, Outcome::Created { topic }) => Answer::Topic(*topic),
+        (_, &Outcome::Appointed { epoch, candidate }) => Answer::LossAccepted { epoch, candidate },
+        _ => {
+            let why = format!("an admin request became {command:?}: this is a bug");
+            Answer::Failed(WireError::unknown(ErrorCode::Internal, why))
         }
     }
 }

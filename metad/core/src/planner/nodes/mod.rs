@@ -1,0 +1,76 @@
+//! This part knows the nodes: which are registered, alive, suspect or full, and where a new
+//! segment should go. It reads no other part.
+
+mod fitness;
+mod journals;
+mod liveness;
+mod registration;
+mod space;
+mod suspects;
+
+pub use fitness::NodeReport;
+
+use super::{Context, Outbox};
+use crate::Meta;
+use liveness::NodeLiveness;
+use seam_wire::{Incarnation, NodeId, Tick};
+use std::collections::BTreeMap;
+
+/// What this leader has observed of the nodes.
+#[derive(Debug, Default)]
+pub(super) struct Nodes {
+    observed: BTreeMap<NodeId, NodeLiveness>,
+    /// No node was responsive at the last check, so the leader declares none dead. All timeouts
+    /// restart when that ends.
+    isolated: bool,
+    /// The suspect nodes, in id order.
+    suspects: Vec<NodeId>,
+    /// No node is suspect before this time, because most nodes were unwell a moment ago.
+    no_suspects_until: Tick,
+    /// When this leader was elected or last resumed from a pause.
+    observing_since: Tick,
+    /// When the leader next looks for dead nodes.
+    next_check: Tick,
+    /// For each node, the processes that do not answer it, as listed on its newest session.
+    silent_peers: BTreeMap<NodeId, BTreeMap<NodeId, Incarnation>>,
+    /// How far the nodes' journals reach, where the log has not committed that yet.
+    journals: journals::Journals,
+}
+
+impl Nodes {
+    /// Starts a full timeout for every registered node.
+    pub fn new(now: Tick, meta: &Meta) -> Self {
+        let ids = meta.nodes.keys();
+        Nodes {
+            observed: ids.map(|id| (*id, NodeLiveness::new(now))).collect(),
+            no_suspects_until: now,
+            observing_since: now,
+            next_check: now,
+            ..Nodes::default()
+        }
+    }
+
+    /// Returns when this leader was elected or last resumed from a pause.
+    pub fn observing_since(&self) -> Tick {
+        self.observing_since
+    }
+
+    /// Returns when the leader next looks for dead and suspect nodes.
+    pub fn next_check(&self) -> Tick {
+        self.next_check
+    }
+
+    /// Looks for dead and suspect nodes, if that is due.
+    pub fn check_if_due(&mut self, cx: Context<'_>, out: &mut Outbox) {
+        if cx.now >= self.next_check {
+            self.detect_dead_nodes(cx, out);
+            self.update_suspects(cx, out);
+        }
+    }
+
+    /// Forgets a node that the cluster has removed.
+    pub fn forget(&mut self, node: NodeId) {
+        self.observed.remove(&node);
+        self.silent_peers.remove(&node);
+    }
+}

@@ -1,0 +1,180 @@
+//! Passes the shell's questions to the parts that can answer them. No question causes a proposal.
+
+use super::Planner;
+use super::nodes::NodeReport;
+use crate::Meta;
+use seam_wire::admin::NodeOrphans;
+use seam_wire::error::WireError;
+use seam_wire::health::{
+    CheckFor, CopyHealth, HealthState, NodeCheck, NodeCopies, RangeHealth, SegmentCopies,
+};
+use seam_wire::loss::SealedLoss;
+use seam_wire::meta::TopicView;
+use seam_wire::space::TopicBytes;
+use seam_wire::{NodeId, RangeId, SegmentId, Tick};
+use std::collections::BTreeMap;
+
+/// Counts of the leader's unfinished work.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Backlog {
+    /// Recoveries that have an agent and are not finished.
+    pub recoveries: usize,
+    /// Ranges whose recovery waits because too many other recoveries are running.
+    pub paced: usize,
+    /// Proposals that the log has not applied yet.
+    pub proposals: usize,
+}
+
+impl Planner {
+    /// Returns whether this member leads: it got `BecameLeader`, and no `LostLeadership` since.
+    pub fn leads(&self) -> bool {
+        self.leads
+    }
+
+    /// Counts the unfinished work. All counts are 0 on a member that does not lead.
+    pub fn backlog(&self) -> Backlog {
+        Backlog {
+            recoveries: self.recoveries.running(),
+            paced: self.recoveries.paced(),
+            proposals: self.out.proposed_commands().count(),
+        }
+    }
+
+    /// Returns the cluster's uptime at `now`. It has a meaning only while this member leads. It may
+    /// be below a value that an earlier leader stored, so subtract with saturation.
+    pub fn uptime_ms(&self, now: Tick) -> u64 {
+        self.clock.uptime_ms(now)
+    }
+
+    /// Describes every registered node, in id order.
+    pub fn nodes(&self, now: Tick, meta: &Meta) -> Vec<NodeReport> {
+        let cx = self.context(now, meta);
+        self.nodes.describe(cx)
+    }
+
+    /// If every replica of the range's head has timed out, is dead or has a failed disk, returns a
+    /// message for operators that names them. `None` for a range without a head.
+    pub fn unserved(&self, now: Tick, meta: &Meta, range: RangeId) -> Option<String> {
+        let cx = self.context(now, meta);
+        self.nodes.unserved(cx, range)
+    }
+
+    /// Returns the suspect nodes, in id order.
+    pub fn suspects(&self) -> &[NodeId] {
+        self.nodes.suspects()
+    }
+
+    /// Returns the largest topics that the node has reported, with their names.
+    pub fn largest_topics(&self, now: Tick, meta: &Meta, id: NodeId) -> Vec<TopicBytes> {
+        let cx = self.context(now, meta);
+        self.nodes.largest_topics(cx, id)
+    }
+
+    /// Returns the reachable nodes whose disk is full, each with a remark on its largest topics.
+    pub fn full_disks(&self, now: Tick, meta: &Meta) -> Vec<(NodeId, String)> {
+        let cx = self.context(now, meta);
+        self.nodes.full_disks(cx)
+    }
+
+    /// If the range is stuck, returns a message for operators that names the missing replicas and
+    /// the remedy. A range is stuck if its head needs a recovery, and fewer replicas than the
+    /// recovery quorum are up with an intact copy.
+    pub fn stuck(&self, now: Tick, meta: &Meta, range: RangeId) -> Option<String> {
+        let cx = self.context(now, meta);
+        self.recoveries.stuck(cx, &self.nodes, &self.out, range)
+    }
+
+    /// Checks whether the cluster can do without `node` now, by the inventories alone. Answers
+    /// `Unknown` while the leader awaits or counts copies, or a node is late or suspect. If
+    /// only `node` itself is late, a stop still gets an answer. A topic with a single copy on the
+    /// node forbids a wipe, but not a stop.
+    pub fn check_node(&self, now: Tick, meta: &Meta, node: NodeId, purpose: CheckFor) -> NodeCheck {
+        let cx = self.context(now, meta);
+        self.copies
+            .check_node(cx, &self.nodes, &self.rolls, node, purpose)
+    }
+
+    /// Sums up the copies of one topic, or of the cluster for `None`. The state is `Unknown`, and
+    /// the numbers may be outdated, unless this member leads and has finished counting.
+    pub fn copy_health(&self, now: Tick, meta: &Meta, topic: Option<&TopicView>) -> CopyHealth {
+        let cx = self.context(now, meta);
+        let mut health = self.copies.copy_health(
+            cx,
+            &self.nodes,
+            &self.rolls,
+            &self.recoveries,
+            &self.out,
+            topic,
+        );
+        if !self.leads {
+            health.state = HealthState::Unknown;
+        }
+        health
+    }
+
+    /// Describes the ranges that are stuck or have an under-replicated segment. Omits a range that
+    /// has no head yet.
+    pub fn unhealthy_ranges(&self, now: Tick, meta: &Meta) -> Vec<RangeHealth> {
+        let cx = self.context(now, meta);
+        self.copies
+            .unhealthy_ranges(cx, &self.nodes, &self.rolls, &self.recoveries, &self.out)
+    }
+
+    /// Describes the copies of every node.
+    pub fn node_copies(&self, now: Tick, meta: &Meta) -> BTreeMap<NodeId, NodeCopies> {
+        let cx = self.context(now, meta);
+        self.copies.node_copies(cx, &self.rolls)
+    }
+
+    /// Returns whether the node lacks a copy or an open replica, or should have some and the leader
+    /// has not counted its list. `copies` is its entry in [`Planner::node_copies`].
+    pub fn is_filling(&self, meta: &Meta, node: NodeId, copies: &NodeCopies) -> bool {
+        self.copies.is_filling(meta, node, copies)
+    }
+
+    /// Returns the names of the nodes that are not present, except those that are dead or have a
+    /// failed disk.
+    pub fn unknown_nodes(&self, now: Tick, meta: &Meta) -> Vec<String> {
+        let cx = self.context(now, meta);
+        self.copies.unknown_nodes(cx, &self.nodes)
+    }
+
+    /// Describes the holders of a sealed segment, or the replicas of an unsealed one. The answer is
+    /// empty for an unknown or discarded segment.
+    pub fn segment_copies(&self, now: Tick, meta: &Meta, id: SegmentId) -> SegmentCopies {
+        let cx = self.context(now, meta);
+        self.copies.segment_copies(cx, &self.rolls, id)
+    }
+
+    /// Returns how many fills have succeeded and how many have failed since the last call.
+    pub fn take_fill_counts(&mut self) -> [u64; 2] {
+        self.copies.take_fill_counts()
+    }
+
+    /// Lists the unreadable sealed records of range number `index` of `topic`, except those given
+    /// up earlier. Only counts the segments that holders are still searching, and those that follow
+    /// once the list has reached `MAX_HOLES` holes.
+    ///
+    /// Fails if the range is unknown or has no head, and while the leader awaits or counts copies.
+    pub fn sealed_loss(
+        &self,
+        now: Tick,
+        meta: &Meta,
+        topic: &str,
+        index: u32,
+    ) -> Result<SealedLoss, WireError> {
+        let cx = self.context(now, meta);
+        self.copies.sealed_loss(cx, topic, index)
+    }
+
+    /// Describes the orphans and the shortened segments that no operator has acknowledged.
+    pub fn losses(&self, meta: &Meta) -> Vec<String> {
+        self.copies.losses(meta)
+    }
+
+    /// Returns for each node the number of its orphans and the lowest `MAX_LISTED` of their ids. A
+    /// node that has not listed all its copies has no number and no ids.
+    pub fn orphans(&self, meta: &Meta) -> Vec<NodeOrphans> {
+        self.copies.orphans(meta)
+    }
+}

@@ -1,0 +1,109 @@
+//! This part recovers heads whose primary has failed, and tells which ranges are stuck. It
+//! reads the nodes.
+
+mod agents;
+mod loss;
+
+use super::{Context, Outbox};
+use crate::{Command, RollDecision};
+use agents::{AgentTimes, Detection};
+use seam_wire::{Epoch, NodeId, RangeId, SegmentId, Tick};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// What this leader knows about the recoveries that are needed or under way.
+#[derive(Debug, Default)]
+pub(super) struct Recoveries {
+    /// Time of the latest `Stalled` report, for each head that has no recovery agent yet.
+    stalled_at: BTreeMap<SegmentId, Tick>,
+    /// Why and since when each head needs a recovery.
+    detections: BTreeMap<SegmentId, Detection>,
+    /// The current recovery agent's deadline and measurements, by the segment under recovery.
+    agents: BTreeMap<SegmentId, AgentTimes>,
+    /// For each segment that an agent reported `Undecidable`: the replicas that lost their copy or
+    /// do not know its end.
+    damaged_replicas: BTreeMap<SegmentId, Vec<NodeId>>,
+    /// `CommitRoll` commands of agents that finished before their candidate was ready, by
+    /// candidate. Each is proposed as soon as its candidate is ready.
+    deferred_commits: BTreeMap<SegmentId, Command>,
+    /// Ranges whose recovery waits because too many other recoveries are running.
+    paced: BTreeSet<RangeId>,
+}
+
+impl Recoveries {
+    /// Counts the recoveries that have an agent and are not finished.
+    pub fn running(&self) -> usize {
+        self.agents.len()
+    }
+
+    /// Counts the ranges whose recovery waits because too many others are running.
+    pub fn paced(&self) -> usize {
+        self.paced.len()
+    }
+
+    /// Removes and returns a range whose recovery has waited, and may start now.
+    pub fn next_paced(&mut self, cx: Context<'_>, out: &Outbox) -> Option<RangeId> {
+        if self.paced.is_empty() || !self.may_start_recovery(cx, out, None) {
+            return None;
+        }
+        self.paced.pop_first()
+    }
+
+    /// Records a `Stalled` report for head `id`, which has no recovery agent yet.
+    pub fn note_stalled(&mut self, now: Tick, id: SegmentId) {
+        self.stalled_at.insert(id, now);
+    }
+
+    /// Records the replicas that the agent of segment `id` has reported as damaged.
+    pub fn note_damaged(&mut self, id: SegmentId, damaged: Vec<NodeId>) {
+        self.damaged_replicas.insert(id, damaged);
+    }
+
+    /// Traces the appointment of an agent and starts its timer. `proposed_at` is `None` if this
+    /// leader was not waiting for the command.
+    pub fn on_appointed(
+        &mut self,
+        cx: Context<'_>,
+        out: &mut Outbox,
+        segment: SegmentId,
+        epoch: Epoch,
+        proposed_at: Option<Tick>,
+    ) {
+        let now = cx.now;
+        let in_log = proposed_at.map(|at| at..now);
+        let detecting = self.detections.get(&segment).map(|d| d.since..d.at);
+        out.trace_step(cx, segment, "metad.detect", detecting);
+        out.trace_step(cx, segment, "metad.appoint", in_log);
+        self.start_agent_timer(cx, segment, epoch, proposed_at.or(Some(now)));
+    }
+
+    /// Keeps an agent's decision until its candidate is ready.
+    pub fn defer_commit(&mut self, roll: RollDecision) {
+        self.deferred_commits
+            .insert(roll.next, Command::CommitRoll(roll));
+    }
+
+    /// Proposes the decision that has waited for candidate `segment` to be ready, if any.
+    pub fn propose_deferred(&mut self, cx: Context<'_>, out: &mut Outbox, segment: SegmentId) {
+        if let Some(commit) = self.deferred_commits.remove(&segment) {
+            out.propose(cx, commit);
+        }
+    }
+
+    /// Forgets the recovery of segment `id`.
+    pub fn end_recovery(&mut self, id: SegmentId) {
+        self.stalled_at.remove(&id);
+        self.detections.remove(&id);
+        self.damaged_replicas.remove(&id);
+        self.agents.remove(&id);
+    }
+
+    /// Forgets the recoveries of the segments that are not `active`.
+    pub fn retain(&mut self, active: impl Fn(&SegmentId) -> bool) {
+        self.stalled_at.retain(|id, _| active(id));
+        self.detections.retain(|id, _| active(id));
+        self.deferred_commits.retain(|id, _| active(id));
+        while let Some(&finished) = self.agents.keys().find(|id| !active(id)) {
+            self.end_recovery(finished);
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! Chooses the sealed segments that retention deletes, oldest first. The newest sealed segment with
+//! records stays for its producer table. When it is too old, a roll seals an empty segment, which
+//! keeps that table in its place.
+//!
+//! The planner trims at each sweep, with the topic's newest settings. It does not trim at a roll,
+//! where another commit and the deletion of files would delay the new segment's first records.
+
+use crate::Command;
+use crate::planner::Context;
+use crate::planner::rolls::roll_request;
+use seam_wire::RangeId;
+use seam_wire::meta::RollReason;
+use seam_wire::traps::{self, Trap};
+
+/// Limits the work of one log entry. The next sweep trims the rest.
+const MAX_SEGMENTS_PER_TRIM: usize = 64;
+
+/// Returns the request to roll the head of `range`, if its primary goes by an outdated age
+/// limit, or if records that are too old stay only for their producer table.
+pub(super) fn due_retention_roll(cx: Context<'_>, range: RangeId) -> Option<Command> {
+    let config = cx.meta.live_config(range).ok()?;
+    let range = &cx.meta.ranges[&range];
+    let (id, limit_ms) = (range.head?, config.roll_age_ms());
+    let head = cx.meta.record(id);
+    if limit_ms == 0 || head.roll_requested > 0 {
+        return None;
+    }
+    let is_outdated = !(1..=limit_ms).contains(&cx.meta.prepared_config(head).roll_age_ms());
+    let is_overdue = range.last_filled.is_some_and(|id| {
+        let kept = cx.meta.record(id);
+        let age_ms = cx.uptime_ms().saturating_sub(kept.sealed_uptime_ms);
+        kept.has_sealed_records() && (1..=age_ms).contains(&config.retention_ms)
+    });
+    (is_outdated || is_overdue).then(|| roll_request(cx.meta, id, RollReason::Retention))
+}
+
+/// Returns the `Trim` command for the segments of `range` that exceed the retention limits, if
+/// any do. It covers at most `MAX_SEGMENTS_PER_TRIM` segments. A retention limit of 0 means no
+/// limit.
+pub(super) fn due_trim(cx: Context<'_>, range: RangeId) -> Option<Command> {
+    let config = cx.meta.live_config(range).ok()?;
+    let record = &cx.meta.ranges[&range];
+    let (first, last_filled) = (record.first?, record.last_filled?);
+    let mut newer_bytes = record.sealed_bytes;
+    let mut keep = first;
+    for _ in 0..MAX_SEGMENTS_PER_TRIM {
+        let segment = cx.meta.record(keep);
+        newer_bytes -= segment.bytes;
+        let age_ms = if traps::active(Trap::AgeByWallClock) {
+            cx.unix_ms().saturating_sub(segment.sealed_at_ms)
+        } else {
+            cx.uptime_ms().saturating_sub(segment.sealed_uptime_ms)
+        };
+        let too_old = config.retention_ms > 0 && age_ms >= config.retention_ms;
+        let surplus = config.retention_bytes > 0 && newer_bytes >= config.retention_bytes;
+        if keep == last_filled || !(too_old || surplus) {
+            break;
+        }
+        keep = segment.state.decision()?.next;
+    }
+    (keep != first).then_some(Command::Trim { range, first, keep })
+}

@@ -1,0 +1,106 @@
+//! Replaces heads and candidates whose replicas are not what they should be. Repairs copy only
+//! sealed segments, so a head that lacks a replica is rolled, and a candidate is released. Without
+//! that, replaced disks would cost an idle range its recovery quorum.
+
+use super::{Rolls, roll_request};
+use crate::Command;
+use crate::planner::{Context, Copies, Nodes, Outbox};
+use seam_wire::meta::{BeginRight, RollReason};
+use seam_wire::{NodeId, SegmentId};
+use std::collections::BTreeSet;
+
+impl Rolls {
+    /// Proposes to roll head `id` and to release its candidates, each if it has lost a replica, has
+    /// an outdated quorum, uses a leaving or reserved node, or is old and could lie in more zones.
+    ///
+    /// Does nothing unless usable nodes can take all new replicas, or more than work now. Losses on
+    /// a running node renew a range only once in `reroll_ms`.
+    pub(super) fn renew_unsealed(
+        &mut self,
+        cx: Context<'_>,
+        nodes: &Nodes,
+        copies: &Copies,
+        out: &mut Outbox,
+        id: SegmentId,
+    ) {
+        let head = cx.meta.record(id);
+        for segment in cx
+            .meta
+            .waiting_candidates(&head.candidates, BeginRight::Primary)
+        {
+            let candidate = cx.meta.record(segment);
+            if !candidate.release_asked
+                && self
+                    .reason_to_renew(cx, nodes, copies, out, segment)
+                    .is_some()
+            {
+                out.propose(cx, Command::AskRelease { segment });
+            }
+        }
+        if head.roll_requested == 0
+            && let Some(reason) = self.reason_to_renew(cx, nodes, copies, out, id)
+            && self.take_turn(cx, id)
+        {
+            out.propose(cx, roll_request(cx.meta, id, reason));
+        }
+    }
+
+    /// Returns why the segment should be replaced now. Counts that against the range's limit.
+    fn reason_to_renew(
+        &mut self,
+        cx: Context<'_>,
+        nodes: &Nodes,
+        copies: &Copies,
+        out: &Outbox,
+        id: SegmentId,
+    ) -> Option<RollReason> {
+        let planned_at = self.times_of(cx.now, id).planned_at;
+        let is_old = cx.now >= planned_at.after_ms(cx.timing.repair.reroll_ms);
+        let segment = cx.meta.record(id);
+        // What a node lost before its session, one roll mends. What it lost since may recur
+        // forever.
+        let (reason, may_recur) = if segment.quorum() != cx.meta.config_of(segment).quorum() {
+            (RollReason::ReplicaCount, false)
+        } else if segment
+            .replicas
+            .iter()
+            .any(|node| cx.meta.is_departing(*node))
+            || (is_old && could_use_more_zones(cx, nodes, out, id))
+        {
+            (RollReason::Drain, false)
+        } else {
+            (
+                RollReason::ReplicaLost,
+                copies.lost_in_session(cx, self, id)?,
+            )
+        };
+        let working = copies.working_replicas(cx, self, id);
+        if !nodes.can_place_better(cx, out, segment, working) {
+            return None;
+        }
+        let rerolled = &mut self.rerolled;
+        let new_use = (cx.meta.next_segment(), cx.now);
+        let allowed = !may_recur || id < rerolled.entry(segment.range).or_insert(new_use).0;
+        allowed.then_some(reason)
+    }
+
+    /// Lifts the limit on the ranges whose last renewal was `reroll_ms` ago.
+    pub fn expire_renewals(&mut self, cx: Context<'_>) {
+        let reroll_ms = cx.timing.repair.reroll_ms;
+        self.rerolled
+            .retain(|_, (_, at)| cx.now < at.after_ms(reroll_ms));
+    }
+}
+
+/// Returns whether a successor of the segment would lie in more zones.
+fn could_use_more_zones(cx: Context<'_>, nodes: &Nodes, out: &Outbox, id: SegmentId) -> bool {
+    let segment = cx.meta.record(id);
+    let zones =
+        |ids: &[NodeId]| BTreeSet::from_iter(ids.iter().map(|id| &cx.meta.nodes[id].view.zone));
+    let used = zones(&segment.replicas);
+    let place =
+        || nodes.place_candidate(cx, out, cx.meta.config_of(segment), &segment.replicas, &[]);
+    used.len() < segment.replicas.len()
+        && cx.meta.nodes().any(|node| !used.contains(&node.zone))
+        && place().is_ok_and(|replicas| zones(&replicas).len() > used.len())
+}

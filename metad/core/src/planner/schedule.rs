@@ -1,0 +1,71 @@
+//! Decides which ranges the planner reconciles, and when.
+
+use crate::Meta;
+use seam_wire::{RangeId, Tick};
+use std::collections::BTreeSet;
+
+/// A sweep looks at this many ranges in turn, beside those that have changed since the last one.
+const RANGES_PER_SWEEP: usize = 512;
+
+/// The ranges that wait to be reconciled: now, at a timer, or in a sweep.
+#[derive(Debug, Default)]
+pub(super) struct Schedule {
+    /// The ranges for which a command was applied or proposed since the last sweep.
+    changed: BTreeSet<RangeId>,
+    /// The range at which the next sweep continues the round.
+    sweep_from: RangeId,
+    /// Ranges that the next `settle` reconciles.
+    dirty: BTreeSet<RangeId>,
+    /// Timers that each mark a range as dirty at the given time.
+    wakeups: BTreeSet<(Tick, RangeId)>,
+}
+
+impl Schedule {
+    /// Has the next `settle` reconcile the range.
+    pub fn mark(&mut self, range: RangeId) {
+        self.dirty.insert(range);
+    }
+
+    /// Has the next `settle` reconcile all ranges.
+    pub fn mark_all(&mut self, meta: &Meta) {
+        self.dirty.extend(meta.ranges.keys());
+    }
+
+    /// Sets a timer that marks the range as dirty.
+    pub fn wake_at(&mut self, at: Tick, range: RangeId) {
+        self.wakeups.insert((at, range));
+    }
+
+    /// Includes the ranges in the next sweep.
+    pub fn note_changed(&mut self, ranges: impl IntoIterator<Item = RangeId>) {
+        self.changed.extend(ranges);
+    }
+
+    /// Returns the time of the earliest timer.
+    pub fn next_wakeup(&self) -> Option<Tick> {
+        self.wakeups.first().map(|(at, _)| *at)
+    }
+
+    /// Removes the expired timers, and marks their ranges as dirty.
+    pub fn wake_due(&mut self, now: Tick) {
+        while let Some(&(_, range)) = self.wakeups.first().filter(|(at, _)| *at <= now) {
+            self.wakeups.pop_first();
+            self.dirty.insert(range);
+        }
+    }
+
+    /// Removes and returns the dirty range with the lowest id.
+    pub fn pop_dirty(&mut self) -> Option<RangeId> {
+        self.dirty.pop_first()
+    }
+
+    /// Marks the ranges of the next sweep as dirty. Returns them, and whether they end a round.
+    pub fn start_sweep(&mut self, meta: &Meta) -> (BTreeSet<RangeId>, bool) {
+        let mut ranges = std::mem::take(&mut self.changed);
+        let mut round = meta.ranges.range(self.sweep_from..).map(|(id, _)| *id);
+        ranges.extend(round.by_ref().take(RANGES_PER_SWEEP));
+        self.sweep_from = round.next().unwrap_or_default();
+        self.dirty.extend(&ranges);
+        (ranges, self.sweep_from == RangeId::default())
+    }
+}
