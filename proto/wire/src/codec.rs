@@ -17,9 +17,12 @@ use serde::de::DeserializeOwned;
 /// The lowest format level of a cluster in which this release can run.
 pub const OLDEST_LEVEL: u32 = 2;
 
+/// The format level of all that release 0.2.0 stores or sends and 0.1.0 cannot read.
+pub const LEVEL_OF_0_2: u32 = 3;
+
 /// The highest format level that this release knows. No process may store or send what a level has
 /// introduced before the cluster has reached that level.
-pub const NEWEST_LEVEL: u32 = 2;
+pub const NEWEST_LEVEL: u32 = LEVEL_OF_0_2;
 
 /// The version of the encoding of stored values. A new field or variant does not change it.
 pub const STORAGE_VERSION: u8 = 2;
