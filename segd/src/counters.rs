@@ -69,6 +69,8 @@ seam_service::metric_struct! {
         pub fills_failed: Counter,
         /// Partial copies discarded: their batches were not the committed ones
         pub fill_mismatches: Counter,
+        /// Fills that built the producer table anew, because no source had one
+        pub fill_tables_rebuilt: Counter,
         /// Recoveries started as agent
         pub recovery_started: Counter,
         /// Recoveries reported as agent

@@ -222,6 +222,14 @@ impl RunningFill<'_> {
         if fills.look_up(order, Tick(0)).await?.is_none() {
             return Ok(blocking(move || part.discard()).await?);
         }
+        if table.is_none() && self.start < self.decision.end {
+            fills.counters.fill_tables_rebuilt.inc();
+            fills.warn(format_args!(
+                "no live node has the producer table of {}; this node builds one that knows only \
+                 the producers of that segment",
+                order.segment
+            ));
+        }
         let closed = blocking(move || part.close(digest, table)).await??;
         closed.install(self.keeps_old).await?;
         fills.inbox.flush().await;
@@ -229,9 +237,8 @@ impl RunningFill<'_> {
         Ok(())
     }
 
-    /// Returns the producer table at the segment's end, or else at its start. If an accepted loss
-    /// took the table too, an empty one lets the successor begin. Fails if only a source that gave
-    /// no answer may have a table.
+    /// Returns the producer table at the segment's end, or else at its start. Returns `None` if no
+    /// source has one. Fails if only a source that gave no answer may have a table.
     async fn find_table(&self, ranking: &[NodeId]) -> Result<Option<TableAt>> {
         let (mut found, mut failure) = (None, None);
         for &node in ranking {
@@ -250,7 +257,7 @@ impl RunningFill<'_> {
         if let (None, Some(error)) = (&found, failure) {
             return Err(error);
         }
-        Ok(found.or((!self.order.holes.is_empty()).then(|| (self.start, Default::default()))))
+        Ok(found)
     }
 
     async fn ask(&self, node: NodeId, wanted: Wanted) -> Result<Frame<Fetched>> {

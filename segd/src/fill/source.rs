@@ -75,7 +75,9 @@ fn read(store: &Store, request: Frame<Fetch>) -> Result<Frame<Fetched>, ReadErro
         .origin(segment)
         .is_some_and(|origin| origin != expected);
     Ok(match request.msg.wanted {
-        Wanted::Table => Frame::new(Fetched::Table(store.table(segment).filter(|_| !is_foreign))),
+        Wanted::Table => Frame::new(Fetched::Table(
+            store.try_table(segment)?.filter(|_| !is_foreign),
+        )),
         Wanted::Batches { .. } if is_foreign => Frame::new(Fetched::Batches),
         Wanted::Batches { offsets, max_bytes } => {
             let found =

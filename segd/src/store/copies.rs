@@ -61,9 +61,16 @@ impl Store {
     }
 
     /// Returns the producer table at the end of a closed copy, or else at the start of the replica;
-    /// `None` if neither is readable. Blocks.
+    /// `None` if both are missing or damaged. Blocks.
+    ///
+    /// Fails only if the file may be intact, as when the process is out of file descriptors.
+    pub fn try_table(&self, segment: SegmentId) -> Result<Option<TableAt>, ReadError> {
+        self.log(segment).map_or(Ok(None), |log| log.table())
+    }
+
+    /// Works like [`Self::try_table`], but logs an error and returns `None` for it.
     pub fn table(&self, segment: SegmentId) -> Option<TableAt> {
-        logged(self.log(segment)?.table())
+        logged(self.try_table(segment))
     }
 
     /// Returns the summary of a closed copy, if it is readable. Blocks.

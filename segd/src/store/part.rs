@@ -201,13 +201,16 @@ impl Part {
     }
 
     /// Returns the producer table at the end, from `offered` or from the node's own data. Reads the
-    /// part again if only the table at the start is known.
+    /// part again if only the table at the start is known. If none is, the table has only the
+    /// producers of this segment. An empty segment then gets none, so that a successor takes the
+    /// table of an earlier segment.
     fn final_table(&self, offered: Option<TableAt>) -> io::Result<Option<TableSnapshot>> {
         let (segment, start, end) = (self.segment(), self.sealed.start, self.sealed.decision.end);
         let known = self.claim.store.table(segment).into_iter().chain(offered);
         match known
             .filter(|(at, _)| [start, end].contains(at))
             .max_by_key(|(at, _)| *at)
+            .or_else(|| (start < end).then(|| (start, TableSnapshot::default())))
         {
             Some((at, table)) if at < end => {
                 let reader = FileReader::new(segment, Arc::clone(&self.file), 0, self.position);

@@ -353,6 +353,23 @@ fn a_truncated_copy_serves_the_batches_before_the_cut() {
 }
 
 #[test]
+fn a_fill_that_is_offered_no_table_builds_one_unless_the_segment_is_empty() {
+    for (end, expected) in [(END, Some((END, 1))), (START, None)] {
+        let dir = tempfile::tempdir().unwrap();
+        let (rig, _) = open(dir.path());
+        let decision = Decision { end, ..DECISION };
+        let mut part = rig.store.open_part(spec(), START, decision).unwrap();
+        if end > START {
+            part.append(batches(START.0..end.0)).unwrap();
+        }
+        install(part, None).unwrap();
+        let table = rig.store.try_table(SEGMENT).unwrap();
+        assert_eq!(table.map(|(at, it)| (at, it.entries.len())), expected);
+        rig.stop();
+    }
+}
+
+#[test]
 fn an_install_that_stops_between_its_two_renames_loses_no_records() {
     let dir = tempfile::tempdir().unwrap();
     let path = |name: &str| dir.path().join("segments").join(name);
