@@ -50,6 +50,10 @@ async fn a_leader_that_is_cut_off_has_no_spare_deleted() {
         }
     };
     let mut session = timeout(TIMEOUT, ordered).await.expect("an order");
+    // The next order needs new readings, which take the holders two heartbeats.
+    drop(session.beat(beat.clone()).await);
+    drop(session.answer().await);
+    sleep(Duration::from_millis(500)).await;
 
     let leader = cluster.leader().await;
     for follower in (0..3).filter(|at| *at != leader) {

@@ -110,6 +110,8 @@ traps! {
     WitnessesNotRechecked = "witnesses-not-rechecked",
     /// metad has a spare deleted although a holder lacks its copy.
     SpareDeletedBlindly = "spare-deleted-blindly",
+    /// metad drops holders and has spares deleted without a reading of the copies that stay.
+    UnreadCopiesVouch = "unread-copies-vouch",
     /// Retention takes a segment's age from the leader's wall clock.
     AgeByWallClock = "age-by-wall-clock",
     /// A primary switches to a candidate that is not ready.

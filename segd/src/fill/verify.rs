@@ -1,5 +1,5 @@
-//! Reads copies on the leader's order, before another node is wiped. The reading is as fast as a
-//! repair, or as the scrub if that is faster.
+//! Reads copies on the leader's order, before other copies are given up. The reading is as fast as
+//! a repair, or as the scrub if that is faster.
 
 use super::Fills;
 use crate::store::CopyCheck;

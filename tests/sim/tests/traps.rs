@@ -16,6 +16,7 @@ fn sim(command_line: &str) -> Output {
 #[test]
 fn the_campaign_catches_a_sample_of_the_traps() {
     let sample = "old-inventory-counts,inclusive-end,begin-sent-once,ack-before-sync,\
+                  unread-copies-vouch,\
                   early-reclaim,id-reused,table-dropped,off-by-one-start,retried-as-new,\
                   placement-in-apply,trim-before-start,short-quorum";
     let output = sim(&format!(

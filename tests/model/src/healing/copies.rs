@@ -4,13 +4,16 @@
 //! segment is replicated again. A good copy must then always be left. The nodes are more careless
 //! than real ones: they may obey any order to delete, however late.
 //!
+//! A reading takes no step of its own. A drop or a deletion is impossible while a node that had to
+//! read for it has a harmed file. `Scrub` and `Heartbeat` then stand for the failed reading.
+//!
 //! A holder is a node that should have a copy, and a spare is a copy on another node. A closed copy
 //! is complete and synced. A fill fetches a copy from other nodes, its sources.
 
 use super::explore::{Protocol, only_if};
 use super::leader::{Decisions, Heard, NODES, decide, id_of, index_of};
 use super::metas::{MetaId, Metas, SEGMENT, TOPIC, create_topic, registration, topic_config};
-use metad_core::{Command, Departure, Meta, RollBy, RollDecision};
+use metad_core::{Command, CopyStep, Departure, Meta, RollBy, RollDecision};
 use seam_wire::copies::{CopyOrder, CopyState, Digest};
 use seam_wire::meta::NodeState;
 use seam_wire::{Incarnation, NodeId, Offset, SegmentId};
@@ -124,6 +127,15 @@ fn wanted(meta: &Meta) -> u8 {
         .replicas
 }
 
+fn drops_holder(command: &Command) -> bool {
+    let Command::ChangeCopies(changes) = command else {
+        return false;
+    };
+    changes
+        .iter()
+        .any(|it| matches!(it.step, CopyStep::DropHolder { .. }))
+}
+
 fn death(id: NodeId, incarnation: Incarnation) -> Command {
     Command::SetNodeState {
         id,
@@ -229,7 +241,13 @@ impl Protocol for Copies {
             }
             Step::Propose => {
                 only_if(state.proposal.is_none())?;
-                state.proposal = Some(Rc::new(self.decisions(state).proposal.clone()?));
+                let decisions = self.decisions(state);
+                let command = decisions.proposal.clone()?;
+                if drops_holder(&command) {
+                    only_if(state.passes_readings(&decisions))?;
+                    self.assert_no_rotten_witness(state);
+                }
+                state.proposal = Some(Rc::new(command));
             }
             Step::Commit => self.commit(state)?,
             Step::Crash(n) => state.stop(n),
@@ -290,6 +308,11 @@ impl State {
         &mut self.nodes[usize::from(n)]
     }
 
+    fn passes_readings(&self, decisions: &Decisions) -> bool {
+        let mut nodes = self.nodes.iter().zip(decisions.readers);
+        !nodes.any(|(node, reads)| reads && matches!(node.file, File::Rotten | File::Damaged))
+    }
+
     fn stop(&mut self, n: u8) {
         let node = self.node(n);
         (node.is_down, node.filling, node.deleting) = (true, None, false);
@@ -341,8 +364,10 @@ impl Copies {
                 state.node(n).filling =
                     Some(fill.sources.iter().map(|it| 1 << index_of(*it)).sum());
             }
+            Some(CopyOrder::DeleteSpare { .. }) if !state.passes_readings(&decisions) => {}
             Some(CopyOrder::DeleteSpare { .. }) => {
                 self.assert_enough_copies(state, "H2: the leader has a spare deleted");
+                self.assert_no_rotten_witness(state);
                 state.node(n).deleting = true;
                 state.heard[usize::from(n)] = Some(CopyState::Absent);
             }
@@ -382,6 +407,18 @@ impl Copies {
         }
         state.node(n).file = file;
         Some(())
+    }
+
+    fn assert_no_rotten_witness(&self, state: &State) {
+        let meta = self.metas.get(state.meta);
+        for node in holders(&meta) {
+            let n = usize::from(index_of(node));
+            let is_witness = state.heard[n] == Some(File::Good.listed()) && !meta.is_leaving(node);
+            assert!(
+                !is_witness || state.nodes[n].file != File::Rotten,
+                "H15: the leader relies on the unread copy of {node}"
+            );
+        }
     }
 
     fn assert_enough_copies(&self, state: &mut State, occasion: &str) {

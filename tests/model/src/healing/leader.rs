@@ -29,8 +29,10 @@ pub type Heard = [Option<CopyState>; NODES];
 
 #[derive(Default)]
 pub struct Decisions {
-    /// By node index, the order that answers the node's next heartbeat, if any.
+    /// By node index, the node's next order to fill or delete, if any.
     pub orders: [Option<CopyOrder>; NODES],
+    /// By node index, whether the node had to read its copy before a drop or a deletion.
+    pub readers: [bool; NODES],
     /// The next change of the segment, or the removal of a node.
     pub proposal: Option<Command>,
     /// Whether the leader says that the segment has all its copies.
@@ -38,7 +40,7 @@ pub struct Decisions {
 }
 
 /// Returns what a new leader with the state `meta` orders, proposes and says after the reports in
-/// `heard`. It does not rebalance.
+/// `heard`. It does not rebalance. All readings that it orders find no damage.
 pub fn decide(meta: &Meta, heard: Heard) -> Decisions {
     let mut timing = PlannerTiming {
         sweep_ms: 1,
@@ -52,10 +54,14 @@ pub fn decide(meta: &Meta, heard: Heard) -> Decisions {
         waits.rebalance_ms,
     ] = [0; 4];
     let (mut planner, mut effects) = (Planner::new(timing), Vec::new());
-    let mut give = |now, input| planner.step(now, input, meta, &mut effects);
-    give(Tick(0), Input::BecameLeader);
+    planner.step(Tick(0), Input::BecameLeader, meta, &mut effects);
     // Orders may come only with the second heartbeat, when all nodes have listed their copies.
-    for number in 0..2 {
+    // The third heartbeat ends the readings, and the fourth gets the orders that waited for them.
+    for number in 0..4 {
+        if number == 2 && !effects.iter().any(orders_reading) {
+            break;
+        }
+        let mut give = |now, input| planner.step(now, input, meta, &mut effects);
         for (n, copy) in (0..).zip(heard) {
             let Some((view, copy)) = meta.node(id_of(n)).zip(copy) else {
                 continue;
@@ -85,7 +91,7 @@ pub fn decide(meta: &Meta, heard: Heard) -> Decisions {
         }
     }
     let later = Tick(0).after_ms(timing.sweep_ms);
-    give(later, Input::Tick);
+    planner.step(later, Input::Tick, meta, &mut effects);
     let health = planner.copy_health(later, meta, None);
     let mut decisions = Decisions {
         says_replicated: health.state != HealthState::Unknown && health.under_replicated == 0,
@@ -95,8 +101,16 @@ pub fn decide(meta: &Meta, heard: Heard) -> Decisions {
         match effect {
             Effect::Reply {
                 id,
-                answer: Answer::Orders(mut orders),
-            } => decisions.orders[id.0 as usize] = orders.pop(),
+                answer: Answer::Orders(orders),
+            } => {
+                for order in orders {
+                    if matches!(order, CopyOrder::Verify(_)) {
+                        decisions.readers[id.0 as usize] = true;
+                    } else {
+                        decisions.orders[id.0 as usize] = Some(order);
+                    }
+                }
+            }
             Effect::Propose { command, .. } if concerns_copies(&command) => {
                 decisions.proposal = Some(command)
             }
@@ -104,6 +118,17 @@ pub fn decide(meta: &Meta, heard: Heard) -> Decisions {
         }
     }
     decisions
+}
+
+fn orders_reading(effect: &Effect) -> bool {
+    let Effect::Reply {
+        answer: Answer::Orders(orders),
+        ..
+    } = effect
+    else {
+        return false;
+    };
+    orders.iter().any(|it| matches!(it, CopyOrder::Verify(_)))
 }
 
 fn concerns_copies(command: &Command) -> bool {

@@ -36,6 +36,7 @@ pub const HEALING: &[HealingModel] = &[
         catches: &[
             (Trap::WitnessesNotRechecked, "H3"),
             (Trap::SpareDeletedBlindly, "H2"),
+            (Trap::UnreadCopiesVouch, "H15"),
         ],
         check: |more| explore::explore(copies::Copies::default(), 3 + more),
     },

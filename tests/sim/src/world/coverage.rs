@@ -102,6 +102,7 @@ situations! {
     LeaderLostDuringFill WithFaults "metad loses its leader during a fill",
     HolderDropped WithFaults "metad drops a holder",
     SpareTakenBack WithFaults "a spare becomes a holder's copy again",
+    RottenCopyRead WithFaults "the leader orders the reading of a harmed copy",
     SpareDeleted WithFaults "a node deletes a spare",
     MoreReplicas WithFaults "the replica count rises",
     FewerReplicas WithFaults "the replica count falls",

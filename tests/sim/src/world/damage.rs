@@ -28,6 +28,19 @@ pub fn harm_files(n: u8, harm: Harm, percent: u32) {
     }
 }
 
+/// Flips a bit in one batch of each copy on the node with index `n`, if the segment is whole on all
+/// its holders.
+pub fn rot_copies(n: u8) {
+    for view in world(|world| world.whole_segments()) {
+        let sound = sound_batches(id_of(n), view.spec.id).unwrap_or_default();
+        let hit = draw(Proc::Segd(n), |rng| rng.index(sound.len()));
+        if let Some(batch) = sound.get(hit) {
+            let position = batch.position + batch.bytes.len() / 2;
+            harm_file(n, view.spec.id, Harm::FlipBit, position);
+        }
+    }
+}
+
 /// Harms all copies of a random sealed segment, lets the oracle accept losses in it, and returns
 /// it. Does nothing and returns `None` unless some segment with records has all its copies.
 ///
@@ -85,8 +98,8 @@ fn harm_file(n: u8, segment: SegmentId, harm: Harm, position: usize) {
 }
 
 impl World {
-    /// Picks a sealed segment with records whose holders all have their copy.
-    fn pick_closed_segment(&mut self) -> Option<SegmentView> {
+    /// Returns the sealed segments with records whose holders all have their copy.
+    fn whole_segments(&self) -> Vec<SegmentView> {
         let mut views: Vec<_> = self.sealed().collect();
         views.retain(|view| {
             let digest = self.meta.digest(view.spec.id);
@@ -96,6 +109,11 @@ impl World {
                     .iter()
                     .all(|node| digest_on(*node, view) == digest)
         });
+        views
+    }
+
+    fn pick_closed_segment(&mut self) -> Option<SegmentView> {
+        let views = self.whole_segments();
         let index = self.proc(Proc::Metad(0)).rng.index(views.len());
         views.into_iter().nth(index)
     }

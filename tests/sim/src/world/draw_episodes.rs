@@ -79,8 +79,12 @@ pub fn draw(plan: &mut Plan, rng: &mut Rng) {
             replicas,
             ack_quorum: replicas,
         };
-        plan.episodes
-            .push(vec![(0, during_repair(rng)), (0, fewer)]);
+        let mut faults = vec![(0, during_repair(rng)), (MS, fewer)];
+        // The rot comes first, because nothing can save a single copy that rots after its reading.
+        if rng.percent(70) {
+            faults.insert(0, (0, Fault::RotCopies { node: first }));
+        }
+        plan.episodes.push(faults);
     }
 }
 

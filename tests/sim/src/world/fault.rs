@@ -140,6 +140,8 @@ pub enum Fault {
     },
     /// Each segment file of the node is harmed with a chance of `percent`.
     HarmFiles { node: u8, harm: Harm, percent: u32 },
+    /// A bit flips in the node's copy of each sealed segment that has all its copies.
+    RotCopies { node: u8 },
     /// Each copy of one sealed segment is deleted, or damaged in one of its first `batches`, and an
     /// operator accepts any loss. With `away_us`, one node keeps its copy but is down for that
     /// time.
@@ -189,6 +191,7 @@ impl Fault {
             Fault::BreakPipes { who, .. } | Fault::ClockJump { who, .. } => who == process,
             Fault::DiskError { node, .. } | Fault::SlowDisk { node, .. } => is_it(node),
             Fault::Drain { node, .. } | Fault::FillDisk { node, .. } => is_it(node),
+            Fault::RotCopies { node } => is_it(node),
             Fault::BreakLink { a, b } => is_it(a) || is_it(b),
             _ => self.destroyed_disk().is_some_and(is_it),
         }

@@ -146,6 +146,7 @@ pub fn inject(fault: Fault) {
             harm,
             percent,
         } => damage::harm_files(node, harm, percent),
+        Fault::RotCopies { node } => damage::rot_copies(node),
         Fault::HarmAllCopies {
             harm,
             batches,

@@ -12,7 +12,7 @@ use seam_wire::traps::{self, Trap};
 
 impl Assessment {
     /// Asks for another assessment at `at`, if that is in the future.
-    fn review(&mut self, now: Tick, at: Option<Tick>) {
+    pub(super) fn review(&mut self, now: Tick, at: Option<Tick>) {
         let at = at.filter(|at| now < *at);
         self.review_at = self.review_at.into_iter().chain(at).min();
     }
@@ -50,15 +50,20 @@ impl Survey<'_> {
                 u8::MAX
             },
             findings: Vec::new(),
+            needs_readings: false,
             review_at: None,
         };
         if !self.is_settled() {
             self.describe(&mut found.findings);
             self.find_needed_nodes(&mut found.findings);
             self.plan_fills(&mut found);
-            found
-                .findings
-                .extend(self.next_change().map(|_| Finding::Due(Task::Change)));
+            match self.next_change() {
+                Some(change) if change.is_drop() => {
+                    self.plan_after_reading(&mut found, Task::Change)
+                }
+                Some(_) => found.findings.push(Finding::Due(Task::Change)),
+                None => {}
+            }
             if self.count(CatchingUp) > 0 {
                 found.review(self.cx.now, self.known.catch_up_deadline(self.cx, self.id));
             }
@@ -142,7 +147,10 @@ impl Survey<'_> {
             if spare.condition == Confirmed || !has_loss {
                 let since = self.known.spares[&(self.id, spare.node)];
                 let at = since.after_ms(self.cx.timing.repair.spare_ms);
-                found.schedule(self.cx.now, at, Task::DeleteSpare(spare.node));
+                found.review(self.cx.now, Some(at));
+                if at <= self.cx.now {
+                    self.plan_after_reading(found, Task::DeleteSpare(spare.node));
+                }
             }
         }
     }

@@ -39,6 +39,12 @@ pub(super) enum Change {
     DropLeastUseful,
 }
 
+impl Change {
+    pub(super) fn is_drop(self) -> bool {
+        matches!(self, Change::Drop(_) | Change::DropLeastUseful)
+    }
+}
+
 impl Survey<'_> {
     /// Returns the change that is needed and possible now, if any. The digest goes first. A holder
     /// is dropped only while the segment keeps as many witnesses as its topic asks for copies.
@@ -108,13 +114,18 @@ impl Survey<'_> {
         Some(since.after_ms(self.cx.timing.repair.fill_patience_ms))
     }
 
-    /// Chooses the node for the next change, and books the change in `spread`.
+    /// Chooses the node for the next change, and books the change in `spread`. Returns `None` for a
+    /// drop until all witnesses have read their copies.
     fn next_step(&self, spread: &mut Spread<'_>) -> Option<CopyStep> {
         let add = |spread: &mut Spread<'_>, node| {
             spread.add(node, self.segment.bytes);
             CopyStep::AddHolder(node)
         };
-        let node = match self.next_change()? {
+        let change = self.next_change()?;
+        if change.is_drop() && self.unread_witnesses().next().is_some() {
+            return None;
+        }
+        let node = match change {
             Change::SetDigest(digest) => return Some(CopyStep::SetDigest(digest)),
             Change::TakeBack(node) => return Some(add(spread, node)),
             Change::AddBest => {

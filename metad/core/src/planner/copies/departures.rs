@@ -3,6 +3,7 @@
 //! A reservation is metad's promise to an operator that a node may be stopped or wiped.
 
 use super::Copies;
+use super::ledger::Finding;
 use super::standing::Presence;
 use crate::planner::{Answer, Context, Outbox};
 use crate::{Command, Departure, Reservation};
@@ -65,9 +66,16 @@ impl Copies {
         }
     }
 
+    /// Returns whether a running node that is no holder may have a copy that a repair needs.
+    fn may_have_needed_spare(&self, node: NodeId) -> bool {
+        let standing = self.standing(node);
+        let is_needed = self.ledger.total(Finding::ForbidsWipe(node)).count > 0;
+        standing.is_unknown() || (standing.is_present() && (is_needed || self.is_counting()))
+    }
+
     fn due_departure(&self, cx: Context<'_>, node: NodeId) -> Option<Departure> {
         let standing = self.standing(node);
-        if cx.meta.may_forget(node) {
+        if cx.meta.may_forget(node) && !self.may_have_needed_spare(node) {
             return Some(Departure::Forget);
         }
         if let Some(reservation) = cx.meta.reservation(node) {

@@ -51,6 +51,8 @@ pub(super) struct NodeInventory {
     pub orphans: BTreeSet<SegmentId>,
     /// The node is reading copies on the leader's order.
     pub verifying: bool,
+    /// The segments of that order if drops or deletions wait for it. Empty if a wipe does.
+    pub witnessing: Vec<SegmentId>,
     /// The followers of this node's heads that lack committed records.
     pub lagging: BTreeSet<(SegmentId, NodeId)>,
     /// The fills that the leader ordered on this session, and that have not ended.
@@ -81,6 +83,9 @@ impl Copies {
         known.disk_bytes = inventory.disk_bytes;
         known.verifying = inventory.verifying;
         known.lagging = BTreeSet::from_iter(inventory.lagging);
+        if !inventory.verifying {
+            self.finish_readings(cx, node);
+        }
     }
 
     /// Checks that the page starts a new session or continues the newest one. The first page of a
@@ -136,10 +141,11 @@ impl Copies {
         Ok(())
     }
 
-    /// Forgets the node's list of copies, its spares and its failed fills.
+    /// Forgets the node's list of copies, its spares, its readings and its failed fills.
     pub(super) fn forget_inventory(&mut self, node: NodeId) {
         self.inventories.remove(&node);
         self.spares.retain(|(_, on), _| *on != node);
+        self.readings.retain(|(_, on), _| *on != node);
         self.failures.retain(|(_, on), _| *on != node);
     }
 
@@ -165,6 +171,7 @@ impl Copies {
         if is_full && !is_known && state != CopyState::Absent {
             return;
         }
+        let has_changed = inventory.copies.get(id) != state;
         inventory.copies.set(id, state);
         // A scan follows the complete list, so its pages mark no segments.
         if inventory.complete && is_known {
@@ -175,6 +182,9 @@ impl Copies {
                 CopyState::Absent => _ = self.sealed_at.remove(&id),
                 CopyState::Open | CopyState::Damaged => {}
             }
+        }
+        if has_changed {
+            self.readings.remove(&(id, node));
         }
         self.index_copy(cx, node, id);
     }

@@ -47,6 +47,8 @@ pub(super) enum Finding {
 pub(super) enum Task {
     /// Order this holder to fill its copy.
     Fill(NodeId),
+    /// Order this holder to read its copy, because a drop or a deletion relies on it.
+    Read(NodeId),
     /// Order this node, which is no holder, to delete its copy.
     DeleteSpare(NodeId),
     /// Commit the digest or a change of holders.
@@ -63,6 +65,8 @@ pub(super) struct Assessment {
     /// segment has enough of them or is unreadable.
     pub rank: u8,
     pub findings: Vec<Finding>,
+    /// A drop or a deletion is due, or waits only for the holders to read their copies.
+    pub needs_readings: bool,
     /// When the earliest wait ends, so that the findings may change without any event.
     pub review_at: Option<Tick>,
 }

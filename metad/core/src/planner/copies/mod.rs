@@ -4,6 +4,7 @@
 //! [`Meta`](crate::Meta) names each sealed segment's holders, and each node's `inventory` says what
 //! it has. A `survey` compares the two for one segment, and `assess` turns it into findings. The
 //! `ledger` sums the findings for `health` and `check`, and queues them for `orders` and `changes`.
+//! Drops and deletions also wait for `evidence`: a reading of the copies that stay.
 //!
 //! A segment is assessed again when its record or one of its copies changes, or when a wait ends.
 //! Only a change of a node's `standing` or of a replica count starts a scan of all segments, which
@@ -16,6 +17,7 @@ mod changes;
 mod check;
 mod copy_map;
 mod departures;
+mod evidence;
 mod health;
 mod holes;
 mod inventory;
@@ -63,6 +65,8 @@ pub(super) struct Copies {
     sealed_at: BTreeMap<SegmentId, Tick>,
     /// The holders whose latest fill failed.
     failures: BTreeMap<(SegmentId, NodeId), FillFailure>,
+    /// The readings of the segments that wait for a drop or a deletion.
+    readings: BTreeMap<(SegmentId, NodeId), evidence::Reading>,
     ledger: Ledger,
     /// The segments whose findings may be out of date.
     dirty: BTreeSet<SegmentId>,
@@ -120,8 +124,9 @@ impl Copies {
             }
             Command::AlterTopic {
                 expected, config, ..
-            } => {
-                self.scan_due |= expected.replicas != config.replicas;
+            } if expected.replicas != config.replicas => {
+                self.scan_due = true;
+                self.readings.clear();
             }
             Command::ChangeCopies(changes) => {
                 self.dirty
@@ -171,6 +176,9 @@ impl Copies {
 
     fn reassess(&mut self, cx: Context<'_>, id: SegmentId) {
         let assessment = self.survey(cx, id).map(|survey| survey.assess());
+        if assessment.as_ref().is_none_or(|it| !it.needs_readings) {
+            self.forget_readings(id);
+        }
         self.ledger.replace(id, assessment);
     }
 

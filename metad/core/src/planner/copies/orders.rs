@@ -1,4 +1,4 @@
-//! Tells a node which copies to fill and to delete, and follows up on its fills.
+//! Tells a node which copies to fill, read and delete, and follows up on its fills.
 //!
 //! The ledger only suggests segments. Each order rests on a fresh survey.
 //!
@@ -105,6 +105,7 @@ impl Copies {
             orders.extend(self.due_deletions(cx, nodes, node));
             orders.extend(self.due_fills(cx, node, filling));
             orders.extend(self.due_verification(cx, node));
+            orders.extend(self.due_reading(cx, node));
         }
         for order in &orders {
             match *order {

@@ -15,9 +15,9 @@ use std::collections::BTreeMap;
 /// So a long one survives the repair of what it found, and a short one does not go stale.
 const LINGER_MS: u64 = 5_000;
 /// The leader looks at no more than this many segments for one order.
-const ORDER_SEGMENTS: usize = 4096;
+pub(super) const ORDER_SEGMENTS: usize = 4096;
 /// An order takes no further segment once it has this size.
-const ORDER_BYTES: u64 = 256 << 20;
+pub(super) const ORDER_BYTES: u64 = 256 << 20;
 
 /// The reading for the wipe of one node.
 #[derive(Clone, Debug)]
@@ -49,7 +49,8 @@ impl Copies {
         let mut others = cx.meta.nodes().filter(|other| other.id != node);
         let reader = others.find(|other| {
             self.present_inventory(other.id).is_some_and(|listed| {
-                listed.verifying || run.ordered_below.get(&listed.session) != Some(&run.end)
+                let reads_for_wipe = listed.verifying && listed.witnessing.is_empty();
+                reads_for_wipe || run.ordered_below.get(&listed.session) != Some(&run.end)
             })
         })?;
         let (name, mib) = (&reader.name, run.ordered_bytes >> 20);
@@ -87,7 +88,9 @@ impl Copies {
                 *below = id;
                 break;
             }
-            if segment.holders().contains(wiped) && listed.copies.get(id) != CopyState::Absent {
+            let loses_copy =
+                segment.holders().contains(wiped) || self.spares.contains_key(&(id, *wiped));
+            if loses_copy && listed.copies.get(id) != CopyState::Absent {
                 ids.push(id);
                 bytes = segment.bytes.saturating_add(bytes);
             }

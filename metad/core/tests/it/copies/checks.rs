@@ -131,9 +131,9 @@ fn the_node_of_a_ready_successor_with_a_single_copy_may_not_be_wiped() {
     assert_eq!(answers(&fleet, node), [Yes, No]);
 }
 
-/// Asks for a wipe of node 1 until the answer is known.
-fn verified_answer(fleet: &mut Fleet) -> CheckAnswer {
-    let (node, purpose, reserve) = (NodeId(1), Wipe, false);
+/// Asks for a wipe of the node until the answer is known.
+pub fn verified_answer(fleet: &mut Fleet, node: u32) -> CheckAnswer {
+    let (node, purpose, reserve) = (NodeId(node), Wipe, false);
     for _ in 0..10 {
         match fleet.rig.call(AdminChange::CheckNode {
             node,
@@ -151,9 +151,9 @@ fn verified_answer(fleet: &mut Fleet) -> CheckAnswer {
 fn each_yes_to_a_wipe_needs_a_fresh_reading_of_the_other_copies() {
     for is_sealed in [true, false] {
         let mut fleet = Fleet::new(3, 3, 2);
-        assert_eq!(verified_answer(&mut fleet), Yes);
+        assert_eq!(verified_answer(&mut fleet, 1), Yes);
         fleet.disk(2).links.verifying = true;
-        assert_eq!(verified_answer(&mut fleet), Unknown);
+        assert_eq!(verified_answer(&mut fleet, 1), Unknown);
         fleet.disk(2).links.verifying = false;
         fleet.run(10_000); // Nobody asks, so that reading lapses.
 
@@ -165,7 +165,7 @@ fn each_yes_to_a_wipe_needs_a_fresh_reading_of_the_other_copies() {
         fleet.disk(3).rotten.push(id);
         fleet.disk(3).fills_hang = true;
         assert_eq!(answers(&fleet, 1), [Yes, Yes], "nobody has noticed");
-        assert_eq!(verified_answer(&mut fleet), No);
+        assert_eq!(verified_answer(&mut fleet, 1), No);
     }
 }
 

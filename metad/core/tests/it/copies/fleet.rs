@@ -375,7 +375,12 @@ impl Fleet {
             }
             CopyOrder::DeleteSpare { segment, .. } => {
                 self.disk(node).copies.remove(&segment);
-                self.assert_replicated("H2", &self.rig.view(segment.0));
+                let view = self.rig.view(segment.0);
+                self.assert_replicated("H2", &view);
+                for holder in view.holders {
+                    let is_rotten = self.disk(holder.0).rotten.contains(&segment);
+                    assert!(!is_rotten, "H15: {holder} has not read {segment}");
+                }
             }
             CopyOrder::DeleteDiscarded { segment } => {
                 assert!(self.rig.meta.was_removed(segment), "H6: {segment}");

@@ -49,7 +49,7 @@ fn a_spare_stays_while_a_holder_is_reserved() {
     assert_eq!(fleet.copies(FIRST), [1, 2, 3]);
 }
 
-/// Lowers the replica count from 3 to 2. The log loses the drop that the leader then proposes.
+/// Lowers the replica count from 3 to 2. The log loses all that the leader then proposes.
 fn with_lost_drop() -> Fleet {
     let mut fleet = Fleet::new(3, 3, 1);
     let topic = fleet.rig.meta.topic_named("t").unwrap();

@@ -24,6 +24,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct Copies {
     /// The closed copies that each incarnation has had and not deleted.
     closed: BTreeSet<(NodeId, Incarnation, SegmentId, Digest)>,
+    /// The copies that were whole when a true leader ordered their reading.
+    read_whole: BTreeSet<(NodeId, SegmentId)>,
     /// When the true leader last ordered each spare to be deleted, in simulated microseconds.
     delete_ordered_at: BTreeMap<(NodeId, SegmentId), u64>,
     /// The segments of which a fault has harmed all copies, or all but one on a node that it took
@@ -92,6 +94,40 @@ impl World {
         }
     }
 
+    /// Returns whether a fault has cost the node's copy of a sealed segment some of its records.
+    fn is_harmed(&self, node: NodeId, segment: SegmentId) -> bool {
+        self.node_by_id(node).tampered.contains(&segment)
+            && self
+                .sealed_view(segment)
+                .is_some_and(|view| digest_on(node, &view).is_none())
+    }
+
+    /// Returns whether the copy is harmed, and no reading that a leader ordered can have passed.
+    fn hides_rot(&self, node: NodeId, segment: SegmentId) -> bool {
+        !self.oracle.copies.read_whole.contains(&(node, segment)) && self.is_harmed(node, segment)
+    }
+
+    /// Records the true leader's order that `node` read its copies of `segments`.
+    pub(super) fn note_reading(&mut self, node: NodeId, segments: &[SegmentId]) {
+        for &segment in segments {
+            if self.is_harmed(node, segment) {
+                self.reached(Situation::RottenCopyRead, true);
+            } else {
+                self.oracle.copies.read_whole.insert((node, segment));
+            }
+        }
+    }
+
+    /// Asserts that a proposed drop relies on no copy whose harm a reading would have found.
+    pub(super) fn check_witnesses(&self, segment: SegmentId, witnesses: &[(NodeId, Incarnation)]) {
+        for &(node, _) in witnesses {
+            assert!(
+                !self.hides_rot(node, segment),
+                "H15: the leader drops a holder of {segment}, and {node} has a harmed copy"
+            );
+        }
+    }
+
     /// Records the true leader's order to delete a spare. Asserts that `node` is no holder and that
     /// enough copies remain, if the segment is sealed and the leader has applied all commands.
     pub(in crate::world) fn check_delete_order(&mut self, node: NodeId, segment: SegmentId) {
@@ -108,6 +144,12 @@ impl World {
                 "H2: {node} holds the spare {segment}"
             );
             self.assert_enough_copies(&view, "H2: the leader has a spare deleted");
+            let holders = view.holders.iter();
+            let sound = holders.filter(|it| !self.hides_rot(**it, segment)).count();
+            assert!(
+                sound >= self.wanted_copies(),
+                "H15: the leader has a spare of {segment} deleted, and relies on a harmed copy"
+            );
         }
     }
 

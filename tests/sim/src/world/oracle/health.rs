@@ -139,7 +139,7 @@ impl World {
                 self.check_delete_order(node, segment);
                 self.reach_moment(node, Moment::DeleteOrdered);
             }
-            CopyOrder::Verify(_) => {}
+            CopyOrder::Verify(ref segments) => self.note_reading(node, segments),
             CopyOrder::DeleteDiscarded { segment } => {
                 let is_gone =
                     segment < self.meta.next_segment() && self.meta.segment(segment).is_none();
@@ -155,6 +155,7 @@ impl World {
         } else if let Command::ChangeCopies(changes) = command {
             for change in changes {
                 if let CopyStep::DropHolder { witnesses, .. } = &change.step {
+                    self.check_witnesses(change.segment, witnesses);
                     self.reach_moment(witnesses[0].0, Moment::DropProposed);
                 }
             }

@@ -1,0 +1,106 @@
+//! Has the witnesses read their copies before a holder is dropped or a spare is deleted (invariant
+//! H15). An inventory shows only the damage that its node has noticed.
+//!
+//! A reading counts only for the drops and deletions that wait for it. The leader forgets it when
+//! none waits any more, when a replica count or the copy changes, and when the session ends.
+//!
+//! A holder is a node that should have a copy, and a spare is a copy on another node. A witness is
+//! a holder with a confirmed copy that is neither leaving nor reserved.
+
+use super::ledger::{Assessment, Finding, Task};
+use super::survey::Survey;
+use super::verify::{ORDER_BYTES, ORDER_SEGMENTS};
+use super::{Copies, copies_of};
+use crate::planner::Context;
+use seam_wire::copies::CopyOrder;
+use seam_wire::traps::{self, Trap};
+use seam_wire::{NodeId, SegmentId, Tick};
+
+/// A witness reads its copy again if the other witnesses need this much longer for theirs.
+const VALID_MS: u64 = 3_600_000;
+
+/// How far one witness is with reading its copy of one segment.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Reading {
+    Ordered,
+    /// The node has read the whole copy, and has listed no damage.
+    Passed {
+        expires_at: Tick,
+    },
+}
+
+impl Survey<'_> {
+    /// Returns when the node's passed reading expires. `None` if it has none that counts now.
+    fn reading_expires_at(&self, node: NodeId) -> Option<Tick> {
+        match *self.known.readings.get(&(self.id, node))? {
+            Reading::Ordered => None,
+            Reading::Passed { expires_at } => (self.cx.now < expires_at).then_some(expires_at),
+        }
+    }
+
+    /// Iterates over the witnesses that have yet to read their copies.
+    pub(super) fn unread_witnesses(&self) -> impl Iterator<Item = NodeId> {
+        self.witnesses().filter(|node| {
+            self.reading_expires_at(*node).is_none() && !traps::active(Trap::UnreadCopiesVouch)
+        })
+    }
+
+    /// Makes `task` due if all witnesses have read their copies, and else makes the readings due.
+    pub(super) fn plan_after_reading(&self, found: &mut Assessment, task: Task) {
+        found.needs_readings = true;
+        for node in self.witnesses() {
+            found.review(self.cx.now, self.reading_expires_at(node));
+        }
+        let mut due = Vec::from_iter(self.unread_witnesses().map(Task::Read));
+        if due.is_empty() {
+            due.push(task);
+        }
+        found.findings.extend(due.into_iter().map(Finding::Due));
+    }
+}
+
+impl Copies {
+    /// Returns the next copies for a witness to read, unless it is still reading. All nodes read
+    /// the oldest segments first, so that the readings of one segment lie close together.
+    pub(super) fn due_reading(&mut self, cx: Context<'_>, node: NodeId) -> Option<CopyOrder> {
+        if self.present_inventory(node)?.verifying {
+            return None;
+        }
+        let (task, mut ids, mut bytes) = (Task::Read(node), Vec::new(), 0);
+        for id in self.ledger.queue(task).take(ORDER_SEGMENTS) {
+            if bytes >= ORDER_BYTES {
+                break;
+            }
+            if let Some(survey) = self.survey(cx, id).filter(|survey| survey.is_due(task)) {
+                ids.push(id);
+                bytes = survey.segment.bytes.saturating_add(bytes);
+            }
+        }
+        if ids.is_empty() {
+            return None;
+        }
+        let ordered = ids.iter().map(|id| ((*id, node), Reading::Ordered));
+        self.readings.extend(ordered);
+        let inventory = self.inventory_mut(node);
+        inventory.verifying = true;
+        inventory.witnessing.clone_from(&ids);
+        Some(CopyOrder::Verify(ids))
+    }
+
+    /// Records that the node has finished its readings. Note the damage that it found first.
+    pub(super) fn finish_readings(&mut self, cx: Context<'_>, node: NodeId) {
+        let expires_at = cx.now.after_ms(VALID_MS);
+        for id in std::mem::take(&mut self.inventory_mut(node).witnessing) {
+            if let Some(reading) = self.readings.get_mut(&(id, node)) {
+                *reading = Reading::Passed { expires_at };
+                self.dirty.insert(id);
+            }
+        }
+    }
+
+    /// Forgets the segment's readings, also those that are still running.
+    pub(super) fn forget_readings(&mut self, id: SegmentId) {
+        let readings = self.readings.extract_if(copies_of(id), |_, _| true);
+        readings.for_each(drop);
+    }
+}
