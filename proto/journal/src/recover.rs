@@ -122,6 +122,10 @@ pub(crate) fn recover(
     let (mut free, mut too_small) = (FreeFiles::default(), Vec::new());
     free.last_number = listing.last_number;
     for ExistingFile { handle, header } in listing.free {
+        // The last process may have died before it synced this header. A power cut would then bring
+        // the file's entries back, after the entries that followed them are gone.
+        let marked = handle.write_header(&header);
+        marked.map_err(OpenError::io("mark", &handle.name))?;
         // A file that is too small for the settings stays, unused, while its header carries the
         // floor.
         if handle.file_bytes >= config.min_file_bytes() {

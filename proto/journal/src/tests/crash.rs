@@ -185,6 +185,47 @@ impl Owner {
     }
 }
 
+/// Runs the steps and a last power cut. If a step ends the process, the values beside it say when
+/// the next open loses power, and whether the end was a power cut.
+fn run_steps(seed: u64, steps: &[(Step, Option<u8>, bool)]) -> Result<(), TestCaseError> {
+    let mut owner = Owner::new(seed);
+    let mut engine = owner.reopen(None)?;
+    for (step, crash_after, is_power_cut) in steps {
+        if owner.run(&mut engine, step) {
+            continue;
+        }
+        let stop = match step {
+            Step::Stop(stop) => *stop,
+            _ if *is_power_cut => Stop::PowerCut,
+            _ => Stop::Kill,
+        };
+        owner.stop(engine, stop);
+        engine = owner.reopen(*crash_after)?;
+    }
+    owner.stop(engine, Stop::PowerCut);
+    owner.reopen(None)?;
+    Ok(())
+}
+
+#[test]
+fn a_file_that_was_freed_during_a_kill_stays_free_after_a_power_cut() {
+    use Step::{Plan, Release, Supply, Sync};
+    let write = |sizes: &[u16]| Step::Write(sizes.to_vec());
+    #[rustfmt::skip]
+    let steps = [
+        write(&[0]), write(&[0]), write(&[0]), write(&[0]), write(&[77, 4020, 4020]),
+        write(&[3872, 153]), Sync, write(&[3991, 34]), Step::Stop(Stop::PowerCut), Supply,
+        Plan(18, Fault::Crash), write(&[0]), Sync, write(&[4029, 8188]), write(&[0, 5174, 11139]),
+        write(&[4029]), write(&[0]), write(&[4029]), write(&[5, 4020]), write(&[77, 4020, 4020]),
+        Release(0), Sync, write(&[4020, 5]), Sync, Plan(2, Fault::Crash), write(&[0]), Supply,
+        write(&[0]), write(&[0]), write(&[0]), Supply, Release(0), Supply, Supply,
+    ];
+    let mut steps = steps.map(|step| (step, None, false));
+    // The first planned crash strikes in this step.
+    steps[14].2 = true;
+    run_steps(296_069_788_665_048_311, &steps).unwrap();
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: cases(), ..ProptestConfig::default() })]
 
@@ -194,22 +235,7 @@ proptest! {
         steps in prop::collection::vec(
             (any_step(), prop::option::weighted(0.3, 0u8..12), any::<bool>()), 1..80),
     ) {
-        let mut owner = Owner::new(seed);
-        let mut engine = owner.reopen(None)?;
-        for (step, crash_after, is_power_cut) in &steps {
-            if owner.run(&mut engine, step) {
-                continue;
-            }
-            let stop = match step {
-                Step::Stop(stop) => *stop,
-                _ if *is_power_cut => Stop::PowerCut,
-                _ => Stop::Kill,
-            };
-            owner.stop(engine, stop);
-            engine = owner.reopen(*crash_after)?;
-        }
-        owner.stop(engine, Stop::PowerCut);
-        owner.reopen(None)?;
+        run_steps(seed, &steps)?;
     }
 }
 
