@@ -9,6 +9,7 @@
 //! | `peers`, `network`, `service` | connections; the calling and the answering side |
 //! | `member_file`, `route` | the identity of a data folder, on disk and in each call |
 //! | `greeting`, `greeter` | which folder is behind each address |
+//! | `leader_probe`, `takeover` | noticing a lost leader, and replacing it early |
 //! | `roster`, `membership` | adding, replacing and removing members |
 //! | `bootstrap`, `found_again` | the first start, restarts, and the start after a disaster |
 //! | `upkeep`, `space` | background tasks; a full disk |
@@ -20,6 +21,7 @@ mod golden;
 mod greeter;
 mod greeting;
 mod image;
+mod leader_probe;
 mod machine;
 mod member_file;
 mod membership;
@@ -34,6 +36,7 @@ mod snapshot;
 mod space;
 mod store;
 mod stored;
+mod takeover;
 #[cfg(test)]
 mod tests;
 mod types;
@@ -181,6 +184,7 @@ impl RaftLog {
         let mut tasks = JoinSet::new();
         tasks.spawn(publish_leadership(raft.clone(), leaders));
         tasks.spawn(greeter::greet_all(raft.clone(), peers.clone()));
+        tasks.spawn(takeover::replace_lost_leaders(raft.clone(), peers.clone()));
         tasks.spawn(form_cluster(raft.clone(), peers.clone()));
         tasks.spawn(membership::replace_folders(raft.clone(), peers.clone()));
         if was_leader {

@@ -7,7 +7,7 @@
 use super::greeting::Greeting;
 use super::member_file::FolderIdentity;
 use super::settings::RaftSettings;
-use super::types::{Membership, RaftId};
+use super::types::{Membership, RaftId, Vote};
 use parking_lot::Mutex;
 use seam_grpc::raft_client::RaftClient;
 use seam_transport::grpc::{Channel, ChannelError};
@@ -15,6 +15,7 @@ use seam_wire::members::{MAX_MEMBERS, MemberAddr};
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
+use tokio::sync::watch;
 
 /// Returns a channel to a member. The channel must connect on first use and reconnect by itself.
 pub type Dialer = Arc<dyn Fn(&MemberAddr) -> Result<Channel, ChannelError> + Send + Sync>;
@@ -72,6 +73,8 @@ pub struct Peers {
     pub dial: Dialer,
     /// Set when another member's answer shows that this one must stop.
     pub reason_to_stop: OnceLock<String>,
+    /// The vote of the leader that this member follows, while that leader does not answer it.
+    pub lost_leader: watch::Sender<Option<Vote>>,
     /// In order of preference.
     contacts: Mutex<Vec<Arc<Contact>>>,
     /// The last greeting from each of at most [`MAX_MEMBERS`] callers, by name.
@@ -86,6 +89,7 @@ impl Peers {
             identity,
             dial,
             reason_to_stop: OnceLock::new(),
+            lost_leader: watch::Sender::new(None),
             contacts: Mutex::default(),
             callers: Mutex::default(),
         })

@@ -6,7 +6,8 @@ use super::greeting::Greeting;
 use super::network::SnapshotHead;
 use super::peers::Peers;
 use super::route::Route;
-use super::types::{AppendRequest, Raft, Snapshot, decode, encode};
+use super::takeover;
+use super::types::{AppendRequest, Raft, Snapshot, VoteRequest, decode, encode};
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt};
 use seam_grpc::RaftMessage;
@@ -78,11 +79,11 @@ impl seam_grpc::raft_server::Raft for RaftService {
     }
 
     async fn pre_vote(&self, request: Request<RaftMessage>) -> Reply {
-        reply(
-            self.raft
-                .pre_vote(decode(&self.authorize(request).await?)?)
-                .await,
-        )
+        let request: VoteRequest = decode(&self.authorize(request).await?)?;
+        match takeover::consent(&self.raft, &self.peers, &request) {
+            Some(granted) => Ok(Response::new(encode(&granted))),
+            None => reply(self.raft.pre_vote(request).await),
+        }
     }
 
     async fn greet(&self, request: Request<RaftMessage>) -> Reply {

@@ -26,8 +26,9 @@ impl From<&RaftMember> for MemberAddr {
     }
 }
 
-/// Raft's timeouts. When the leader fails, a follower waits `election_max_ms` for the leader's
-/// lease to end, and then a random election timeout.
+/// Raft's timeouts. Without heartbeats, a follower waits `election_max_ms` for the leader's lease
+/// to end, and then a random election timeout. If the leader answers most voters no greetings
+/// either, they replace it sooner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RaftTiming {
     /// The interval between heartbeats, and also their timeout. It must exceed the longest round
@@ -45,6 +46,11 @@ impl RaftTiming {
     /// The pause before a member looks again for other members, or for a leader.
     pub(super) fn retry_pause(&self) -> Duration {
         Duration::from_millis(self.heartbeat_ms) / 4
+    }
+
+    /// A follower has lost a leader that leaves a greeting unanswered for this long.
+    pub(super) fn leader_silence(&self) -> Duration {
+        Duration::from_millis(self.election_min_ms + self.heartbeat_ms / 2)
     }
 }
 

@@ -178,3 +178,23 @@ async fn a_dead_member_is_not_dialed_without_pause() {
         "{per_second} connections a second"
     );
 }
+
+/// The leases outlast the test, so only a takeover can elect the second leader.
+#[tokio::test(flavor = "multi_thread")]
+async fn followers_replace_a_killed_leader_before_its_lease_ends() {
+    let mut members = Embedded::new();
+    members.timing.election_min_ms = 600_000;
+    members.timing.election_max_ms = 700_000;
+    let mut cluster = Cluster::start(members).await;
+    cluster.commit("first").await;
+    cluster.agree("first").await;
+    let leader = cluster.leader().await;
+    // A follower must have reached the leader before it can lose it. Each new round trip shows
+    // that a greeting was answered.
+    for follower in [1, 2, 1, 2].map(|step| cluster.log((leader + step) % 3)) {
+        let before = follower.round_trips_us();
+        until("a greeting", || follower.round_trips_us() != before).await;
+    }
+    cluster.kill(leader).await;
+    cluster.commit("second").await;
+}
