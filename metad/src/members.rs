@@ -83,12 +83,16 @@ pub fn list_for_clients(engine: &Engine) -> Option<String> {
 ///
 /// A router may make no call but its watch, and must know the new members before the last old one
 /// is removed.
+/// Names the leader in every update.
 pub fn announce_changes(
     engine: Arc<Engine>,
     updates: impl Stream<Item = Result<WatchUpdate, Status>>,
 ) -> impl Stream<Item = Result<WatchUpdate, Status>> {
     let (mut sent, mut next_check) = (String::new(), Instant::now());
+    let leadership = engine.log().leadership();
     updates.map_ok(move |mut update| {
+        let known = leadership.borrow().clone();
+        (update.leader, update.term) = (known.leader.unwrap_or_default(), known.term);
         if Instant::now() >= next_check {
             next_check = Instant::now() + CHECK_INTERVAL;
             if let Some(list) = list_for_clients(&engine).filter(|list| *list != sent) {

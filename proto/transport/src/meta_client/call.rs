@@ -1,5 +1,5 @@
 //! Makes one call to metad. It tries the known leader first, then the members in turn, until the
-//! call's deadline.
+//! call's deadline. When a watch names a new leader, the call goes there at once.
 
 use super::MetaClient;
 use super::error::{AfterFailure, MetaError, next_after};
@@ -119,12 +119,23 @@ impl MetaClient {
     {
         let (config, members, started) = (&self.config, &self.members, Instant::now());
         let deadline = started + Duration::from_millis(config.call_timeout_ms);
+        let mut changes = members.follow_leader();
+        let start_at = |leader| MemberRotation::new(members.count(), Some(leader), None);
         let mut rotation = MemberRotation::new(members.count(), members.leader(), members.failed());
         let mut failures = BTreeMap::new();
         while Instant::now() < deadline {
             let until = deadline.min(Instant::now() + config.attempt_timeout());
             let answer = attempt(members.get(rotation.at).channel.clone(), request.clone());
-            let status = match tokio::time::timeout_at(until, answer).await {
+            let answer = tokio::select! {
+                biased;
+                answer = tokio::time::timeout_at(until, answer) => answer,
+                leader = members.next_announced(&mut changes, Some(rotation.at)) => {
+                    *unsure = true;
+                    rotation = start_at(leader);
+                    continue;
+                }
+            };
+            let status = match answer {
                 Ok(Ok(answer)) => {
                     // A follower's answer names the leader. Any other answer is the leader's.
                     let named = members.named_in(answer.metadata(), Some(rotation.at));
@@ -169,7 +180,10 @@ impl MetaClient {
             }
             rotation.tries += 1;
             let resume = Instant::now() + config.backoff(rotation.tries);
-            tokio::time::sleep_until(resume.min(deadline)).await;
+            let announced = members.next_announced(&mut changes, None);
+            if let Ok(leader) = tokio::time::timeout_at(resume.min(deadline), announced).await {
+                rotation = start_at(leader);
+            }
         }
         Err(MetaError::Deadline {
             call: name,

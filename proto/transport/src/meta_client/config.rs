@@ -28,7 +28,8 @@ pub struct MetaClientConfig {
     pub backoff_max_ms: u64,
     /// For how long after its start a call retries a refusal that metad marked as temporary.
     pub settle_ms: u64,
-    /// The watch leaves a member that sends neither an update nor a keep-alive for this long.
+    /// The watch leaves a member that sends neither an update nor a keep-alive for this long. A
+    /// session waits this long for a member that another has replaced as the leader.
     pub stall_ms: u64,
     /// Takes the place of `stall_ms` until a stream has delivered its first whole update, which may
     /// be large.
@@ -46,7 +47,7 @@ impl Default for MetaClientConfig {
             call_timeout_ms: 15_000,
             attempt_timeout_ms: 2_500,
             backoff_ms: 25,
-            backoff_max_ms: 500,
+            backoff_max_ms: 250,
             settle_ms: 3_000,
             stall_ms: 700,
             first_update_ms: 4_000,

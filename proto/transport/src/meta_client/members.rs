@@ -59,6 +59,8 @@ pub(super) struct Members {
     leader: watch::Sender<Option<usize>>,
     /// The last leader that failed, until a new one is known. Calls ask it last.
     failed: Mutex<Option<usize>>,
+    /// The term and the name of the newest leader that a watch has named. Empty before the first.
+    announced: Mutex<(u64, String)>,
     /// How much of the members' history this process knows.
     pub seen: Seen,
     pub level: KnownLevel,
@@ -84,6 +86,7 @@ impl Members {
             grpc: grpc.clone(),
             leader: watch::Sender::new(None),
             failed: Mutex::new(None),
+            announced: Mutex::default(),
             level: KnownLevel::default(),
             seen: Seen::default(),
         })
@@ -121,6 +124,44 @@ impl Members {
         *self.failed.lock() = None;
         self.leader
             .send_if_modified(|known| known.replace(at) != Some(at));
+    }
+
+    /// Takes `name` for the leader, if that is news and not from an earlier term. `from` is the
+    /// member whose watch has named it. Ignores a name that no member has.
+    pub fn note_announced(&self, term: u64, name: &str, from: usize) {
+        let mut choices = self
+            .leader()
+            .into_iter()
+            .chain([from])
+            .chain(0..self.count());
+        let Some(at) = choices.find(|at| self.get(*at).name == name) else {
+            return;
+        };
+        let mut known = self.announced.lock();
+        if term > known.0 || (term == known.0 && name != known.1) {
+            *known = (term, name.to_owned());
+            drop(known);
+            *self.failed.lock() = None;
+            self.leader.send_replace(Some(at));
+        }
+    }
+
+    /// Waits until `changes` shows a leader that a watch has named too, and returns it. Skips the
+    /// member `except`, at any of its addresses. Never returns in a process without a watch.
+    pub async fn next_announced(
+        &self,
+        changes: &mut watch::Receiver<Option<usize>>,
+        except: Option<usize>,
+    ) -> usize {
+        loop {
+            changes.changed().await.expect("`self` keeps the sender");
+            let Some(at) = self.leader() else { continue };
+            let leader = self.get(at);
+            let is_other = except.is_none_or(|except| self.get(except).name != leader.name);
+            if is_other && self.announced.lock().1 == leader.name {
+                return at;
+            }
+        }
     }
 
     /// If member `at` is the presumed leader, forgets that and remembers it as `failed`.

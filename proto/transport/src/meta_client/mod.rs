@@ -143,8 +143,12 @@ impl MetaClient {
     ) -> Result<MetaSession, MetaError> {
         let open = |channel, first| session::open(channel, first, &self.members);
         let (beats, answers) = self.call("session", &first, open).await?;
-        let (members, timeout) = (self.members.clone(), self.config.attempt_timeout());
-        Ok(MetaSession::new(members, timeout, beats, answers))
+        Ok(MetaSession::new(
+            self.members.clone(),
+            &self.config,
+            beats,
+            answers,
+        ))
     }
 
     /// Tells the leader that `nodes` do not answer this router.

@@ -1,5 +1,6 @@
 //! A node's session with metad's leader: a stream of heartbeats, each answered before the next.
 
+use super::config::MetaClientConfig;
 use super::members::Members;
 use super::metadata;
 use crate::grpc::Channel;
@@ -44,6 +45,8 @@ pub struct MetaSession {
     member: Option<usize>,
     /// How long the answer to one heartbeat may take.
     patience: Duration,
+    /// Takes the place of `patience` once a watch has named another leader.
+    patience_if_replaced: Duration,
     beats: mpsc::Sender<rpc::HeartbeatRequest>,
     answers: Streaming<rpc::HeartbeatResponse>,
     /// When the last heartbeat was sent; for the first one, when the session was created.
@@ -53,11 +56,10 @@ pub struct MetaSession {
 }
 
 impl MetaSession {
-    /// Wraps the streams that `open` returned. The answer to the first heartbeat is due `patience`
-    /// from now.
+    /// Wraps the streams that `open` returned. The wait for the first answer starts now.
     pub(super) fn new(
         members: Arc<Members>,
-        patience: Duration,
+        config: &MetaClientConfig,
         beats: mpsc::Sender<rpc::HeartbeatRequest>,
         answers: Streaming<rpc::HeartbeatResponse>,
     ) -> Self {
@@ -65,7 +67,8 @@ impl MetaSession {
         MetaSession {
             members,
             member,
-            patience,
+            patience: config.attempt_timeout(),
+            patience_if_replaced: Duration::from_millis(config.stall_ms),
             beats,
             answers,
             sent: Instant::now(),
@@ -84,7 +87,23 @@ impl MetaSession {
     /// The connection broke, or the leader stepped down or did not answer in time. The session has
     /// then ended, and the caller opens a new one.
     pub async fn answer(&mut self) -> Result<rpc::HeartbeatResponse, Status> {
-        match tokio::time::timeout_at(self.sent + self.patience, self.answers.message()).await {
+        let (members, member) = (&self.members, self.member);
+        let overdue = self.sent + self.patience_if_replaced;
+        let replaced = async move {
+            tokio::time::sleep_until(overdue).await;
+            let mut changes = members.follow_leader();
+            changes.mark_changed();
+            members.next_announced(&mut changes, member).await
+        };
+        let answer = tokio::time::timeout_at(self.sent + self.patience, self.answers.message());
+        let answer = tokio::select! {
+            biased;
+            answer = answer => answer,
+            _ = replaced, if member.is_some() => {
+                return Err(Status::unavailable("another member has become the leader"));
+            }
+        };
+        match answer {
             Ok(Ok(Some(answer))) => {
                 self.round_trip = self.sent.elapsed();
                 Ok(answer)

@@ -260,6 +260,11 @@ impl WatchLoop {
                 // Dropping the receiver aborts this task.
                 let _ = self.sender.send(update).await;
             }
+            // A move to the leader in the middle of a snapshot would start that snapshot again.
+            if source.flows {
+                self.members
+                    .note_announced(message.term, &message.leader, source.at);
+            }
         }
     }
 }
