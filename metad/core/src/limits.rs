@@ -37,8 +37,8 @@ pub struct PlannerTiming {
     /// The leader declares a node dead after this time without a heartbeat, unless all nodes are
     /// silent.
     pub node_suspect_ms: u64,
-    /// The leader moves the primaries off a node that has missed more than this many heartbeats
-    /// while most other nodes are well. 0 turns this off.
+    /// The leader moves the primaries off a node that has missed more than this many heartbeats, or
+    /// that stutters, while most other nodes are well. 0 turns this off.
     pub node_late_heartbeats: u64,
     /// The leader moves the primaries off a node whose disk has finished no write for this many
     /// milliseconds while most other nodes are well. 0 turns this off.

@@ -79,7 +79,9 @@ pub struct TimingConfig {
     /// below `election_min_ms`.
     pub heartbeat_ms: u64,
     /// Lower bound, in milliseconds, of the random time that a member waits before it starts an
-    /// election, after the leader's lease has ended. It must be below `election_max_ms`.
+    /// election, after the leader's lease has ended. It must be below `election_max_ms`. Members
+    /// do not wait for the lease if the leader refuses the connections of most of them, or answers
+    /// nothing for this time plus half of `heartbeat_ms`.
     pub election_min_ms: u64,
     /// Upper bound, in milliseconds, of the random time before an election. It is also the length
     /// of the leader's lease.
@@ -90,8 +92,9 @@ pub struct TimingConfig {
     /// Milliseconds without a heartbeat after which the leader declares a node dead and recovers
     /// its segments. While all nodes are silent, it declares none dead.
     pub node_suspect_ms: u64,
-    /// The leader moves the primaries off a node that has missed more than this many heartbeats
-    /// while most other nodes are well. 0 turns this off.
+    /// The leader moves the primaries off a node that has missed more than this many heartbeats, or
+    /// whose heartbeats are late again and again, while most other nodes are well. 0 turns this
+    /// off.
     pub node_late_heartbeats: u64,
     /// The leader moves the primaries off a node whose disk has finished no write for this many
     /// milliseconds while most other nodes are well. 0 turns this off.

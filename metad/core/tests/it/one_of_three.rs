@@ -56,7 +56,72 @@ fn a_new_leader_believes_a_router_about_a_node_that_it_has_never_heard() {
     rig.input(Input::Unreachable {
         nodes: vec![NodeId(broken)],
     });
-    rig.run_until(1_100, |rig| rig.view(1).recovery.is_some());
+    rig.run_until(250, |rig| rig.view(1).recovery.is_some());
+}
+
+/// The lost machine may have run the router too.
+#[test]
+fn a_new_leader_leaves_a_primary_that_does_not_call_when_the_others_do() {
+    let mut rig = cluster(TopicConfig::default());
+    rig.stop(rig.primary(1));
+    rig.new_leader();
+    rig.advance(500);
+    assert_eq!(rig.view(1).recovery, None);
+    rig.run_until(150, |rig| rig.view(1).recovery.is_some());
+}
+
+#[test]
+fn a_new_leader_that_admits_its_nodes_slowly_recovers_nothing() {
+    let mut rig = cluster(TopicConfig::default());
+    assert_eq!(rig.primary(1), 1);
+    let running = std::mem::take(&mut rig.running);
+    rig.new_leader();
+    for (node, after_ms) in [(3, 2000), (2, 1200), (1, 400)] {
+        rig.advance(after_ms);
+        rig.running.insert(node, running[&node]);
+    }
+    rig.advance(1000);
+    assert_eq!(rig.view(1).recovery, None);
+}
+
+/// Lets `nodes` send one heartbeat in each half second, `times` times.
+fn stutter(rig: &mut Rig, nodes: &[u32], times: u32) {
+    let running = rig.running.clone();
+    assert!(nodes.iter().all(|node| rig.heartbeat(*node)));
+    for _ in 0..times {
+        nodes.iter().for_each(|node| rig.stop(*node));
+        rig.advance(500);
+        rig.running.clone_from(&running);
+        assert!(nodes.iter().all(|node| rig.heartbeat(*node)));
+    }
+}
+
+#[test]
+fn a_primary_that_stutters_is_left_and_later_trusted_again() {
+    let mut rig = cluster(TopicConfig::default());
+    let primary = rig.primary(1);
+    stutter(&mut rig, &[primary], 6);
+    assert_eq!(rig.view(1).recovery, None);
+    stutter(&mut rig, &[primary], 6);
+    assert!(rig.view(1).recovery.is_some());
+    assert_eq!(rig.planner.suspects(), [NodeId(primary)]);
+    rig.advance(5000);
+    assert!(rig.planner.suspects().is_empty());
+}
+
+/// To an overloaded leader, all nodes seem to stutter.
+#[test]
+fn rare_stalls_and_those_of_most_nodes_cause_no_recovery() {
+    let mut rig = cluster(TopicConfig::default());
+    assert_eq!(rig.primary(1), 1);
+    for _ in 0..20 {
+        stutter(&mut rig, &[1], 1);
+        rig.advance(3000);
+    }
+    stutter(&mut rig, &[1, 2], 40);
+    stutter(&mut rig, &[1, 2, 3], 40);
+    rig.advance(20_000);
+    assert_eq!(rig.view(1).recovery, None);
 }
 
 #[test]

@@ -9,6 +9,7 @@
 //! isolated itself, and declares no node dead.
 
 use super::Nodes;
+use super::stutter::StutterScore;
 use crate::Command;
 use crate::planner::{Answer, Context, Heartbeat, Outbox, ReplyId, SessionId};
 use seam_wire::meta::NodeState;
@@ -45,6 +46,9 @@ pub(in crate::planner) struct NodeLiveness {
     /// The number of periodic checks since the latest heartbeat. Unlike a time, it does not grow
     /// while this leader is held up itself.
     pub missed_checks: u64,
+    /// The node registered with an earlier leader, and has not called this one yet.
+    pub(super) is_awaited: bool,
+    pub(super) stutter: StutterScore,
     /// Until this time, a router's report that it cannot reach the node counts.
     pub unreachable_until: Tick,
     /// The incarnation of another process that tries to register with this node's id, and the time
@@ -137,6 +141,14 @@ impl Nodes {
             out.schedule.mark_all(cx.meta);
         }
         let health = self.observed.entry(beat.node).or_default();
+        if health.heartbeat.is_some() {
+            let gap_us = cx
+                .now
+                .since(health.last_seen)
+                .saturating_sub(beat.round_trip_us);
+            health.stutter.note_gap(gap_us, cx.timing.node_heartbeat_ms);
+        }
+        health.is_awaited = false;
         health.last_seen = cx.now;
         health.heartbeat = Some(beat);
         health.declared_dead = false;

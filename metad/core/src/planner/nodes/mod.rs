@@ -6,6 +6,7 @@ mod journals;
 mod liveness;
 mod registration;
 mod space;
+mod stutter;
 mod suspects;
 
 pub use fitness::NodeReport;
@@ -41,8 +42,10 @@ impl Nodes {
     /// Starts a full timeout for every registered node.
     pub fn new(now: Tick, meta: &Meta) -> Self {
         let ids = meta.nodes.keys();
+        let mut awaited = NodeLiveness::new(now);
+        awaited.is_awaited = true;
         Nodes {
-            observed: ids.map(|id| (*id, NodeLiveness::new(now))).collect(),
+            observed: ids.map(|id| (*id, awaited)).collect(),
             no_suspects_until: now,
             observing_since: now,
             next_check: now,

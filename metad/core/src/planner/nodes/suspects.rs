@@ -1,8 +1,9 @@
 //! Moves the primaries away from a node that is not dead, but holds its ranges up.
 //!
-//! A node is *suspect* if its heartbeats are late, its disk hangs, a router cannot reach it, or it
-//! is cut off from other nodes. The leader recovers its heads and places segments there last.
-//! Nothing is committed about the node, so a wrong suspicion costs one roll for each of its heads.
+//! A node is *suspect* if its heartbeats are late, its disk hangs, a router cannot reach it, it is
+//! cut off from other nodes, or it stutters. The leader recovers its heads and places segments
+//! there last. Nothing is committed about the node, so a wrong suspicion costs one roll for each of
+//! its heads.
 //!
 //! Suspicion is relative. Unless most live nodes are clearly well, the cause is likely this leader,
 //! the network or an overload, where recoveries would only add work. No node is suspect then.
@@ -59,27 +60,57 @@ impl Nodes {
 
     /// Decides which nodes are suspect, and marks all ranges for reconciling if that changed.
     pub(super) fn update_suspects(&mut self, cx: Context<'_>, out: &mut Outbox) {
-        let (mut live, mut well, mut suspects) = (0, 0, Vec::new());
+        let (mut live, mut well, mut awaited, mut suspects) = (0, 0, 0, Vec::new());
         for &id in cx.meta.nodes.keys().filter(|id| !self.is_lost(cx, **id)) {
             live += 1;
-            match self.condition(cx, &self.health(cx, id)) {
+            let health = self.health(cx, id);
+            match self.condition(cx, &health) {
                 _ if self.is_cut_off(cx, id) => suspects.push(id),
                 Condition::Well => well += 1,
+                Condition::Doubtful if health.is_awaited => awaited += 1,
                 Condition::Doubtful => {}
                 Condition::Bad => suspects.push(id),
             }
         }
-        if well * 2 <= live && !suspects.is_empty() {
+        // Nodes that are on their way to a new leader are no sign of a common stall.
+        if (well + awaited) * 2 <= live && !suspects.is_empty() {
             // Nodes also leave a common stall one after another. Do not blame the last of them.
             self.no_suspects_until = cx.now.after_ms(3 * cx.timing.node_heartbeat_ms);
         }
-        if cx.now < self.no_suspects_until {
+        if well * 2 <= live || cx.now < self.no_suspects_until {
             suspects.clear();
+        } else if suspects.is_empty() {
+            // A node that stutters still works, and the recovery from a worse fault may need it.
+            suspects = self.stuttering(cx);
         }
         if suspects != self.suspects {
             self.suspects = suspects;
             out.schedule.mark_all(cx.meta);
         }
+    }
+
+    /// Returns the nodes that stutter, in id order. Returns none unless most live nodes are steady.
+    fn stuttering(&self, cx: Context<'_>) -> Vec<NodeId> {
+        let mut live = Vec::from_iter(cx.meta.nodes.keys().copied());
+        live.retain(|id| !self.is_lost(cx, *id));
+        let score = |id: NodeId| self.health(cx, id).stutter;
+        let steady = live.iter().filter(|id| score(**id).is_steady()).count();
+        let may_blame = cx.timing.node_late_heartbeats > 0 && steady * 2 > live.len();
+        live.retain(|id| may_blame && score(*id).stutters());
+        live
+    }
+
+    /// Judges a node that has not called this leader yet. Its time runs once another has called.
+    fn awaited_condition(&self, cx: Context<'_>, health: &NodeLiveness) -> Condition {
+        let beats = self.observed.values().filter_map(|other| other.heartbeat);
+        let longest_us = beats.map(|beat| beat.round_trip_us).max();
+        let Some(round_trip_us) = longest_us.filter(|_| !self.isolated) else {
+            return Condition::Doubtful;
+        };
+        // The node owed its first heartbeat at once, but may have had to connect first.
+        let four_round_trips = round_trip_us / 250 / cx.timing.node_heartbeat_ms.max(1);
+        let missed = (health.missed_checks + 1).saturating_sub(four_round_trips);
+        Condition::of(missed, cx.timing.node_late_heartbeats).max(Condition::Doubtful)
     }
 
     /// Returns whether two nodes that are better connected than `node` do not answer it. One
@@ -104,6 +135,9 @@ impl Nodes {
     fn condition(&self, cx: Context<'_>, health: &NodeLiveness) -> Condition {
         if cx.now < health.unreachable_until {
             return Condition::Bad;
+        }
+        if health.is_awaited {
+            return self.awaited_condition(cx, health);
         }
         let (Some(beat), timing) = (health.heartbeat, cx.timing) else {
             return Condition::Doubtful;
