@@ -16,11 +16,13 @@ record is duplicated, and no reader skips an offset. A run in which too little h
 --fault breaks a local cluster during the load, one fault at a time. After each fault the run waits
 until the cluster is healthy again. Name single faults or these groups:
   all       kill-primary, kill-follower, kill-ready-successor, kill-begun-successor, kill-agent,
-            kill-metad-leader, kill-router, kill-all, pause-primary, rotate-certs
+            kill-metad-leader, kill-router, kill-all, pause-primary, kill-host, pause-host,
+            rotate-certs
   links     cut-primary, deaf-primary, mute-primary, cut-primary-from-metad, cut-metad-leader,
-            cut-primary-from-followers, lose-packets, loss-and-zombie
+            cut-primary-from-followers, cut-host, lose-packets, loss-and-zombie
   disks     power-loss, power-loss-all, lying-disk, full-disk, failing-disk, slow-disk
   machines  replace-disk, remove-node, remove-dead-node, wipe-member, replace-member
+A host is metad's leader, the primary and, if there are several routers, one of them.
 `links` needs `seam dev up --netns`, and `disks` needs `seam dev up --disks`. Both need root.
 `machines` destroys disks, and with them the records of topics that have a single replica.
 

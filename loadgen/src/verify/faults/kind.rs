@@ -28,6 +28,10 @@ pub enum FaultKind {
     KillAll,
     /// Freezes the primary and resumes it later, when it may have been replaced.
     PausePrimary,
+    /// Kills metad's leader, the primary and, if there are several routers, one of them.
+    KillHost,
+    /// Freezes the processes that `KillHost` kills.
+    PauseHost,
     /// Replaces the CA and all certificates.
     RotateCerts,
     /// Drops all packets to and from the primary.
@@ -43,6 +47,8 @@ pub enum FaultKind {
     CutPrimaryFromFollowers,
     /// Drops all packets to and from metad's leader.
     CutMetadLeader,
+    /// Drops all packets to and from the processes that `KillHost` kills.
+    CutHost,
     /// Drops a tenth of the packets on every link.
     LosePackets,
     /// `PausePrimary` during `LosePackets`.
@@ -125,7 +131,7 @@ mod tests {
         let two = [FaultKind::KillRouter, FaultKind::KillAgent];
         assert_eq!(parse("kill-router,kill-agent"), two);
         assert_eq!(parse("all,links,disks,machines"), FaultKind::all());
-        assert_eq!((parse("all").len(), parse("links").len()), (10, 8));
+        assert_eq!((parse("all").len(), parse("links").len()), (12, 9));
         let error = parse_kinds("kill-primry").expect_err("a typo");
         assert!(error.contains("kill-primary, kill-follower"), "{error}");
     }

@@ -3,6 +3,7 @@
 //! limit, and a timeout counts as a failure of that fault.
 
 mod disks;
+mod hosts;
 mod kind;
 mod links;
 mod machines;
@@ -32,8 +33,12 @@ pub fn open_lab(dir: Option<&Path>, kinds: &[FaultKind]) -> Result<Lab> {
     let topology = lab.topology()?;
     for kind in kinds {
         let members = topology.of(LabRole::Metad).count();
+        let loses_member = matches!(
+            kind,
+            FaultKind::WipeMember | FaultKind::KillHost | FaultKind::PauseHost | FaultKind::CutHost
+        );
         ensure!(
-            *kind != FaultKind::WipeMember || members >= 3,
+            !loses_member || members >= 3,
             "{kind} needs at least 3 metad members"
         );
         let flag = match kind.group() {
@@ -129,6 +134,9 @@ impl Attempt<'_> {
             FaultKind::KillRouter => self.kill_routers().await,
             FaultKind::KillAll | FaultKind::PowerLossAll => self.kill_all(seed).await,
             FaultKind::PausePrimary => self.pause_primary().await,
+            FaultKind::KillHost => self.kill_host(choice).await,
+            FaultKind::PauseHost => self.pause_host(choice).await,
+            FaultKind::CutHost => self.cut_host(choice).await,
             FaultKind::RotateCerts => self.rotate_certificates().await,
             FaultKind::CutPrimary => self.isolate_primary(Direction::Both).await,
             FaultKind::DeafPrimary => self.isolate_primary(Direction::In).await,

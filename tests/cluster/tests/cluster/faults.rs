@@ -74,3 +74,11 @@ fn a_zombie_that_comes_back_and_new_certificates_for_everybody_cost_nothing() {
     let report = verify(&Cluster::up(""), "pause-primary,rotate-certs", &flags);
     assert_recovered(&report);
 }
+
+#[test]
+fn a_leader_a_primary_and_a_router_that_fail_together_lose_nothing() {
+    let flags = format!("--rate 300 --pause-s 2 --rounds {}", short_or_full(1, 10));
+    let report = verify(&Cluster::up("--segd 3"), "kill-host,pause-host", &flags);
+    assert_eq!(victim_counts(&report, "kill-host")[0], 3);
+    assert_recovered(&report);
+}
