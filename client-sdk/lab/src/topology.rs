@@ -81,7 +81,7 @@ pub struct ClusterOptions {
     #[arg(long, value_name = "N")]
     pub zones: Option<u32>,
     /// Give each service its own network namespace, for `seam dev cut` and `loss`. Needs root.
-    #[arg(long, conflicts_with = "etcd")]
+    #[arg(long)]
     pub netns: bool,
     /// Put each data directory on a disk that can fail, for `seam dev disk` and `power-loss`. Needs
     /// root.
@@ -152,6 +152,12 @@ impl Topology {
         ensure!(
             members % 2 == 1,
             "--metad must be odd: {members} members survive no more failures than one fewer"
+        );
+        let hub = format!("//{}:", netns::CLIENT_IP);
+        ensure!(
+            !options.netns || options.etcd.iter().all(|url| url.contains(&hub)),
+            "with --netns, etcd must run in the cluster's network: pass --etcd http:{hub}2379, \
+             and start etcd with `seam dev exec` while this command waits"
         );
         let mut topology = Topology {
             format: FORMAT,
