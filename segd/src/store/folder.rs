@@ -7,7 +7,7 @@ use seam_journal::{Disk, DiskFile, whole};
 use seam_wire::SegmentId;
 use std::io;
 use std::path::PathBuf;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock};
 use tokio::sync::watch;
 
@@ -87,6 +87,8 @@ pub struct Folder {
     pub name_syncs: AtomicU64,
     /// True while writes to segment files wait for room.
     pub out_of_space: watch::Sender<bool>,
+    /// The store is shutting down, so the file writer leaves deletions to the next start.
+    pub stopping: AtomicBool,
 }
 
 impl Folder {
@@ -99,6 +101,7 @@ impl Folder {
             listener,
             name_syncs: AtomicU64::new(0),
             out_of_space: watch::Sender::new(false),
+            stopping: AtomicBool::new(false),
         })
     }
 

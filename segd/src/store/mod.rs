@@ -61,6 +61,7 @@ use segd_core::node::RestoredReplica;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 /// The replicas that the store found on disk at the start.
 #[derive(Default)]
@@ -320,8 +321,9 @@ impl Store {
 
     /// Writes and syncs all queued data, then writes the clean-stop marker unless the journal has
     /// failed. `unknown` lists the replicas that may lack acknowledged records since an earlier
-    /// crash. Blocks; errors are only logged.
+    /// crash. Leaves queued deletions to the next start. Blocks; errors are only logged.
     pub fn shutdown(&self, unknown: &BTreeSet<SegmentId>) {
+        self.folder.stopping.store(true, Ordering::Relaxed);
         self.file_writer.stop();
         if let Err(error) = self.journal.shutdown() {
             tracing::error!(%error, "the journal did not shut down cleanly");

@@ -180,6 +180,39 @@ fn a_deletion_and_a_stop_overtake_a_journal_that_has_no_room_left() {
 }
 
 #[test]
+fn a_stop_leaves_queued_deletions_to_the_next_start() {
+    let disks = [1, 2, 3].map(SimDisk::new);
+    let (store, _) = open(&disks);
+    (1..=3).for_each(|id| append(&store, id, 0, 100));
+    append(&store, 3, 1, 100);
+    // The listener holds the file writer from the closing of segment 1 until the stop.
+    let folder = Arc::clone(&store.folder);
+    let hold = move |_: SegmentId| until(|| folder.stopping.load(Ordering::Relaxed));
+    assert!(store.folder.listener.set(Box::new(hold)).is_ok());
+    let decision = Decision {
+        end: Offset(1),
+        next: SegmentId(9),
+    };
+    store.close(spec(1), Offset(0), decision, None);
+    until(|| store.summary(SegmentId(1)).is_some());
+    let old_file = disks[2].contents("3.log").unwrap();
+    (1..=3).for_each(|id| store.forget(SegmentId(id), None));
+    append(&store, 3, 0, 100);
+    store.shutdown(&BTreeSet::new());
+    disks.iter().for_each(SimDisk::power_cut);
+    assert!(disks[2].contents("2.log").is_some());
+    assert!(disks[2].contents("3.log").unwrap().len() < old_file.len());
+
+    let (store, replicas) = open(&disks);
+    assert!(disks[2].contents("2.log").is_none());
+    let closed = store.summary(SegmentId(1));
+    assert!(closed.is_some(), "metad has a closed copy deleted again");
+    let states = replicas.iter().map(|it| &it.state);
+    let ends = Vec::from_iter(states.map(|it| (it.durable_end.0, it.tail_known)));
+    assert_eq!(ends, [(1, true)], "the stop counts as clean");
+}
+
+#[test]
 fn a_failed_write_costs_one_copy_and_the_journal_keeps_its_records_while_it_can() {
     for (later_records, is_kept) in [(1, true), (100, false)] {
         let disks = [1, 2, 3].map(SimDisk::new);

@@ -30,7 +30,7 @@ fn digest() -> Digest {
         .fold(Digest::EMPTY, add)
 }
 
-fn wait_until(is_done: impl Fn() -> bool) {
+pub(crate) fn wait_until(is_done: impl Fn() -> bool) {
     let since = Instant::now();
     while !is_done() {
         assert!(since.elapsed() < Duration::from_secs(60));
@@ -321,6 +321,7 @@ fn a_part_never_destroys_other_records_and_yields_to_a_deletion() {
     rig.store.forget(SEGMENT, None);
     assert!(matches!(install(part, None), Err(PartError::Deleted)));
     rig.store.check_folder(Duration::MAX).unwrap();
+    wait_until(|| !exists("7.log"));
     rig.stop();
     assert!(!exists("7.part") && !exists("7.log"));
 }

@@ -375,8 +375,10 @@ fn the_tails_of_a_trimmed_segment_learn_the_log_start() {
         "the log start never falls"
     );
     assert_eq!(rig.store.log_start(RangeId(2)), None);
+    copies::wait_until(|| {
+        rig.store.unwritten_bytes() == 0 && !dir.path().join("segments/7.log").exists()
+    });
     rig.stop();
-    assert!(!dir.path().join("segments/7.log").exists());
 }
 
 fn copy_dir(from: &Path, to: &Path) {

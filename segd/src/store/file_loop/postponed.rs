@@ -9,6 +9,7 @@ use seam_wire::SegmentId;
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 #[derive(Default)]
@@ -90,7 +91,9 @@ impl FileLoop {
         let mut tasks = std::mem::take(&mut self.taken);
         tasks.extend(self.queue.try_iter());
         for task in &tasks {
-            if let FileTask::Forget { segment, .. } = task {
+            if let FileTask::Forget { segment, .. } = task
+                && !self.folder.stopping.load(Ordering::Relaxed)
+            {
                 self.delete(*segment);
             } else if let FileTask::Stop = task {
                 self.journal.fail("the disk is full at the stop".to_owned());
