@@ -163,6 +163,11 @@ async fn next_step(raft: &Raft, peers: &Peers, members: &StoredMembership) -> Op
     if is_halfway(members) {
         return Some(Step::Finish);
     }
+    // The leader does not greet itself, so only its settings show that it has moved.
+    let (id, own) = (peers.identity.id(), peers.settings.own());
+    if members.get_node(&id).is_some_and(|logged| *logged != own) {
+        return Some(Step::Move(id, own));
+    }
     let (answers, mut newcomers) = (peers.answers(), Vec::new());
     for (at, answer) in &answers {
         match members.get_node(&answer.id) {

@@ -83,6 +83,23 @@ async fn all_folders_are_replaced_one_by_one_at_new_addresses() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_log_records_the_new_addresses_of_all_members_including_the_leader() {
+    let mut cluster = started().await;
+    for at in 0..3 {
+        cluster.kill(at).await;
+        cluster.backend.relocate(at);
+    }
+    cluster.restart_all().await;
+    let wanted = cluster.backend.settings(0).members;
+    let knows_all = |at: usize| {
+        let logged = cluster.log(at).members();
+        let addrs = logged.iter().map(|member| &member.addr);
+        addrs.eq(wanted.iter().map(|member| &member.addr))
+    };
+    until("the new addresses", || (0..3).all(knows_all)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_leader_is_removed_stops_and_is_added_again() {
     let mut cluster = started().await;
     let old = cluster.leader().await;
