@@ -23,7 +23,7 @@ pub use completion::OutcomeReceiver;
 use failures::Failures;
 use inbox::RangeInbox;
 use producer_loop::ProducerLoop;
-use seam_wire::batch::BatchError;
+use seam_wire::batch::{BatchError, MAX_VALUE_BYTES};
 use seam_wire::{ErrorCode, ProducerId, TopicId, WireError};
 use std::fmt;
 use std::sync::Arc;
@@ -330,8 +330,12 @@ fn refusal(error: BatchError) -> SendError {
         return WireError::from(error).into();
     };
     let remedy = match what {
-        "bytes of the record" => "the record includes key, headers and framing; split it",
-        "bytes of the batch" => "split the record, or raise max_batch_bytes here or at the routers",
+        "bytes of the record" => format!(
+            "a value has at most {MAX_VALUE_BYTES} bytes, and less with a key or headers; split it"
+        ),
+        "bytes of the batch" => {
+            "split the record, or raise max_batch_bytes here or at the routers".to_owned()
+        }
         _ => return WireError::from(error).into(),
     };
     let detail = format!("{what}: {actual} is above the limit of {limit}; {remedy}");
@@ -341,7 +345,7 @@ fn refusal(error: BatchError) -> SendError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seam_wire::batch::{BatchBuilder, BatchLimits, Compression, MAX_RECORD_BYTES};
+    use seam_wire::batch::{BatchBuilder, BatchLimits, Compression};
 
     #[test]
     fn the_error_for_an_oversized_record_names_the_remedy() {
@@ -356,7 +360,11 @@ mod tests {
                 .unwrap_err();
             refusal(error).to_string()
         };
-        let record = refused(MAX_RECORD_BYTES, 8 << 20);
+        let mut largest = BatchBuilder::new(Compression::None, None);
+        let value = vec![0; MAX_VALUE_BYTES];
+        largest.push(0, None, Some(&value), &[]).unwrap();
+        let record = refused(MAX_VALUE_BYTES + 1, 8 << 20);
+        assert!(record.contains("at most 1048565 bytes"), "{record}");
         assert!(
             record.contains("split") && !record.contains("raise"),
             "no setting raises this limit: {record}"

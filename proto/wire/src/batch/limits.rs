@@ -6,6 +6,8 @@ pub const MAX_BATCH_BYTES: usize = 8 << 20;
 pub const MAX_UNCOMPRESSED_BYTES: usize = 64 << 20;
 /// Default of [`BatchLimits::max_record_bytes`].
 pub const MAX_RECORD_BYTES: usize = 1 << 20;
+/// The largest value of a record without key and headers. Its framing takes the other bytes.
+pub const MAX_VALUE_BYTES: usize = MAX_RECORD_BYTES - 11;
 
 /// The inclusive limits that a batch is checked against.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

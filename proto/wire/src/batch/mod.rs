@@ -57,7 +57,9 @@ pub use compress::Compression;
 pub use error::BatchError;
 pub use gap::{GAP_LEN, LOSS_GAP, gap};
 pub use header::{BATCH_HEADER_LEN, BatchHeader, ProducerStamp, sequence_after};
-pub use limits::{BatchLimits, MAX_BATCH_BYTES, MAX_RECORD_BYTES, MAX_UNCOMPRESSED_BYTES};
+pub use limits::{
+    BatchLimits, MAX_BATCH_BYTES, MAX_RECORD_BYTES, MAX_UNCOMPRESSED_BYTES, MAX_VALUE_BYTES,
+};
 pub use reader::{DecodedRecord, records, verify, verify_crc, verify_with};
 pub use split::{headers, split};
 pub use stamp::{stamp_base_offset, stamp_producer, stamped};

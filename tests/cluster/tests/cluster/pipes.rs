@@ -1,6 +1,6 @@
 //! `seam` in pipes and scripts: outages, memory, exact copies, and nobody to ask.
 
-use crate::rig::{Cluster, SMALL, short_or_full, until};
+use crate::rig::{Cluster, SMALL, assert_contains, short_or_full, until};
 use crate::shell::{listen, start_piped};
 use serde_json::{Value, json};
 use std::{io::Write, time::Duration};
@@ -10,6 +10,7 @@ fn pipes_and_scripts_lose_nothing() {
     let cluster = Cluster::up(SMALL);
     a_copy_of_a_topic_is_whole(&cluster);
     nothing_is_destroyed_without_yes(&cluster);
+    a_peek_commits_nothing_and_a_member_in_a_pipe_names_it(&cluster);
     pipes_survive_an_outage_in_little_memory(&cluster);
 }
 
@@ -59,6 +60,18 @@ fn nothing_is_destroyed_without_yes(cluster: &Cluster) {
     assert_eq!(cluster.seam("group list"), "readers\n");
     cluster.seam("topic alter copy --retention-age 1h --yes");
     cluster.seam("topic alter copy --retention-age 2h");
+}
+
+fn a_peek_commits_nothing_and_a_member_in_a_pipe_names_it(cluster: &Cluster) {
+    cluster.seam("topic create bills --ranges 2");
+    cluster.feed("produce bills --range 1", "1\n2\n3\n");
+    assert_eq!(cluster.seam("consume bills -g job --peek"), "1\n2\n3\n");
+    assert!(!cluster.seam("group list").contains("job"));
+    let said = cluster.run("consume bills -g job --count 1", "").stderr;
+    assert_contains(&String::from_utf8_lossy(&said), &["job commits", "--peek"]);
+    assert_eq!(cluster.seam("consume bills -g job --peek --range 0"), "");
+    assert_eq!(cluster.seam("consume bills -g job --peek"), "2\n3\n");
+    assert_eq!(cluster.seam("consume bills -g job"), "2\n3\n");
 }
 
 fn pipes_survive_an_outage_in_little_memory(cluster: &Cluster) {

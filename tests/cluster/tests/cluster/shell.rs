@@ -171,7 +171,7 @@ fn a_line_that_is_too_long_is_named(cluster: &Cluster) {
     let input = |bytes| format!("first\n{}\nthird\n", "x".repeat(bytes));
     // The first line exceeds the record limit, the second this producer's batch limit.
     for (bytes, flags, remedy) in [
-        (1 << 20, "", "split it"),
+        (1 << 20, "", "at most 1048565 bytes; split it"),
         (3 << 10, "--max-batch-bytes 2KiB", "raise max_batch_bytes"),
     ] {
         let output = cluster.run(&format!("produce long {flags}"), &input(bytes));
@@ -180,7 +180,7 @@ fn a_line_that_is_too_long_is_named(cluster: &Cluster) {
         assert_contains(&String::from_utf8_lossy(&output.stderr), &expected);
     }
     // The help promises this length.
-    cluster.feed("produce long", &input(1_000_000));
+    cluster.feed("produce long", &input(1_048_565));
     let printed = cluster.seam("consume long --from earliest");
     assert_eq!(printed.lines().count(), 1 + 1 + 3);
 }

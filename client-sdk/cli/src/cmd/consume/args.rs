@@ -16,6 +16,7 @@ Examples:
   seam consume events --from 2026-11-29T12:00:00Z    the records since that time
   seam consume events --range 0 | head               the first records of one range
   seam consume events --group billing --follow       as a member of a consumer group
+  seam consume events --group billing --peek | head  the group's next records, without a commit
 
 If retention deletes records before they are read, a warning goes to standard error. If no node
 has the next record, the command fails; with --follow it warns and waits.")]
@@ -38,6 +39,9 @@ pub struct Consume {
     /// one member. --from applies only to ranges without a commit. Ctrl-C commits and exits.
     #[arg(long, short, value_name = "GROUP")]
     pub group: Option<String>,
+    /// With --group: start at the group's commits, but do not join it and commit nothing.
+    #[arg(long, requires = "group", conflicts_with_all = ["session_timeout", "instance"])]
+    pub peek: bool,
     /// With --group: the other members take over if this one is silent this long [default: 10s].
     #[arg(long, value_name = "TIME", value_parser = parse_duration, requires = "group")]
     pub session_timeout: Option<std::time::Duration>,

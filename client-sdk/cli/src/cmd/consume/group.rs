@@ -2,7 +2,8 @@
 //!
 //! A program such as `head` reads more from a pipe than it uses. The last record of each batch
 //! therefore enters the pipe alone. A reader that takes it has asked for more after all earlier
-//! ones, and only then does the batch count as processed.
+//! ones, and only then does the batch count as processed. The command cannot see what happens
+//! behind a filter, as in `| jq | head`, so it tells every user of a pipe about `--peek`.
 
 use super::args::Consume;
 use crate::cmd::record_view::print;
@@ -88,7 +89,15 @@ async fn show_all(
             closed = &mut reader_gone => return Err(closed),
         };
         match next {
-            Some(Ok(batch)) => printed += show(batch, out).await?,
+            Some(Ok(batch)) => {
+                if printed == 0 && is_pipe() {
+                    eprintln!(
+                        "seam: {group} commits all records that the next command reads; \
+                         --peek shows them without a commit"
+                    );
+                }
+                printed += show(batch, out).await?;
+            }
             Some(Err(error)) => printed += print(Err(error), asked.follow, out)?,
             None => {}
         }

@@ -2,6 +2,7 @@
 
 mod args;
 mod group;
+mod peek;
 
 pub use args::Consume;
 
@@ -18,14 +19,15 @@ use tokio::task::JoinHandle;
 
 impl Consume {
     /// Prints records until `--count`, an error or, without `--follow`, the end of the topic. Fails
-    /// if both `--group` and `--range` are given.
+    /// if a member of a group is given `--range`.
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
+        let joins = self.group.is_some() && !self.peek;
         let conflict = "a group assigns the ranges itself: leave out --range or --group";
-        ensure!(self.range.is_none() || self.group.is_none(), conflict);
+        ensure!(self.range.is_none() || !joins, conflict);
         let no_start = "a group gets no start from --count 0: leave it out";
-        ensure!(self.count != Some(0) || self.group.is_none(), no_start);
+        ensure!(self.count != Some(0) || !joins, no_start);
         let mut client = session::connect(global).await?;
-        if self.follow && self.group.is_some() {
+        if self.follow && joins {
             // Many members may wait on one machine for days, and pings are most of their cost.
             let mut config = client.config().clone();
             let session_ms = self.session_timeout.map_or(10_000, |it| it.as_millis());
@@ -43,11 +45,11 @@ impl Consume {
             if answer.is_none() && dial.as_ref().is_none_or(JoinHandle::is_finished) {
                 dial = Some(tokio::spawn(call));
             }
-            let awaited = match &self.group {
+            let awaited = match joins {
                 _ if answer != Some(true) => Awaited::Cluster("a router".into()),
                 _ if self.follow => Awaited::Source("records"),
-                Some(_) => Awaited::Cluster("the group, or the reader of the output".into()),
-                None => Awaited::Cluster("the nodes to send records".into()),
+                true => Awaited::Cluster("the group, or the reader of the output".into()),
+                false => Awaited::Cluster("the nodes to send records".into()),
             };
             (lines.get(), awaited)
         };
@@ -55,7 +57,9 @@ impl Consume {
     }
 
     async fn read(&self, client: &Client, out: &mut Out) -> Result<()> {
-        if let Some(group) = &self.group {
+        if let Some(group) = &self.group
+            && !self.peek
+        {
             return group::run(client, group, self, out).await;
         }
         let builder = client.consumer(&self.topic);
@@ -66,6 +70,9 @@ impl Consume {
             builder = builder.range(range);
         }
         let mut consumer = builder.build().await?;
+        if let Some(group) = &self.group {
+            peek::seek_to_commits(client, group, self, &mut consumer).await?;
+        }
         let mut left = self.count.unwrap_or(u64::MAX);
         let mut reader_gone = std::pin::pin!(reader_gone());
         while left > 0 {

@@ -39,7 +39,7 @@ pub struct Produce {
     #[arg(long, value_name = "SHARE", default_value_t = 0.0)]
     pub trace_share: f64,
     /// The largest batch, 1KiB to 8MiB; routers may allow less. Each line must fit into one batch,
-    /// and may take at most 1 MiB with its key and headers.
+    /// and has at most 1048565 bytes, or less with a key or headers.
     #[arg(long, value_name = "SIZE", value_parser = units::parse_bytes, default_value = "1028KiB")]
     pub max_batch_bytes: u64,
     /// Compress batches with LZ4.

@@ -51,7 +51,8 @@ impl Lines {
             let is_whole = self.rest[..end].ends_with(b"\n");
             ensure!(
                 end - usize::from(is_whole) <= self.max_bytes,
-                "too long: a record takes at most 1 MiB; split it"
+                "too long: a line has at most {} bytes; split it",
+                self.max_bytes
             );
             if is_whole {
                 let line = self.rest.split_to(end - 1).freeze();

@@ -7,7 +7,7 @@ use crate::cmd::record_json::RecordJson;
 use crate::interrupt::Interrupted;
 use anyhow::{Context, Result};
 use bytes::Bytes;
-use seam_wire::batch::MAX_RECORD_BYTES;
+use seam_wire::batch::{MAX_RECORD_BYTES, MAX_VALUE_BYTES};
 use seamlog::{Producer, Record, SendHandle};
 use tokio::sync::{mpsc, oneshot};
 
@@ -46,12 +46,12 @@ impl Produce {
         handles: mpsc::Sender<(u64, SendHandle)>,
     ) {
         // JSON takes up to six characters for a byte.
-        let factor = if self.input == Some(Input::Json) {
-            8
+        let max_bytes = if self.input == Some(Input::Json) {
+            8 * MAX_RECORD_BYTES
         } else {
-            1
+            MAX_VALUE_BYTES
         };
-        let mut lines = Lines::read(std::io::stdin(), factor * MAX_RECORD_BYTES);
+        let mut lines = Lines::read(std::io::stdin(), max_bytes);
         let mut number = 0;
         // The collector closes `handles` when a record fails.
         while let Ok(slot) = handles.reserve().await {
