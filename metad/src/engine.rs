@@ -34,6 +34,8 @@ pub struct Engine {
     /// The nodes' wall clocks, which give the cluster's time.
     pub node_clocks: NodeClocks,
     pub releases: Releases,
+    /// The interval at which the planner expects each node's heartbeats. Sessions tell the nodes.
+    pub node_heartbeat_ms: u64,
     /// Publishes whether the planner leads.
     pub leads: watch::Sender<bool>,
     /// A random number that marks this process's entries in the log.
@@ -88,6 +90,7 @@ impl Engine {
     ) -> Arc<Engine> {
         let clock = Clock::new();
         Arc::new(Engine {
+            node_heartbeat_ms: timing.node_heartbeat_ms,
             core: Mutex::new(LockedCore {
                 meta: Meta::default(),
                 runner: Runner::new(Planner::new(timing), clock),

@@ -84,6 +84,7 @@ async fn answer_heartbeat(
     match engine.ask(|reply| Input::Heartbeat(heartbeat, reply)).await {
         Answer::Heartbeat { known: true } => Ok(HeartbeatResponse {
             known: true,
+            heartbeat_ms: engine.node_heartbeat_ms,
             cluster_unix_ms: time.unix_ms,
             time_agreed: time.agreed,
             full_disks: full_disks(engine),

@@ -54,7 +54,6 @@ impl MetadLink {
 
     /// Keeps a session open. Returns `Ok` when metad no longer knows this incarnation.
     pub(crate) async fn send_heartbeats(&self) -> Result<(), MetaError> {
-        let period = Duration::from_millis(self.config.limits.heartbeat_ms.max(10));
         let mut round_trip = Duration::ZERO;
         loop {
             let since = Instant::now();
@@ -63,13 +62,13 @@ impl MetadLink {
             let mut sent = SentAt::now();
             let mut session = self.client.open_session(self.heartbeat(round_trip)).await?;
             let why = loop {
-                let orders = match session.answer().await {
+                let (orders, expected_ms) = match session.answer().await {
                     Ok(answer) if !answer.known => return Ok(()),
                     Ok(answer) => {
                         self.health.clock.set(&answer, session.round_trip());
                         self.health.space.lock().full_disks =
                             Some((answer.full_disks, Instant::now()));
-                        answer.orders
+                        (answer.orders, answer.heartbeat_ms)
                     }
                     Err(why) => break why,
                 };
@@ -78,7 +77,7 @@ impl MetadLink {
                 let period = if self.has_backlog() {
                     Duration::ZERO
                 } else {
-                    period
+                    heartbeat_period(self.config.limits.heartbeat_ms, expected_ms)
                 };
                 round_trip = session.round_trip();
                 if let Ok(why) = tokio::time::timeout(period, session.over()).await {
@@ -139,5 +138,23 @@ impl MetadLink {
         while let Some(update) = watch.next().await {
             self.inbox.push(Input::Meta(update));
         }
+    }
+}
+
+/// Returns the shorter of the node's own interval and the one that the leader expects. A leader of
+/// release 0.1.0 names none, which reads as 0.
+fn heartbeat_period(own_ms: u64, expected_ms: u64) -> Duration {
+    let ms = match expected_ms {
+        0 => own_ms,
+        _ => own_ms.min(expected_ms),
+    };
+    Duration::from_millis(ms.max(10))
+}
+
+#[cfg(test)]
+#[test]
+fn a_node_sends_heartbeats_at_least_as_often_as_the_leader_expects() {
+    for (own_ms, expected_ms, ms) in [(900, 200, 200), (50, 200, 50), (900, 0, 900), (50, 1, 10)] {
+        assert_eq!(heartbeat_period(own_ms, expected_ms).as_millis(), ms);
     }
 }

@@ -5,6 +5,7 @@ use crate::StartError;
 use seam_service::memory_limit::MIN_MEMORY_BYTES;
 use seam_service::settings::{Mistakes, Settings};
 use seam_transport::Role;
+use seam_transport::meta_client::MetaClientConfig;
 
 impl Settings for MetadConfig {
     const PLACEHOLDERS: &'static str = r#"
@@ -39,7 +40,12 @@ impl Settings for MetadConfig {
         );
         mistakes.positive("limits.rolls_per_node", self.limits.rolls_per_node as u64);
         mistakes.positive("limits.watchers", self.limits.watchers as u64);
-        mistakes.positive("limits.watch_idle_ms", self.limits.watch_idle_ms);
+        let stall_ms = MetaClientConfig::default().stall_ms;
+        mistakes.within(
+            "limits.watch_idle_ms",
+            self.limits.watch_idle_ms,
+            1..=stall_ms / 2,
+        );
         mistakes.positive("repair.queued_fills", self.repair.queued_fills as u64);
         check_members(self, mistakes);
         check_timing(&self.timing, mistakes);

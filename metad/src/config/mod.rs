@@ -86,8 +86,8 @@ pub struct TimingConfig {
     /// Upper bound, in milliseconds, of the random time before an election. It is also the length
     /// of the leader's lease.
     pub election_max_ms: u64,
-    /// Milliseconds between the heartbeats that the leader expects from each node. Set segd's
-    /// `limits.heartbeat_ms` to the same value.
+    /// Milliseconds between the heartbeats that the leader expects from each node. The leader tells
+    /// the nodes, and a node with a longer `limits.heartbeat_ms` uses this value instead.
     pub node_heartbeat_ms: u64,
     /// Milliseconds without a heartbeat after which the leader declares a node dead and recovers
     /// its segments. While all nodes are silent, it declares none dead.
@@ -179,8 +179,8 @@ pub struct LimitsConfig {
     /// An answer about topics lists about this many segments at most: the newest of each range.
     /// Above 100,000, the answer may not fit into a message.
     pub listed_segments: usize,
-    /// Milliseconds without an update after which a watcher gets a keep-alive message. Keep it
-    /// well below the 700 ms after which a watcher leaves a silent member.
+    /// Milliseconds without an update after which a watcher gets a keep-alive message. At most 350,
+    /// because a watcher leaves a member that is silent for 700 ms.
     pub watch_idle_ms: u64,
     /// The average rate, in bytes per second, at which each node gets backups of the metadata. A
     /// large state is backed up less often, but at least every 30 minutes.

@@ -6,6 +6,10 @@ use seam_service::settings::{Mistakes, Settings};
 use seam_transport::Role;
 use seam_wire::copies::MAX_INVENTORY_COPIES;
 
+/// A node cannot read metad's settings. With their defaults, a node that is silent for much longer
+/// gets no segments, and then counts as dead.
+const MAX_HEARTBEAT_MS: u64 = 1000;
+
 impl Settings for SegdConfig {
     const PLACEHOLDERS: &'static str = r#"
         name = "segd-1"
@@ -72,6 +76,15 @@ fn check_limits(limits: &SegdLimits, mistakes: &mut Mistakes) {
     );
     mistakes.within("limits.journal_files", limits.journal_files, 3..=1 << 20);
     mistakes.positive("limits.disk_trend_ms", limits.disk_trend_ms);
+    mistakes.require(
+        "limits.heartbeat_ms",
+        limits.heartbeat_ms <= MAX_HEARTBEAT_MS,
+        format!(
+            "{} is too long, because metad declares a silent node dead \
+             (timing.node_suspect_ms); use at most {MAX_HEARTBEAT_MS}",
+            limits.heartbeat_ms
+        ),
+    );
     mistakes.positive("limits.stop_ms", limits.stop_ms);
     mistakes.positive("limits.reach_wait_ms", limits.reach_wait_ms);
 }

@@ -75,6 +75,20 @@ fn all_mistakes_are_told_at_once_and_so_is_an_address_that_nobody_reaches() {
     assert_mistakes(&cluster, "metad", &expected);
     change(&cluster, "segd", &[("127.0.0.1", "0.0.0.0")], "");
     assert_mistakes(&cluster, "segd", &["set advertise to"]);
+    change(
+        &cluster,
+        "segd",
+        &[("", "limits.heartbeat_ms = 5000\n")],
+        "",
+    );
+    assert_mistakes(&cluster, "segd", &["heartbeat_ms: 5000 is too long"]);
+    change(
+        &cluster,
+        "metad",
+        &[("", "limits.watch_idle_ms = 800\n")],
+        "",
+    );
+    assert_mistakes(&cluster, "metad", &["watch_idle_ms: 800 is too"]);
 
     cluster.kill("segd-1");
     let wrong = "advertise = '127.0.0.1:9'\nlimits.reach_wait_ms = 200\n";
