@@ -1,5 +1,6 @@
 //! Starts an empty log in etcd from a given state, for `metad --found-again`.
 
+use crate::keys::Keys;
 use crate::store::{EtcdStore, StoreError};
 use crate::{EtcdSettings, StartError};
 use std::time::Duration;
@@ -18,7 +19,10 @@ pub async fn fill_empty_log(settings: &EtcdSettings, state: &[u8]) -> Result<(),
     for endpoint in &settings.endpoints {
         match fill_through(settings, endpoint, state).await {
             Ok(()) => return Ok(()),
-            Err(StoreError::Rejected) => return Err(StartError::NotEmpty),
+            Err(StoreError::Rejected) => {
+                let Keys { log, images, .. } = Keys::new(&settings.prefix);
+                return Err(StartError::NotEmpty { log, images });
+            }
             Err(why) => failures.push(format!("{endpoint}: {why}")),
         }
     }

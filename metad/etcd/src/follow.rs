@@ -28,12 +28,17 @@ enum SessionEnd {
     /// etcd closed or canceled the watch, for this reason.
     #[error("the watch ended: {0}")]
     Ended(String),
+    #[error("etcd has compacted changes that the watch lacks, so the member reads the log again")]
+    Compacted,
     #[error("the watch does not deliver changes that etcd has committed")]
     Stuck,
     #[error(transparent)]
     Restore(#[from] RestoreError),
     /// etcd has lost commands that this member applied. Continuing would make members diverge.
-    #[error("etcd has lost commands; if it was restored from a backup, restart all metad members")]
+    #[error(
+        "etcd has lost commands, as after a restore from a snapshot; bring back its newer data, \
+         or stop all members and run `metad --found-again --from-node ADDRESS` on one"
+    )]
     WentBack,
 }
 
@@ -52,6 +57,8 @@ pub struct LogWatcher {
     state: Box<dyn StateMachine>,
     /// The last index that `state` contains, or 0.
     applied: u64,
+    /// The [`fingerprint`] of the last command that was applied; `None` after a snapshot was.
+    last_command: Option<(u64, u32)>,
     /// The applied entries that etcd still stores, oldest first. The leader deletes them after its
     /// next snapshot.
     entries: VecDeque<EntryInEtcd>,
@@ -69,6 +76,7 @@ impl LogWatcher {
             shared,
             state,
             applied: 0,
+            last_command: None,
             entries: VecDeque::new(),
             uncovered: 0,
             saving: JoinSet::new(),
@@ -107,7 +115,13 @@ impl LogWatcher {
     async fn session(&mut self, endpoint: &str) -> Result<std::convert::Infallible, SessionEnd> {
         let shared = self.shared.clone();
         let store = EtcdStore::connect(&shared.settings, endpoint).await?;
-        let loaded = store.load(self.applied).await?;
+        // After a restore of etcd, a snapshot at exactly `applied` may hold another state. A member
+        // that has kept its term knows that nobody else wrote one.
+        let known = match shared.term() {
+            Some(_) => self.applied,
+            None => self.applied.saturating_sub(1),
+        };
+        let loaded = store.load(known).await?;
         let from = loaded.revision;
         if from < *shared.applied_revision.borrow() || !self.is_known(&loaded) {
             return Err(SessionEnd::WentBack);
@@ -125,8 +139,10 @@ impl LogWatcher {
                 why = &mut failure => return Err(why),
             };
             let next = next.ok_or_else(|| SessionEnd::Ended("closed".to_owned()))?;
+            if next.compact_revision() > 0 {
+                return Err(SessionEnd::Compacted);
+            }
             if next.canceled() {
-                // For example, etcd compacted the revision. The next session reads everything.
                 return Err(SessionEnd::Ended(next.cancel_reason().to_owned()));
             }
             for event in next.events() {
@@ -144,7 +160,7 @@ impl LogWatcher {
     /// Returns true if etcd still has the last applied command, as an entry or in a snapshot.
     fn is_known(&self, loaded: &LoadedLog) -> bool {
         let covered = loaded.snapshot.map_or(0, |snapshot| snapshot.index);
-        let is_last_applied = |entry: &KeyValue| unsigned(entry.mod_revision()) == self.applied;
+        let is_last_applied = |entry: &KeyValue| Some(fingerprint(entry)) == self.last_command;
         self.applied <= covered || loaded.entries.iter().any(is_last_applied)
     }
 
@@ -153,6 +169,7 @@ impl LogWatcher {
         if let (Some(snapshot), Some(image)) = (loaded.snapshot, &loaded.image) {
             self.state.restore(snapshot.index, image)?;
             self.applied = snapshot.index;
+            self.last_command = None;
         }
         self.entries.clear();
         self.uncovered = 0;
@@ -192,6 +209,7 @@ impl LogWatcher {
         if index > self.applied {
             let response = self.state.apply(index, entry.value());
             self.applied = index;
+            self.last_command = Some(fingerprint(entry));
             if let Some(proposer) = self.shared.proposers.lock().remove(&key) {
                 drop(proposer.send(response));
             }
@@ -241,6 +259,15 @@ impl LogWatcher {
             }
         });
     }
+}
+
+/// Returns a command's index and checksum. The index alone does not identify it, because a restored
+/// etcd gives its revisions out again.
+fn fingerprint(entry: &KeyValue) -> (u64, u32) {
+    (
+        unsigned(entry.mod_revision()),
+        crc32c::crc32c(entry.value()),
+    )
 }
 
 /// Returns when the endpoint fails a quorum read, or when its watch misses a change for half a

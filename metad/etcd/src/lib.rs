@@ -42,8 +42,12 @@ pub enum StartError {
     /// gives the last error.
     #[error("the metadata log cannot be read from etcd: {0}")]
     Unreachable(String),
-    #[error("etcd has a log or a leader below this prefix; stop all members, and delete its keys")]
-    NotEmpty,
+    /// The fields are the prefixes of this log's keys. Other keys may lie beside them.
+    #[error(
+        "etcd has a log or a leader below this prefix; to replace that log, stop all members, \
+         run `etcdctl del --prefix {log}` and `etcdctl del --prefix {images}`, and try again"
+    )]
+    NotEmpty { log: String, images: String },
 }
 
 /// One member of a log in etcd. Members talk only to etcd, never to each other.

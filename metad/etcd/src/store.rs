@@ -45,7 +45,10 @@ pub enum StoreError {
     #[error("cannot read {0}: {1}")]
     File(String, #[source] io::Error),
     /// The data of the snapshot at this log index has the wrong size or checksum.
-    #[error("the snapshot at {0} in etcd is damaged or incomplete; restore etcd from its backup")]
+    #[error(
+        "the snapshot at {0} in etcd is damaged or incomplete; if no member can read it, stop \
+         them all and run `metad --found-again --from-node ADDRESS` on one"
+    )]
     DamagedSnapshot(u64),
     #[error("etcd sent an unexpected response")]
     Malformed,

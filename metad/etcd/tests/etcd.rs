@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 use metad_etcd::{EtcdLog, EtcdSettings, StartError, TlsFiles};
+use metad_log::MetaLog;
 use metad_rig::etcd_server::EtcdServer;
 use metad_rig::suite::{self, Backend, Cluster, Recorder};
 use rcgen::{
@@ -125,4 +126,60 @@ async fn a_large_state_is_kept_in_parts() {
     cluster.restart_all().await;
     cluster.commit_everywhere("after").await;
     assert!(cluster.state(1).restored_index > 0, "no snapshot was used");
+}
+
+/// Starts a cluster with an etcd of its own, and commits `{name} 0`, `{name} 1` and so on.
+async fn with_commands(name: &str, count: u32) -> Cluster<InEtcd> {
+    let cluster = Cluster::start(InEtcd::new(Vec::new(), None)).await;
+    for number in 0..count {
+        cluster.commit_everywhere(&format!("{name} {number}")).await;
+    }
+    cluster
+}
+
+async fn assert_all_stop(cluster: &Cluster<InEtcd>) {
+    for at in 0..3 {
+        let failed = || cluster.log(at).status().failed;
+        suite::until("the member stops", || failed().is_some()).await;
+        assert!(failed().unwrap().contains("metad --found-again"));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_compaction_costs_no_command() {
+    let mut cluster = with_commands("early", 40).await;
+    cluster.kill(2).await;
+    let (index, _) = cluster.commit("missed").await;
+    let endpoints = [cluster.backend.server.endpoint()];
+    let mut etcd = etcd_client::Client::connect(endpoints, None).await.unwrap();
+    let at_once = etcd_client::CompactionOptions::new().with_physical();
+    let revision = i64::try_from(index).unwrap();
+    etcd.compact(revision, Some(at_once)).await.unwrap();
+    // The running members must read the log again, too.
+    cluster.backend.server.kill();
+    cluster.backend.server.resume();
+    cluster.restart(2).await;
+    cluster.commit_everywhere("last").await;
+    assert!(cluster.state(2).contains("early 0") && cluster.state(2).contains("missed"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn running_members_stop_when_etcd_is_restored() {
+    let mut cluster = with_commands("kept", 1).await;
+    let dir = tempfile::tempdir().unwrap();
+    cluster.backend.server.back_up(&dir.path().join("backup"));
+    cluster.commit_everywhere("lost").await;
+    cluster.backend.server.restore(&dir.path().join("backup"));
+    assert_all_stop(&cluster).await;
+}
+
+/// A member that was cut off during a restore finds other commands at the revisions that it knows.
+#[tokio::test(flavor = "multi_thread")]
+async fn members_stop_when_a_restored_etcd_has_overtaken_them() {
+    let (mut ours, mut theirs) = tokio::join!(with_commands("our", 3), with_commands("their", 10));
+    let dir = tempfile::tempdir().unwrap();
+    theirs.backend.server.back_up(&dir.path().join("backup"));
+    ours.backend.server.restore(&dir.path().join("backup"));
+    assert_all_stop(&ours).await;
+    assert!(!ours.state(0).contains("their 9"));
 }

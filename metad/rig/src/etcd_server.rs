@@ -62,6 +62,26 @@ impl EtcdServer {
         self.child = Some(started.expect("etcd must be installed (Debian: etcd-server)"));
     }
 
+    /// Copies the server's data to the new folder `to`. The server is down meanwhile.
+    pub fn back_up(&mut self, to: &Path) {
+        self.kill();
+        let copied = Command::new("cp")
+            .arg("-pR")
+            .arg(&self.data)
+            .arg(to)
+            .status();
+        assert!(copied.expect("cp runs").success());
+        self.resume();
+    }
+
+    /// Restarts the server on a backup, which it uses up. Does not wait until it answers.
+    pub fn restore(&mut self, backup: &Path) {
+        self.kill();
+        std::fs::remove_dir_all(&self.data).expect("the server has run");
+        std::fs::rename(backup, &self.data).expect("the backup is on the same disk");
+        self.resume();
+    }
+
     /// Kills the process, if it runs, and waits for its exit. The data stays.
     pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
