@@ -67,16 +67,35 @@ pub trait Disk: Send + Sync + 'static {
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
     /// Makes creations, renames and removals durable.
     fn sync_dir(&self) -> io::Result<()>;
+    /// Returns whether the directory's path still leads to it: nobody has deleted, moved or
+    /// replaced it. A directory without a path always is in place.
+    fn is_in_place(&self) -> io::Result<bool> {
+        Ok(true)
+    }
     /// Returns the free space of the file system.
     fn free_bytes(&self) -> io::Result<u64>;
     /// Returns the size of the file system.
     fn total_bytes(&self) -> io::Result<u64>;
 }
 
+/// What the file system says about a file. It changes when the file is replaced or changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FileStamp {
+    /// Tells the file from the other files of its file system: the inode number.
+    pub id: u64,
+    pub bytes: u64,
+    /// The time of the last change in nanoseconds, only for comparing. 0 on a simulated disk.
+    pub changed_ns: i64,
+}
+
 /// An open file.
 pub trait DiskFile: Send + Sync {
     /// Length in bytes.
     fn bytes(&self) -> io::Result<u64>;
+    /// Returns the file's stamp; `Unsupported` if this kind of file has none.
+    fn stamp(&self) -> io::Result<FileStamp> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
     /// Writes `pieces` back to back at the byte position `offset`, extending the file if needed.
     /// The slices in `pieces` may be advanced, so the caller must not reuse them.
     fn write_all_at(&self, pieces: &mut [IoSlice<'_>], offset: u64) -> io::Result<()>;

@@ -84,6 +84,27 @@ pub fn raise(home: &dyn Disk, level: u32) -> Result<(), FolderError> {
     write(home, COPY, level, RELEASE)
 }
 
+/// Like [`raise`], for a running service that knows the folder to be its own: also writes a deleted
+/// or damaged file again. Leaves a folder alone that has taken the place of `home`.
+pub fn keep(home: &dyn Disk, level: u32) -> Result<(), FolderError> {
+    if !home.is_in_place().map_err(FolderError::Io)? {
+        return Ok(());
+    }
+    let found = match read(home) {
+        Err(FolderError::Damaged) => None,
+        found => found?,
+    };
+    let mark = found.filter(|(marked, _)| *marked >= level);
+    let mark = mark.unwrap_or_else(|| (level, RELEASE.to_owned()));
+    for name in [NAME, COPY] {
+        if !read_file(home, name).is_ok_and(|own| own.as_ref() == Some(&mark)) {
+            write(home, name, mark.0, &mark.1)?;
+            tracing::info!(format = mark.0, "wrote the file `{name}`");
+        }
+    }
+    Ok(())
+}
+
 fn write(home: &dyn Disk, name: &str, level: u32, release: &str) -> Result<(), FolderError> {
     let line = format!("format {level} seamlog {release}\n");
     whole::replace(home, name, &[line.as_bytes()]).map_err(FolderError::Io)
@@ -141,6 +162,16 @@ mod tests {
             claim(&home).unwrap();
             assert_eq!(home.contents(name).unwrap(), line);
         }
+    }
+
+    #[test]
+    fn a_running_service_writes_both_files_again_and_never_lowers_the_level() {
+        let home = SimDisk::new(1);
+        whole::replace(&home, NAME, &[b"forbat"]).unwrap();
+        keep(&home, 3).unwrap();
+        whole::remove(&home, NAME).unwrap();
+        keep(&home, 2).unwrap();
+        assert!(home.contents(NAME).unwrap().starts_with(b"format 3 "));
     }
 
     #[test]

@@ -28,7 +28,8 @@
 //!   oldest first, so the live files always hold consecutive entries.
 //! - The file header lies in one sector, which disks write atomically. It is written last when a
 //!   file is created. A zero header therefore means an unfinished file, and any other invalid
-//!   header means corruption.
+//!   header means corruption. If a live file was emptied or zeroed, the open misses entries that
+//!   the file `end.journal` records as synced.
 
 use crate::Lsn;
 use bytes::{Buf, BufMut};

@@ -12,6 +12,7 @@ use crate::{
 };
 use bytes::Bytes;
 use parking_lot::Mutex;
+use seam_wire::traps::{self, Trap};
 use seam_work::Worker;
 use std::sync::Arc;
 
@@ -169,6 +170,22 @@ impl Journal {
         self.inner.ledger.pool.health.fail(reason);
     }
 
+    /// Checks that the next open would find the files that this journal uses, and records how far
+    /// it has synced. Restores a deleted or replaced file, while writes to it wait. Fails the
+    /// journal if a file was cut or overwritten, or the folder is gone. Blocks.
+    ///
+    /// The owner calls this a few times a minute. It does nothing after a failure or a shutdown.
+    pub fn check_files(&self) {
+        if self.inner.queue.is_closed() || traps::active(Trap::JournalFilesUnwatched) {
+            return;
+        }
+        match self.inner.ledger.find_loss() {
+            Ok(None) => {}
+            Ok(Some(loss)) => self.fail(loss),
+            Err(error) => tracing::warn!(%error, "cannot check the journal's files"),
+        }
+    }
+
     /// The failure, if the journal failed.
     pub fn failed(&self) -> Option<JournalError> {
         self.inner.ledger.pool.health.failure()
@@ -184,6 +201,8 @@ impl Journal {
     /// not call it from a completion. Returns `Err` if the journal has failed, or has no room for
     /// the queued appends.
     pub fn shutdown(&self) -> Result<(), JournalError> {
+        // A deleted file can be restored only while it is open.
+        self.check_files();
         self.inner.shut_down();
         self.failed().map_or(Ok(()), Err)
     }

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::Lsn;
 use crate::pool::{JournalFile, Pool};
+use crate::{Disk, Lsn, end_file};
 
 /// A live file that gets no more writes: it is full, or was written before this open.
 pub(crate) struct ClosedFile {
@@ -95,6 +95,20 @@ impl Ledger {
         let mut live = self.live.lock();
         live.released = live.released.max(before);
         live.recycle(&self.pool);
+    }
+
+    /// Does the work of [`crate::Journal::check_files`]. Returns what is lost, if anything.
+    pub fn find_loss(&self) -> std::io::Result<Option<String>> {
+        let pool = &self.pool;
+        if !pool.disk.is_in_place()? {
+            return Ok(Some("its folder was deleted, moved or replaced".to_owned()));
+        }
+        // The end comes first. After a crash it shows that some files were not restored yet.
+        pool.end_file.reopen()?;
+        match pool.end_file.record(self.synced_through()) {
+            Ok(()) => pool.disk.find_loss(),
+            Err(error) => Ok(Some(format!("could not write {}: {error}", end_file::NAME))),
+        }
     }
 
     /// Returns the bytes that cannot be recycled yet: all closed files, and the used part of the

@@ -8,8 +8,8 @@
 //!
 //! - *No lost start*: all entries below the oldest live file were released.
 //! - *No hole*: each live file starts where the previous one ends.
-//! - *No lost end*: every entry that some header records as synced is intact. Otherwise the open
-//!   fails. Damage after those entries is a torn tail and is dropped.
+//! - *No lost end*: every entry that a header or the file `end.journal` records as synced is
+//!   intact. Otherwise the open fails. Damage after those entries is a torn tail and is dropped.
 //! - *No stale entry*: bytes from an earlier use of a file are never replayed.
 //!
 //! A failed write or sync fails the journal permanently. It is never retried, because after a
@@ -25,6 +25,7 @@ pub mod sim;
 pub mod whole;
 
 mod config;
+mod end_file;
 mod entry;
 mod error;
 mod health;
@@ -36,6 +37,7 @@ mod queue;
 mod real;
 mod recover;
 mod stats;
+mod watched;
 mod write_loop;
 mod writer;
 
@@ -43,7 +45,7 @@ mod writer;
 mod tests;
 
 pub use config::{CompleteWhen, JournalConfig};
-pub use disk::{Disk, DiskFile, is_full, open_dir, open_shared_dir};
+pub use disk::{Disk, DiskFile, FileStamp, is_full, open_dir, open_shared_dir};
 pub use entry::Entry;
 pub use error::{JournalError, OpenError};
 pub use journal::{Completion, Journal};

@@ -14,9 +14,11 @@ use seam_work::{Bell, Next, Work};
 
 use crate::config::JournalConfig;
 use crate::disk::{Disk, DiskFile, is_full};
+use crate::end_file::EndFile;
 use crate::format::{FileHeader, OpenCount};
 use crate::health::FailureFlag;
 use crate::stats::JournalCounters;
+use crate::watched::WatchedDir;
 use crate::{JournalError, Lsn, OpenError, whole};
 
 const FILL_STEP_BYTES: usize = 1 << 20;
@@ -91,7 +93,8 @@ struct Filling {
 
 /// The free files, and the settings, health and counters that all parts of a journal share.
 pub(crate) struct Pool {
-    pub disk: Arc<dyn Disk>,
+    pub disk: Arc<WatchedDir>,
+    pub end_file: EndFile,
     pub config: JournalConfig,
     /// The journal's permanent failure, if any, and the listeners for it.
     pub health: FailureFlag,

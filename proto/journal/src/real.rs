@@ -2,14 +2,14 @@
 
 use std::fs::File;
 use std::io::{self, IoSlice};
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use rustix::fs::FlockOperation;
 
 use crate::direct::DirectFile;
-use crate::disk::{Disk, DiskFile};
+use crate::disk::{Disk, DiskFile, FileStamp};
 use crate::error::OpenError;
 
 /// The most pieces one `pwritev` takes (`IOV_MAX` on Linux).
@@ -106,6 +106,15 @@ impl Disk for RealDisk {
         self.dir.sync_all()
     }
 
+    fn is_in_place(&self) -> io::Result<bool> {
+        let named = match std::fs::metadata(&self.path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
+            named => named?,
+        };
+        let held = self.dir.metadata()?;
+        Ok((named.dev(), named.ino()) == (held.dev(), held.ino()))
+    }
+
     fn total_bytes(&self) -> io::Result<u64> {
         let disk = rustix::fs::fstatvfs(&self.dir)?;
         Ok(disk.f_blocks.saturating_mul(disk.f_frsize))
@@ -126,6 +135,16 @@ struct RealFile {
 impl DiskFile for RealFile {
     fn bytes(&self) -> io::Result<u64> {
         Ok(self.file.metadata()?.len())
+    }
+
+    fn stamp(&self) -> io::Result<FileStamp> {
+        let file = self.file.metadata()?;
+        let second_ns = file.ctime().wrapping_mul(1_000_000_000);
+        Ok(FileStamp {
+            id: file.ino(),
+            bytes: file.len(),
+            changed_ns: second_ns.wrapping_add(file.ctime_nsec()),
+        })
     }
 
     fn write_all_at(&self, mut pieces: &mut [IoSlice<'_>], mut offset: u64) -> io::Result<()> {

@@ -2,14 +2,17 @@
 //! last entry known to be synced) from corruption, and prepares the files for the writer. A crash
 //! at any point of this is safe.
 
+use crate::end_file::{self, EndFile};
 use crate::format::{
     BLOCK_BYTES, FileHeader, FirstSector, GroupHeader, HEADER_BYTES, OpenCount, SECTOR_BYTES,
 };
 use crate::ledger::{ClosedFile, Ledger};
 use crate::pool::{FreeFiles, JournalFile, Pool, file_number};
+use crate::watched::{RESTORING, WatchedDir};
 use crate::writer::GroupWriter;
 use crate::{Disk, JournalConfig, Lsn, OpenError};
 use bytes::Bytes;
+use seam_wire::traps::{self, Trap};
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use std::sync::Arc;
@@ -80,6 +83,12 @@ pub(crate) fn recover(
     config: &JournalConfig,
     deliver: &mut dyn FnMut(Lsn, Bytes),
 ) -> Result<(GroupWriter, OpenReport), OpenError> {
+    let end_file = EndFile::new(disk.clone());
+    let recorded = end_file
+        .read()
+        .map_err(OpenError::io("open", end_file::NAME))?;
+    let recorded = recorded.filter(|_| !traps::active(Trap::LostJournalEndUnnoticed));
+    let disk = Arc::new(WatchedDir::new(disk));
     let listing = list_files(&*disk)?;
     let files = listing.live.iter().chain(&listing.free);
     let headers = || files.clone().map(|file| file.header);
@@ -93,6 +102,10 @@ pub(crate) fn recover(
         deliver,
     };
     let (replayed, mut unused) = replay.read_files(listing.live, floor)?;
+    // The journal has had a file with a header ever since it first recorded its end.
+    if recorded.is_some_and(|end| replay.report.next_lsn <= end || known_synced.is_none()) {
+        return Err(lost_end(replay.report.next_lsn, &listing.unfinished));
+    }
 
     // All checks have passed. Only now may the disk change.
     let mut closed = VecDeque::new();
@@ -151,6 +164,7 @@ pub(crate) fn recover(
     free.total = closed.len() + free.ready.len();
     let pool = Arc::new(Pool {
         disk: disk.clone(),
+        end_file,
         config: config.clone(),
         health: Default::default(),
         counters: Default::default(),
@@ -173,6 +187,9 @@ pub(crate) fn recover(
             io::ErrorKind::StorageFull.into(),
         ));
     }
+    pool.end_file
+        .record(synced_through)
+        .map_err(OpenError::io("write", end_file::NAME))?;
     disk.sync_dir()
         .map_err(OpenError::io("sync", "directory"))?;
     // An open normally begins a new file. On a full disk, a few restarts would use them all up.
@@ -186,6 +203,19 @@ pub(crate) fn recover(
         writer.resume(handle, &header, position);
     }
     Ok((writer, replay.report))
+}
+
+/// Describes the loss of the entries from `first` on. `blank` names the files without a header.
+fn lost_end(first: Lsn, blank: &[String]) -> OpenError {
+    match blank.iter().find(|name| file_number(name).is_some()) {
+        Some(name) => {
+            OpenError::corrupt(first, name, "synced entries are gone, and a file is blank")
+        }
+        None => {
+            let what = "the newest file was deleted or changed, and the entries end too early";
+            OpenError::corrupt(first, end_file::NAME, what)
+        }
+    }
 }
 
 /// Durably zeroes a file from the byte `start` on. Otherwise a group of a torn tail could pass for
@@ -206,6 +236,9 @@ fn list_files(disk: &dyn Disk) -> Result<Listing, OpenError> {
     names.sort_by_key(|name| file_number(name));
     for name in names {
         let Some(number) = file_number(&name) else {
+            listing
+                .unfinished
+                .extend((name == RESTORING).then_some(name));
             continue;
         };
         listing.last_number = number;

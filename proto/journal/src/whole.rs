@@ -2,19 +2,26 @@
 //! old or the new content.
 
 use std::io::{self, ErrorKind, IoSlice};
+use std::sync::Arc;
 
-use crate::disk::{Disk, is_full};
+use crate::disk::{Disk, DiskFile, is_full};
 use crate::format::SECTOR_BYTES;
 
 /// Ends the content of a padded file. Only zeroes follow.
 const END_MARK: u8 = 0x80;
 
+/// Opens the file `name`, or returns `None` if it does not exist.
+pub fn open(disk: &dyn Disk, name: &str) -> io::Result<Option<Arc<dyn DiskFile>>> {
+    match disk.open(name) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        file => file.map(Some),
+    }
+}
+
 /// Returns the content of the file `name`, or `None` if it does not exist.
 pub fn read(disk: &dyn Disk, name: &str) -> io::Result<Option<Vec<u8>>> {
-    let file = match disk.open(name) {
-        Ok(file) => file,
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(error),
+    let Some(file) = open(disk, name)? else {
+        return Ok(None);
     };
     let mut content = vec![0; usize::try_from(file.bytes()?).map_err(io::Error::other)?];
     file.read_exact_at(&mut content, 0)?;

@@ -41,6 +41,8 @@ pub(crate) struct GroupWriter {
     pub unsynced_bytes: u64,
     /// True if the last group holds entries, so that no later header records them as synced.
     needs_closing_group: bool,
+    /// True if a file was begun since the last sync, so that no other file proves its entries.
+    has_new_file: bool,
     /// When the write began that belongs to the next sync; `None` if there is none.
     sync_began: Option<Instant>,
 }
@@ -55,6 +57,7 @@ impl GroupWriter {
             unsynced: Vec::new(),
             unsynced_bytes: 0,
             needs_closing_group: false,
+            has_new_file: false,
             sync_began: None,
         }
     }
@@ -122,6 +125,7 @@ impl GroupWriter {
             return Ok(false);
         };
         self.generation += 1;
+        self.has_new_file = true;
         self.ledger
             .note_active(self.next_lsn, BLOCK_BYTES, self.next_lsn);
         let header = FileHeader {
@@ -207,7 +211,11 @@ impl GroupWriter {
         let took = started.elapsed();
         self.ledger.pool.counters.lock().sync.record(took);
         self.unsynced_bytes = 0;
-        self.ledger.note_synced(Lsn(self.next_lsn.0 - 1));
+        let end = Lsn(self.next_lsn.0 - 1);
+        if std::mem::take(&mut self.has_new_file) {
+            self.ledger.pool.end_file.record(end)?;
+        }
+        self.ledger.note_synced(end);
         Ok(())
     }
 
@@ -220,6 +228,9 @@ impl GroupWriter {
             self.write_group(&[])?;
             self.sync()?;
         }
-        Ok(())
+        self.ledger
+            .pool
+            .end_file
+            .record(self.ledger.synced_through())
     }
 }

@@ -56,6 +56,10 @@ traps! {
     OldImageTrusted = "old-image-trusted",
     /// metad trusts a journal that has lost synced entries.
     ShortJournalTrusted = "short-journal-trusted",
+    /// A journal that has lost its newest file opens as if it were whole.
+    LostJournalEndUnnoticed = "lost-journal-end-unnoticed",
+    /// A running service never checks that its journal's files are still there.
+    JournalFilesUnwatched = "journal-files-unwatched",
     /// A disk that returns opens the segments of its replacement as empty.
     FormerDiskCreates = "former-disk-creates",
     /// metad serves a node that knows another cluster or another history.

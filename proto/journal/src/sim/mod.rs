@@ -7,6 +7,9 @@
 
 #[cfg(feature = "simulated")]
 pub mod machine;
+mod tamper;
+
+pub use tamper::Tampering;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IoSlice};
@@ -15,7 +18,7 @@ use std::sync::Arc;
 use parking_lot::{Mutex, MutexGuard};
 use seam_wire::mix::SplitMix64;
 
-use crate::disk::{Disk, DiskFile};
+use crate::disk::{Disk, DiskFile, FileStamp};
 
 const SECTOR: usize = crate::format::SECTOR_BYTES;
 
@@ -379,6 +382,14 @@ impl SimFile {
 impl DiskFile for SimFile {
     fn bytes(&self) -> io::Result<u64> {
         Ok(self.running()?.inode(self.id).current.len() as u64)
+    }
+
+    fn stamp(&self) -> io::Result<FileStamp> {
+        Ok(FileStamp {
+            id: self.id,
+            bytes: self.bytes()?,
+            changed_ns: 0,
+        })
     }
 
     fn write_all_at(&self, pieces: &mut [IoSlice<'_>], offset: u64) -> io::Result<()> {

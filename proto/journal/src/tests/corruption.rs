@@ -43,24 +43,6 @@ fn every_flipped_bit_of_a_live_group_or_header_fails_the_open() {
 }
 
 #[test]
-fn a_lost_file_fails_the_open() {
-    for file in 1..=2 {
-        let disk = SimDisk::new(1);
-        two_files(&disk);
-        crate::Disk::remove(&disk, &file_name(file)).unwrap();
-        if file == 2 {
-            // No remaining header records the second file's entries as synced, so the loss goes
-            // unnoticed.
-            let (_, report, _) = reopen(&disk);
-            assert_eq!(report.next_lsn, Lsn(5));
-        } else {
-            let outcome = open(&disk, &small_config());
-            assert!(matches!(outcome, Err(OpenError::Corrupt { .. })));
-        }
-    }
-}
-
-#[test]
 fn a_damaged_last_group_that_no_header_covers_is_a_torn_tail() {
     let disk = SimDisk::new(1);
     let (mut engine, ..) = reopen(&disk);
@@ -143,7 +125,7 @@ fn released_files_are_reused_in_place_and_the_append_path_makes_none() {
         stats.files_made <= 4 && stats.files_recycled > 150,
         "{stats:?}"
     );
-    assert!(crate::Disk::list(&disk).unwrap().len() <= 4);
+    assert!(disk.journal_files().len() <= 4);
     assert!(engine.writer.ledger.pinned_bytes() <= 2 * config.file_bytes);
 }
 
@@ -166,7 +148,7 @@ fn a_burst_of_files_is_trimmed_and_the_floor_survives_it() {
     );
     engine.release(Lsn(40));
     while engine.supply().unwrap() {}
-    assert!(crate::Disk::list(&disk).unwrap().len() <= config.keep_files + 1);
+    assert!(disk.journal_files().len() <= config.keep_files + 1);
     drop(engine);
     disk.power_cut();
     let (_, report, _) = open(&disk, &config).unwrap();

@@ -18,6 +18,8 @@ enum Step {
     Release(u8),
     /// Recycles, deletes or creates one spare file.
     Supply,
+    /// Checks the files and records the end.
+    Check,
     /// Takes all free space of the disk, or gives it back.
     Fill(bool),
     /// Injects the fault after this number of disk operations.
@@ -49,6 +51,7 @@ fn any_step() -> impl Strategy<Value = Step> {
         4 => Just(Step::Sync),
         3 => (0u8..12).prop_map(Step::Release),
         4 => Just(Step::Supply),
+        2 => Just(Step::Check),
         1 => any::<bool>().prop_map(Step::Fill),
         2 => (0u8..30, any_fault()).prop_map(|(ahead, fault)| Step::Plan(ahead, fault)),
         1 => stop.prop_map(Step::Stop),
@@ -118,6 +121,13 @@ impl Owner {
                 true
             }
             Step::Supply => engine.supply().is_ok(),
+            Step::Check => match engine.writer.ledger.find_loss() {
+                Ok(Some(loss)) => {
+                    assert!(loss.starts_with("could not write"), "{loss}");
+                    false
+                }
+                checked => checked.is_ok(),
+            },
             Step::Plan(ahead, fault) => {
                 self.disk.fault_after(u64::from(*ahead), *fault);
                 true

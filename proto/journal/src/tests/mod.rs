@@ -6,3 +6,4 @@ mod corruption;
 mod crash;
 mod engine;
 mod full;
+mod tampering;

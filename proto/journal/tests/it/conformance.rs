@@ -177,7 +177,7 @@ fn releasing_recycles_files_and_numbering_continues() {
         journal.release(Lsn(201));
         // Wait for the spare-file thread.
         let until = Instant::now() + Duration::from_secs(20);
-        while disk.list().unwrap().len() > small().keep_files + 2 {
+        while disk.list().unwrap().len() > small().keep_files + 3 {
             assert!(Instant::now() < until, "left: {:?}", disk.list());
             std::thread::sleep(Duration::from_millis(1));
         }

@@ -121,7 +121,7 @@ fn a_writer_without_a_file_waits_for_room_or_a_release() {
     stops_after(9);
     journal.release(Lsn(4));
     stops_after(12);
-    assert_eq!(disk.list().unwrap().len(), 3);
+    assert_eq!(disk.journal_files().len(), 3);
     assert!(journal.shutdown().is_err(), "one entry has no room");
 }
 
