@@ -89,6 +89,20 @@ impl IdentityFile {
         written.context("cannot write the file `identity`")
     }
 
+    /// Writes each of the two files again if it was deleted, damaged or replaced. Leaves a
+    /// directory alone that has taken the place of this node's. Blocks.
+    pub fn restore(&self) -> anyhow::Result<()> {
+        let stored = self.stored.lock();
+        let is_own = |it: Identity| it.disk == stored.disk && it.incarnation >= stored.incarnation;
+        for (dir, path) in [(&self.journal, "journal/"), (&self.home, "")] {
+            if dir.is_in_place()? && !read(&**dir)?.is_some_and(is_own) {
+                write(&stored, &**dir).with_context(|| format!("cannot write {path}{NAME}"))?;
+                tracing::warn!("{path}{NAME} was deleted or changed; the node has restored it");
+            }
+        }
+        Ok(())
+    }
+
     fn replace(&self, change: impl FnOnce(&mut Identity)) -> io::Result<()> {
         let mut stored = self.stored.lock();
         let mut new = stored.clone();

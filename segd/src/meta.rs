@@ -117,17 +117,30 @@ impl MetadLink {
         }
     }
 
-    /// Marks the data folder whenever the cluster's format level rises.
+    /// Marks the data folder whenever the cluster's format level rises. Restores the files `format`
+    /// and `identity` within `folder_check_ms` if they are deleted or damaged.
     pub async fn keep_folder_marked(self: Arc<Self>) {
         let mut levels = self.client.format_level();
-        let mut marked = seam_wire::codec::OLDEST_LEVEL;
+        let period = Duration::from_millis(self.config.limits.folder_check_ms.max(10));
+        let (mut marked, mut failing) = (seam_wire::codec::OLDEST_LEVEL, false);
         loop {
-            let risen = levels.wait_for(|level| *level > marked);
-            marked = *risen.await.expect("the client keeps the sender");
-            let home = Arc::clone(&self.home);
-            let mark = move || seam_journal::folder::raise(&*home, marked);
-            if let Ok(Err(error)) = seam_work::blocking(mark).await {
-                tracing::error!(%error, "cannot note the format level; the next start tries again");
+            let risen = tokio::time::timeout(period, levels.wait_for(|level| *level > marked));
+            marked = risen
+                .await
+                .map_or(marked, |level| *level.expect("the client keeps the sender"));
+            let link = Arc::clone(&self);
+            let keep = move || -> anyhow::Result<()> {
+                seam_journal::folder::keep(&*link.home, marked)?;
+                match link.registration.journal.failed() {
+                    // The next start must see all signs that the disk has lost something.
+                    Some(_) => Ok(()),
+                    None => link.registration.identity.restore(),
+                }
+            };
+            let error = seam_work::blocking(keep).await.ok().and_then(Result::err);
+            if let (false, Some(error)) = (std::mem::replace(&mut failing, error.is_some()), error)
+            {
+                tracing::error!("{error:#}; the node keeps trying");
             }
         }
     }

@@ -32,8 +32,8 @@ pub enum Exit {
 
 /// What this process tells metad about its disk.
 pub struct Registration {
-    identity: Arc<IdentityFile>,
-    journal: Journal,
+    pub identity: Arc<IdentityFile>,
+    pub journal: Journal,
     /// The journal's end as the start found it, or as the latest heartbeat told it.
     told_end: AtomicU64,
     /// Set once metad has admitted this process.

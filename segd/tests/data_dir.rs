@@ -4,11 +4,12 @@
 
 use seam_wire::identity::MAX_EARLIER_INCARNATIONS;
 use segd::SegdConfig;
-use segd::data_dir::{DamagedJournal, try_open};
+use segd::data_dir::{DamagedJournal, DataDir, try_open};
 use segd_core::identity::Identity;
 use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
+use std::time::Duration;
 
 struct Folder(tempfile::TempDir);
 
@@ -26,6 +27,12 @@ impl Folder {
 
     /// Starts and stops node `id`. Returns whether it claimed to have all its earlier writes.
     fn start(&self, id: u32, without_journal: bool) -> anyhow::Result<bool> {
+        let dir = self.open(id, without_journal)?;
+        dir.store.shutdown(&Default::default());
+        Ok(dir.identity.at_start.vouches_for.len() > 1)
+    }
+
+    fn open(&self, id: u32, without_journal: bool) -> anyhow::Result<DataDir> {
         let settings = format!(
             "id = {id}\nname = ''\nzone = ''\nlisten = '0.0.0.0:0'\nmetrics_listen = '0.0.0.0:0'\n\
              data_dir = {:?}\ntls = {{ ca = '', cert = '', key = '' }}\nmetad = []\n\
@@ -34,9 +41,7 @@ impl Folder {
             21 << 20
         );
         let config: SegdConfig = toml::from_str(&settings).unwrap();
-        let dir = try_open(&config, without_journal)?;
-        dir.store.shutdown(&Default::default());
-        Ok(dir.identity.at_start.vouches_for.len() > 1)
+        try_open(&config, without_journal)
     }
 
     #[track_caller]
@@ -72,10 +77,7 @@ fn a_missing_journal_is_given_up_only_on_request() {
 #[test]
 fn a_damaged_journal_stays_until_it_may_be_given_up() {
     let folder = Folder::used();
-    let mut files = fs::read_dir(folder.path("journal"))
-        .unwrap()
-        .map(|file| file.unwrap().path());
-    let path = files.find(|path| path.extension().is_some()).unwrap();
+    let path = folder.path("journal/00000001.journal");
     fs::File::options()
         .write(true)
         .open(path)
@@ -86,6 +88,35 @@ fn a_damaged_journal_stays_until_it_may_be_given_up() {
         assert!(folder.start(1, false).unwrap_err().is::<DamagedJournal>());
     }
     assert!(!folder.start(1, true).unwrap());
+}
+
+#[test]
+fn a_running_node_restores_its_deleted_journal_and_identity() {
+    let folder = Folder::used();
+    let dir = folder.open(1, false).unwrap();
+    let names = ["identity", "journal/identity", "journal/00000001.journal"];
+    for name in names {
+        fs::remove_file(folder.path(name)).unwrap();
+    }
+    dir.store.check_folder(Duration::MAX).unwrap();
+    dir.identity.restore().unwrap();
+    assert!(names.iter().all(|name| folder.path(name).exists()));
+    dir.store.shutdown(&Default::default());
+    drop(dir);
+    assert!(folder.start(1, false).unwrap());
+}
+
+#[test]
+fn a_running_node_takes_a_replaced_folder_for_a_failed_disk() {
+    for name in ["journal", "segments"] {
+        let folder = Folder::used();
+        let dir = folder.open(1, false).unwrap();
+        fs::rename(folder.path(name), folder.path("moved")).unwrap();
+        fs::create_dir(folder.path(name)).unwrap();
+        dir.store.check_folder(Duration::MAX).unwrap();
+        assert!(dir.store.journal().failed().is_some(), "{name}");
+        dir.store.shutdown(&Default::default());
+    }
 }
 
 #[test]

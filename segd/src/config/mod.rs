@@ -119,7 +119,7 @@ pub struct SegdLimits {
     /// How long the node waits before it closes the file of a sealed segment, in milliseconds. The
     /// wait keeps the file's syncs away from the roll.
     pub close_delay_ms: u64,
-    /// The interval at which the node looks for deleted segment files, in milliseconds.
+    /// The interval at which the node looks for deleted or cut files, in milliseconds.
     pub folder_check_ms: u64,
     /// The scrub reads every copy and replica at least once in this many milliseconds of running,
     /// to find damage. It reads as fast as that requires. 0 turns the scrub off.

@@ -33,6 +33,8 @@ pub enum FileTask {
     Forget { lsn: Lsn, segment: SegmentId },
     /// Store the checkpoint, and from now on release journal entries.
     Begin,
+    /// Store the checkpoint again if its file was deleted or changed.
+    RestoreCheckpoint,
     /// Write no more to this file, in which a write of the start has failed.
     GiveUp(Arc<SegmentLog>, std::io::Error),
     /// Close a complete replica, after `close_delay_ms`.

@@ -8,7 +8,7 @@ use super::footer::Layout;
 use crate::entry::RawEnvelope;
 use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
-use seam_journal::DiskFile;
+use seam_journal::{DiskFile, FileStamp};
 use seam_wire::msg::Decision;
 use seam_wire::{Offset, RangeId, SegmentId, TopicId, TraceContext};
 use segd_core::io::{ClosedCopy, StoredCopy};
@@ -86,6 +86,8 @@ pub(super) struct LogState {
     pub closed: Option<(ClosedCopy, Layout)>,
     /// A part of the file, or all of it, is unreadable. Also set while a filled copy is installed.
     pub damaged: bool,
+    /// The file as the latest check of the folder found it.
+    pub checked_stamp: Option<FileStamp>,
     /// Counts the filled copies that have replaced the file.
     pub generation: u32,
 }

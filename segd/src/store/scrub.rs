@@ -7,12 +7,13 @@
 use super::contents::STEP_BYTES;
 use super::copy_check::CopyCheck;
 use super::file_reader::ReadError;
-use super::folder::{file_name, segment_of};
-use super::{SegmentLog, Store};
+use super::file_writer::FileTask;
+use super::folder::file_name;
+use super::{SegmentLog, Store, footer};
 use crate::config::SegdLimits;
 use seam_journal::whole;
+use seam_wire::envelope::ENVELOPE_HEADER_LEN;
 use seam_wire::{SegmentId, codec};
-use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,7 +37,7 @@ async fn watch_folder(store: &Arc<Store>, limits: &SegdLimits) {
             Duration::from_millis(limits.part_keep_ms),
         );
         if let Ok(Err(error)) = seam_work::blocking(move || store.check_folder(keep)).await {
-            tracing::error!(%error, "cannot list the segment files");
+            tracing::error!(%error, "cannot check the segment files");
         }
     }
 }
@@ -106,15 +107,18 @@ impl Store {
         })
     }
 
-    /// Records each missing file as damage. Also frees the indexes that readers of closed copies
-    /// have loaded, and removes the parts that no fill has used for `keep_parts`. Blocks.
+    /// Looks for files that another program has deleted or changed: checks the journal, records
+    /// such segment files as damage, and has the checkpoint restored. Also frees the indexes that
+    /// readers of closed copies have loaded, and removes the parts that no fill has used for
+    /// `keep_parts`. Blocks.
     pub fn check_folder(&self, keep_parts: Duration) -> io::Result<()> {
+        self.journal.check_files();
+        if !self.folder.disk.is_in_place()? || !self.home.is_in_place()? {
+            let why = "data_dir or its folder `segments` was deleted, moved or replaced";
+            self.journal.fail(why.to_owned());
+            return Ok(());
+        }
         self.remove_unused_parts(keep_parts);
-        let names = self.folder.disk.list()?;
-        let present: BTreeSet<_> = names
-            .into_iter()
-            .filter_map(|name| segment_of(&name))
-            .collect();
         for log in self.logs_from(SegmentId(0)) {
             let mut state = log.state.lock();
             if state.damaged || state.file_bytes == 0 {
@@ -125,17 +129,46 @@ impl Store {
             }
             let generation = state.generation;
             drop(state);
-            if !present.contains(&log.id) {
-                // The file may be newer than the list.
-                let file = self
-                    .folder
-                    .disk
-                    .open(&file_name(log.id))
-                    .map_err(ReadError::io(log.id));
-                log.unless_damaged(generation, file)
-                    .map_err(io::Error::other)?;
-            }
+            log.unless_damaged(generation, log.check_file())
+                .map_err(io::Error::other)?;
         }
+        self.file_writer.send(FileTask::RestoreCheckpoint);
+        Ok(())
+    }
+}
+
+impl SegmentLog {
+    /// Fails if the file was deleted, cut, zeroed or replaced. Reads its ends, and only if it has
+    /// changed since the last call.
+    fn check_file(&self) -> Result<(), ReadError> {
+        let state = self.state.lock();
+        let (written, closed) = (state.file_bytes, state.closed);
+        let (held, checked) = (state.file.clone(), state.checked_stamp);
+        drop(state);
+        let failed = ReadError::io(self.id);
+        let file = self.folder.disk.open(&file_name(self.id));
+        let file = file.map_err(&failed)?;
+        let stamp = file.stamp().map_err(&failed)?;
+        if checked == Some(stamp) {
+            return Ok(());
+        }
+        let is_sound = if let Some((copy, _)) = closed {
+            footer::read_summary(self.id, &file)?.is_some_and(|found| found.digest == copy.digest)
+        } else {
+            // A write to an emptied file restores its length, and leaves zeroes at its start.
+            let mut start = [0; ENVELOPE_HEADER_LEN];
+            file.read_exact_at(&mut start, 0).map_err(&failed)?;
+            let held = held.map_or(Ok(stamp), |held| held.stamp());
+            held.map_err(&failed)?.id == stamp.id
+                && stamp.bytes >= written
+                && start != [0; ENVELOPE_HEADER_LEN]
+        };
+        if !is_sound {
+            return Err(failed(io::Error::other(
+                "the file was cut, overwritten or replaced",
+            )));
+        }
+        self.state.lock().checked_stamp = Some(stamp);
         Ok(())
     }
 }

@@ -115,7 +115,9 @@ fn many_busy_segments_need_few_journal_files_and_few_open_files() {
             open.count() < 4 * OPEN_FILES,
             "the count may meet some files during their sync"
         );
-        assert!(disks[1].list().unwrap().len() <= JOURNAL_FILES);
+        let mut names = disks[1].list().unwrap();
+        names.retain(|name| name != "end.journal");
+        assert!(names.len() <= JOURNAL_FILES);
     }
     store.journal.fail("the power fails".to_owned());
     store.shutdown(&BTreeSet::new());

@@ -211,6 +211,29 @@ fn damage_costs_only_its_batches_and_is_remembered_until_a_fill() {
 }
 
 #[test]
+fn the_check_of_the_folder_finds_a_file_that_was_cut_or_emptied() {
+    for (is_closed, kept_percent) in [(true, 99), (true, 0), (false, 50), (false, 0)] {
+        let dir = tempfile::tempdir().unwrap();
+        let (mut rig, _) = open(dir.path());
+        rig.replicate(110);
+        if is_closed {
+            rig.close();
+        }
+        let is_damaged = || {
+            rig.store.check_folder(Duration::MAX).unwrap();
+            let copy = rig.store.log(SEGMENT).unwrap().copy();
+            copy.is_some_and(|copy| copy.damaged)
+        };
+        assert!(!is_damaged());
+        change(&dir.path().join("segments/7.log"), |bytes| {
+            bytes.truncate(bytes.len() * kept_percent / 100)
+        });
+        assert!(is_damaged(), "{is_closed} {kept_percent}");
+        rig.stop();
+    }
+}
+
+#[test]
 fn a_file_that_cannot_be_opened_costs_one_copy() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("segments/7.log");

@@ -254,6 +254,7 @@ impl FileLoop {
                 self.done_through = self.done_through.max(self.replayed_through);
                 self.store_checkpoint();
             }
+            FileTask::RestoreCheckpoint => self.restore_checkpoint(),
             FileTask::GiveUp(log, error) => self.give_up(&log, "write", &error),
             FileTask::Close(closing) => self.closings.push_back(closing),
             FileTask::Install {
@@ -364,6 +365,14 @@ impl FileLoop {
         let needed = oldest.min().unwrap_or(self.done_through.next());
         if self.may_release && !self.failed && needed.0 > self.checkpoint.journal_from {
             self.checkpoint.journal_from = needed.0;
+            self.store_checkpoint();
+        }
+    }
+
+    fn restore_checkpoint(&mut self) {
+        let is_behind = |found: Checkpoint| found.journal_from < self.checkpoint.journal_from;
+        if self.may_release && Checkpoint::read(&*self.folder.disk).is_ok_and(is_behind) {
+            tracing::warn!("segments/checkpoint is missing or outdated; the node writes it again");
             self.store_checkpoint();
         }
     }
