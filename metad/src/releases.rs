@@ -8,7 +8,7 @@ use crate::engine::Engine;
 use crate::status::{bad_request, read_failed};
 use futures::{Stream, StreamExt};
 use metad_core::{Command, FormatLevel};
-use metad_log::raft::Dialer;
+use metad_log::raft::{CHECK_FILES_EVERY, Dialer};
 use parking_lot::Mutex;
 use seam_grpc::admin_client::AdminClient;
 use seam_grpc::{ProcessRelease, Release, StatusRequest, WatchUpdate};
@@ -142,20 +142,25 @@ pub fn track<S: Stream<Item = Result<WatchUpdate, Status>>>(
     })
 }
 
-/// Marks the data folder `dir` whenever the level rises.
+/// Marks the data folder `dir` whenever the level rises, and again if the mark is lost.
 pub async fn keep_folder_marked(engine: Arc<Engine>, dir: PathBuf) {
+    let home = match seam_journal::open_shared_dir(&dir) {
+        Ok(home) => home,
+        Err(error) => return tracing::error!(%error, "cannot note the format level"),
+    };
     let mut levels = engine.releases.level.subscribe();
-    let mut marked = engine.releases.own.oldest_level;
+    let (mut marked, mut failing) = (engine.releases.own.oldest_level, false);
     loop {
         let risen = levels.wait_for(|level| level.number > marked);
-        marked = risen.await.expect("the engine keeps the sender").number;
-        let dir = dir.clone();
-        let mark = move || {
-            let home = seam_journal::open_shared_dir(&dir)?;
-            anyhow::Ok(seam_journal::folder::raise(&*home, marked)?)
-        };
-        if let Ok(Err(error)) = seam_work::blocking(mark).await {
-            tracing::error!(%error, "cannot note the format level; the next start tries again");
+        let risen = tokio::time::timeout(CHECK_FILES_EVERY, risen);
+        marked = risen.await.map_or(marked, |level| {
+            level.expect("the engine keeps the sender").number
+        });
+        let home = home.clone();
+        let keep = move || seam_journal::folder::keep(&*home, marked);
+        let error = seam_work::blocking(keep).await.ok().and_then(Result::err);
+        if let (false, Some(error)) = (std::mem::replace(&mut failing, error.is_some()), error) {
+            tracing::error!(%error, "cannot note the format level; the member keeps trying");
         }
     }
 }

@@ -77,13 +77,21 @@ pub struct Metad {
 }
 
 impl Metad {
-    /// Opens the log and starts serving. Does not wait until a leader is elected.
+    /// Opens the log and starts serving. Waits for a leader only if the embedded log is damaged:
+    /// the member then empties its folder and copies the log.
     ///
     /// # Errors
     /// Fails if the certificates, addresses or data directory cannot be used. The caller must have
     /// checked the settings.
     pub async fn start(config: MetadConfig) -> Result<Metad, StartError> {
-        Metad::start_as(config, Release::this()).await
+        loop {
+            let why = match Metad::start_as(config.clone(), Release::this()).await {
+                Err(StartError::Log(LogError::Damaged(why))) => why,
+                started => return started,
+            };
+            let dial = crate::log::dialer(&config, &TlsMaterial::load(&config.tls)?);
+            metad_log::raft::give_up_folder(&config.log_settings(), &dial, why).await?;
+        }
     }
 
     /// Like [`Metad::start`], for tests: the member claims to run `release`.

@@ -1,18 +1,15 @@
 //! Starts a new log with a given state in the folder of a stopped member, after a majority of the
 //! old log's members was lost. No member of the old log can talk to the new one.
 
-use super::StartError;
-use super::greeter::greet;
-use super::greeting::Greeting;
 use super::member_file::{LogName, MemberFile};
-use super::peers::{Contact, Dialer};
+use super::peers::Dialer;
 use super::record::LogRecord;
 use super::settings::RaftSettings;
 use super::snapshot::SnapshotFile;
 use super::store::LogStore;
 use super::types::{LogId, Membership, SnapshotMeta, StoredMembership, Vote};
+use super::{StartError, damage};
 use bytes::Bytes;
-use futures::future::join_all;
 use openraft::EntryPayload;
 use seam_journal::Disk;
 use seam_wire::members::MemberAddr;
@@ -43,9 +40,12 @@ impl StoppedMember {
     pub async fn open(settings: RaftSettings) -> Result<StoppedMember, StartError> {
         settings.validate()?;
         let home = seam_journal::open_shared_dir(&settings.data_dir).map_err(io::Error::other)?;
-        let store = LogStore::open(&settings, 0).await?;
+        damage::finish_giving_up(&settings, &*home)?;
+        let store = LogStore::open(&settings, 0).await;
+        let store = store.map_err(damage::classify)?;
         MemberFile::claim(&home, &settings.own().name, &store).await?;
-        let (meta, snapshot) = SnapshotFile::new(home.clone()).read()?.unzip();
+        let stored = SnapshotFile::new(home.clone()).read();
+        let (meta, snapshot) = stored.map_err(damage::classify)?.unzip();
         let meta = meta.unwrap_or_default();
         if store.image().purged > meta.last_log_id {
             return Err(StartError::Incomplete("the snapshot is missing"));
@@ -85,24 +85,10 @@ impl StoppedMember {
     /// Greets the members in the settings and in the old log, and returns the name of one that
     /// answers and belongs to any log. A member that does not answer in time counts as stopped.
     pub async fn running_member(&self, dial: &Dialer) -> Option<String> {
-        let own = Greeting {
-            member: self.settings.own(),
-            ..Greeting::default()
-        };
-        let ask = async |member: MemberAddr| {
-            let client = Contact::new(&member, dial).ok()?.control;
-            greet(client, &member.name, &own)
-                .await
-                .ok()?
-                .log
-                .map(|_| member.name)
-        };
         let members = [self.settings.others(), self.members.clone()].concat();
-        join_all(members.into_iter().map(ask))
-            .await
-            .into_iter()
-            .flatten()
-            .next()
+        let answers = damage::ask_all(&self.settings, members, dial).await;
+        let running = answers.into_iter().find(|answer| answer.log.is_some());
+        running.map(|answer| answer.member.name)
     }
 
     /// Replaces the folder's log with one that starts from `state`. This member is its only voter,

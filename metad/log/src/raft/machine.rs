@@ -45,6 +45,20 @@ impl AppliedProgress {
         }
     }
 
+    /// Writes the newest snapshot again if its file was deleted or changed. Blocks.
+    pub fn restore_file(&self) -> io::Result<()> {
+        let newest = self.newest.lock();
+        if let Some(snapshot) = &*newest
+            && self.file.has_changed()?
+        {
+            self.file.write(&snapshot.meta, &snapshot.snapshot)?;
+            tracing::warn!(
+                "the file `snapshot` was deleted or changed; the member has restored it"
+            );
+        }
+        Ok(())
+    }
+
     /// Like [`Self::try_save`], but waits while the disk is full. An error would stop the member.
     async fn save(self: Arc<Self>, snapshot: Snapshot) -> io::Result<()> {
         let mut warned = false;

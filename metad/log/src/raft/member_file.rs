@@ -12,7 +12,7 @@ use std::io;
 use std::sync::Arc;
 use tokio::sync::OnceCell;
 
-const NAME: &str = "member";
+pub const NAME: &str = "member";
 
 /// Tells one Raft log from all others, also from the one that it replaced after a disaster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,7 +77,8 @@ impl MemberFile {
         }
     }
 
-    fn read(home: &dyn Disk) -> Result<Option<MemberFile>, StartError> {
+    /// Returns `None` if there is no file. Fails if it is damaged.
+    pub fn read(home: &dyn Disk) -> Result<Option<MemberFile>, StartError> {
         let Some(bytes) = whole::read(home, NAME)? else {
             return Ok(None);
         };
@@ -91,10 +92,14 @@ impl MemberFile {
 
     /// Replaces the file durably.
     pub async fn write(&self, home: &Arc<dyn Disk>) -> io::Result<()> {
-        let (home, body) = (home.clone(), codec::store(self));
-        let sum = crc32c::crc32c(&body).to_le_bytes();
-        let writing = seam_work::blocking(move || whole::replace(&*home, NAME, &[&body, &sum]));
+        let (home, bytes) = (home.clone(), self.encode());
+        let writing = seam_work::blocking(move || whole::replace(&*home, NAME, &[&bytes]));
         writing.await.map_err(io::Error::other)?
+    }
+
+    fn encode(&self) -> Vec<u8> {
+        let body = codec::store(self);
+        [&body[..], &crc32c::crc32c(&body).to_le_bytes()[..]].concat()
     }
 }
 
@@ -121,6 +126,22 @@ impl FolderIdentity {
     /// Returns the log to which the folder belongs, or `None` while it is blank.
     pub fn log(&self) -> Option<LogName> {
         self.log.get().copied()
+    }
+
+    /// Writes the file again if it was deleted or changed. Skips a blank folder, whose file
+    /// [`Self::join`] writes. Blocks.
+    pub fn restore_file(&self) -> io::Result<()> {
+        let log = self.log();
+        let file = MemberFile {
+            log,
+            ..self.file.clone()
+        };
+        let bytes = file.encode();
+        if log.is_some() && whole::read(&*self.home, NAME)?.as_ref() != Some(&bytes) {
+            whole::replace(&*self.home, NAME, &[&bytes])?;
+            tracing::warn!("the file `{NAME}` was deleted or changed; the member has restored it");
+        }
+        Ok(())
     }
 
     /// Binds a blank folder to `log` for good. Returns false if it belongs to another log.

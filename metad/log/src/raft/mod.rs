@@ -12,9 +12,11 @@
 //! | `leader_probe`, `takeover` | noticing a lost leader, and replacing it early |
 //! | `roster`, `membership` | adding, replacing and removing members |
 //! | `bootstrap`, `found_again` | the first start, restarts, and the start after a disaster |
+//! | `damage` | files that were cut, changed or deleted |
 //! | `upkeep`, `space` | background tasks; a full disk |
 
 mod bootstrap;
+mod damage;
 mod found_again;
 #[cfg(test)]
 mod golden;
@@ -42,6 +44,7 @@ mod tests;
 mod types;
 mod upkeep;
 
+pub use damage::{CHECK_FILES_EVERY, give_up_folder};
 pub use found_again::StoppedMember;
 pub use membership::MembersError;
 pub use peers::Dialer;
@@ -85,6 +88,12 @@ pub enum StartError {
     /// A part of the data folder is lost, so the member may have forgotten a vote.
     #[error("{0}; empty the whole data folder, and this member copies the log from the others")]
     Incomplete(&'static str),
+    /// The journal or the snapshot has lost something. [`give_up_folder`] is the way on.
+    #[error(
+        "{0}; this folder must not vote again. If the other members can never be a majority, empty \
+         it and found the cluster again (see docs/operating/metad-members.md)"
+    )]
+    Damaged(String),
     #[error("`metad --found-again` was interrupted in this data folder; run it again")]
     HalfFounded,
     /// openraft rejects the configuration that was derived from the settings.
@@ -159,15 +168,24 @@ impl RaftLog {
         settings.validate()?;
         let config = Arc::new(config_of(&settings)?);
         let home = seam_journal::open_shared_dir(&settings.data_dir).map_err(io::Error::other)?;
+        damage::finish_giving_up(&settings, &*home)?;
         let snapshot = SnapshotFile::new(home.clone());
         let opening = seam_work::blocking(move || RaftMachine::open(state, snapshot));
-        let machine = opening.await.map_err(io::Error::other)??;
+        let machine = opening.await.map_err(io::Error::other)?;
+        let machine = machine.map_err(damage::classify)?;
         let progress = machine.progress.clone();
         let covered = progress.snapshot_index.load(Ordering::Relaxed);
-        let store = LogStore::open(&settings, covered).await?;
+        let store = LogStore::open(&settings, covered).await;
+        let store = store.map_err(damage::classify)?;
         let file = MemberFile::claim(&home, &settings.own().name, &store).await?;
         if file.founding_again {
             return Err(StartError::HalfFounded);
+        }
+        let purged = store.image().purged;
+        if purged.is_some_and(|last| last.index > covered) {
+            store.close().await;
+            let why = "the file `snapshot` is missing, or older than the journal";
+            return Err(StartError::Damaged(why.to_owned()));
         }
         let id = file.id;
         let peers = Peers::new(
@@ -196,6 +214,11 @@ impl RaftLog {
         let keep_bytes = settings.storage.keep_log_bytes;
         tasks.spawn(snapshot_by_bytes(raft.clone(), store.clone()));
         tasks.spawn(purge_by_bytes(raft.clone(), store.clone(), keep_bytes));
+        tasks.spawn(damage::watch_files(
+            store.clone(),
+            progress.clone(),
+            peers.clone(),
+        ));
         let disk = space::Reading::default();
         let watch = space::SpaceWatch {
             raft: raft.clone(),

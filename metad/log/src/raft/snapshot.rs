@@ -4,12 +4,13 @@
 use super::stored::Stored;
 use super::types::SnapshotMeta;
 use bytes::Bytes;
-use seam_journal::{Disk, whole};
+use parking_lot::Mutex;
+use seam_journal::{Disk, FileStamp, whole};
 use seam_wire::codec;
 use std::io;
 use std::sync::Arc;
 
-const NAME: &str = "snapshot";
+pub const NAME: &str = "snapshot";
 /// A file of zeroes, which gives way to a snapshot that finds the disk full.
 const RESERVE: &str = "reserve";
 /// The reserve exceeds the last snapshot by a quarter and by this much, because the state grows.
@@ -20,16 +21,29 @@ const MAGIC: &[u8; 8] = b"SEAMSNP1";
 const HEADER_BYTES: usize = 8 + 4 + 8;
 const CHECKSUM_BYTES: usize = 4;
 
-#[derive(Clone)]
 pub struct SnapshotFile {
     /// The member's data folder.
     home: Arc<dyn Disk>,
+    /// The file as this process last wrote or read it.
+    known: Mutex<Option<FileStamp>>,
 }
 
 impl SnapshotFile {
     /// Refers to the snapshot in the data folder `home`, without touching the disk.
     pub fn new(home: Arc<dyn Disk>) -> Self {
-        SnapshotFile { home }
+        let known = Mutex::default();
+        SnapshotFile { home, known }
+    }
+
+    /// Returns whether another program has changed or deleted the file since the last read or
+    /// write. Blocks on the disk.
+    pub fn has_changed(&self) -> io::Result<bool> {
+        Ok(self.stamp()? != *self.known.lock())
+    }
+
+    fn stamp(&self) -> io::Result<Option<FileStamp>> {
+        let file = whole::open(&*self.home, NAME)?;
+        file.map(|file| file.stamp()).transpose()
     }
 
     /// Replaces the snapshot. It is durable when this returns. Blocks on the disk.
@@ -47,10 +61,12 @@ impl SnapshotFile {
         match replace() {
             Err(error) if seam_journal::is_full(&error) => {
                 whole::remove(&*self.home, RESERVE)?;
-                self.home.sync_dir().and_then(|()| replace())
+                self.home.sync_dir().and_then(|()| replace())?;
             }
-            done => done,
+            done => done?,
         }
+        *self.known.lock() = self.stamp()?;
+        Ok(())
     }
 
     /// Lets the reserve grow until it can take the successor of a snapshot of `bytes`. Blocks.
@@ -69,6 +85,7 @@ impl SnapshotFile {
     /// Returns the snapshot's metadata and state, or `None` if there is no file. A damaged file is
     /// an error, because the entries that it covers may be purged.
     pub fn read(&self) -> io::Result<Option<(SnapshotMeta, Bytes)>> {
+        *self.known.lock() = self.stamp()?;
         let Some(bytes) = whole::read(&*self.home, NAME)? else {
             return Ok(None);
         };
@@ -79,10 +96,12 @@ impl SnapshotFile {
     }
 }
 
+#[derive(Debug, thiserror::Error)]
+#[error("the file `snapshot` is damaged")]
+pub struct DamagedSnapshot;
+
 fn damaged() -> io::Error {
-    let text = "the metadata snapshot is damaged; empty the data folder, and this member copies \
-                the state from the others (see docs/operating/metad-members.md)";
-    io::Error::new(io::ErrorKind::InvalidData, text)
+    io::Error::new(io::ErrorKind::InvalidData, DamagedSnapshot)
 }
 
 /// Returns the encoded metadata and state, if lengths and checksum are right.
@@ -110,7 +129,7 @@ mod tests {
     use super::*;
     use crate::raft::types::Types;
     use openraft::testing::log_id;
-    use seam_journal::sim::SimDisk;
+    use seam_journal::sim::{SimDisk, Tampering};
 
     fn meta(index: u64) -> SnapshotMeta {
         SnapshotMeta {
@@ -139,6 +158,18 @@ mod tests {
             assert!(file.reserve(300_000).is_err(), "it gets only what is free");
         }
         assert_eq!(file.read().unwrap().unwrap().0, meta(8));
+    }
+
+    #[test]
+    fn a_cut_or_deleted_file_counts_as_changed_until_it_is_written_again() {
+        let home = Arc::new(SimDisk::new(1));
+        let file = SnapshotFile::new(home.clone());
+        for how in [Tampering::Delete, Tampering::CutTo(9)] {
+            file.write(&meta(5), b"five").unwrap();
+            assert!(!file.has_changed().unwrap());
+            home.tamper(NAME, how);
+            assert!(file.has_changed().unwrap());
+        }
     }
 
     #[test]

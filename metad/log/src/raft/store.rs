@@ -85,6 +85,12 @@ impl LogStore {
         self.journal.usage()
     }
 
+    /// Checks the journal's files, and returns the journal's failure if it has one. Blocks.
+    pub fn check_files(&self) -> Option<JournalError> {
+        self.journal.check_files();
+        self.journal.failed()
+    }
+
     /// Locks the in-memory log for reading.
     pub fn image(&self) -> RwLockReadGuard<'_, LogImage> {
         self.image.read()

@@ -1,7 +1,7 @@
 //! Members of the Raft log lose their folders, leave, join, and found the log again.
 
 use crate::raft::Embedded;
-use metad_log::raft::{MembersError, RaftLog, StoppedMember};
+use metad_log::raft::{MembersError, RaftLog, StartError, StoppedMember, give_up_folder};
 use metad_log::{MetaLog, StateMachine};
 use metad_rig::suite::{Backend, Cluster, PATIENCE, Recorder, name, until};
 use std::time::{Duration, Instant};
@@ -137,6 +137,41 @@ async fn a_member_that_lost_only_its_journal_does_not_start() {
         why.find("the journal is missing").ok_or(why)
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_with_an_emptied_journal_file_waits_for_a_leader_and_joins_anew() {
+    let mut cluster = started().await;
+    cluster.restart(1).await; // Each start begins a new file.
+    cluster.kill(2).await;
+    cluster.commit("missed").await;
+    cluster.kill(0).await;
+    cluster.kill(1).await;
+    let (settings, dial) = (cluster.backend.settings(1), cluster.backend.dialer(1));
+    for file in std::fs::read_dir(settings.data_dir.join("journal")).unwrap() {
+        let path = file.unwrap().path();
+        if String::from_utf8_lossy(&std::fs::read(&path).unwrap()).contains("missed") {
+            std::fs::write(path, "").unwrap();
+        }
+    }
+    cluster.restart(2).await;
+    let why = eventually(async || {
+        let state = Box::new(Recorder::default());
+        match RaftLog::start(settings.clone(), state, dial.clone()).await {
+            Ok(_) => panic!("H8: a member that forgot an entry has started"),
+            Err(StartError::Damaged(why)) => Ok(why),
+            Err(other) => Err(other),
+        }
+    })
+    .await;
+    let mut giving_up = Box::pin(give_up_folder(&settings, &dial, why));
+    let early = tokio::time::timeout(Duration::from_secs(1), &mut giving_up).await;
+    assert!(early.is_err(), "the folder must stay while nobody leads");
+    cluster.restart(0).await;
+    giving_up.await.unwrap();
+    rejoin(&mut cluster, 1).await;
+    cluster.commit_everywhere("last").await;
+    assert!(cluster.state(1).contains("missed"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

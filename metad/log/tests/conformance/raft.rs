@@ -83,6 +83,11 @@ impl Embedded {
         members
     }
 
+    pub fn dialer(&self, at: usize) -> Dialer {
+        let tls = self.tls[at].clone();
+        Arc::new(move |member| channel(&member.addr, &member.name, &tls, &GrpcConfig::default()))
+    }
+
     pub fn settings(&self, at: usize) -> RaftSettings {
         let members = (0..3).map(|at| RaftMember {
             id: at as u64 + 1,
@@ -111,9 +116,7 @@ impl Backend for Embedded {
     async fn start(&mut self, at: usize, state: Recorder) -> Result<Arc<RaftLog>, Self::Error> {
         let tls = self.tls[at].clone();
         let server = GrpcServer::bind(self.listen_addrs[at], &tls, GrpcConfig::default()).await?;
-        let dial: Dialer = Arc::new(move |member| {
-            channel(&member.addr, &member.name, &tls, &GrpcConfig::default())
-        });
+        let dial = self.dialer(at);
         let log = RaftLog::start(self.settings(at), Box::new(state), dial).await?;
         let routes = Routes::new(log.service());
         let serving = server.serve(routes, std::future::pending());
