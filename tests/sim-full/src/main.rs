@@ -28,9 +28,10 @@ enum Command {
 }
 
 /// The known bugs that this simulator can switch on, by name. `sim traps` covers all of them.
-const TRAPS: [(&str, Trap); 5] = [
+const TRAPS: [(&str, Trap); 6] = [
     ("ack-before-sync", Trap::AckBeforeSync),
     ("blank-member-votes", Trap::BlankMemberVotes),
+    ("lost-journal-end-unnoticed", Trap::LostJournalEndUnnoticed),
     ("retried-as-new", Trap::RetriedAsNew),
     ("short-quorum", Trap::ShortQuorum),
     ("table-dropped", Trap::TableDropped),

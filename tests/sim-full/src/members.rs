@@ -26,6 +26,8 @@ pub enum HostOrder {
     Kill,
     /// Kills the process and empties its disk.
     Wipe,
+    /// Kills the process and empties its newest journal file.
+    CutJournal,
     /// Starts the process unless it runs.
     Start,
 }
@@ -67,7 +69,14 @@ pub async fn operate(config: ClientConfig, changes: Vec<MemberChange>) -> Result
                 order(member, HostOrder::Start).await;
             }
             MemberChange::WipeBesideStale { blank, stale } => {
-                wipe_beside_stale(&admin, blank, stale).await?
+                harm_beside_stale(&admin, blank, HostOrder::Wipe, stale).await?
+            }
+            MemberChange::CutBesideStale { cut, stale } => {
+                // Each start begins a new file, so the older ones look like a whole journal.
+                order(cut, HostOrder::Kill).await;
+                order(cut, HostOrder::Start).await;
+                retry(all_vote).await?;
+                harm_beside_stale(&admin, cut, HostOrder::CutJournal, stale).await?
             }
             MemberChange::Add => {
                 let new = ADDED.peer();
@@ -83,8 +92,8 @@ pub async fn operate(config: ClientConfig, changes: Vec<MemberChange>) -> Result
     Ok(())
 }
 
-async fn wipe_beside_stale(admin: &Admin, blank: u8, stale: u8) -> Result<()> {
-    let third = 1 + 2 + 3 - blank - stale;
+async fn harm_beside_stale(admin: &Admin, victim: u8, harm: HostOrder, stale: u8) -> Result<()> {
+    let third = 1 + 2 + 3 - victim - stale;
     let check = |topics: Vec<TopicInfo>| {
         ensure!(
             topics.iter().any(|topic| topic.name == TOPIC),
@@ -99,9 +108,9 @@ async fn wipe_beside_stale(admin: &Admin, blank: u8, stale: u8) -> Result<()> {
     })
     .await?;
     order(third, HostOrder::Kill).await;
-    order(blank, HostOrder::Wipe).await;
+    order(victim, harm).await;
     order(stale, HostOrder::Start).await;
-    order(blank, HostOrder::Start).await;
+    order(victim, HostOrder::Start).await;
     // An answer is not wrong in itself: the end of another fault may have started the third member.
     if let Ok(Ok(topics)) = timeout(ELECTION, admin.list_topics()).await {
         check(topics)?;

@@ -48,6 +48,11 @@ pub enum MemberChange {
         blank: u8,
         stale: u8,
     },
+    /// Like `WipeBesideStale`, but `cut` loses only the content of its newest journal file.
+    CutBesideStale {
+        cut: u8,
+        stale: u8,
+    },
     /// Adds a fourth member, which no other process has in its settings.
     Add,
     Remove(u8),
@@ -152,9 +157,9 @@ impl Plan {
     }
 }
 
-/// Changes the members in a quarter of the runs.
+/// Changes the members in about a third of the runs.
 fn draw_changes(rng: &mut StdRng) -> Vec<MemberChange> {
-    use MemberChange::{Add, Remove, Wipe, WipeBesideStale};
+    use MemberChange::{Add, CutBesideStale, Remove, Wipe, WipeBesideStale};
     let one = rng.random_range(1..=3);
     let other = (one + rng.random_range(0..2)) % 3 + 1;
     match rng.random_range(0..16) {
@@ -165,6 +170,10 @@ fn draw_changes(rng: &mut StdRng) -> Vec<MemberChange> {
         }],
         2 => vec![Add, Remove(one), Wipe(other)],
         3 => vec![Remove(one), Add, Remove(other)],
+        4 => vec![CutBesideStale {
+            cut: one,
+            stale: other,
+        }],
         _ => Vec::new(),
     }
 }

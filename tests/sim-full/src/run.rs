@@ -138,6 +138,12 @@ fn step_to_end(sim: &mut Sim<'_>, faults: &[TimedFault]) -> Result<(), String> {
                     kill(sim, victim, true);
                     disks::machine::remove_below(&victim.data_dir());
                 }
+                HostOrder::CutJournal => {
+                    kill(sim, victim, true);
+                    let journal = disks::machine::dir(&victim.data_dir().join("journal"));
+                    let newest = journal.journal_files().pop().expect("the member has voted");
+                    journal.tamper(&newest, disks::Tampering::CutTo(0));
+                }
                 HostOrder::Start => restart(sim, victim),
             }
         }

@@ -67,14 +67,13 @@ fn an_ack_before_the_sync_is_found_by_the_shipped_programs_too() {
     );
 }
 
-/// The same plan passes without the bug, as part of the bug base.
+/// The same plans pass without the bugs, as part of the bug base.
 #[test]
-fn a_blank_member_that_votes_is_found() {
-    let plan = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/bugbase/blank-member-votes.json"
-    );
-    let output = sim_full(&["replay", plan, "--trap", "blank-member-votes"]);
-    let said = String::from_utf8_lossy(&output.stdout);
-    assert!(!output.status.success() && said.contains("H8"), "{said}");
+fn a_blank_or_forgetful_member_that_votes_is_found() {
+    for trap in ["blank-member-votes", "lost-journal-end-unnoticed"] {
+        let plan = format!("{}/bugbase/{trap}.json", env!("CARGO_MANIFEST_DIR"));
+        let output = sim_full(&["replay", &plan, "--trap", trap]);
+        let said = String::from_utf8_lossy(&output.stdout);
+        assert!(!output.status.success() && said.contains("H8"), "{said}");
+    }
 }

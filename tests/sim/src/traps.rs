@@ -92,11 +92,11 @@ pub fn run(args: &TrapArgs) -> Result<()> {
         return Ok(());
     }
     let selected: Result<Vec<Trap>> = match &args.only[..] {
-        // This trap lies in Raft, so only `tests/sim-full` can catch it.
+        // These traps let a Raft member vote, so `tests/sim-full` catches them.
         [] => Ok(Trap::ALL
             .iter()
             .copied()
-            .filter(|trap| *trap != Trap::BlankMemberVotes)
+            .filter(|trap| !matches!(trap, Trap::BlankMemberVotes | Trap::LostJournalEndUnnoticed))
             .collect()),
         names => names.iter().map(|name| named(name)).collect(),
     };

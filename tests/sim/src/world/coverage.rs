@@ -93,6 +93,8 @@ situations! {
     RestartsItself WithFaults "a node starts again with a higher incarnation",
     BitFlipped WithFaults "a bit flips in a segment file",
     FileDeleted WithFaults "somebody deletes a segment file",
+    JournalFileHarmed WithFaults "somebody deletes, empties or zeroes a journal file",
+    JournalFileRestored WithFaults "a running node restores a deleted journal file",
     DamageFound WithFaults "a node lists a copy as damaged",
     InventoryPaged WithFaults "an inventory takes several pages",
     FillFailed WithFaults "a fill fails",

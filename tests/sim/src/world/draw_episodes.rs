@@ -2,7 +2,7 @@
 //! episode is a group of faults that begins only when the cluster is healthy.
 
 use super::MS;
-use super::fault::{Fault, Harm, Moment, OldDisk, Triggered};
+use super::fault::{Fault, Harm, JournalHarm, Moment, OldDisk, Triggered};
 use super::plan::Plan;
 use super::process::Proc;
 use super::rng::Rng;
@@ -104,6 +104,16 @@ fn crash(node: u8, down_us: u64) -> Fault {
 
 /// Draws faults that cost one node some or all of its data.
 fn data_loss(node: u8, rng: &mut Rng) -> Vec<(u64, Fault)> {
+    if rng.percent(20) {
+        use JournalHarm::{Delete, Empty, Zero};
+        let fault = Fault::HarmJournal {
+            node,
+            harm: rng.pick(&[Delete, Delete, Empty, Zero]),
+            all: rng.percent(40),
+            crashes: rng.percent(40),
+        };
+        return vec![(0, fault)];
+    }
     match rng.below(10) {
         0 => vec![(
             0,

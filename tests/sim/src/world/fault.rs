@@ -47,6 +47,14 @@ pub enum Harm {
     Delete,
 }
 
+/// What happens to a whole journal file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum JournalHarm {
+    Delete,
+    Empty,
+    Zero,
+}
+
 /// A failure or an operator's action that the simulator injects.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Fault {
@@ -99,6 +107,14 @@ pub enum Fault {
     },
     /// Flips `bits` random bits in the journal and crashes the node.
     Rot { node: u8, bits: u8, down_us: u64 },
+    /// Harms the running node's newest journal file, or `all`. The node `crashes` at once, or runs
+    /// on. Only episodes have this fault.
+    HarmJournal {
+        node: u8,
+        harm: JournalHarm,
+        all: bool,
+        crashes: bool,
+    },
     /// After `after_operations` disk operations, a write goes to the wrong position. The node
     /// crashes a little later.
     Misdirect {
@@ -174,6 +190,7 @@ impl Fault {
     pub fn destroyed_disk(&self) -> Option<u8> {
         match *self {
             Fault::LoseDisk { node, .. } | Fault::FailDisk { node } => Some(node),
+            Fault::HarmJournal { node, .. } => Some(node),
             Fault::Rot { node, .. } | Fault::Misdirect { node, .. } => Some(node),
             _ => None,
         }

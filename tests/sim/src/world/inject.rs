@@ -3,6 +3,7 @@
 use super::coverage::Situation;
 use super::episodes::track;
 use super::fault::{Fault, Moment, Triggered};
+use super::journal_harm::harm_journal;
 use super::process::{Proc, index_of};
 use super::servers::{self, crash, draw, node_dir, pause, replace_disk};
 use super::settle::Stage;
@@ -94,17 +95,23 @@ pub fn inject(fault: Fault) {
             bits,
             down_us,
         } => {
-            world(|world| world.node(node).corrupted = true);
+            world(|world| world.node(node).corrupt_bytes());
             (0..bits).for_each(|_| flip_journal_bit(node));
             crash(Proc::Segd(node), down_us);
         }
+        Fault::HarmJournal {
+            node,
+            harm,
+            all,
+            crashes,
+        } => host::spawn(track(harm_journal(node, harm, all, crashes))),
         Fault::Misdirect {
             node,
             after_operations,
             down_us,
         } => {
             let who = Proc::Segd(node);
-            world(|world| world.node(node).corrupted = true);
+            world(|world| world.node(node).corrupt_bytes());
             node_dir(node, "journal").fault_after(after_operations, DiskFault::Misdirect);
             let delay_us = draw(who, |rng| rng.between(10 * MS, 300 * MS));
             after(delay_us, move || crash(who, down_us));

@@ -19,6 +19,7 @@ pub mod fault;
 mod files;
 mod healed;
 mod inject;
+mod journal_harm;
 mod maintenance;
 mod metalog;
 mod observe;

@@ -161,6 +161,11 @@ impl World {
         shadow.process.may_vouch_anew = true;
         match shadow.newest_loss.take() {
             Some(segment) if segment >= verdict.lost_below => {
+                assert!(
+                    shadow.may_look_torn,
+                    "H5: {:?} answers for {segment} without a file of its journal",
+                    Proc::Segd(n)
+                );
                 shadow.process.is_dying = true;
                 self.reached(Situation::DamageLooksTorn, true);
                 after(0, move || replace_disk(n, 1));

@@ -46,6 +46,8 @@ pub struct NodeShadow {
     pub lost_below: SegmentId,
     /// Whether a fault may have changed synced data on this disk.
     pub corrupted: bool,
+    /// Whether such a fault has hit single bytes or blocks, which can look like a torn write.
+    pub may_look_torn: bool,
     /// The newest replica of which a corrupted journal has lost something since metad last admitted
     /// the node.
     pub newest_loss: Option<SegmentId>,
@@ -96,6 +98,11 @@ pub struct ProcessShadow {
 }
 
 impl NodeShadow {
+    /// Notes a fault that changes a part of a journal file.
+    pub fn corrupt_bytes(&mut self) {
+        (self.corrupted, self.may_look_torn) = (true, true);
+    }
+
     /// Returns what is synced of `segment`. All zeros if the node has no such replica.
     pub fn synced(&self, segment: SegmentId) -> Extent {
         self.replica(segment).synced
