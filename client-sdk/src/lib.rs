@@ -89,7 +89,7 @@ pub mod telemetry {
 pub use seam_wire::batch::Compression;
 pub use seam_wire::health::{
     CheckAnswer, CheckFor, ClusterHealth, CopyCondition, CopyHealth, HealthState, HolderInfo,
-    NodeCheck, NodeCopies, RangeHealth, SegmentCopies,
+    NodeCheck, NodeCopies, RangeHealth, SegmentCopies, Wait,
 };
 pub use seam_wire::loss::{LossConsent, SealedLoss, SegmentLoss};
 pub use seam_wire::members::{MemberInfo, MemberState};

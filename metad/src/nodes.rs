@@ -72,7 +72,11 @@ impl Metadata for NodesService {
         }
         let admission = match history::leaders_mismatch(engine, seen).await? {
             Some(HistoryMismatch::FoundedAgain(at)) => Admission::FoundedAgain { at },
-            Some(why) => return Err(history::refuse(engine, &why)),
+            Some(why) => {
+                let refusal = history::refuse(engine, &why);
+                engine.handle(Input::Refused(node, why));
+                return Err(refusal);
+            }
             None => {
                 releases::check_caller(engine, request.release.as_ref())?;
                 match engine.ask(|reply| Input::Register(node, reply)).await {

@@ -102,6 +102,7 @@ pub fn cluster_health(guard: &EngineGuard<'_>) -> ClusterHealth {
         range_count: meta.topics().map(|topic| topic.ranges.len() as u64).sum(),
         unprotected: unprotected.map(|topic| topic.name).collect(),
         losses: planner.losses(meta),
+        waits: planner.waits(now, meta),
     }
 }
 
@@ -115,7 +116,7 @@ pub fn node_infos(guard: &EngineGuard<'_>) -> Vec<NodeInfo> {
 }
 
 /// Describes a node. Figures that this leader has not received yet become 0. The state is `silent`
-/// if the node's heartbeats have timed out but it is not marked dead.
+/// if the node's heartbeats have stopped but it is not marked dead.
 fn node_info(guard: &EngineGuard<'_>, copies: NodeCopies, report: NodeReport) -> NodeInfo {
     let (meta, id) = (guard.meta(), report.view.id);
     let state = match report.view.state {
@@ -141,6 +142,7 @@ fn node_info(guard: &EngineGuard<'_>, copies: NodeCopies, report: NodeReport) ->
         replicas: report.replicas,
         heartbeat_age_ms: report.heartbeat_age_ms.unwrap_or(0),
         disk_failed: report.disk_failed,
+        refused: report.refused,
         leaving: meta.is_leaving(id),
         reserved: meta.reservation(id).map(|reserved| reserved.purpose),
         copies,

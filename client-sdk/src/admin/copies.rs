@@ -13,9 +13,12 @@ impl Admin {
     /// ```
     /// # seamlog::example::run(async |client, _| {
     /// use seamlog::{ClusterHealth, CopyHealth, HealthState, RangeHealth};
-    /// let ClusterHealth { copies, ranges, .. } = client.admin().health().await?;
+    /// let ClusterHealth { copies, ranges, waits, .. } = client.admin().health().await?;
     /// if let CopyHealth { state: HealthState::Healing, bytes_left, .. } = copies {
     ///     println!("{bytes_left} bytes are left to copy");
+    /// }
+    /// for seamlog::Wait { why, .. } in waits {
+    ///     println!("{why}");
     /// }
     /// for RangeHealth { range, missing, .. } in ranges {
     ///     println!("range {range} lacks copies on {missing:?}");

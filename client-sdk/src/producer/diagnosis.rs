@@ -24,13 +24,23 @@ impl Diagnosis {
         });
     }
 
+    /// Returns metad's latest reason, as a sentence for people.
+    pub fn reason(&self) -> Option<String> {
+        let reason = self.reason.lock().clone()?;
+        Some(format!("metad reports: {reason}"))
+    }
+
+    /// Drops the reason, so that it is not taken for that of a later failure.
+    pub fn forget(&self) {
+        *self.reason.lock() = None;
+    }
+
     /// Adds the known reason, or else a hint, to a deadline error. Returns other errors unchanged.
     pub fn explain(&self, mut error: SendError, topic: &str) -> SendError {
         if error.code == ErrorCode::DeadlineExceeded {
-            let hint = match &*self.reason.lock() {
-                Some(reason) => format!("metad reports: {reason}"),
-                None => format!("check the range with `seam topic describe {topic}`"),
-            };
+            let hint = self
+                .reason()
+                .unwrap_or_else(|| format!("check the range with `seam topic describe {topic}`"));
             error.detail = format!("{}; {hint}", error.detail).into();
         }
         error

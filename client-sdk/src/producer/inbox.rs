@@ -1,6 +1,7 @@
 //! The queue between the application's threads and the task of one range.
 
 use super::completion::OutcomeReceiver;
+use super::diagnosis::Diagnosis;
 use client_core::accumulate::{Accumulator, BatchSettings};
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -19,6 +20,8 @@ pub(super) struct SendQueue {
 /// What the application and one range's task share.
 pub(super) struct RangeInbox {
     pub queue: Mutex<SendQueue>,
+    /// What metad said about the range after its last stall.
+    pub diagnosis: Diagnosis,
     /// Wakes the range's task.
     pub wake: Arc<Notify>,
     /// All batches below this number have their outcome. `u64::MAX` once the task has ended.
@@ -33,9 +36,16 @@ impl RangeInbox {
                 closed: false,
                 trouble: None,
             }),
+            diagnosis: Diagnosis::default(),
             wake: Arc::default(),
             completed_below: watch::Sender::new(0),
         }
+    }
+
+    /// Returns why records wait: metad's reason if it has one, and else the latest failure.
+    pub fn trouble(&self) -> Option<String> {
+        let failure = self.queue.lock().trouble.clone()?;
+        Some(self.diagnosis.reason().unwrap_or(failure))
     }
 
     /// Makes the open batch ready to send and wakes the task, even if the returned future is never

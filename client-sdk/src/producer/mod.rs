@@ -243,12 +243,10 @@ impl Producer {
     }
 
     /// Returns the latest failure that the producer has met in a range since that range's last ack.
-    /// It tells people why records wait. `None` if there is none.
+    /// It tells people why records wait, in metad's words if metad knows why the range has stalled.
+    /// `None` if there is none.
     pub fn trouble(&self) -> Option<String> {
-        self.shared
-            .inboxes
-            .iter()
-            .find_map(|inbox| inbox.queue.lock().trouble.clone())
+        self.shared.inboxes.iter().find_map(|inbox| inbox.trouble())
     }
 
     /// Returns how many permits of the buffer `record` takes.

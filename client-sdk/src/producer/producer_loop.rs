@@ -61,8 +61,6 @@ pub(super) struct ProducerLoop {
     stream: Option<ProduceStream>,
     /// The connection of the last stream, which the loop avoids after a failure.
     last_connection: Option<DialNumber>,
-    /// What metad said about the range after the last stall. It goes into deadline errors.
-    diagnosis: Diagnosis,
 }
 
 impl ProducerLoop {
@@ -80,7 +78,6 @@ impl ProducerLoop {
             opening: None,
             stream: None,
             last_connection: None,
-            diagnosis: Diagnosis::default(),
         }
     }
 
@@ -133,6 +130,9 @@ impl ProducerLoop {
                 self.step(Input::Batch(batch));
             } else {
                 let oldest = machine.first_order().unwrap_or(queue.records.first_order());
+                if queue.trouble.is_some() != machine.last_failure.is_some() {
+                    inbox.diagnosis.forget();
+                }
                 queue.trouble.clone_from(&machine.last_failure);
                 let is_done = queue.closed && queue.records.is_empty() && machine.is_idle();
                 self.runner.alarm.ring_by(queue.records.next_deadline());
@@ -149,6 +149,10 @@ impl ProducerLoop {
         }
     }
 
+    fn diagnosis(&self) -> &Diagnosis {
+        &self.shared.inboxes[self.range as usize].diagnosis
+    }
+
     /// Steps the machine and carries out its effects.
     fn step(&mut self, input: Input<OutcomeReceiver>) {
         if matches!(input, Input::Broken { .. } | Input::Refused { .. }) {
@@ -159,7 +163,7 @@ impl ProducerLoop {
         if self.runner.machine.stalls_total != stalls {
             self.shared.counters().stream_failures.add(1);
             let super::ProducerBuilder { client, topic, .. } = &self.shared.settings;
-            self.diagnosis.refresh(client, topic, self.range);
+            self.diagnosis().refresh(client, topic, self.range);
         }
         while let Some(effect) = self.runner.next_effect() {
             match effect {
@@ -257,7 +261,7 @@ impl ProducerLoop {
     ) {
         let (done, range, settings) = (Instant::now(), self.range, &self.shared.settings);
         self.shared.free(cost);
-        let result = result.map_err(|error| self.diagnosis.explain(error, &settings.topic));
+        let result = result.map_err(|error| self.diagnosis().explain(error, &settings.topic));
         match &result {
             Ok(_) => self
                 .shared

@@ -3,10 +3,12 @@
 //!
 //! Normally only usable nodes get replicas. A roll must also succeed with fewer usable nodes than
 //! replicas, so a request may allow other nodes as followers. They catch up when they return.
+//! If usable nodes cannot even form the quorum, draining ones stand in (ADR 47).
 
 use seam_wire::NodeId;
 use seam_wire::space::SpaceLevel;
 use seam_wire::topic::{Placement, TopicConfig};
+use seam_wire::traps::{self, Trap};
 use std::cmp::Reverse;
 use thiserror::Error;
 
@@ -15,7 +17,7 @@ use thiserror::Error;
 pub enum Fitness {
     #[default]
     Usable,
-    /// An operator has ordered segments to move off the node.
+    /// The node works, but an operator has drained it, reserved it or ordered its removal.
     Draining,
     /// The node has missed heartbeats or lost its session, but is not dead yet.
     Unresponsive,
@@ -33,6 +35,8 @@ pub struct NodeLoad {
     /// The node's failure domain, such as its rack.
     pub zone: String,
     pub fitness: Fitness,
+    /// metad has promised that the node may lose its disk at any moment.
+    pub may_be_wiped: bool,
     /// Free disk space. `None` until the node's first heartbeat to this leader. An unknown disk
     /// does not count as full.
     pub free_bytes: Option<u64>,
@@ -63,6 +67,8 @@ pub struct PlacementRequest<'a> {
     prior: &'a [NodeId],
     /// At least this many replicas must be on usable nodes. Must be at least 1.
     pub min_usable: usize,
+    /// Draining nodes count as usable where `min_usable` needs them.
+    takes_stand_ins: bool,
     /// The number of nodes that round-robin placement skips for a range's first segment. Leave it 0
     /// unless `prior` is empty.
     pub rotation: usize,
@@ -80,16 +86,26 @@ impl<'a> PlacementRequest<'a> {
             config,
             prior,
             min_usable: config.replicas.into(),
+            takes_stand_ins: false,
             rotation: 0,
             avoid: Vec::new(),
             suspects: &[],
         }
     }
+
+    /// Requests only the quorum that opens a segment, and takes draining nodes for it if need be.
+    pub fn for_quorum(config: &'a TopicConfig, prior: &'a [NodeId]) -> Self {
+        PlacementRequest {
+            min_usable: config.quorum().open(),
+            takes_stand_ins: !traps::active(Trap::PrecautionStops),
+            ..PlacementRequest::new(config, prior)
+        }
+    }
 }
 
-/// Placement failed. The message counts the nodes by fitness.
+/// Placement failed. The message counts the nodes by fitness, and names the remedy.
 #[derive(Clone, Debug, Error)]
-#[error("{0}: start more, or ask for fewer replicas")]
+#[error("{0}")]
 pub struct TooFewNodes(String);
 
 /// Returns distinct nodes for all replicas, primary first. Fails if fewer than `min_usable` nodes
@@ -100,12 +116,23 @@ pub fn place(
     request: &PlacementRequest<'_>,
 ) -> Result<Vec<NodeId>, TooFewNodes> {
     let needed = usize::from(request.config.replicas);
-    let (usable, spare): (Vec<_>, _) = nodes.iter().partition(|n| n.fitness == Fitness::Usable);
+    let (usable, spare) = pools(nodes, request);
     if usable.len() < request.min_usable || usable.len() + spare.len() < needed {
         let count = |fitness| nodes.iter().filter(|n| n.fitness == fitness).count();
+        let allowed = usable.len() + spare.len();
+        let needed = if allowed < needed {
+            needed
+        } else {
+            request.min_usable
+        };
+        let remedy = if allowed < nodes.len() {
+            "end the reservation for a wipe with `seam nodes release`"
+        } else {
+            "ask for fewer replicas"
+        };
         return Err(TooFewNodes(format!(
             "{needed} usable segd nodes are needed, {} of {} are usable ({} draining, \
-             {} unresponsive, {} dead, {} with a failed disk)",
+             {} unresponsive, {} dead, {} with a failed disk): start more, or {remedy}",
             usable.len(),
             nodes.len(),
             count(Fitness::Draining),
@@ -122,8 +149,12 @@ pub fn place(
     match request.config.placement {
         Placement::Balanced => chosen.clear(),
         // Sticking to an avoided node would let one hanging disk block the roll forever.
-        Placement::Sticky => chosen
-            .retain(|n| Some(n.id) == old_primary && !is_avoided(n) && Some(n.space) == best_space),
+        Placement::Sticky => chosen.retain(|n| {
+            Some(n.id) == old_primary
+                && n.fitness == Fitness::Usable
+                && !is_avoided(n)
+                && Some(n.space) == best_space
+        }),
         Placement::RoundRobin => {
             // The nodes after the old primary come first.
             chosen.sort_by_key(|node| (Some(node.id) <= old_primary, node.id));
@@ -139,6 +170,7 @@ pub fn place(
                         is_suspect(n),
                         is_avoided(n),
                         n.space,
+                        n.fitness,
                         in_zone_of(n, &chosen),
                     )
                 });
@@ -154,6 +186,36 @@ pub fn place(
         }
     }
     Ok(chosen.into_iter().map(|node| node.id).collect())
+}
+
+/// Returns the nodes that count as usable, and those that may only fill the remaining places.
+///
+/// Both together have fewer nodes that may be wiped than the ack quorum, so every acknowledged
+/// record outlives the wipes that metad has allowed (invariant H10).
+fn pools<'a>(
+    nodes: &'a [NodeLoad],
+    request: &PlacementRequest<'_>,
+) -> (Vec<&'a NodeLoad>, Vec<&'a NodeLoad>) {
+    let can_ack = |n: &NodeLoad| n.space != SpaceLevel::Full && !request.suspects.contains(&n.id);
+    let (mut usable, mut others): (Vec<&NodeLoad>, _) =
+        nodes.iter().partition(|n| n.fitness == Fitness::Usable);
+    others.sort_by_key(|n| (n.fitness, !can_ack(n), n.may_be_wiped, n.replicas));
+    let (mut spare, mut wipes) = (Vec::new(), 0);
+    for node in others {
+        wipes += usize::from(node.may_be_wiped);
+        if node.may_be_wiped && wipes >= request.config.quorum().ack {
+            continue;
+        }
+        let acking = usable.iter().filter(|n| can_ack(n)).count();
+        let is_needed =
+            usable.len() < request.min_usable || (acking < request.min_usable && can_ack(node));
+        if request.takes_stand_ins && node.fitness == Fitness::Draining && is_needed {
+            usable.push(node);
+        } else {
+            spare.push(node);
+        }
+    }
+    (usable, spare)
 }
 
 /// Counts the `chosen` nodes that share a zone with `node`.
@@ -279,6 +341,37 @@ mod tests {
         request.avoid.push(NodeId(4));
         let replicas = place(&nodes_in("abcde"), &request).expect("enough nodes");
         assert_ne!(replicas[0], NodeId(4));
+    }
+
+    #[test]
+    fn a_draining_node_stands_in_only_for_the_quorum_and_as_a_follower() {
+        for policy in [Balanced, RoundRobin, Sticky] {
+            for (suspects, position) in [(&[][..], None), (&[NodeId(2), NodeId(3)][..], Some(1))] {
+                let (config, mut nodes) = (config(policy), nodes_in("aaaa"));
+                nodes[0].fitness = Fitness::Draining;
+                let mut request = PlacementRequest::for_quorum(&config, &[NodeId(1)]);
+                request.suspects = suspects;
+                let replicas = place(&nodes, &request).expect("enough nodes");
+                assert_eq!(replicas.iter().position(|id| id.0 == 1), position);
+            }
+        }
+    }
+
+    #[test]
+    fn nodes_that_may_be_wiped_never_form_an_ack_quorum() {
+        let (config, mut nodes) = (config(Balanced), nodes_in("aaaa"));
+        nodes[3].fitness = Fitness::Dead;
+        for node in &mut nodes[..2] {
+            (node.fitness, node.may_be_wiped) = (Fitness::Draining, true);
+        }
+        let request = PlacementRequest::for_quorum(&config, &[]);
+        assert_eq!(
+            place(&nodes, &request).expect("a quorum"),
+            [3, 1, 4].map(NodeId)
+        );
+        nodes[2].fitness = Fitness::Dead;
+        let error = place(&nodes, &request).expect_err("no safe quorum");
+        assert!(error.to_string().contains("nodes release"), "{error}");
     }
 
     #[test]

@@ -23,6 +23,18 @@ pub struct ClusterHealth {
     /// Sentences about records that nodes keep although no topic has them any more. They stay until
     /// an operator acknowledges them.
     pub losses: Vec<String>,
+    /// What the cluster waits for. A leader of release 0.1 leaves this empty.
+    #[serde(default)]
+    pub waits: Vec<Wait>,
+}
+
+/// One reason why writes or repairs do not go on.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Wait {
+    /// False if the wait lasts until an operator acts.
+    pub ends_by_itself: bool,
+    /// A sentence that names the cause and the remedy.
+    pub why: String,
 }
 
 /// A range that is stuck or has an under-replicated segment.
@@ -47,9 +59,10 @@ pub struct RangeHealth {
 pub enum HealthState {
     /// Every segment has all the copies that its topic asks for.
     Healthy,
-    /// Copies are lacking, and the cluster is making them or waiting for a node to return.
+    /// Copies are lacking, and the cluster will make them even if no absent node returns.
     Healing,
-    /// A range is stuck, or a segment is unreadable, disputed, blocked or failing.
+    /// A range is stuck, or a segment is unreadable, disputed, blocked or failing, or a [`Wait`]
+    /// does not end by itself.
     NeedsOperator,
     /// The leader is waiting for inventories or still counting. The counts may be out of date.
     #[default]

@@ -134,6 +134,8 @@ traps! {
     DoubtSaidDefinite = "doubt-said-definite",
     /// A reader resumes one offset early and delivers a record twice.
     TailRepeats = "tail-repeats",
+    /// metad lets a range wait although a reserved or draining node could complete its quorum.
+    PrecautionStops = "precaution-stops",
     /// A primary commits with one copy fewer than the ack quorum.
     ShortQuorum = "short-quorum",
     /// A recovery agent reports the end before it has copied the records.

@@ -11,7 +11,13 @@ use std::path::Path;
 /// The labels of the rules that have no invariant number. `docs/internals/testing.md` explains
 /// them.
 const NAMED_RULES: &[&str] = &[
-    "liveness", "promise", "order", "outcome", "copies", "traffic",
+    "liveness",
+    "promise",
+    "order",
+    "outcome",
+    "copies",
+    "traffic",
+    "precaution",
 ];
 
 /// The number of seeds with which a scenario runs.

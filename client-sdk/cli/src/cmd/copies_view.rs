@@ -69,7 +69,8 @@ pub fn remedies(copies: &CopyHealth) -> impl Iterator<Item = String> {
         ),
         (
             copies.blocked,
-            "without a node for another copy: bring a node back, or add one",
+            "without a node for another copy: bring a node back, add one, or end a reservation \
+             with `seam nodes release`",
         ),
         (
             copies.failing,
@@ -81,7 +82,7 @@ pub fn remedies(copies: &CopyHealth) -> impl Iterator<Item = String> {
 }
 
 /// Describes the first that applies: the node is leaving, is dead, has a failed disk, is filling,
-/// or lacks open segments. `None` if nothing does.
+/// or lacks open segments. `None` if nothing does. A refused node runs, so it is not called dead.
 pub fn node_activity(node: &NodeInfo) -> Option<String> {
     let (name, copies) = (&node.name, &node.copies);
     let held = count(copies.held, "sealed segment");
@@ -90,6 +91,8 @@ pub fn node_activity(node: &NodeInfo) -> Option<String> {
             "removing {name}: {held} with {} to move",
             bytes_rough(copies.held_bytes)
         )
+    } else if node.refused {
+        format!("{name} runs and holds {held}, but cannot register with this metad")
     } else if node.state == NodeStatus::Dead {
         format!(
             "{name} is dead and holds {held}: start it, or see its log. If it is gone for good, \

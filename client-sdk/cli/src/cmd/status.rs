@@ -10,7 +10,7 @@ use crate::units::count;
 use anyhow::Result;
 use clap::Args;
 use seam_ops::Progress;
-use seam_ops::health::{Survey, disk_lines};
+use seam_ops::health::{PeerState, Survey, disk_lines};
 use seamlog::{HealthState, RangeHealth};
 use std::time::{Duration, Instant};
 
@@ -18,6 +18,9 @@ use std::time::{Duration, Instant};
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Most ranges that the text lists among those that heal by themselves. The JSON has all.
 const HEALING_RANGES_MAX: usize = 10;
+const NO_LEADER: &str = "no leader of metad answers: start a majority of its members, or its etcd, \
+                         and check the network; if their data is lost, see \
+                         docs/operating/metad-members.md";
 
 /// Show the state of the metad members, the configured routers and the segd nodes, and whether
 /// every segment has all its copies. Answers within seconds, whatever is down.
@@ -102,7 +105,14 @@ fn print(survey: &Survey, out: &mut Out) -> Result<()> {
     lines.extend(disk_lines(&survey.disks));
     lines.extend(range_lines(&survey.ranges));
     lines.extend(nodes().filter_map(copies_view::node_activity));
-    lines.extend(survey.copies.iter().flat_map(copies_view::remedies));
+    // The copies of a refused node only look lost.
+    if !nodes().any(|node| node.refused) {
+        lines.extend(survey.copies.iter().flat_map(copies_view::remedies));
+    }
+    lines.extend(survey.waits.iter().map(|wait| wait.why.clone()));
+    if survey.unknown.is_some() && peers().all(|peer| peer.state != PeerState::Leader) {
+        lines.push(NO_LEADER.to_owned());
+    }
     lines.push(last_line(survey));
     out.line(lines.join("\n"))
 }

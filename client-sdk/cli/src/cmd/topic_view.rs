@@ -65,8 +65,7 @@ pub fn describe(topic: &TopicInfo, out: &mut Out) -> Result<()> {
             out.line("the topic has too many segments to list; these are the newest")?;
         }
         if let Some(why) = &range.stuck {
-            let remedy = format!("seam range accept-loss {} --range {index}", topic.name);
-            out.line(format!("  STUCK: {why} (`{remedy}`)"))?;
+            out.line(format!("  STUCK: {why}"))?;
         } else if let Some(why) = &range.unserved {
             out.line(format!("  NOT SERVED: {why}"))?;
         }

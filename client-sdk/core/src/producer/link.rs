@@ -135,7 +135,7 @@ impl<T> RangeProducer<T> {
                 out.push(Effect::Close { stream });
                 self.stalls_total += 1;
                 self.stalls = self.stalls.saturating_add(1);
-                self.break_link(now, "the router did not answer the appends".to_owned());
+                self.break_link(now, "the appends got no answer in time".to_owned());
             }
             Link::Idle | Link::Open(_) => {}
         }

@@ -10,6 +10,7 @@ use futures::future::{join, join_all, join3};
 use seam_wire::units::count;
 use seamlog::{
     Client, ClientConfig, CopyHealth, HealthState, NodeInfo, NodeStatus, Peer, RangeHealth, Status,
+    Wait,
 };
 use serde::Serialize;
 
@@ -40,6 +41,8 @@ pub struct Survey {
     pub unprotected: Vec<String>,
     /// The losses of records that no operator has acknowledged, a sentence for each.
     pub losses: Vec<String>,
+    /// What the cluster waits for. The state of `copies` accounts for it.
+    pub waits: Vec<Wait>,
     /// The nodes that are not dead and have not listed their copies to the leader.
     pub unknown_nodes: Vec<String>,
     /// The members and nodes whose wall clocks are more than a minute from the median.
@@ -90,6 +93,7 @@ impl Survey {
                 survey.range_count = health.range_count;
                 survey.unprotected = health.unprotected;
                 survey.losses = health.losses;
+                survey.waits = health.waits;
                 survey.unknown_nodes = health.unknown_nodes;
             }
             Err(error) => survey.unknown = Some(error.to_string()),
@@ -121,7 +125,12 @@ impl Survey {
             found.push((HealthState::NeedsOperator, text.to_owned()));
         }
         for node in self.nodes.iter().flatten() {
-            if node.disk_failed && node.state != NodeStatus::Dead && !node.leaving {
+            if node.refused {
+                found.push((
+                    HealthState::NeedsOperator,
+                    format!("{} (refused)", node.name),
+                ));
+            } else if node.disk_failed && node.state != NodeStatus::Dead && !node.leaving {
                 found.push((
                     HealthState::NeedsOperator,
                     format!("{} (disk failed)", node.name),

@@ -1,6 +1,6 @@
 //! The planner's inputs, effects and answers.
 
-use crate::{Command, InventoryPage, Outcome, Registration};
+use crate::{Command, HistoryMismatch, InventoryPage, Outcome, Registration};
 use seam_wire::admin::AdminChange;
 use seam_wire::copies::CopyOrder;
 use seam_wire::error::WireError;
@@ -57,6 +57,8 @@ pub enum Input {
     Tick,
     /// A node asks to join the cluster, or to rejoin it.
     Register(Registration, ReplyId),
+    /// The shell has refused a registration, because the node knows another cluster or history.
+    Refused(Registration, HistoryMismatch),
     /// A node shows that it is alive. The planner answers immediately.
     Heartbeat(Heartbeat, ReplyId),
     /// A node lists copies, right after the heartbeat that carried the list. The planner answers

@@ -9,8 +9,8 @@
 //!
 //! Five parts make the decisions: `nodes`, `rolls`, `recoveries`, `copies` and `retention`. A part
 //! keeps its fields private. It gets a `Context` to read, the `Outbox` to act, and shared
-//! references to the parts that it reads. Only this file, `admin`, `applied`, `reports` and
-//! `queries` have the whole planner, and they pass each event to the parts.
+//! references to the parts that it reads. Only this file, `admin`, `applied`, `reports`,
+//! `queries` and `waits` have the whole planner, and they pass each event to the parts.
 
 mod admin;
 mod applied;
@@ -27,6 +27,7 @@ mod requests;
 mod retention;
 mod rolls;
 mod schedule;
+mod waits;
 
 pub use copies::{InventoryPage, RepairSettings};
 pub use io::*;
@@ -100,6 +101,7 @@ impl Machine for Planner {
             }
             _ if !self.leads => {}
             Input::Unreachable { nodes } => self.nodes.on_unreachable(cx, &mut self.out, &nodes),
+            Input::Refused(node, why) => self.nodes.on_refused(cx, node, why),
             Input::SessionBroken { session } => self.nodes.on_session_broken(cx, session),
             Input::Register(registration, reply) => {
                 self.nodes

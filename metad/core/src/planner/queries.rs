@@ -52,11 +52,11 @@ impl Planner {
         self.nodes.describe(cx)
     }
 
-    /// If every replica of the range's head has timed out, is dead or has a failed disk, returns a
-    /// message for operators that names them. `None` for a range without a head.
+    /// If no replica of the range's head works, or the range cannot get the segment that it needs
+    /// next, returns a message for operators with the cause and the remedy.
     pub fn unserved(&self, now: Tick, meta: &Meta, range: RangeId) -> Option<String> {
         let cx = self.context(now, meta);
-        self.nodes.unserved(cx, range)
+        self.write_wait(cx, range).map(|wait| wait.why)
     }
 
     /// Returns the suspect nodes, in id order.
@@ -106,6 +106,7 @@ impl Planner {
             &self.out,
             topic,
         );
+        health.state = self.state_with_waits(cx, topic, health.state);
         if !self.leads {
             health.state = HealthState::Unknown;
         }

@@ -9,7 +9,8 @@ use seam_wire::{Incarnation, NodeId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// metad's promise that a node may be stopped or wiped. Until it ends, nothing relies on the node.
+/// metad's promise that a node may be stopped or wiped. Until it ends, checks and drops count the
+/// node as absent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Reservation {
     pub purpose: CheckFor,

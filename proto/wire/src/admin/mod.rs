@@ -140,7 +140,8 @@ pub struct RangeInfo {
     /// Set if writes have stopped because too many replicas of the head are lost to recover it. The
     /// text names the replicas and the remedy.
     pub stuck: Option<String>,
-    /// Set to an explanation if all nodes of the head are silent or lost. This may pass by itself.
+    /// Set to the cause and the remedy if writes wait for another reason, such as silent nodes or
+    /// no place for a successor. This may pass by itself.
     pub unserved: Option<String>,
     /// The chain in offset order, followed by the candidates.
     pub segments: Vec<SegmentInfo>,
@@ -247,5 +248,8 @@ pub struct NodeInfo {
     pub leaving: bool,
     /// What an operator has reserved the node for, if anything.
     pub reserved: Option<CheckFor>,
+    /// The node runs, but cannot register, because it knows another cluster or history than metad.
+    #[serde(default)]
+    pub refused: bool,
     pub copies: NodeCopies,
 }

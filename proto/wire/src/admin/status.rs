@@ -13,7 +13,7 @@ use strum::{AsRefStr, Display, EnumString};
 pub enum NodeStatus {
     /// metad has declared the node dead.
     Dead,
-    /// The node's heartbeats are overdue.
+    /// The node's heartbeats are overdue, or its connection to metad has just broken.
     Silent,
     /// metad moves all copies away from the node, and then forgets it.
     Leaving,

@@ -40,6 +40,14 @@ async fn nodes_keep_everything_while_metad_is_blank_or_restored_from_a_backup() 
     };
     restore(&backup).await;
     await_log(&cluster, "segd", "restored from a backup");
+    cluster
+        .await_health("the refusals", |now| {
+            now.nodes.iter().all(|node| node.refused)
+        })
+        .await;
+    cluster
+        .answers("status --check", 11, &["segd-1 runs, but", "--found-again"])
+        .await;
     restore(&newest).await;
     cluster.await_all_live().await;
     cluster.feed("produce events", "c\n");

@@ -2,7 +2,7 @@
 //! After an operator accepts the loss, the range continues behind a gap entry. Nodes that return
 //! later change nothing.
 
-use crate::rig::{Cluster, Topic, assert_contains, primary, soon};
+use crate::rig::{Cluster, SMALL, Topic, assert_contains, primary, soon, until};
 use seamlog::{AckMode, ConsumeError, Offset, ReadFrom, Record, TopicConfig};
 use std::{collections::BTreeSet, ops::Range};
 
@@ -81,6 +81,31 @@ async fn a_range_that_no_answer_can_decide_goes_on_when_an_operator_accepts_the_
         assert_eq!(topic.range().await.stuck, None);
         write(&topic, 0..10).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_waiting_producer_says_why_its_range_is_stuck() {
+    let cluster = Cluster::up(SMALL);
+    let topic = cluster.create("stuck", TopicConfig::default()).await;
+    write(&topic, 0..1).await;
+    let head = topic.head().await;
+    // The follower dies first, so that no recovery can move the primary.
+    for index in [1, 0] {
+        cluster.kill(&format!("segd-{}", head.replicas[index]));
+    }
+    await_stuck(&topic).await;
+    let producer = topic
+        .client
+        .producer(topic.name)
+        .build()
+        .await
+        .expect("a producer");
+    producer.submit(Record::new("waits"));
+    until("metad's reason", || {
+        producer
+            .trouble()
+            .is_some_and(|why| why.contains("cannot be decided"))
+    });
 }
 
 async fn two_of_three_disks_are_lost(cluster: &Cluster) -> Topic {

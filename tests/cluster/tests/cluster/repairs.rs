@@ -20,8 +20,13 @@ async fn a_node_that_was_down_gets_what_it_missed_and_serves_it_alone() {
     cluster
         .await_health("absent copies", |now| now.copies.away >= 6)
         .await;
-    let lacking = ["healing: ", " away)", "events range 0", "segd-3 is dead"];
-    cluster.answers("status --check", 10, &lacking).await;
+    let lacking = [
+        "bring back segd-3",
+        " away)",
+        "events range 0",
+        "segd-3 is dead",
+    ];
+    cluster.answers("status --check", 11, &lacking).await;
     assert_contains(
         &cluster.seam("topic describe events"),
         &["sealed, under-replicated", "segd-3 (away)"],

@@ -109,6 +109,7 @@ situations! {
     MoreReplicas WithFaults "the replica count rises",
     FewerReplicas WithFaults "the replica count falls",
     NodeRemoved WithFaults "metad forgets a removed node",
+    NodeStandsIn WithFaults "a recovery needs a reserved or draining node for the successor",
     WipeRefused WithFaults "metad forbids wiping a node",
     ReservedWiped WithFaults "an operator wipes a reserved node",
     AllDisksOutlived WithFaults "a segment outlives harm to all its first disks",

@@ -85,6 +85,12 @@ pub fn draw(plan: &mut Plan, rng: &mut Rng) {
             faults.insert(0, (0, Fault::RotCopies { node: first }));
         }
         plan.episodes.push(faults);
+    } else if plan.sizes.segds == 3 && rng.percent(60) {
+        // The range can go on only with the reserved node.
+        plan.episodes.push(vec![
+            (0, Fault::Reserve { node: first }),
+            (100 * MS, crash((first + 1) % 3, 1_300 * MS)),
+        ]);
     }
 }
 

@@ -168,6 +168,8 @@ pub enum Fault {
     },
     /// An operator asks metad to reserve the node, and wipes its disk if metad agrees.
     Wipe { node: u8 },
+    /// An operator asks metad to reserve the node for a stop, and lets the reservation expire.
+    Reserve { node: u8 },
     /// An operator removes the node. It joins again once metad has forgotten it.
     Remove { node: u8 },
     /// An operator changes the topic's replica count.
@@ -209,6 +211,7 @@ impl Fault {
             Fault::DiskError { node, .. } | Fault::SlowDisk { node, .. } => is_it(node),
             Fault::Drain { node, .. } | Fault::FillDisk { node, .. } => is_it(node),
             Fault::RotCopies { node } => is_it(node),
+            Fault::Reserve { node } => is_it(node),
             Fault::BreakLink { a, b } => is_it(a) || is_it(b),
             _ => self.destroyed_disk().is_some_and(is_it),
         }

@@ -164,6 +164,7 @@ pub fn inject(fault: Fault) {
             }
         }
         Fault::Wipe { node } => maintenance::start(|client| maintenance::wipe(client, node)),
+        Fault::Reserve { node } => maintenance::start(|client| maintenance::reserve(client, node)),
         Fault::Remove { node } => maintenance::start(|client| maintenance::remove(client, node)),
         Fault::SetReplicas {
             replicas,

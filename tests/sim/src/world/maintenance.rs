@@ -61,6 +61,18 @@ pub async fn remove(client: Client, n: u8) {
     try_for_a_while(async || client.admin().remove_node(id_of(n).0).await.is_ok()).await;
 }
 
+/// Reserves the node for a stop. Gives up silently after `TRIES` answers other than yes.
+pub async fn reserve(client: Client, n: u8) {
+    try_for_a_while(async || {
+        let check = client
+            .admin()
+            .reserve_node(id_of(n).0, CheckFor::Stop)
+            .await;
+        check.is_ok_and(|check| check.answer == CheckAnswer::Yes)
+    })
+    .await;
+}
+
 /// Restarts a node that metad has just forgotten, in half of the cases with a blank disk.
 pub fn rejoin(n: u8) {
     let who = Proc::Segd(n);

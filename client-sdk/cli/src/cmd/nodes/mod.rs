@@ -115,6 +115,7 @@ pub(super) fn is_plainly_live(node: &NodeInfo) -> bool {
 
 fn notes(node: &NodeInfo) -> Vec<&'static str> {
     let mut parts = Vec::from_iter(node.disk_failed.then_some("disk failed"));
+    parts.extend(node.refused.then_some("refused"));
     parts.extend(match node.space.level {
         SpaceLevel::Ok => None,
         SpaceLevel::Low => Some("disk low"),

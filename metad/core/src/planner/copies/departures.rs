@@ -17,6 +17,11 @@ pub(in crate::planner) fn reservation_request(
     incarnation: Incarnation,
     purpose: CheckFor,
 ) -> Command {
+    // A yes to a stop must not take back another operator's yes to a wipe.
+    let purpose = match cx.meta.reservation(node) {
+        Some(old) if old.incarnation == incarnation && purpose == CheckFor::Stop => old.purpose,
+        Some(_) | None => purpose,
+    };
     let until_uptime_ms = cx
         .uptime_ms()
         .saturating_add(cx.timing.repair.reservation_ms);

@@ -58,6 +58,19 @@ impl Copies {
         self.standings.get(&node).copied().unwrap_or_default()
     }
 
+    /// Returns for how many more milliseconds the leader waits for an absent node before it gives
+    /// the node's segments to others. `None` if it does not wait.
+    pub fn patience_left_ms(&self, cx: Context<'_>, node: NodeId) -> Option<u64> {
+        let standing = Some(self.standing(node)).filter(|it| !it.leaving)?;
+        let patience_ms = match standing.presence {
+            Presence::Away => cx.timing.repair.away_ms,
+            Presence::InOutage => cx.timing.repair.outage_ms,
+            Presence::Present(_) | Presence::Unknown | Presence::Gone => return None,
+        };
+        let ends_ms = standing.absent_since_ms?.saturating_add(patience_ms);
+        Some(ends_ms.saturating_sub(cx.uptime_ms()))
+    }
+
     /// Returns the inventory of a node that is present.
     pub(super) fn present_inventory(&self, node: NodeId) -> Option<&NodeInventory> {
         let inventory = self.inventories.get(&node);

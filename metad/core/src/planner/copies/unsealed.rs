@@ -18,7 +18,7 @@ pub(super) fn unsealed_segments(meta: &Meta) -> impl Iterator<Item = SegmentId> 
 impl Copies {
     /// Judges each replica of an unsealed segment by its node's list of copies, primary first.
     /// Panics if the segment is unknown.
-    pub(super) fn replicas(
+    pub fn replicas(
         &self,
         cx: Context<'_>,
         rolls: &Rolls,

@@ -6,6 +6,7 @@ use crate::Command;
 use crate::placement::{Fitness, NodeLoad, PlacementRequest, TooFewNodes, add_load, place};
 use crate::planner::{Context, Outbox};
 use crate::state::records::{NodeRecord, SegmentRecord};
+use seam_wire::health::CheckFor;
 use seam_wire::meta::{NodeState, NodeView};
 use seam_wire::topic::TopicConfig;
 use seam_wire::{NodeId, RangeId, SegmentId};
@@ -29,9 +30,11 @@ pub struct NodeReport {
     /// Time since the latest heartbeat, or since the leader restarted the node's timeout. `None` if
     /// this member has received no heartbeat.
     pub heartbeat_age_ms: Option<u64>,
-    /// The node's heartbeats have timed out, but it is not marked dead. This lasts while the leader
-    /// receives no heartbeats from any node.
+    /// The node's heartbeats are overdue or its session is broken, but it is not marked dead.
+    /// This lasts while the leader receives no heartbeats from any node.
     pub silent: bool,
+    /// The node runs, but knows another cluster or history than this leader.
+    pub refused: bool,
 }
 
 impl Nodes {
@@ -50,7 +53,12 @@ impl Nodes {
                 heartbeat_age_ms: health
                     .heartbeat
                     .map(|_| cx.now.since(health.last_seen) / 1000),
-                silent: cx.meta.is_alive(id) && self.is_silent(cx, id),
+                silent: cx.meta.is_alive(id)
+                    && (self.is_silent(cx, id)
+                        || health.session_is_broken()
+                        || health.declared_dead
+                        || (health.is_awaited && self.suspects().contains(&id))),
+                refused: self.refusal(cx, id).is_some(),
             }
         };
         cx.meta.nodes.iter().map(report).collect()
@@ -115,7 +123,14 @@ impl Nodes {
         if config.quorum() == segment.quorum() && working >= config.quorum().open() {
             request.min_usable = request.min_usable.min(working + 1);
         }
-        place(&self.node_loads(cx, out), &request).is_ok()
+        // A whole segment would roll forever if each successor needed a draining node again.
+        let is_whole = config.quorum() == segment.quorum() && working == segment.replicas.len();
+        let needs_no_stand_in = || {
+            let is_usable = |id: &NodeId| self.fitness(cx, *id) == Fitness::Usable;
+            let placed = self.place_candidate(cx, out, config, &segment.replicas, &[]);
+            placed.is_ok_and(|replicas| replicas.iter().all(is_usable))
+        };
+        place(&self.node_loads(cx, out), &request).is_ok() && (!is_whole || needs_no_stand_in())
     }
 
     /// Chooses the replicas of a candidate, primary first. Only the quorum that opens the candidate
@@ -130,8 +145,7 @@ impl Nodes {
         earlier: &[SegmentId],
     ) -> Result<Vec<NodeId>, TooFewNodes> {
         let primary = |id: &SegmentId| cx.meta.record(*id).primary();
-        let mut request = PlacementRequest::new(config, prior);
-        request.min_usable = config.quorum().open();
+        let mut request = PlacementRequest::for_quorum(config, prior);
         request.avoid = earlier.iter().map(primary).collect();
         request.suspects = self.suspects();
         place(&self.node_loads(cx, out), &request)
@@ -146,8 +160,7 @@ impl Nodes {
         config: &TopicConfig,
     ) -> Result<Vec<Vec<NodeId>>, TooFewNodes> {
         let mut nodes = self.node_loads(cx, out);
-        let mut request = PlacementRequest::new(config, &[]);
-        request.min_usable = config.quorum().open();
+        let mut request = PlacementRequest::for_quorum(config, &[]);
         request.suspects = self.suspects();
         let place_range = |index| {
             request.rotation = index;
@@ -162,10 +175,10 @@ impl Nodes {
             _ if health.disk_failed() => Fitness::DiskFailed,
             _ if health.declared_dead => Fitness::Dead,
             Some(NodeState::Dead) | None => Fitness::Dead,
+            _ if !self.is_responsive(cx, id) => Fitness::Unresponsive,
             Some(NodeState::Draining) => Fitness::Draining,
             _ if cx.meta.reservation(id).is_some() => Fitness::Draining,
-            Some(NodeState::Live) if self.is_responsive(cx, id) => Fitness::Usable,
-            Some(NodeState::Live) => Fitness::Unresponsive,
+            Some(NodeState::Live) => Fitness::Usable,
         }
     }
 
@@ -175,6 +188,10 @@ impl Nodes {
             id: node.view.id,
             zone: node.view.zone,
             fitness: self.fitness(cx, node.view.id),
+            may_be_wiped: cx
+                .meta
+                .reservation(node.view.id)
+                .is_some_and(|it| it.purpose != CheckFor::Stop),
             free_bytes: node.free_bytes,
             space: node.space.disk.level,
             write_bytes_per_s: node.write_bytes_per_s,
@@ -188,7 +205,7 @@ impl Nodes {
         nodes
     }
 
-    /// Answers [`crate::Planner::unserved`].
+    /// If no replica of the range's head works, returns a message for operators that names them.
     pub fn unserved(&self, cx: Context<'_>, range: RangeId) -> Option<String> {
         let replicas = &cx.meta.record(cx.meta.ranges.get(&range)?.head?).replicas;
         let is_absent = |id: &NodeId| self.is_silent(cx, *id) || self.is_lost(cx, *id);

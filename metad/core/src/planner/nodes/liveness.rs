@@ -87,6 +87,7 @@ impl Nodes {
         let mut health = NodeLiveness::new(now);
         health.last_seen_before_restart = self.observed.get(&id).map(|old| old.last_seen);
         self.observed.insert(id, health);
+        self.refusals.remove(&id);
     }
 
     /// Restarts all timeouts, forgets broken sessions, and stops counting a break of the others as

@@ -4,6 +4,7 @@
 mod fitness;
 mod journals;
 mod liveness;
+mod refusals;
 mod registration;
 mod space;
 mod stutter;
@@ -34,6 +35,8 @@ pub(super) struct Nodes {
     next_check: Tick,
     /// For each node, the processes that do not answer it, as listed on its newest session.
     silent_peers: BTreeMap<NodeId, BTreeMap<NodeId, Incarnation>>,
+    /// The latest refused registration of each node that knows another cluster or history.
+    refusals: BTreeMap<NodeId, refusals::RefusedNode>,
     /// How far the nodes' journals reach, where the log has not committed that yet.
     journals: journals::Journals,
 }

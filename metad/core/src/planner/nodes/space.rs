@@ -3,7 +3,6 @@
 //! A full node still counts as usable, so that rolls and recoveries go on when all nodes are full.
 
 use super::Nodes;
-use crate::placement::Fitness;
 use crate::planner::{Context, Outbox};
 use crate::state::records::SegmentRecord;
 use seam_wire::space::{SpaceLevel, TopicBytes, largest_text};
@@ -42,9 +41,9 @@ impl Nodes {
         cx.meta.nodes.keys().filter(is_full).map(describe).collect()
     }
 
-    /// Like [`Self::space_level`], but a node that is not usable has no room to offer.
+    /// Like [`Self::space_level`], but a node that does not work has no room to offer.
     fn offered_space(&self, cx: Context<'_>, id: NodeId) -> SpaceLevel {
-        if self.fitness(cx, id) == Fitness::Usable {
+        if self.is_reachable(cx, id) {
             self.space_level(cx, id)
         } else {
             SpaceLevel::Full

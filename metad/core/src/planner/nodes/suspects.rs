@@ -122,7 +122,7 @@ impl Nodes {
     }
 
     /// Returns the nodes that do not answer `node`, although they look well to the leader.
-    fn silent_peers(&self, cx: Context<'_>, node: NodeId) -> Vec<NodeId> {
+    pub fn silent_peers(&self, cx: Context<'_>, node: NodeId) -> Vec<NodeId> {
         let listed = self.silent_peers.get(&node).into_iter();
         let well = listed.flatten().filter(|&(&peer, &run)| {
             cx.meta.incarnation(peer) == Some(run)

@@ -94,7 +94,7 @@ impl Recoveries {
             return Provision::Blocked("too many other recoveries are running".to_owned());
         }
         let inherited = cx.meta.is_inherited(id);
-        if inherited && !segment.last_records_given_up() && !self.may_end_inherited(cx, nodes, id) {
+        if self.awaits_replicas(cx, nodes, id) {
             return Provision::Blocked(format!("the replicas of {id} have not registered yet"));
         }
         match self.next_appointment(
@@ -217,6 +217,11 @@ impl Recoveries {
         };
         self.agents.insert(id, times);
         self.stalled_at.remove(&id);
+    }
+
+    /// Counts the agents of segment `id` that this leader has replaced.
+    pub fn failed_agents(&self, id: SegmentId) -> usize {
+        self.agents.get(&id).map_or(0, |it| it.retries as usize)
     }
 
     /// Records why the segment needs a recovery, unless a cause is recorded already.

@@ -21,7 +21,7 @@ impl Recoveries {
         let head = cx.meta.record(id);
         let problem = |node: &NodeId| {
             let name = &cx.meta.node(*node)?.name;
-            if nodes.is_lost(cx, *node) {
+            if nodes.is_lost(cx, *node) && !nodes.is_ahead(cx, *node) {
                 return Some(format!("{name} is down or its disk failed"));
             }
             let damaged = self.damaged_replicas.get(&id)?.contains(node);
@@ -32,9 +32,14 @@ impl Recoveries {
         (self.needs_recovery(cx, nodes, out, id) && all - problems.len() < needed).then(|| {
             let range = &cx.meta.ranges[&range];
             let topic = cx.meta.topic(range.topic).map(|topic| topic.name);
+            let config = cx.meta.config_of(head);
+            let first = match nodes.place_candidate(cx, out, config, &head.replicas, &[]) {
+                Ok(_) => String::new(),
+                Err(_) => format!("add nodes until {} work and then ", config.quorum().open()),
+            };
             format!(
                 "the end of {id} cannot be decided: {needed} of its {all} replicas must answer, \
-                 and {}; bring them back, or give up the lost records with \
+                 and {}; bring them back, or {first}give up the lost records with \
                  `seam range accept-loss {} --range {}`",
                 problems.join(", "),
                 topic.unwrap_or_default(),
@@ -43,9 +48,17 @@ impl Recoveries {
         })
     }
 
+    /// Returns whether head `id` dates from before the cluster was founded again, and its recovery
+    /// waits for more replicas to register.
+    pub fn awaits_replicas(&self, cx: Context<'_>, nodes: &Nodes, id: SegmentId) -> bool {
+        cx.meta.is_inherited(id)
+            && !cx.meta.record(id).last_records_given_up()
+            && !self.may_end_inherited(cx, nodes, id)
+    }
+
     /// Returns whether enough replicas are back to end a head from before the cluster was founded
     /// again: all of them, or a recovery quorum once this leader has waited `found_again_wait_ms`.
-    pub(super) fn may_end_inherited(&self, cx: Context<'_>, nodes: &Nodes, id: SegmentId) -> bool {
+    fn may_end_inherited(&self, cx: Context<'_>, nodes: &Nodes, id: SegmentId) -> bool {
         let head = cx.meta.record(id);
         let back = head
             .replicas

@@ -28,12 +28,17 @@ impl Rolls {
         out: &mut Outbox,
         id: SegmentId,
     ) {
+        if self.is_requested(cx, id) {
+            self.ensure_successor(cx, nodes, out, id);
+        }
+    }
+
+    /// Returns whether its primary or metad has asked for a successor of segment `id`.
+    pub fn is_requested(&self, cx: Context<'_>, id: SegmentId) -> bool {
         let segment = cx.meta.record(id);
         // An earlier attempt shows that the primary asked, perhaps under an earlier leader.
         let primary_asked = self.successor_requests.contains_key(&id) || segment.attempts > 0;
-        if primary_asked || segment.roll_requested > 0 {
-            self.ensure_successor(cx, nodes, out, id);
-        }
+        primary_asked || segment.roll_requested > 0
     }
 
     /// Proposes a candidate to follow segment `id`, unless one is in flight, or one on suitable

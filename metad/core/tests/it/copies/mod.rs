@@ -7,3 +7,4 @@ mod holes;
 mod moves;
 mod repairs;
 mod spares;
+mod waits;

@@ -12,7 +12,7 @@ fn a_node_that_was_down_gets_what_was_sealed_meanwhile() {
     fleet.rig.kill(3);
     fleet.write(6);
     let health = fleet.health();
-    assert_eq!((health.state, health.away), (Healing, 10));
+    assert_eq!((health.state, health.away), (NeedsOperator, 10));
     let ranges = fleet
         .rig
         .planner

@@ -41,6 +41,8 @@ pub struct Health {
     pub(super) seal_proposed_at: BTreeMap<SegmentId, u64>,
     /// The fills that each node has listed or been given with its latest heartbeat.
     fills: BTreeMap<NodeId, Vec<SegmentId>>,
+    /// For how long the leader has left each head alone that it could have recovered.
+    pub(super) neglected_us: BTreeMap<SegmentId, u64>,
     /// The node whose inventory the leader is answering.
     answering: NodeId,
     /// When the oracle last asked the leader for `said`.
@@ -149,6 +151,7 @@ impl World {
     }
 
     fn on_proposal(&mut self, command: &Command) {
+        self.note_placement(command);
         if let Command::CommitRoll(roll) = command {
             let times = &mut self.oracle.health.seal_proposed_at;
             times.entry(roll.segment).or_insert(host::now_us());
@@ -165,6 +168,7 @@ impl World {
     /// Asks for what `seam status` shows.
     fn ask(&mut self, planner: &Planner, now: Tick) {
         let (said, now_us) = (planner.copy_health(now, &self.meta, None), host::now_us());
+        self.check_precautions(planner, now, now_us - self.oracle.health.asked_at);
         let is_news = said.state != self.oracle.health.said.state;
         if is_news {
             trace!(self, "the leader says {said:?}");

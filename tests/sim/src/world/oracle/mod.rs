@@ -8,6 +8,7 @@ mod copies;
 mod decided;
 mod health;
 mod log;
+mod precautions;
 mod promises;
 mod readers;
 mod records;

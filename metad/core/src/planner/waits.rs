@@ -1,0 +1,248 @@
+//! Says why writes or repairs wait, and whether that ends without an operator (ADR 47).
+//!
+//! Each answer comes from the present state of the parts, so no reason outlives its cause. Stuck
+//! ranges and the findings about sealed segments have their own reports.
+
+use super::{Context, Planner};
+use crate::Meta;
+use seam_wire::health::{CheckAnswer, CopyCondition, HealthState, Wait};
+use seam_wire::meta::{BeginRight, NodeState, NodeView, TopicView};
+use seam_wire::units::{count, span};
+use seam_wire::{NodeId, RangeId, Tick};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// After this many failed agents or candidates in a row, another one is unlikely to help.
+const MAX_FAILURES: usize = 3;
+
+fn passing(why: String) -> Wait {
+    Wait {
+        ends_by_itself: true,
+        why,
+    }
+}
+
+fn lasting(why: String) -> Wait {
+    Wait {
+        ends_by_itself: false,
+        why,
+    }
+}
+
+fn names(meta: &Meta, ids: &[NodeId]) -> String {
+    let nodes = ids.iter().filter_map(|id| meta.node(*id));
+    Vec::from_iter(nodes.map(|node| node.name.as_str())).join(", ")
+}
+
+impl Planner {
+    /// Lists what the cluster waits for. Ranges with the same reason share one entry. While metad
+    /// lacks what a node has seen, the list has only the refused nodes: no other remedy helps.
+    pub fn waits(&self, now: Tick, meta: &Meta) -> Vec<Wait> {
+        let cx = self.context(now, meta);
+        let mut waits = Vec::from_iter(self.nodes.explain_refusals(cx).into_iter().map(lasting));
+        if meta.nodes().any(|node| self.nodes.is_ahead(cx, node.id)) {
+            return waits;
+        }
+        let (working, mut by_reason) = (self.working_nodes(cx), BTreeMap::new());
+        for topic in meta.topics() {
+            for (index, range) in topic.ranges.iter().enumerate() {
+                for wait in self.range_waits(cx, &working, *range).into_iter().flatten() {
+                    let first = || (format!("{} range {index}", topic.name), 0u64);
+                    by_reason.entry(wait).or_insert_with(first).1 += 1;
+                }
+            }
+        }
+        for (mut wait, (first, ranges)) in by_reason {
+            wait.why = match ranges - 1 {
+                0 => format!("{first}: {}", wait.why),
+                more => format!("{first} and {}: {}", count(more, "more range"), wait.why),
+            };
+            waits.push(wait);
+        }
+        if waits.iter().all(|wait| wait.ends_by_itself) {
+            waits.extend(meta.nodes().filter_map(|node| self.absence_wait(cx, node)));
+        }
+        waits.extend(
+            meta.nodes()
+                .filter_map(|node| self.maintenance_wait(cx, node)),
+        );
+        waits
+    }
+
+    /// Returns the worse of `state` and what the waits of a topic, or of the cluster, amount to.
+    pub(super) fn state_with_waits(
+        &self,
+        cx: Context<'_>,
+        topic: Option<&TopicView>,
+        state: HealthState,
+    ) -> HealthState {
+        if matches!(state, HealthState::Unknown | HealthState::NeedsOperator) {
+            return state;
+        }
+        let ranges = match topic {
+            Some(topic) => topic.ranges.clone(),
+            None if !self.nodes.explain_refusals(cx).is_empty() => {
+                return HealthState::NeedsOperator;
+            }
+            None => Vec::from_iter(cx.meta.ranges.keys().copied()),
+        };
+        let working = self.working_nodes(cx);
+        let waits = ranges
+            .iter()
+            .flat_map(|id| self.range_waits(cx, &working, *id));
+        match waits.flatten().map(|wait| wait.ends_by_itself).min() {
+            Some(false) => HealthState::NeedsOperator,
+            Some(true) => HealthState::Healing,
+            None => state,
+        }
+    }
+
+    fn working_nodes(&self, cx: Context<'_>) -> Vec<NodeId> {
+        let works = |id: &NodeId| !self.nodes.is_lost(cx, *id) && !self.nodes.is_silent(cx, *id);
+        cx.meta.nodes.keys().copied().filter(works).collect()
+    }
+
+    /// Returns why the range's writes wait, and why its repairs do. A stuck range says that itself.
+    fn range_waits(&self, cx: Context<'_>, working: &[NodeId], id: RangeId) -> [Option<Wait>; 2] {
+        if self
+            .recoveries
+            .stuck(cx, &self.nodes, &self.out, id)
+            .is_some()
+        {
+            return [None, None];
+        }
+        [self.write_wait(cx, id), self.replica_wait(cx, working, id)]
+    }
+
+    /// Returns why the range takes no writes, or cannot get the segment that it needs next.
+    pub(super) fn write_wait(&self, cx: Context<'_>, range: RangeId) -> Option<Wait> {
+        let (nodes, recoveries) = (&self.nodes, &self.recoveries);
+        let record = cx.meta.ranges.get(&range)?;
+        let config = cx.meta.live_config(range).ok()?;
+        // Whether too few nodes are left for good is for `replica_wait` to say.
+        let no_place = || {
+            let error = nodes
+                .place_candidate(cx, &self.out, config, &[], &[])
+                .err()?;
+            Some(passing(format!("the next segment has no place: {error}")))
+        };
+        let waiting = if let Some(id) = record.head {
+            let (head, unserved) = (cx.meta.record(id), nodes.unserved(cx, range));
+            if unserved.is_some() || recoveries.needs_recovery(cx, nodes, &self.out, id) {
+                let refused = head
+                    .replicas
+                    .iter()
+                    .find_map(|id| nodes.explain_refusal(cx, *id));
+                let replicas = names(cx.meta, &head.replicas);
+                return if let Some(why) = refused.or(unserved) {
+                    Some(lasting(why))
+                } else if recoveries.awaits_replicas(cx, nodes, id) {
+                    let time = span(Duration::from_millis(cx.timing.found_again_wait_ms));
+                    Some(passing(format!(
+                        "the cluster was founded again, and waits up to {time} until all of \
+                         {replicas} have registered"
+                    )))
+                } else {
+                    let why = format!("recoveries keep failing: check {replicas} and their logs");
+                    let fails = recoveries.failed_agents(id) >= MAX_FAILURES;
+                    no_place().or(fails.then_some(why).map(lasting))
+                };
+            }
+            if !self.rolls.is_requested(cx, id) {
+                return None;
+            }
+            cx.meta
+                .waiting_candidates(&head.candidates, BeginRight::Primary)
+        } else {
+            cx.meta.waiting_candidates(&record.roots, BeginRight::Root)
+        };
+        if waiting.iter().any(|id| cx.meta.record(*id).is_ready()) {
+            return None;
+        }
+        no_place().or_else(|| {
+            let newest = waiting.last().filter(|_| waiting.len() >= MAX_FAILURES)?;
+            let replicas = names(cx.meta, &cx.meta.record(*newest).replicas);
+            Some(lasting(format!(
+                "new segments do not open: check {replicas} and their logs"
+            )))
+        })
+    }
+
+    /// Returns why the range does not get all the replicas that its topic asks for.
+    fn replica_wait(&self, cx: Context<'_>, working: &[NodeId], range: RangeId) -> Option<Wait> {
+        let meta = cx.meta;
+        let wanted = usize::from(meta.live_config(range).ok()?.replicas);
+        if working.len() < wanted {
+            let absent = meta.nodes.keys().filter(|id| !working.contains(id));
+            return Some(lasting(format!(
+                "a segment needs {}, and the cluster has {}: bring back {}, or add a node",
+                count(wanted as u64, "working node"),
+                working.len(),
+                names(meta, &Vec::from_iter(absent.copied()))
+            )));
+        }
+        let id = meta.ranges[&range].head?;
+        if self.copies.working_replicas(cx, &self.rolls, id) < wanted {
+            return precaution_wait(meta, working, wanted);
+        }
+        let primary = meta.record(id).primary();
+        let mut replicas = self.copies.replicas(cx, &self.rolls, id).into_iter();
+        let (follower, _) = replicas.find(|(node, condition)| {
+            *condition == CopyCondition::Lagging
+                && self.nodes.silent_peers(cx, primary).contains(node)
+        })?;
+        let [from, to] = [primary, follower].map(|node| names(meta, &[node]));
+        Some(lasting(format!(
+            "{to} does not answer {from}: repair the network between them"
+        )))
+    }
+
+    /// Returns for how long the repairs of an absent node's sealed segments wait for it.
+    fn absence_wait(&self, cx: Context<'_>, node: &NodeView) -> Option<Wait> {
+        let left_ms = self.copies.patience_left_ms(cx, node.id)?;
+        let (name, time) = (&node.name, span(Duration::from_millis(left_ms)));
+        (cx.meta.holdings.by_node.get(node.id).count > 0).then(|| {
+            passing(format!(
+                "{name} has at least {time} left to return, and then other nodes get its copies: \
+                 `seam nodes remove {name}` ends the wait"
+            ))
+        })
+    }
+
+    /// Warns if a failure has made a reserved node indispensable since its check said yes.
+    fn maintenance_wait(&self, cx: Context<'_>, node: &NodeView) -> Option<Wait> {
+        let (id, name) = (node.id, &node.name);
+        let reserved = cx.meta.reservation(id)?;
+        let runs = reserved.incarnation == node.incarnation && self.nodes.is_reachable(cx, id);
+        let check = self.check_node(cx.now, cx.meta, id, reserved.purpose);
+        (runs && check.answer == CheckAnswer::No).then(|| {
+            passing(format!(
+                "{name} is reserved, but the cluster needs it now: put off its maintenance, and \
+                 run `seam nodes release {name}`"
+            ))
+        })
+    }
+}
+
+/// Returns the drains or reservations that leave fewer than `wanted` of the `working` nodes for a
+/// head that lacks a replica. A reservation expires, and a drain does not.
+fn precaution_wait(meta: &Meta, working: &[NodeId], wanted: usize) -> Option<Wait> {
+    let is_drained = |id: &NodeId| meta.nodes[id].view.state == NodeState::Draining;
+    let (drained, others): (Vec<_>, Vec<_>) = working.iter().copied().partition(is_drained);
+    let is_reserved = |id: &NodeId| meta.reservation(*id).is_some();
+    let reserved = Vec::from_iter(others.iter().copied().filter(is_reserved));
+    let lacks = "the open segment lacks a replica";
+    if others.len() < wanted {
+        let name = &meta.node(*drained.first()?)?.name;
+        Some(lasting(format!(
+            "{lacks} while {name} is draining: add a node, or run `seam nodes undrain {name}`"
+        )))
+    } else if others.len() - reserved.len() < wanted {
+        let name = &meta.node(*reserved.first()?)?.name;
+        Some(passing(format!(
+            "{lacks} while {name} is reserved: wait, or run `seam nodes release {name}`"
+        )))
+    } else {
+        None
+    }
+}
