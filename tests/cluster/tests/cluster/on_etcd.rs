@@ -1,5 +1,5 @@
 //! With metad's log in etcd, segments roll as usual, and appends continue while metad's leader or
-//! etcd is down. A cluster whose etcd is lost can be founded again.
+//! etcd is down. A cluster whose etcd is lost or restored can be founded again.
 
 use crate::rig::{Cluster, assert_contains, find};
 use metad_rig::etcd_server::EtcdServer;
@@ -39,12 +39,14 @@ async fn a_cluster_with_its_log_in_etcd_rolls_on() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_is_founded_again_in_an_empty_etcd() {
+async fn a_cluster_refuses_a_restored_etcd_and_is_founded_again_in_an_empty_one() {
     let disk = tempfile::tempdir().expect("a temporary directory");
-    let etcd = EtcdServer::start(disk.path(), Vec::new());
+    let mut etcd = EtcdServer::start(disk.path(), Vec::new());
     let flags = "--metad 1 --segd 3 --router 1 --set segd.limits.meta_backup_ms=100";
     let cluster = Cluster::up(&format!("{flags} --etcd {}", etcd.endpoint()));
     cluster.refuses("metad add metad-2 127.0.0.1:1", &["the log is in etcd"]);
+    etcd.back_up(&disk.path().join("backup"));
+    cluster.seam("status --wait 60s");
     cluster.seam("topic create events");
     cluster.feed("produce events", "one\ntwo\n");
     cluster.seam("roll events");
@@ -72,7 +74,14 @@ async fn a_cluster_is_founded_again_in_an_empty_etcd() {
     };
     found_again("has a leader, so the cluster works");
     cluster.kill("metad-1");
-    found_again("etcd has a log");
+    etcd.restore(&disk.path().join("backup"));
+    cluster.restart("metad-1").await;
+    find("the remedy in the status", async || {
+        String::from_utf8_lossy(&cluster.run("status", "").stdout).find("metad --found-again")
+    })
+    .await;
+    cluster.kill("metad-1");
+    found_again("etcdctl del --prefix /seamlog/dev-");
 
     // Another prefix is as empty as a new etcd.
     let settings = fs::read_to_string(&config).expect("readable");
