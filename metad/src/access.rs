@@ -54,6 +54,7 @@ pub fn needed_for(request: &AdminRequest) -> (Action, Resource<'_>) {
         | AdminRequest::ListTopics
         | AdminRequest::ListNodes
         | AdminRequest::ListOrphans
+        | AdminRequest::CheckZone(_)
         | AdminRequest::Health => (Action::Describe, Resource::Cluster),
         AdminRequest::DescribeTopic(name)
         | AdminRequest::SealedLoss { name, .. }

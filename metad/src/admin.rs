@@ -171,6 +171,14 @@ impl AdminService {
             AdminRequest::Health => {
                 answer_to::<request::Health>(&cluster_health(&self.lock_current().await?))
             }
+            AdminRequest::CheckZone(zone) => {
+                let guard = self.lock_current().await?;
+                let check = guard.planner().check_zone(guard.now, guard.meta(), &zone);
+                drop(guard);
+                answer_to::<request::CheckZone>(
+                    &check.map_err(|why| rejection(&self.engine, Answer::Failed(why)))?,
+                )
+            }
             AdminRequest::ListOrphans => {
                 let guard = self.lock_current().await?;
                 answer_to::<request::ListOrphans>(&guard.planner().orphans(guard.meta()))

@@ -18,12 +18,14 @@ seam_service::metric_struct! {
         pub segments_unreadable: Gauge,
         /// Sealed segments that need another holder while no node can become one
         pub segments_blocked: Gauge,
-        /// Under-replicated segments whose repair fails again and again
+        /// Segments whose repair fails again and again
         pub segments_failing: Gauge,
         /// Losses of records that `seam status` shows and no operator has acknowledged
         pub losses_unacknowledged: Gauge,
         /// Sealed segments with a copy that is moving to another node
         pub segments_moving: Gauge,
+        /// Sealed and open segments whose copies lie in too few zones
+        pub segments_crowded: Gauge,
         /// Size of the copies that are still to be made
         pub repair_bytes_left: Gauge,
         /// Estimated time to make these copies; 0 if there is no estimate
@@ -56,6 +58,7 @@ pub fn register(registry: &Registry, engine: Arc<Engine>) {
         set(&metrics.segments_failing, copies.failing);
         set(&metrics.losses_unacknowledged, health.losses.len());
         set(&metrics.segments_moving, copies.moving);
+        set(&metrics.segments_crowded, copies.crowded);
         set(&metrics.repair_bytes_left, copies.bytes_left);
         set(
             &metrics.repair_seconds_left,

@@ -1,4 +1,4 @@
-//! Finds a segd node by its name, and asks metad whether it may be stopped or wiped now.
+//! Finds a segd node by its name, and asks metad whether a node or a zone may go down now.
 
 use crate::error::{OpsError, Result};
 use crate::progress::Progress;
@@ -17,19 +17,27 @@ pub async fn find(admin: &Admin, name: &str) -> Result<NodeInfo> {
     node.ok_or_else(|| OpsError::UnknownNode(name.to_owned()))
 }
 
-/// The question whether a node may be stopped or wiped.
+/// What a [`Check`] asks about the node or zone that it names.
+#[derive(Clone, Copy, Debug)]
+pub enum Question {
+    /// May the node be stopped or wiped? With `reserve`, metad records a yes, so that later checks
+    /// count the node as absent.
+    Node { purpose: CheckFor, reserve: bool },
+    /// May all nodes of the zone be stopped at once?
+    Zone,
+}
+
+/// A question, and how long to repeat it.
 #[derive(Clone, Copy, Debug)]
 pub struct Check {
-    pub purpose: CheckFor,
-    /// Whether metad records a yes, so that later checks count the node as absent.
-    pub reserve: bool,
+    pub question: Question,
     /// How long to ask again for a yes. `None` waits only while other nodes read their copies.
     pub wait: Option<Duration>,
 }
 
 impl Check {
-    /// Asks about the node `name`, and returns the last answer. If metad does not answer in time,
-    /// the answer is "unknown".
+    /// Asks about the node or zone `name`, and returns the last answer. If metad does not answer in
+    /// time, the answer is "unknown".
     pub async fn run(self, admin: &Admin, name: &str, progress: &Progress) -> Result<NodeCheck> {
         let (began, mut limit) = (Instant::now(), self.wait.unwrap_or_default());
         loop {
@@ -48,10 +56,13 @@ impl Check {
     }
 
     async fn ask(self, admin: &Admin, name: &str) -> Result<NodeCheck> {
+        let Question::Node { purpose, reserve } = self.question else {
+            return Ok(admin.check_zone(name).await?);
+        };
         let id = find(admin, name).await?.id;
-        Ok(match self.reserve {
-            true => admin.reserve_node(id, self.purpose).await?,
-            false => admin.check_node(id, self.purpose).await?,
+        Ok(match reserve {
+            true => admin.reserve_node(id, purpose).await?,
+            false => admin.check_node(id, purpose).await?,
         })
     }
 }

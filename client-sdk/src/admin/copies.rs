@@ -66,6 +66,22 @@ impl Admin {
         self.change(&format!("reserve node {node}"), check).await
     }
 
+    /// Asks whether writes and reads go on while all segd nodes of `zone` are stopped. The answer
+    /// does not cover metad's members and the routers, which have no zone. Fails if the zone has no
+    /// node, or if metad's leader runs release 0.1.0.
+    ///
+    /// ```
+    /// # seamlog::example::run(async |client, _| {
+    /// let nodes = client.admin().list_nodes().await?;
+    /// let check = client.admin().check_zone(&nodes[0].zone).await?;
+    /// println!("{:?}: {:?}", check.answer, check.reasons);
+    /// # Ok(()) });
+    /// ```
+    pub async fn check_zone(&self, zone: &str) -> Result<NodeCheck, Error> {
+        let check = request::CheckZone { zone: zone.into() };
+        self.read(&format!("check zone {zone:?}"), check).await
+    }
+
     /// Clears [`ClusterHealth::losses`]. Deletes nothing, and brings no record back.
     pub async fn acknowledge_losses(&self) -> Result<(), Error> {
         self.change("acknowledge the losses", request::AcknowledgeLosses)

@@ -218,6 +218,11 @@ fn pools<'a>(
     (usable, spare)
 }
 
+/// Returns whether a disk is known to lack room for two segments of a topic.
+pub(crate) fn is_tight(free_bytes: Option<u64>, config: &TopicConfig) -> bool {
+    free_bytes.is_some_and(|free| free < config.segment_bytes.saturating_mul(2))
+}
+
 /// Counts the `chosen` nodes that share a zone with `node`.
 fn in_zone_of(node: &NodeLoad, chosen: &[&NodeLoad]) -> usize {
     chosen.iter().filter(|c| c.zone == node.zone).count()
@@ -231,10 +236,9 @@ fn best_node<'a>(
     request: &PlacementRequest<'_>,
     chosen: &[&NodeLoad],
 ) -> Option<&'a NodeLoad> {
-    let room = request.config.segment_bytes.saturating_mul(2);
     let unchosen = pool.iter().filter(|n| chosen.iter().all(|c| c.id != n.id));
     unchosen.copied().min_by_key(|node| {
-        let tight = node.free_bytes.is_some_and(|free| free < room);
+        let tight = is_tight(node.free_bytes, request.config);
         let failed = node.fitness == Fitness::DiskFailed;
         let suspect = request.suspects.contains(&node.id);
         let drawbacks = (

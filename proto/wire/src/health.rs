@@ -57,7 +57,7 @@ pub struct RangeHealth {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum HealthState {
-    /// Every segment has all the copies that its topic asks for.
+    /// Every segment has all the copies that its topic asks for, and none is crowded.
     Healthy,
     /// Copies are lacking, and the cluster will make them even if no absent node returns.
     Healing,
@@ -89,12 +89,19 @@ pub struct CopyHealth {
     pub unreadable: u64,
     /// Segments that need another holder while no node can become one. The remedy is a new node.
     pub blocked: u64,
-    /// Under-replicated segments whose repair fails again and again. The node's log says why.
+    /// Under-replicated or crowded segments whose repair keeps failing. The node's log says why.
     pub failing: u64,
-    /// Segments that have all their copies, while one moves to another node.
+    /// Segments that have all their copies and are not crowded, while one moves to another node.
     pub moving: u64,
     /// Open segments that lack a replica. A roll replaces them.
     pub open_under_replicated: u64,
+    /// Sealed and open segments in too few zones: two copies share a zone, although another zone
+    /// has none and has a node in service. The leader moves a copy there.
+    #[serde(default)]
+    pub crowded: u64,
+    /// Crowded segments for which no node in the unused zones has room. An operator must make room.
+    #[serde(default)]
+    pub crowded_without_room: u64,
     /// The size of all copies that are still to be made, for repairs and moves.
     pub bytes_left: u64,
     /// How long copying `bytes_left` takes, without any wait for an absent node. `None` if nothing
@@ -191,7 +198,7 @@ pub enum CheckAnswer {
     Unknown,
 }
 
-/// The result of checking a node.
+/// The result of checking a node or a zone.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeCheck {
     pub answer: CheckAnswer,

@@ -31,6 +31,9 @@ pub fn summary(copies: &CopyHealth) -> String {
     if let open @ 1.. = copies.open_under_replicated {
         parts.push(count(open, "open segment") + " under-replicated");
     }
+    if copies.crowded > 0 {
+        parts.push(count(copies.crowded, "segment") + " crowded into too few zones");
+    }
     if copies.moving > 0 {
         parts.push(format!("{} moving to other nodes", copies.moving));
     }
@@ -54,7 +57,7 @@ fn work_left(bytes: u64, seconds: Option<u64>) -> String {
 }
 
 /// Returns one line with a remedy for each of these kinds of segments that exists: unreadable, with
-/// differing copies, without a node for another copy, or with a failing repair.
+/// differing copies, without a node or room for another copy, or with a failing repair.
 pub fn remedies(copies: &CopyHealth) -> impl Iterator<Item = String> {
     let all = [
         (
@@ -71,6 +74,10 @@ pub fn remedies(copies: &CopyHealth) -> impl Iterator<Item = String> {
             copies.blocked,
             "without a node for another copy: bring a node back, add one, or end a reservation \
              with `seam nodes release`",
+        ),
+        (
+            copies.crowded_without_room,
+            "without room in another zone: free space on the nodes there, or add one",
         ),
         (
             copies.failing,

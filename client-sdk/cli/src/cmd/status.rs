@@ -27,7 +27,7 @@ const NO_LEADER: &str = "no leader of metad answers: start a majority of its mem
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "\
 The last line gives one of four states. With --check or --wait, so does the exit status:
-   0  healthy            every segment has all the copies that its topic asks for
+   0  healthy            every segment has all the copies that its topic asks for, spread over zones
   10  healing            something is lacking, and the cluster repairs it by itself
   11  needs an operator  the lines above say what to do
   12  unknown            metad does not answer, or a new leader is still counting the copies

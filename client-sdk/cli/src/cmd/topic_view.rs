@@ -42,9 +42,11 @@ pub fn list(topics: &[TopicInfo], out: &mut Out) -> Result<()> {
 }
 
 fn copies_cell(topic: &TopicInfo) -> &'static str {
+    let lacking = topic.copies.under_replicated + topic.copies.open_under_replicated;
     match topic.copies.state {
         HealthState::Healthy if topic.config.replicas == 1 => "unprotected",
         HealthState::Healthy => "complete",
+        HealthState::Healing if lacking == 0 && topic.copies.crowded > 0 => "crowded",
         HealthState::Healing => "under-replicated",
         HealthState::NeedsOperator => "needs an operator",
         HealthState::Unknown => "unknown",

@@ -2,6 +2,7 @@
 
 use super::Planner;
 use super::nodes::NodeReport;
+use super::requests::invalid;
 use crate::Meta;
 use seam_wire::admin::NodeOrphans;
 use seam_wire::error::WireError;
@@ -92,6 +93,14 @@ impl Planner {
         let cx = self.context(now, meta);
         self.copies
             .check_node(cx, &self.nodes, &self.rolls, node, purpose)
+    }
+
+    /// Like [`Self::check_node`], but for a stop of all nodes of `zone` at once. Fails if the zone
+    /// has no node.
+    pub fn check_zone(&self, now: Tick, meta: &Meta, zone: &str) -> Result<NodeCheck, WireError> {
+        let cx = self.context(now, meta);
+        let check = self.copies.check_zone(cx, &self.nodes, &self.rolls, zone);
+        check.ok_or_else(|| invalid("no node is in this zone; `seam nodes` shows the zones"))
     }
 
     /// Sums up the copies of one topic, or of the cluster for `None`. The state is `Unknown`, and

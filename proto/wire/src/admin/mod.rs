@@ -40,6 +40,8 @@ pub enum AdminRequest {
     /// Asks for the `last` newest rolls of each range of the topic `name`; 0 asks for all that
     /// metad keeps. The answer lists them range by range, oldest first.
     RollHistory { name: String, last: u32 },
+    /// Asks whether all nodes of the zone with this name may be stopped at once.
+    CheckZone(String),
 }
 
 /// An operator's request that changes the cluster's state. `name` is the name of a topic.

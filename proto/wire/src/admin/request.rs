@@ -67,6 +67,7 @@ requests! {
     RemoveNode { node: NodeId } -> () = Self::Change(AdminChange::RemoveNode { node });
     CheckNode { node: NodeId, purpose: CheckFor, reserve: bool } -> NodeCheck
         = Self::Change(AdminChange::CheckNode { node, purpose, reserve });
+    CheckZone { zone: String } -> NodeCheck = Self::CheckZone(zone);
     EndReservation { node: NodeId } -> () = Self::Change(AdminChange::EndReservation { node });
 
     Health -> ClusterHealth = Self::Health;

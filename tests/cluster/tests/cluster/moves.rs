@@ -33,6 +33,10 @@ async fn new_nodes_get_old_data_and_take_over_from_removed_and_dead_ones() {
     };
     cluster.await_health("evenly filled disks", is_even).await;
     assert_spread(&topic).await;
+    let check = "nodes check --zone rack-1 --for stop --wait 60s";
+    cluster.answers(check, 0, &["yes: ", "zone rack-1"]).await;
+    cluster.refuses("nodes check --zone moon --for stop", &["no node is in"]);
+    cluster.refuses("nodes check --zone rack-1 --for wipe", &["one node at"]);
 
     assert_contains(
         &cluster.seam("nodes remove segd-1 --yes"),

@@ -114,6 +114,7 @@ situations! {
     ReservedWiped WithFaults "an operator wipes a reserved node",
     AllDisksOutlived WithFaults "a segment outlives harm to all its first disks",
     RuinRepaired WithFaults "a segment without a good live copy is repaired",
+    SegmentCrowded WithFaults "a segment has its copies in too few zones",
     LastCopyAway WithFaults "only an absent node has some records",
     NoCopyHeard WithFaults "a reader hears that no node has its records",
     HolesAccepted WithFaults "an operator gives up sealed records",

@@ -52,6 +52,11 @@ impl World {
                 "{id} has the holders {holders:?} and the digest {digest:?}"
             ));
         }
+        if self.is_crowded(view, &self.nodes_in_service()) {
+            return Some(format!(
+                "{id} has good copies in too few zones: {holders:?}"
+            ));
+        }
         let lacking = holders
             .iter()
             .find(|node| digest_on(**node, view) != digest)?;

@@ -1,13 +1,13 @@
-//! `seam nodes check` and `release`: asks metad whether a node may be stopped or wiped now.
+//! `seam nodes check` and `release`: asks metad whether a node or a zone may go down now.
 
 use crate::exit::{self, CheckFailed};
 use crate::global::Global;
 use crate::output::{Out, spaced};
 use crate::{session, units};
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use clap::{Args, ValueEnum};
 use seam_ops::Progress;
-use seam_ops::nodes::{Check, find};
+use seam_ops::nodes::{Check, Question, find};
 use seamlog::{CheckAnswer, CheckFor, NodeCheck};
 use serde_json::json;
 use std::time::Duration;
@@ -23,9 +23,14 @@ Before a yes to a wipe, the other nodes read their copies. That can take as long
 
 Examples:
   seam nodes check segd-3 --for stop && systemctl restart segd
-  seam nodes check segd-3 --for wipe --reserve --wait 2h")]
+  seam nodes check segd-3 --for wipe --reserve --wait 2h
+  seam nodes check --zone rack-2 --for stop")]
 pub struct CheckArgs {
-    node: String,
+    /// The name of the node, or with --zone that of the zone.
+    name: String,
+    /// Ask whether all nodes of the zone NAME may be stopped at once.
+    #[arg(long, conflicts_with_all = ["reserve", "quick"])]
+    zone: bool,
     /// What you want to do to the node.
     #[arg(long = "for", value_name = "ACTION")]
     action: NodeAction,
@@ -61,13 +66,18 @@ impl CheckArgs {
             NodeAction::Wipe if self.quick => CheckFor::QuickWipe,
             NodeAction::Wipe => CheckFor::Wipe,
         };
-        let question = Check {
-            purpose,
-            reserve: self.reserve,
-            wait: self.wait,
+        let (reserve, wait) = (self.reserve, self.wait);
+        let question = if self.zone {
+            ensure!(
+                purpose == CheckFor::Stop,
+                "--zone needs --for stop: check and wipe one node at a time"
+            );
+            Question::Zone
+        } else {
+            Question::Node { purpose, reserve }
         };
-        let check = question
-            .run(&admin, &self.node, &Progress::on_stderr())
+        let check = Check { question, wait }
+            .run(&admin, &self.name, &Progress::on_stderr())
             .await?;
         let failure = match check.answer {
             CheckAnswer::Yes => None,
@@ -78,7 +88,8 @@ impl CheckArgs {
     }
 
     fn text(&self, check: &NodeCheck) -> String {
-        let name = &self.node;
+        let kind = if self.zone { "the nodes of zone " } else { "" };
+        let name = format!("{kind}{}", self.name);
         let (verb, fate) = match self.action {
             NodeAction::Stop => ("stop", "unavailable while it is down"),
             NodeAction::Wipe => ("wipe", "lost with its disk"),
@@ -89,6 +100,9 @@ impl CheckArgs {
             CheckAnswer::Unknown => format!("unknown: ask again before you {verb} {name}"),
         }];
         lines.extend(check.reasons.clone());
+        if self.zone && check.answer == CheckAnswer::Yes {
+            lines.push("keep a majority of metad's members and a router running".to_owned());
+        }
         if !check.unprotected.is_empty() {
             let topics = spaced(&check.unprotected);
             lines.push(format!(

@@ -39,7 +39,7 @@ pub struct Nodes {
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum NodesCommand {
-    /// Ask whether a node can be stopped or wiped now without harm.
+    /// Ask whether a node can be stopped or wiped now without harm, or a whole zone stopped.
     Check(check::CheckArgs),
     /// End the reservation that `check --reserve` made.
     #[command(after_help = "Example:\n  seam nodes release segd-3")]

@@ -53,7 +53,7 @@ impl Survey<'_> {
             needs_readings: false,
             review_at: None,
         };
-        if !self.is_settled() {
+        if !self.is_settled() || self.is_crowded() {
             self.describe(&mut found.findings);
             self.find_needed_nodes(&mut found.findings);
             self.plan_fills(&mut found);
@@ -91,6 +91,8 @@ impl Survey<'_> {
                     .any(NodeCopy::keeps_failing)
                     .then_some(Finding::Failing),
             );
+        } else if self.is_crowded() {
+            self.describe_crowding(findings);
         } else if self.holders.len() > self.wanted || holders().any(|copy| copy.standing.leaving) {
             findings.push(Finding::Moving);
         }
@@ -137,11 +139,9 @@ impl Survey<'_> {
         if !self.is_vouched_for() && !traps::active(Trap::SpareDeletedBlindly) {
             return;
         }
-        for spare in self
-            .spares
-            .iter()
-            .filter(|spare| spare.standing.is_present())
-        {
+        for spare in self.spares.iter().filter(|spare| {
+            spare.standing.is_present() && self.spreading_spare() != Some(spare.node)
+        }) {
             // After an accepted loss, any other copy may have records that the holders lack.
             let has_loss = !self.segment.holes.is_empty() || self.segment.last_records_given_up();
             if spare.condition == Confirmed || !has_loss {

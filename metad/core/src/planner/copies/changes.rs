@@ -33,6 +33,8 @@ pub(super) enum Change {
     TakeBack(NodeId),
     /// Add the holder that spreads the copies best over zones and disks.
     AddBest,
+    /// Add a holder in a zone that the crowded segment does not use.
+    AddInLackingZone,
     /// Drop this holder, which is no witness.
     Drop(NodeId),
     /// Drop the fullest witness in the zone with the most witnesses.
@@ -60,7 +62,8 @@ impl Survey<'_> {
             let surplus =
                 (self.witnesses().count() > self.wanted).then_some(Change::DropLeastUseful);
             let useless = self.holders.iter().find(useless);
-            return useless.map(|copy| Change::Drop(copy.node)).or(surplus);
+            let drop = useless.map(|copy| Change::Drop(copy.node)).or(surplus);
+            return drop.or_else(|| self.spreading_change());
         }
         if !self.can_get_holder() {
             return None;
@@ -132,6 +135,11 @@ impl Survey<'_> {
                 let staying = self.holders.iter().filter(|copy| self.is_counted_on(copy));
                 let staying: Vec<_> = staying.map(|copy| copy.node).collect();
                 let node = spread.best_addition(&staying, self.possible_holders())?;
+                return Some(add(spread, node));
+            }
+            Change::AddInLackingZone => {
+                let nodes = self.spreading_receivers().into_iter();
+                let node = spread.best_addition(self.segment.holders(), nodes)?;
                 return Some(add(spread, node));
             }
             Change::Drop(node) => node,

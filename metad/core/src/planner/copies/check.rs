@@ -1,9 +1,9 @@
-//! Answers whether a node may be stopped or wiped. Reserved nodes count as absent, so a reserved
-//! yes stays true whatever other operators ask (invariant H10).
+//! Answers whether a node may be stopped or wiped, or a whole zone stopped. Reserved nodes count as
+//! absent, so a reserved yes stays true whatever other operators ask (invariant H10).
 
 use super::Copies;
 use super::ledger::Finding;
-use super::survey::Survey;
+use super::survey::{NodeCopy, Survey};
 use super::unsealed::unsealed_segments;
 use crate::Meta;
 use crate::planner::{Context, Nodes, Rolls};
@@ -11,21 +11,38 @@ use seam_wire::health::CopyCondition::{self, *};
 use seam_wire::health::{CheckAnswer, CheckFor, NodeCheck};
 use seam_wire::meta::SegmentState;
 use seam_wire::{NodeId, SegmentId};
+use std::collections::BTreeSet;
 
 impl Survey<'_> {
-    /// Adds `ForbidsStop` and `ForbidsWipe` for the nodes that the segment cannot do without. A
-    /// segment without records forbids nothing, and one of a single-copy topic forbids no stop.
+    /// Counts the good copies on the holders that stay and are not reserved. Also returns whether
+    /// they have all records.
+    fn left_on(&self, stays: impl Fn(&NodeCopy<'_>) -> bool) -> (usize, bool) {
+        let count = |condition: CopyCondition| {
+            let found = self
+                .holders
+                .iter()
+                .filter(|copy| copy.condition == condition);
+            found
+                .filter(|copy| stays(copy) && !copy.standing.reserved)
+                .count()
+        };
+        let good = count(Confirmed) + count(CatchingUp);
+        // A recovery quorum of unfinished replicas has every acknowledged record.
+        let survives = count(Confirmed) > 0 || good >= self.segment.quorum().recovery();
+        (good, survives)
+    }
+
+    /// Adds a finding for each node and zone that the segment cannot do without. A segment without
+    /// records forbids nothing, and one of a single-copy topic forbids no stop.
     pub(super) fn find_needed_nodes(&self, findings: &mut Vec<Finding>) {
         for copy in self.copies().filter(|_| self.has_records()) {
-            let others = |condition: CopyCondition| {
-                let others = self.holders.iter().filter(|other| other.node != copy.node);
-                others
-                    .filter(|other| other.condition == condition && !other.standing.reserved)
-                    .count()
-            };
-            let good = others(Confirmed) + others(CatchingUp);
-            // A recovery quorum of unfinished replicas has every acknowledged record.
-            let survives = others(Confirmed) > 0 || good >= self.segment.quorum().recovery();
+            let zone = copy.standing.zone;
+            let (_, survives) = self.left_on(|other| other.standing.zone != zone);
+            let finding = Finding::ForbidsZoneStop(zone);
+            if copy.is_source() && !survives && self.wanted > 1 && !findings.contains(&finding) {
+                findings.push(finding);
+            }
+            let (good, survives) = self.left_on(|other| other.node != copy.node);
             if copy.is_source() && !survives && self.wanted > 1 {
                 findings.push(Finding::ForbidsStop(copy.node));
             }
@@ -47,10 +64,52 @@ impl Copies {
         node: NodeId,
         purpose: CheckFor,
     ) -> NodeCheck {
-        let unprotected = unprotected_on(cx.meta, node);
-        let (answer, reasons) = match self.doubt(cx, nodes, node, purpose) {
+        let finding = match purpose {
+            CheckFor::Stop => Finding::ForbidsStop(node),
+            CheckFor::Wipe | CheckFor::QuickWipe => Finding::ForbidsWipe(node),
+        };
+        self.check_absence(cx, nodes, rolls, &[node], purpose, finding)
+    }
+
+    /// Answers [`crate::Planner::check_zone`].
+    pub fn check_zone(
+        &self,
+        cx: Context<'_>,
+        nodes: &Nodes,
+        rolls: &Rolls,
+        name: &str,
+    ) -> Option<NodeCheck> {
+        let inside = cx.meta.nodes().filter(|node| node.zone == name);
+        let going = Vec::from_iter(inside.map(|node| node.id));
+        let zone = self.standing(*going.first()?).zone;
+        let finding = Finding::ForbidsZoneStop(zone);
+        let mut check = self.check_absence(cx, nodes, rolls, &going, CheckFor::Stop, finding);
+        // Without another zone no segment is crowded, so the ledger lacks those that lie only here.
+        let mut others = self.standings.values().filter(|node| node.zone != zone);
+        if check.answer != CheckAnswer::Unknown && !others.any(|node| node.in_service) {
+            let why = "no other zone has a node in service: start, undrain or release one";
+            check.answer = CheckAnswer::No;
+            check.reasons.insert(0, why.to_owned());
+        }
+        Some(check)
+    }
+
+    /// Checks whether the cluster can do without all the nodes `going`. The sealed segments that
+    /// cannot have `finding`.
+    fn check_absence(
+        &self,
+        cx: Context<'_>,
+        nodes: &Nodes,
+        rolls: &Rolls,
+        going: &[NodeId],
+        purpose: CheckFor,
+        finding: Finding,
+    ) -> NodeCheck {
+        let topics = going.iter().flat_map(|node| unprotected_on(cx.meta, *node));
+        let unprotected = Vec::from_iter(BTreeSet::from_iter(topics));
+        let (answer, reasons) = match self.doubt(cx, nodes, going, purpose) {
             Some(doubt) => (CheckAnswer::Unknown, vec![doubt]),
-            None => match self.objections(cx, rolls, node, purpose, &unprotected) {
+            None => match self.objections(cx, rolls, going, purpose, finding, &unprotected) {
                 none if none.is_empty() => (CheckAnswer::Yes, none),
                 objections => (CheckAnswer::No, objections),
             },
@@ -69,14 +128,15 @@ impl Copies {
         &self,
         cx: Context<'_>,
         nodes: &Nodes,
-        node: NodeId,
+        going: &[NodeId],
         purpose: CheckFor,
     ) -> Option<String> {
         let unheard = cx.meta.nodes().find(|other| {
             let standing = self.standing(other.id);
             let is_late = standing.is_present() && !nodes.is_prompt(cx, other.id);
             // A late node may hold replicas that it has not listed yet.
-            standing.is_unknown() || (is_late && (other.id != node || purpose != CheckFor::Stop))
+            standing.is_unknown()
+                || (is_late && (!going.contains(&other.id) || purpose != CheckFor::Stop))
         });
         let what = match unheard {
             Some(other) => format!("cannot tell whether {} serves its copies", other.name),
@@ -90,16 +150,15 @@ impl Copies {
         &self,
         cx: Context<'_>,
         rolls: &Rolls,
-        node: NodeId,
+        going: &[NodeId],
         purpose: CheckFor,
+        finding: Finding,
         unprotected: &[String],
     ) -> Vec<String> {
         let mut reasons = Vec::new();
-        let (finding, harm) = match purpose {
-            CheckFor::Stop => (Finding::ForbidsStop(node), "be unreadable"),
-            CheckFor::Wipe | CheckFor::QuickWipe => {
-                (Finding::ForbidsWipe(node), "keep too few copies")
-            }
+        let harm = match purpose {
+            CheckFor::Stop => "be unreadable",
+            CheckFor::Wipe | CheckFor::QuickWipe => "keep too few copies",
         };
         let sealed = self.ledger.total(finding).count;
         if sealed > 0 {
@@ -108,7 +167,7 @@ impl Copies {
                  nodes that `seam status` shows"
             ));
         }
-        let needs = |id: &SegmentId| self.unsealed_needs(cx, rolls, *id, node, purpose);
+        let needs = |id: &SegmentId| self.unsealed_needs(cx, rolls, *id, going, purpose);
         let open = unsealed_segments(cx.meta).filter(needs).count();
         if open > 0 {
             reasons.push(format!(
@@ -117,7 +176,7 @@ impl Copies {
             ));
         }
         if !reasons.is_empty() {
-            let others = cx.meta.nodes().filter(|other| other.id != node);
+            let others = cx.meta.nodes().filter(|other| !going.contains(&other.id));
             let reserved = others.filter(|other| self.standing(other.id).reserved);
             reasons.extend(reserved.map(|other| {
                 format!(
@@ -134,32 +193,31 @@ impl Copies {
         reasons
     }
 
-    /// Returns whether an unsealed segment cannot do without `node`.
+    /// Returns whether an unsealed segment cannot do without the nodes `going`.
     fn unsealed_needs(
         &self,
         cx: Context<'_>,
         rolls: &Rolls,
         id: SegmentId,
-        node: NodeId,
+        going: &[NodeId],
         purpose: CheckFor,
     ) -> bool {
         let (segment, replicas) = (cx.meta.record(id), self.replicas(cx, rolls, id));
-        let own = replicas.iter().find(|(other, _)| *other == node);
-        let Some(&(_, own)) =
-            own.filter(|_| replicas.len().max(cx.meta.wanted_copies(segment)) > 1)
-        else {
+        if replicas.len().max(cx.meta.wanted_copies(segment)) <= 1 {
             return false;
-        };
+        }
+        let own = || replicas.iter().filter(|(node, _)| going.contains(node));
         // A ready candidate may already take records. A planned candidate has none yet, so the
         // check ignores its failed replicas and counts only reserved nodes as absent.
         let stays = |(other, condition): &&(NodeId, CopyCondition)| {
             let is_good = condition.is_good() || segment.state == SegmentState::Planned;
-            *other != node && is_good && !self.standing(*other).reserved
+            !going.contains(other) && is_good && !self.standing(*other).reserved
         };
         let left = replicas.iter().filter(stays).count();
-        let loses_quorum = own.is_good() && left < segment.quorum().open();
-        let loses_data =
-            purpose != CheckFor::Stop && own != Missing && left < (replicas.len() - 1).max(1);
+        let loses_quorum = own().any(|(_, it)| it.is_good()) && left < segment.quorum().open();
+        let loses_data = purpose != CheckFor::Stop
+            && own().any(|(_, it)| *it != Missing)
+            && left < (replicas.len() - 1).max(1);
         loses_quorum || loses_data
     }
 }

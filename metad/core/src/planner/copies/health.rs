@@ -7,6 +7,7 @@
 use super::Copies;
 use super::ledger::Finding;
 use super::unsealed::unsealed_segments;
+use super::zones::Crowding;
 use crate::Meta;
 use crate::planner::{Context, Nodes, Outbox, Recoveries, Rolls};
 use crate::tally::Amount;
@@ -52,6 +53,9 @@ impl Copies {
             ),
         };
         let heads = ranges.iter().filter_map(|id| cx.meta.ranges[id].head);
+        let crowding = |id| self.head_crowding(cx, nodes, id);
+        let crowded_heads = Vec::from_iter(heads.clone().filter_map(crowding));
+        let without_room = crowded_heads.iter().filter(|it| **it == Crowding::NoRoom);
         let to_fill = cx.meta.nodes.keys().map(|node| sum(Finding::ToFill(*node)));
         let mut health = CopyHealth {
             sealed: sealed.count,
@@ -66,6 +70,9 @@ impl Copies {
             open_under_replicated: heads
                 .filter(|id| self.lacks_replica(cx, rolls, *id))
                 .count() as u64,
+            crowded: sum(Finding::Crowded).count + crowded_heads.len() as u64,
+            crowded_without_room: sum(Finding::CrowdedWithoutRoom).count
+                + without_room.count() as u64,
             bytes_left: to_fill
                 .chain([sum(Finding::Unplaced)])
                 .sum::<Amount>()
@@ -80,10 +87,11 @@ impl Copies {
         health.state = if self.is_counting() {
             HealthState::Unknown
         } else if is_stuck
+            || health.crowded_without_room > 0
             || health.unreadable + health.disputed + health.blocked + health.failing > 0
         {
             HealthState::NeedsOperator
-        } else if health.under_replicated + health.open_under_replicated > 0 {
+        } else if health.under_replicated + health.open_under_replicated + health.crowded > 0 {
             HealthState::Healing
         } else {
             HealthState::Healthy

@@ -3,6 +3,7 @@
 //! A holder is a node that should have a copy, and it fills that copy by fetching the records. A
 //! node is present if it works and has listed its copies.
 
+use super::zones::ZoneId;
 use crate::tally::{Amount, Tally};
 use seam_wire::{NodeId, RangeId, SegmentId, Tick};
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,11 +23,15 @@ pub(super) enum Finding {
     Unreadable,
     /// The segment needs another holder and cannot get one.
     Blocked,
-    /// The segment is under-replicated, and a holder's fills keep failing.
+    /// The segment is under-replicated or crowded, and a holder's fills keep failing.
     Failing,
     /// This holder's fill cannot be expected to succeed, so no estimate of its time is true.
     Hopeless(NodeId),
-    /// The segment has all its copies, and one holder is to be dropped.
+    /// The segment has all its copies, but in too few zones.
+    Crowded,
+    /// The segment is crowded, and no node in the unused zones has room.
+    CrowdedWithoutRoom,
+    /// The segment has all its copies in enough zones, and one holder is to be dropped.
     Moving,
     /// A copy has no present node yet. The finding appears once for each such copy.
     Unplaced,
@@ -36,6 +41,8 @@ pub(super) enum Finding {
     ToFill(NodeId),
     /// The segment would be unreadable while this node is stopped.
     ForbidsStop(NodeId),
+    /// The segment would be unreadable while all nodes of this zone are stopped.
+    ForbidsZoneStop(ZoneId),
     /// The segment would keep too few copies if this node were wiped.
     ForbidsWipe(NodeId),
     /// The leader can act now.

@@ -8,7 +8,7 @@
 //!
 //! A segment is assessed again when its record or one of its copies changes, or when a wait ends.
 //! Only a change of a node's `standing` or of a replica count starts a scan of all segments, which
-//! runs in small steps. A segment with all its copies has no findings and costs nothing.
+//! runs in small steps. A segment with all its copies, in enough `zones`, has no findings.
 //!
 //! A holder is a node that should have a copy. In a fill, it fetches the records from other nodes.
 
@@ -31,6 +31,7 @@ mod standing;
 mod survey;
 mod unsealed;
 mod verify;
+mod zones;
 
 pub(super) use departures::{departure_answer, reservation_request};
 pub use inventory::InventoryPage;

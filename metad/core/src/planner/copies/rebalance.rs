@@ -1,4 +1,4 @@
-//! Moves copies to emptier nodes and to unused zones, while no segment needs a repair.
+//! Moves copies to emptier nodes and evenly over their zones, while no segment needs a repair.
 //!
 //! A search walks over the sealed segments, a part at each sweep, and waits until the moves of that
 //! part are done. It starts with the newest segments, which retention keeps longest.
@@ -70,7 +70,7 @@ impl Copies {
             search.cursor = id;
             let Some(survey) = self
                 .survey(cx, id)
-                .filter(|s| s.is_settled() && s.has_records())
+                .filter(|s| s.is_settled() && s.has_records() && !s.is_crowded())
             else {
                 continue;
             };
@@ -96,9 +96,11 @@ impl Copies {
 
     /// Returns the search to continue or start now, if any.
     fn due_search(&mut self, cx: Context<'_>) -> Option<Search> {
+        let count = |finding| self.ledger.total(finding).count;
         let is_busy = self.is_counting()
+            || count(Finding::Crowded) > count(Finding::CrowdedWithoutRoom)
             || self.ledger.under_replicated(None) > 0
-            || self.ledger.total(Finding::Moving).count > 0
+            || count(Finding::Moving) > 0
             || !cx.meta.departures.reservations.is_empty();
         if is_busy || cx.timing.repair.rebalance_ms == 0 {
             return None;

@@ -34,12 +34,12 @@ pub struct RepairSettings {
     /// This bounds the wait of an urgent fill.
     pub queued_fill_bytes: u64,
     /// Minimum milliseconds between two rolls of a range away from replicas that a running node
-    /// failed to open or to keep. A head of this age also rolls if it could lie in more zones.
+    /// failed to open or to keep. It also limits the wait between rolls into an unused zone.
     pub reroll_ms: u64,
     /// Milliseconds after which a reservation ends even if its node has not restarted.
     pub reservation_ms: u64,
-    /// Milliseconds between the leader's searches for copies to move to emptier nodes or to unused
-    /// zones. A new node or leader starts a search at once. 0 switches rebalancing off.
+    /// Milliseconds between the leader's searches for copies to move to emptier nodes. A new node
+    /// or leader starts a search at once. 0 switches that off; copies still move to unused zones.
     pub rebalance_ms: u64,
     /// A copy moves only from a disk that is this many percent fuller than its new disk will be.
     pub rebalance_percent: u32,

@@ -3,8 +3,10 @@
 
 use super::Copies;
 use super::inventory::NodeInventory;
+use super::zones::{ZoneId, zones_of_nodes};
 use crate::planner::{Context, Nodes, SessionId};
 use seam_wire::NodeId;
+use seam_wire::space::SpaceLevel;
 use std::collections::BTreeMap;
 
 /// Whether the leader can count on a node's copies.
@@ -34,6 +36,11 @@ pub(super) struct Standing {
     pub leaving: bool,
     /// metad has promised that the node may be stopped or wiped.
     pub reserved: bool,
+    pub zone: ZoneId,
+    /// The node works, and is not draining, leaving or reserved. Its list may still be on its way.
+    pub in_service: bool,
+    /// The node's disk is low or full.
+    pub lacks_room: bool,
 }
 
 impl Standing {
@@ -81,9 +88,10 @@ impl Copies {
     /// failed repairs retry at once if a node has become present. Forgets the nodes that the
     /// cluster has removed, and returns them.
     pub fn update_standings(&mut self, cx: Context<'_>, nodes: &Nodes) -> Vec<NodeId> {
-        let ids = cx.meta.nodes.keys();
-        let mut standings: BTreeMap<_, _> =
-            ids.map(|&id| (id, self.observe(cx, nodes, id))).collect();
+        let ids = zones_of_nodes(cx.meta).into_iter();
+        let mut standings: BTreeMap<_, _> = ids
+            .map(|(id, zone)| (id, self.observe(cx, nodes, id, zone)))
+            .collect();
         self.end_waits(cx, &mut standings);
         if standings == self.standings {
             return Vec::new();
@@ -106,13 +114,16 @@ impl Copies {
     }
 
     /// Returns the node's standing, with `Away` for an absence of any length.
-    fn observe(&self, cx: Context<'_>, nodes: &Nodes, id: NodeId) -> Standing {
+    fn observe(&self, cx: Context<'_>, nodes: &Nodes, id: NodeId, zone: ZoneId) -> Standing {
+        let failed = nodes.is_lost(cx, id) || nodes.is_silent(cx, id);
         let mut standing = Standing {
             leaving: cx.meta.is_leaving(id),
             reserved: cx.meta.reservation(id).is_some(),
+            zone,
+            in_service: !failed && !cx.meta.nodes[&id].draining && !cx.meta.is_departing(id),
+            lacks_room: nodes.space_level(cx, id) != SpaceLevel::Ok,
             ..Standing::default()
         };
-        let failed = nodes.is_lost(cx, id) || nodes.is_silent(cx, id);
         let session = nodes.health(cx, id).open_session();
         if let Some(inventory) = self.inventories.get(&id)
             && Some(inventory.incarnation) == cx.meta.incarnation(id)

@@ -3,6 +3,7 @@
 //! A full node still counts as usable, so that rolls and recoveries go on when all nodes are full.
 
 use super::Nodes;
+use crate::placement::is_tight;
 use crate::planner::{Context, Outbox};
 use crate::state::records::SegmentRecord;
 use seam_wire::space::{SpaceLevel, TopicBytes, largest_text};
@@ -14,6 +15,12 @@ impl Nodes {
     pub fn space_level(&self, cx: Context<'_>, id: NodeId) -> SpaceLevel {
         let beat = self.health(cx, id).heartbeat;
         beat.map_or(SpaceLevel::Ok, |beat| beat.space.disk.level)
+    }
+
+    /// Returns whether the node has so much room that placement does not avoid it for this topic.
+    pub fn has_room_for(&self, cx: Context<'_>, id: NodeId, config: &TopicConfig) -> bool {
+        let free_bytes = self.health(cx, id).heartbeat.map(|beat| beat.free_bytes);
+        self.space_level(cx, id) == SpaceLevel::Ok && !is_tight(free_bytes, config)
     }
 
     /// Returns the largest topics that the node has reported, with their names.

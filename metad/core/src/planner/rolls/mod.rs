@@ -32,6 +32,8 @@ pub(super) struct Rolls {
     /// free segment id then, and the time. Meanwhile only segments below that id are replaced for a
     /// loss that may recur.
     rerolled: BTreeMap<RangeId, (SegmentId, Tick)>,
+    /// Since when each head of a range could have lain in more zones.
+    crowded_since: BTreeMap<RangeId, Tick>,
 }
 
 impl Rolls {

@@ -6,12 +6,12 @@ use super::{Rolls, roll_request};
 use crate::Command;
 use crate::planner::{Context, Copies, Nodes, Outbox};
 use seam_wire::meta::{BeginRight, RollReason};
-use seam_wire::{NodeId, SegmentId};
+use seam_wire::{NodeId, SegmentId, Tick};
 use std::collections::BTreeSet;
 
 impl Rolls {
     /// Proposes to roll head `id` and to release its candidates, each if it has lost a replica, has
-    /// an outdated quorum, uses a leaving or reserved node, or is old and could lie in more zones.
+    /// an outdated quorum, uses a leaving or reserved node, or could lie in more zones.
     ///
     /// Does nothing unless usable nodes can take all new replicas, or more than work now. Losses on
     /// a running node renew a range only once in `reroll_ms`.
@@ -24,6 +24,11 @@ impl Rolls {
         id: SegmentId,
     ) {
         let head = cx.meta.record(id);
+        if could_use_more_zones(cx, nodes, out, id) {
+            self.crowded_since.entry(head.range).or_insert(cx.now);
+        } else {
+            self.crowded_since.remove(&head.range);
+        }
         for segment in cx
             .meta
             .waiting_candidates(&head.candidates, BeginRight::Primary)
@@ -54,8 +59,7 @@ impl Rolls {
         out: &Outbox,
         id: SegmentId,
     ) -> Option<RollReason> {
-        let planned_at = self.times_of(cx.now, id).planned_at;
-        let is_old = cx.now >= planned_at.after_ms(cx.timing.repair.reroll_ms);
+        let may_spread = cx.now >= self.spreads_at(cx, id);
         let segment = cx.meta.record(id);
         // What a node lost before its session, one roll mends. What it lost since may recur
         // forever.
@@ -65,7 +69,7 @@ impl Rolls {
             .replicas
             .iter()
             .any(|node| cx.meta.is_departing(*node))
-            || (is_old && could_use_more_zones(cx, nodes, out, id))
+            || (may_spread && could_use_more_zones(cx, nodes, out, id))
         {
             (RollReason::Drain, false)
         } else {
@@ -84,8 +88,25 @@ impl Rolls {
         allowed.then_some(reason)
     }
 
-    /// Lifts the limit on the ranges whose last renewal was `reroll_ms` ago.
+    /// Returns from when segment `id` may be replaced to reach more zones. The wait doubles with
+    /// each roll that fails to spread the range, up to `reroll_ms`. The candidate of a head that is
+    /// not crowded always waits that long.
+    fn spreads_at(&mut self, cx: Context<'_>, id: SegmentId) -> Tick {
+        let planned_at = self.times_of(cx.now, id).planned_at;
+        let longest_ms = cx.timing.repair.reroll_ms;
+        let Some(&since) = self.crowded_since.get(&cx.meta.record(id).range) else {
+            return planned_at.after_ms(longest_ms);
+        };
+        let tried_ms = planned_at.since(since) / 1000;
+        let wait_ms = tried_ms.max(cx.timing.ready_timeout_ms);
+        planned_at.max(since).after_ms(wait_ms.min(longest_ms))
+    }
+
+    /// Lifts the limit on the ranges whose last renewal was `reroll_ms` ago, and forgets deleted
+    /// ranges.
     pub fn expire_renewals(&mut self, cx: Context<'_>) {
+        self.crowded_since
+            .retain(|range, _| cx.meta.ranges.contains_key(range));
         let reroll_ms = cx.timing.repair.reroll_ms;
         self.rerolled
             .retain(|_, (_, at)| cx.now < at.after_ms(reroll_ms));

@@ -8,3 +8,4 @@ mod moves;
 mod repairs;
 mod spares;
 mod waits;
+mod zones;

@@ -131,7 +131,7 @@ fn an_idle_head_moves_once_to_a_zone_that_has_returned() {
     fleet.rig.kill(2);
     fleet.until(5000, |fleet| !uses_zone(fleet));
     fleet.start_blank(2);
-    fleet.until(REROLL_MS + 3000, uses_zone);
+    fleet.until(6000, uses_zone);
     let head = fleet.rig.head();
     fleet.run(REROLL_MS + 3000);
     assert_eq!(fleet.rig.head(), head);

@@ -185,6 +185,7 @@ impl World {
         if is_news || now_us >= health.audited_at + AUDIT_INTERVAL_US {
             health.audited_at = now_us;
             self.audit(planner, now, said);
+            self.audit_zones(planner, now, said);
         }
     }
 

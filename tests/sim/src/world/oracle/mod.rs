@@ -12,6 +12,7 @@ mod precautions;
 mod promises;
 mod readers;
 mod records;
+mod zones;
 
 pub use log::SeenLog;
 pub use records::RecordId;
