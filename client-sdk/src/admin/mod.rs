@@ -1,4 +1,4 @@
-//! Administers topics, nodes and rolls. The calls go to metad over gRPC, never to a router.
+//! Administers topics, nodes and rolls. The calls go to metad over gRPC, and need no router.
 
 mod copies;
 
@@ -20,7 +20,7 @@ use seam_transport::meta_client::{MetaClient, MetaError};
 use seam_wire::admin::TracedRoll;
 use seam_wire::admin::request::{self, Request};
 use seam_wire::loss::{LossConsent, SealedLoss};
-use seam_wire::topic::{TopicConfig, validate_user_name};
+use seam_wire::topic::{TopicConfig, is_internal, validate_user_name};
 use seam_wire::{Certainty, ErrorCode, NodeId, SegmentId, WireError};
 use tonic::Code;
 
@@ -61,7 +61,7 @@ impl Admin {
     }
 
     /// Sends a request that changes nothing. `what` describes the request in errors.
-    async fn read<R: Request>(&self, what: &str, query: R) -> Result<R::Answer, Error> {
+    pub(crate) async fn read<R: Request>(&self, what: &str, query: R) -> Result<R::Answer, Error> {
         let answer = self.meta().admin(query).await;
         answer.map_err(|error| read_error(what, error))
     }
@@ -116,10 +116,28 @@ impl Admin {
 
     /// Changes the settings that are `Some` in `patch`, and returns the changed topic. Fails if a
     /// setting is out of bounds.
+    ///
+    /// If `patch` sets the replicas or the ack quorum, the logs of the topic's consumer groups then
+    /// get at least as many, and so does a group's log that cannot be read. That takes further
+    /// requests, each with its own timeout. If one fails, the topic stays changed: repeat the call.
     pub async fn alter_topic(&self, name: &str, patch: AlterTopic) -> Result<TopicInfo, Error> {
-        let (what, name) = (format!("alter topic {name:?}"), name.to_owned());
-        self.change(&what, request::AlterTopic { name, patch })
-            .await
+        let what = format!("alter topic {name:?}");
+        let topic = self.alter_one_topic(&what, name, patch).await?;
+        if (patch.replicas.is_some() || patch.ack_quorum.is_some()) && !is_internal(name) {
+            self.client.groups().raise_logs(&topic).await?;
+        }
+        Ok(topic)
+    }
+
+    /// Like [`Self::alter_topic`], but leaves the groups alone. `what` names the request in errors.
+    pub(crate) async fn alter_one_topic(
+        &self,
+        what: &str,
+        name: &str,
+        patch: AlterTopic,
+    ) -> Result<TopicInfo, Error> {
+        let name = name.to_owned();
+        self.change(what, request::AlterTopic { name, patch }).await
     }
 
     /// Deletes a topic with all its records. Fails if the name begins with `seam.`.

@@ -3,9 +3,12 @@
 
 use super::log::{self, GroupLog};
 use crate::query::ATTEMPT_TIMEOUT;
-use crate::{AlterTopic, Client, Error, GroupAdminError, TopicConfig};
+use crate::{AlterTopic, Client, Error, GroupAdminError, Groups, TopicConfig, TopicInfo};
+use futures::future::join_all;
 use seam_group::entry::GroupEntry;
+use seam_group::group_of;
 use seam_wire::ErrorCode;
+use seam_wire::admin::request::ListTopics;
 use std::collections::BTreeSet;
 use tokio::time::timeout;
 
@@ -14,6 +17,17 @@ const SEGMENT_BYTES: u64 = 1 << 20;
 /// The retention of a group's log. It spans many snapshots.
 const RETENTION_BYTES: u64 = 8 << 20;
 const DEFAULT_EXPIRE_MS: u64 = 30 * 24 * 3_600_000;
+/// A change of a topic reads this many groups' logs at a time.
+const LOGS_AT_ONCE: usize = 32;
+
+/// Returns the change that gives a log at least the replicas and the ack quorum of a topic.
+fn as_safe_as(topic: &TopicConfig, log: &TopicConfig) -> AlterTopic {
+    AlterTopic {
+        replicas: Some(log.replicas.max(topic.replicas)),
+        ack_quorum: Some(log.ack_quorum.max(topic.ack_quorum)),
+        ..AlterTopic::default()
+    }
+}
 
 /// What a member asks of its group's log.
 #[derive(Clone)]
@@ -69,14 +83,55 @@ impl LogNeeds {
         let old = admin.describe_topic(&self.log).await?.config;
         let is_too_short = (1..self.session_ms).contains(&old.expire_ms);
         let patch = AlterTopic {
-            replicas: Some(old.replicas.max(model.replicas)),
-            ack_quorum: Some(old.ack_quorum.max(model.ack_quorum)),
             expire_ms: self.expire_ms.or(is_too_short.then_some(self.session_ms)),
-            ..AlterTopic::default()
+            ..as_safe_as(&model, &old)
         };
         if patch.applied_to(&old) != old {
-            admin.alter_topic(&self.log, patch).await?;
+            let what = format!("alter topic {:?}", self.log);
+            admin.alter_one_topic(&what, &self.log, patch).await?;
         }
+        Ok(())
+    }
+}
+
+impl Groups {
+    /// Makes the logs of the groups that read `topic` as safe as that topic. A group without
+    /// a running member cannot do that itself.
+    pub(crate) async fn raise_logs(&self, topic: &TopicInfo) -> Result<(), Error> {
+        let name = &topic.name;
+        let what = format!("give more copies to the groups of the altered topic {name:?}");
+        let mut logs = self.client.admin().read(&what, ListTopics).await?;
+        logs.retain(|log| {
+            as_safe_as(&topic.config, &log.config).applied_to(&log.config) != log.config
+        });
+        for some in logs.chunks(LOGS_AT_ONCE) {
+            let raises = Vec::from_iter(some.iter().map(|log| self.raise_log(&what, log, topic)));
+            for outcome in join_all(raises).await {
+                match outcome {
+                    // Somebody has deleted the group meanwhile.
+                    Err(error) if error.code() == Some(ErrorCode::UnknownTopic) => {}
+                    outcome => outcome?,
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Raises `log` if it belongs to a group that may read `topic`.
+    async fn raise_log(&self, what: &str, log: &TopicInfo, topic: &TopicInfo) -> Result<(), Error> {
+        let Some(group) = group_of(&log.name) else {
+            return Ok(());
+        };
+        match timeout(ATTEMPT_TIMEOUT, GroupLog::read(&self.client, group)).await {
+            Ok(Ok(read)) if !read.state().topics().contains_key(&topic.name) => return Ok(()),
+            Ok(Ok(_)) => {}
+            // A log is small, so needless copies cost less than lost commits.
+            Ok(Err(_)) | Err(_) => {
+                tracing::warn!(%group, "cannot read the group's topics; its log gets more copies");
+            }
+        }
+        let (admin, patch) = (self.client.admin(), as_safe_as(&topic.config, &log.config));
+        admin.alter_one_topic(what, &log.name, patch).await?;
         Ok(())
     }
 }

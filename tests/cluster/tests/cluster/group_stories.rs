@@ -136,6 +136,13 @@ fn a_group_forgets_deleted_topics_and_is_as_safe_as_its_safest(cluster: &Cluster
     cluster.seam("consume single -g moved");
     cluster.seam("group reset moved --topic head --to 10");
     assert_eq!(copies_of_log("moved"), 3);
+
+    cluster.seam("topic create grows --replicas 1");
+    cluster.seam("consume grows -g resting");
+    cluster.seam("consume single -g unrelated");
+    cluster.seam("topic alter grows --replicas 3");
+    assert_eq!(copies_of_log("resting"), 3);
+    assert_eq!(copies_of_log("unrelated"), 1);
 }
 
 fn only_an_unused_group_expires(cluster: &Cluster) {
