@@ -112,4 +112,7 @@ fn the_flag_switches_anticipation_off_in_the_judged_topic() {
         topic.anticipation == Anticipation::Off
     };
     assert!(is_off("--input x --no-anticipation") && !is_off("--input x"));
+    let off = roll_args(&with_defaults("--input x --no-anticipation"));
+    let judged = crate::report::roll::Mode::Anticipatory;
+    assert_eq!(off.label(judged), "anticipation switched off");
 }

@@ -173,7 +173,7 @@ async fn measure(
             let topic = &mut topics[(turn + round as usize) % topics.len()];
             let measured = topic.data.rolls_measured(args.shape);
             if let Some(block_us) = args.block_us(topic.mode, round, measured) {
-                announce(&format!("load with {}", topic.mode.label()), block_us);
+                announce(&format!("load with {}", args.label(topic.mode)), block_us);
                 let block = topic.load(block_us, (rtt_ms << 24) + round + 1).await?;
                 topic.data.blocks.push(block);
             }

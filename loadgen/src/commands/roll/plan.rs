@@ -123,6 +123,15 @@ impl RollArgs {
         config
     }
 
+    /// Returns what the topic of `mode` does, for progress lines.
+    pub fn label(&self, mode: Mode) -> &'static str {
+        if mode == Mode::Anticipatory && self.topic.anticipation == Anticipation::Off {
+            "anticipation switched off"
+        } else {
+            mode.label()
+        }
+    }
+
     /// Returns the number of measured rolls that `mode` needs at each round trip; 0 for `NoRolls`.
     pub(super) fn required_rolls(&self, mode: Mode) -> u64 {
         match mode {
