@@ -220,20 +220,17 @@ fn run_steps(seed: u64, steps: &[(Step, Option<u8>, bool)]) -> Result<(), TestCa
 #[test]
 fn a_file_that_was_freed_during_a_kill_stays_free_after_a_power_cut() {
     use Step::{Plan, Release, Supply, Sync};
-    let write = |sizes: &[u16]| Step::Write(sizes.to_vec());
-    #[rustfmt::skip]
-    let steps = [
-        write(&[0]), write(&[0]), write(&[0]), write(&[0]), write(&[77, 4020, 4020]),
-        write(&[3872, 153]), Sync, write(&[3991, 34]), Step::Stop(Stop::PowerCut), Supply,
-        Plan(18, Fault::Crash), write(&[0]), Sync, write(&[4029, 8188]), write(&[0, 5174, 11139]),
-        write(&[4029]), write(&[0]), write(&[4029]), write(&[5, 4020]), write(&[77, 4020, 4020]),
-        Release(0), Sync, write(&[4020, 5]), Sync, Plan(2, Fault::Crash), write(&[0]), Supply,
-        write(&[0]), write(&[0]), write(&[0]), Supply, Release(0), Supply, Supply,
-    ];
-    let mut steps = steps.map(|step| (step, None, false));
-    // The first planned crash strikes in this step.
-    steps[14].2 = true;
-    run_steps(296_069_788_665_048_311, &steps).unwrap();
+    let file = || Step::Write(vec![3 * 4096]);
+    for (seed, ahead) in (0..16).zip((0..2).cycle()) {
+        let steps = [
+            vec![file(), file(), file(), Sync, Release(0), file(), Sync],
+            // The process dies while it frees the first file.
+            vec![Plan(ahead, Fault::Crash), Supply],
+            vec![Release(0), Supply, Supply],
+        ];
+        let steps = steps.concat().into_iter().map(|step| (step, None, false));
+        run_steps(seed, &Vec::from_iter(steps)).unwrap();
+    }
 }
 
 proptest! {
