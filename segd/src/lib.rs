@@ -21,6 +21,7 @@ pub mod meta;
 pub mod meta_backup;
 pub mod node_loop;
 mod old_reads;
+mod peer_level;
 pub mod program;
 pub mod reach;
 mod registration;

@@ -8,6 +8,7 @@ use crate::health::NodeHealth;
 use crate::inventory::SentAt;
 use crate::links::PeerLinks;
 use crate::meta::MetadLink;
+use crate::peer_level::for_level;
 use crate::store::Store;
 use crate::traces::NodeTraces;
 use bytes::Bytes;
@@ -316,6 +317,10 @@ impl NodeLoop {
                 payload,
                 trace,
             } => {
+                let level = || *self.metad.client.format_level().borrow();
+                let Some(msg) = for_level(msg, level) else {
+                    return;
+                };
                 let frame = Frame::new(msg).segment(segment).payload(payload);
                 if !self.links.send(to, frame.trace(trace)) {
                     self.counters.messages_dropped.inc();

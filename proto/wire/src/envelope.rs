@@ -134,6 +134,25 @@ impl Envelope {
 /// the header's fields, the byte range of the body, and the total length. The caller must check
 /// that the envelope belongs to the expected segment.
 pub fn decode(bytes: &[u8]) -> Result<(Envelope, Range<usize>, usize), EnvelopeError> {
+    let (envelope, total) = decode_header(bytes)?;
+    let body = bytes
+        .get(ENVELOPE_HEADER_LEN..total)
+        .ok_or(EnvelopeError::Truncated {
+            need: total,
+            have: bytes.len(),
+        })?;
+    let stored = u32::from_le_bytes(field(bytes, 36));
+    let computed = crc32c::crc32c(body);
+    if stored != computed {
+        return Err(EnvelopeError::BadBodyChecksum { stored, computed });
+    }
+    Ok((envelope, ENVELOPE_HEADER_LEN..total, total))
+}
+
+/// Like [`decode`], but neither needs nor verifies the body. Returns the fields and the total
+/// length.
+#[inline]
+pub fn decode_header(bytes: &[u8]) -> Result<(Envelope, usize), EnvelopeError> {
     let have = bytes.len();
     let truncated = |need| EnvelopeError::Truncated { need, have };
     // Check the magic first, so that the zeroed end of a file does not look like a torn entry.
@@ -155,15 +174,7 @@ pub fn decode(bytes: &[u8]) -> Result<(Envelope, Range<usize>, usize), EnvelopeE
     let envelope = read_fields(bytes)?;
     let body_len = check_len(u32::from_le_bytes(field(bytes, 32)).into())?;
     let total = ENVELOPE_HEADER_LEN + body_len as usize;
-    let body = bytes
-        .get(ENVELOPE_HEADER_LEN..total)
-        .ok_or(truncated(total))?;
-    let stored = u32::from_le_bytes(field(bytes, 36));
-    let computed = crc32c::crc32c(body);
-    if stored != computed {
-        return Err(EnvelopeError::BadBodyChecksum { stored, computed });
-    }
-    Ok((envelope, ENVELOPE_HEADER_LEN..total, total))
+    Ok((envelope, total))
 }
 
 fn read_fields(bytes: &[u8]) -> Result<Envelope, EnvelopeError> {

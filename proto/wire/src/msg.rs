@@ -296,4 +296,8 @@ pub enum Peer {
         table: Option<TableSnapshot>,
         start: Offset,
     },
+    /// Like `Promised`, from a replica whose file is damaged. It has acknowledged no batch that
+    /// begins at or after `tail.durable_end`, and no other seal entry. It serves the batches that
+    /// it can read, and stores no more. Needs format level 3.
+    Testified { epoch: Epoch, tail: ReplicaTail },
 }

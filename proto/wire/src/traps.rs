@@ -128,6 +128,10 @@ traps! {
     StaleDeleteObeyed = "stale-delete-obeyed",
     /// A running node that finds damage in a copy goes on listing it as sound.
     DamageUnreported = "damage-unreported",
+    /// A replica with a damaged batch tells a recovery nothing, although it knows its end.
+    DamageSilences = "damage-silences",
+    /// A damaged replica tells a recovery that it ends where the damage begins.
+    EndsAtDamage = "ends-at-damage",
     /// A restart makes a replica forget the epoch that it promised.
     PromiseForgotten = "promise-forgotten",
     /// A router reports an append with an unknown outcome as not written.

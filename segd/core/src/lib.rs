@@ -24,6 +24,7 @@ pub mod quorum;
 mod rate;
 pub mod recovery;
 pub mod replica;
+mod salvage;
 mod segment;
 pub mod table;
 pub use seam_wire::traps;

@@ -31,7 +31,7 @@ pub struct Agent {
     quorum: usize,
     /// What each fenced replica held when it answered.
     answers: BTreeMap<NodeId, ReplicaTail>,
-    /// The replicas that answered `CannotAnswer`, because they may have lost records.
+    /// The replicas that answered `CannotAnswer` or `Testified`: they may have lost records.
     unable: BTreeSet<NodeId>,
     /// The agent no longer waits for the replicas that have not answered.
     given_up: bool,
@@ -213,12 +213,26 @@ impl Agent {
         (full >= needed || traps::active(Trap::NoCopies)).then_some(decision)
     }
 
+    /// Returns the promises if they are too few to choose the end, the agent waits for no more,
+    /// and no loss was accepted.
+    pub(crate) fn too_few_promises(&self) -> Option<&BTreeMap<NodeId, ReplicaTail>> {
+        let all_replied = self.answers.len() + self.unable.len() == self.replicas;
+        let is_open = self.decision.is_none() && self.loss_rounds.is_none();
+        (is_open && (all_replied || self.given_up)).then_some(&self.answers)
+    }
+
+    /// Takes the end that a salvage has found, so that no late promise leads to another one.
+    pub(crate) fn adopt(&mut self, decision: Decision) {
+        let before = self.decision.replace(decision);
+        assert!(before.is_none(), "R5: a second end: {self:?}");
+    }
+
     /// Returns true if `node` has promised. `CannotAnswer` does not count.
     pub fn has_answered(&self, node: NodeId) -> bool {
         self.answers.contains_key(&node)
     }
 
-    /// Returns true if `node` has answered `CannotAnswer`, and has not promised since.
+    /// Returns true if `node` has said that it may have lost records, and has not promised since.
     pub fn is_unable(&self, node: NodeId) -> bool {
         self.unable.contains(&node)
     }

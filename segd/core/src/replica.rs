@@ -7,7 +7,7 @@
 use crate::fence::{Fence, Raise};
 use crate::traps::{self, Trap};
 use seam_wire::identity::Lineage;
-use seam_wire::msg::{Decision, ReplicaTail, SealEntry};
+use seam_wire::msg::{Decision, Peer, ReplicaTail, SealEntry};
 use seam_wire::{Epoch, NodeId, Offset, SegmentId};
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -39,8 +39,11 @@ pub struct Replica {
     /// candidate).
     watchers: BTreeSet<(NodeId, SegmentId)>,
     /// False if the replica may have lost records that it confirmed, for example in a crash before
-    /// a sync. Such a replica accepts no writes, makes no promises and serves no reads.
+    /// a sync. Such a replica accepts no writes and serves no tails. It makes no promises either,
+    /// unless it has a `testimony`.
     tail_known: bool,
+    /// All that the replica can have confirmed, if it knows that although its file is damaged.
+    testimony: Option<ReplicaTail>,
 }
 
 /// A request from the writer of `epoch` to store the records `base..next`, and then `seal` if it is
@@ -112,6 +115,9 @@ pub struct RestoredState {
     pub decision: Option<Decision>,
     /// False if the replica may have confirmed records that are not on disk.
     pub tail_known: bool,
+    /// All that the replica can have confirmed, if its damaged file still shows that. The other
+    /// fields describe only the part before the damage.
+    pub testimony: Option<ReplicaTail>,
 }
 
 impl RestoredState {
@@ -123,6 +129,7 @@ impl RestoredState {
         promised: Epoch::PRIMARY,
         decision: None,
         tail_known: true,
+        testimony: None,
     };
 }
 
@@ -153,6 +160,7 @@ impl Replica {
             seal_votes: state.seal.is_some() && state.promised == Epoch::PRIMARY,
             decision: state.decision,
             watchers: BTreeSet::new(),
+            testimony: state.testimony,
             tail_known: state.tail_known
                 || traps::active(Trap::LostDiskVotes)
                 || traps::active(Trap::CleanStopBelieved),
@@ -241,10 +249,10 @@ impl Replica {
     }
 
     /// Raises the fence for a recovery agent. After [`Raise::Persist`], persist the promise and
-    /// call [`Replica::promised`]. Returns `None` if the replica may have lost records and cannot
-    /// answer.
+    /// call [`Replica::promised`]. Returns `None` if the replica does not know what it has
+    /// confirmed.
     pub fn fence(&mut self, epoch: Epoch, agent: NodeId) -> Option<Raise> {
-        if !self.tail_known {
+        if !self.knows_end() {
             return None;
         }
         let raise = self.fence.raise(epoch);
@@ -257,7 +265,7 @@ impl Replica {
     /// Like [`Replica::fence`], after an operator accepted a loss. A replica that may have lost
     /// records is trusted again from now on, and answers with what it has.
     pub fn fence_accepting_loss(&mut self, epoch: Epoch, agent: NodeId) -> Option<Raise> {
-        self.tail_known = true;
+        (self.tail_known, self.testimony) = (true, None);
         self.fence(epoch, agent)
     }
 
@@ -320,7 +328,7 @@ impl Replica {
     /// Stores metad's decision after an accepted loss, replacing any other, and trusts the
     /// replica's records again. Returns true if the decision changed.
     pub fn overrule(&mut self, decision: Decision) -> bool {
-        self.tail_known = true;
+        (self.tail_known, self.testimony) = (true, None);
         self.decision.replace(decision) != Some(decision)
     }
 
@@ -373,7 +381,36 @@ impl Replica {
 
     /// Takes the replica out of service, because it may have lost records that it confirmed.
     pub fn distrust(&mut self) {
-        self.tail_known = false;
+        (self.tail_known, self.testimony) = (false, None);
+    }
+
+    /// Takes the replica out of service, because its file is damaged. It remembers where it ends,
+    /// including the writes that the journal has yet to complete.
+    pub fn note_damage(&mut self) {
+        if std::mem::take(&mut self.tail_known) {
+            self.testimony = Some(ReplicaTail {
+                start: self.start,
+                durable_end: self.written_end,
+                seal: self.seal,
+            });
+        }
+    }
+
+    /// Returns whether the replica knows all that it has confirmed, readable or not.
+    pub fn knows_end(&self) -> bool {
+        self.tail_known || (self.testimony.is_some() && !traps::active(Trap::DamageSilences))
+    }
+
+    /// Returns the answer for the agent of `epoch`. The promise must be durable (invariant H5).
+    pub fn answer(&self, epoch: Epoch) -> Peer {
+        match (self.tail_known, self.testimony) {
+            (true, _) => Peer::Promised {
+                epoch,
+                tail: self.tail(),
+            },
+            (false, Some(tail)) => Peer::Testified { epoch, tail },
+            (false, None) => Peer::CannotAnswer { epoch },
+        }
     }
 
     /// Returns false if the replica may have lost records that it confirmed.

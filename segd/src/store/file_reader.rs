@@ -156,6 +156,14 @@ impl FileReader {
         }
     }
 
+    /// Returns the header of the envelope on which [`Self::next`] failed, if the header is sound,
+    /// names this segment, and the file is long enough for the body.
+    pub fn damaged_header(&self) -> Option<envelope::Envelope> {
+        let (header, len) = envelope::decode_header(&self.buffer).ok()?;
+        let fits = self.position + len as u64 <= self.end;
+        (fits && header.segment == self.segment).then_some(header)
+    }
+
     /// Returns whether the next envelope has been read from the disk in full.
     pub fn has_buffered(&self) -> bool {
         self.next_len().is_some_and(|len| len <= self.buffer.len())

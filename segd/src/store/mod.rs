@@ -15,6 +15,7 @@ mod closing;
 mod contents;
 mod copies;
 mod copy_check;
+mod damaged_end;
 mod file_loop;
 mod file_reader;
 mod file_writer;

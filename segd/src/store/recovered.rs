@@ -2,6 +2,7 @@
 
 use super::clean_stop::LastStop;
 use super::contents::Contents;
+use super::damaged_end::DamagedEnd;
 use super::file_reader::{FileReader, ReadError};
 use super::file_writer::FileWrite;
 use super::log::SegmentLog;
@@ -9,9 +10,10 @@ use crate::entry::Content;
 use seam_journal::DiskFile;
 use seam_wire::batch::BatchHeader;
 use seam_wire::meta::SegmentSpec;
-use seam_wire::msg::{Decision, SealEntry};
+use seam_wire::msg::{Decision, ReplicaTail, SealEntry};
 use seam_wire::table::TableSnapshot;
 use seam_wire::topic::AckMode;
+use seam_wire::traps::{self, Trap};
 use seam_wire::{Epoch, Offset, SegmentId};
 use segd_core::node::{RestoredReplica, claim};
 use segd_core::replica::RestoredState;
@@ -66,6 +68,8 @@ pub struct RecoveredSegment {
     pub was_filled: bool,
     /// Why the file's valid prefix ends before the file does.
     pub error: Option<ReadError>,
+    /// What follows the gapless prefix.
+    rest: DamagedEnd,
     /// An earlier process found damage in the file.
     pub is_marked: bool,
 }
@@ -97,7 +101,10 @@ impl RecoveredSegment {
                 }
                 Ok(Some((position, item))) => found.take(item, Some(position)),
                 Ok(None) => break None,
-                Err(error) if error.is_damage() => break Some(error),
+                Err(error) if error.is_damage() => {
+                    found.rest.read(items);
+                    break Some(error);
+                }
                 Err(error) => return Err(error),
             }
         };
@@ -150,6 +157,8 @@ impl RecoveredSegment {
         if position == self.gapless_end {
             self.gapless_end = end;
             self.take(item, None);
+        } else {
+            self.rest.note(&item, position..end);
         }
         self.missing.push(write);
     }
@@ -208,6 +217,17 @@ impl RecoveredSegment {
         file.sync_data()
     }
 
+    /// Returns where a damaged replica ends, if that is certain. It never is for a marked file,
+    /// which may have been cut short or have missed writes.
+    fn testimony(&self) -> Option<ReplicaTail> {
+        let mut tail = self.rest.tail(self.start?, self.reserved_end)?;
+        if traps::active(Trap::EndsAtDamage) {
+            tail.durable_end = self.end;
+        }
+        let follows_prefix = tail.durable_end >= self.end && self.seal.is_none();
+        (self.is_damaged() && !self.is_marked && follows_prefix).then_some(tail)
+    }
+
     /// Returns the replica for the core, unless its header is lost. Its `tail_known` is false if it
     /// is damaged, or if a crash may have lost records that it acknowledged before their sync.
     pub fn replica(self, segment: SegmentId, last_stop: &LastStop) -> Option<RestoredReplica> {
@@ -215,11 +235,15 @@ impl RecoveredSegment {
         // If acknowledgements did not wait for the sync, a crash may have lost acknowledged
         // records.
         let synced_first = spec.config.ack == AckMode::Durable;
-        let stopped_well = synced_first || self.decision.is_some() || last_stop.knows_tail(segment);
+        let has_ended = self.seal.is_some() || self.decision.is_some();
+        let stopped_well = synced_first || has_ended || last_stop.knows_tail(segment);
         let tail_known = stopped_well && !self.is_damaged();
         if !stopped_well {
             tracing::warn!(%segment, "a crash may have lost records; replica is out of service");
         }
+        let testimony = self.testimony().filter(|_| stopped_well);
+        // An agent reports its replica's size for retention, so the damaged part has to count.
+        let rest_bytes = testimony.map_or(0, |_| self.reserved_end - self.gapless_end);
         let state = RestoredState {
             start: self.start,
             durable_end: self.end,
@@ -227,6 +251,7 @@ impl RecoveredSegment {
             promised: self.promised,
             decision: self.decision,
             tail_known,
+            testimony,
         };
         Some(RestoredReplica {
             spec,
@@ -234,7 +259,7 @@ impl RecoveredSegment {
             start_table: self.start_table,
             table: self.table,
             committed: self.committed,
-            bytes: self.bytes,
+            bytes: self.bytes + rest_bytes,
         })
     }
 }

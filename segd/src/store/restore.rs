@@ -2,8 +2,8 @@
 //!
 //! A file holds only entries that were durable in the journal, and the journal releases only
 //! entries that the files have synced. Together they therefore hold every envelope. A gap between
-//! them means that synced data is damaged; such a replica must not tell a recovery where its
-//! segment ends.
+//! them means that synced data is damaged; such a replica tells a recovery its end only if
+//! the damage cannot hide it (`damaged_end`).
 //!
 //! Of a closed copy the start reads only the summary. The journal's entries mean nothing to it, not
 //! even a tombstone, which may be that of an earlier copy. If a crash brings a deleted copy back,

@@ -4,6 +4,7 @@
 
 mod cache;
 mod copies;
+mod testimony;
 
 use bytes::Bytes;
 use seam_journal::{Journal, JournalConfig};

@@ -71,6 +71,7 @@ fn empty_disk() -> RestoredState {
         promised: Epoch::PRIMARY,
         decision: None,
         tail_known: true,
+        testimony: None,
     }
 }
 

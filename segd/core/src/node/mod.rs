@@ -354,7 +354,7 @@ impl Node {
     /// therefore answers neither writers nor recovery agents. The shell saves this set for the next
     /// start.
     pub fn unknown_tails(&self) -> BTreeSet<SegmentId> {
-        let unknown = self.replicas().filter(|replica| !replica.tail_known());
+        let unknown = self.replicas().filter(|replica| !replica.knows_end());
         unknown.map(Replica::id).collect()
     }
 

@@ -1,4 +1,4 @@
-//! The messages, retries and timings of a recovery. [`Agent`] has its rules.
+//! The messages, retries and timings of a recovery. [`Agent`] and [`Salvage`] have its rules.
 //!
 //! The agent fences the replicas and chooses the end from their answers. It fetches the records
 //! that its local replica lacks, copies records to the other replicas, begins its candidate, and
@@ -14,6 +14,7 @@ use crate::node::disk::ReadPurpose;
 use crate::node::timers::Timer;
 use crate::recovery::Agent;
 use crate::replica::WriteRequest;
+use crate::salvage::{Salvage, SalvageStep};
 use crate::traps::{self, Trap};
 use seam_wire::meta::{Recovery, SegmentSpec};
 use seam_wire::msg::{Decision, Pace, Peer, ReplicaTail};
@@ -29,6 +30,10 @@ pub(super) struct RecoveryRun {
     pub agent: Agent,
     /// The primary of the recovery's candidate has answered `Begun`.
     pub candidate_begun: bool,
+    /// The answers of damaged replicas, for the case that the sound ones are too few.
+    salvage: Salvage,
+    /// The latest step of `salvage` in this retry round.
+    salvage_step: Option<SalvageStep>,
     /// The appointment from metad.
     order: Recovery,
     /// The nodes that metad placed the segment on.
@@ -62,6 +67,8 @@ impl RecoveryRun {
         let run = RecoveryRun {
             gathered: restarted.then(BTreeMap::new),
             agent,
+            salvage: Salvage::new(spec, order.start),
+            salvage_step: None,
             candidate_begun: false,
             order: order.clone(),
             replicas: spec.replicas.clone(),
@@ -92,6 +99,16 @@ impl RecoveryRun {
         {
             self.measure_fencing(cx);
         }
+        let is_expected = |node: &NodeId| {
+            !(self.agent.has_answered(*node)
+                || self.agent.is_unable(*node)
+                || cx.metadata.dead.contains(node))
+        };
+        let is_final = !self.replicas.iter().any(is_expected);
+        if self.salvage_step.take() == Some(SalvageStep::Blocked) && is_final {
+            self.report_undecidable(cx);
+        }
+        self.salvage.begin_round();
         self.fetching = false;
         self.reading_for.clear();
         self.send_fences(cx);
@@ -149,16 +166,81 @@ impl RecoveryRun {
             self.measure_fencing(cx);
         }
         self.end_gathering_if_complete(cx);
-        if !self.reported_undecidable
-            && let Some(damaged) = self.agent.undecidable()
-        {
-            self.reported_undecidable = true;
+        let is_short = self.agent.undecidable().is_some();
+        if is_short && !self.salvage.may_reach_quorum(&self.agent, &self.replicas) {
+            self.report_undecidable(cx);
+        }
+    }
+
+    fn report_undecidable(&mut self, cx: &mut Context<'_>) {
+        if !std::mem::replace(&mut self.reported_undecidable, true) {
+            let mut damaged = self.replicas.clone();
+            damaged.retain(|node| self.agent.is_unable(*node));
             cx.report(Report::Undecidable {
                 segment: cx.segment,
                 epoch: self.order.epoch,
                 damaged,
             });
         }
+    }
+
+    /// Notes that the damaged replica on `from` is fenced, and ends with `tail`. Call
+    /// [`RecoveryRun::advance`] next.
+    pub fn on_testified(&mut self, from: NodeId, tail: ReplicaTail, cx: &mut Context<'_>) {
+        self.salvage.testified(from, tail);
+        self.on_cannot_answer(from, cx);
+    }
+
+    /// Takes the next step of the salvage, unless it is under way.
+    fn continue_salvage(&mut self, local: Option<&LocalReplica>, cx: &mut Context<'_>) {
+        let (epoch, step) = (self.order.epoch, self.salvage.next_step(&self.agent));
+        if std::mem::replace(&mut self.salvage_step, step) == step {
+            return;
+        }
+        match step {
+            Some(SalvageStep::Fetch(source, from)) => {
+                cx.send(source, Peer::RecoveryFetch { epoch, from });
+            }
+            Some(SalvageStep::Report(decision)) => {
+                self.agent.adopt(decision);
+                self.measure_fencing(cx);
+                self.stats.bytes = local.map_or(0, |local| local.bytes);
+                self.report_end(decision, cx);
+            }
+            Some(SalvageStep::Blocked) | None => {}
+        }
+    }
+
+    /// Passes the batches that `source` has read for the salvage on to the sound replicas that lack
+    /// them. `start_table` is the producer table at the segment's start, if they begin there.
+    pub fn on_salvaged(
+        &mut self,
+        source: NodeId,
+        start_table: Option<TableSnapshot>,
+        chunk: Chunk,
+        cx: &mut Context<'_>,
+    ) {
+        let offsets = chunk.base..chunk.next;
+        for &node in &self.replicas {
+            if self
+                .agent
+                .held_by(node)
+                .is_some_and(|end| offsets.contains(&end))
+            {
+                self.stats.copied_records += chunk.base.until(chunk.next);
+                let msg = Peer::Replicate {
+                    epoch: self.order.epoch,
+                    start: self.order.start,
+                    base: chunk.base,
+                    next: chunk.next,
+                    committed: self.order.start,
+                    seal: None,
+                    table: start_table.clone(),
+                };
+                cx.send_frame(cx.segment, node, msg, chunk.payload.clone(), None);
+            }
+        }
+        self.salvage.fetched(source, offsets);
     }
 
     /// Records how long it took to choose the end.
@@ -177,8 +259,9 @@ impl RecoveryRun {
         }
     }
 
-    /// Takes each step that is possible once the end is chosen: fetch, copy, begin and report.
+    /// Takes each step that is possible: salvage, and with a chosen end fetch, copy, begin and report.
     pub fn advance(&mut self, local: Option<&LocalReplica>, cx: &mut Context<'_>) -> Option<()> {
+        self.continue_salvage(local, cx);
         let (epoch, decision) = (self.order.epoch, self.agent.decision()?);
         if let Some(durable_here) = self.agent.held_by(cx.me) {
             // Records that are in the journal but not yet durable need not be fetched again.

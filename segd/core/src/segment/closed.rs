@@ -70,7 +70,7 @@ impl Segment {
             self.serve_closed_copy(cx);
         } else if let ReplicaRole::Follower(replica) = &mut self.role {
             // A primary goes on until metad, which sees the damage, has rolled the segment.
-            replica.state.distrust();
+            replica.state.note_damage();
         }
         self.list_copy(cx);
     }

@@ -281,12 +281,12 @@ impl LocalReplica {
         cx.persist(writes, PendingWrite::Promise(epoch), Durability::Synced);
     }
 
-    /// Sends `Promised` to the recovery agent, unless a higher epoch has arrived meanwhile.
+    /// Answers the recovery agent, unless a higher epoch has arrived meanwhile.
     pub fn on_promise_durable(&mut self, epoch: Epoch, cx: &mut Context<'_>) {
         let since = self.write_starts.promise.take();
-        if let Some((agent, tail)) = self.state.promised(epoch) {
+        if let Some((agent, _)) = self.state.promised(epoch) {
             cx.span_as_old("replica.promise", since);
-            cx.send(agent, Peer::Promised { epoch, tail });
+            cx.send(agent, self.state.answer(epoch));
         }
     }
 

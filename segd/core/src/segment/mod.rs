@@ -210,6 +210,11 @@ impl Segment {
                 recovery.on_promised(from, tail, cx);
                 recovery.advance(role.replica(), cx);
             }
+            Peer::Testified { epoch, tail } => {
+                let recovery = recovery?.in_epoch(epoch)?;
+                recovery.on_testified(from, tail, cx);
+                recovery.advance(role.replica(), cx);
+            }
             Peer::CannotAnswer { epoch } => {
                 let recovery = recovery?.in_epoch(epoch)?;
                 recovery.on_cannot_answer(from, cx);
@@ -224,7 +229,12 @@ impl Segment {
             } => {
                 let chunk = Chunk::new(base..next, frame.payload);
                 let recovery = recovery?.in_epoch(epoch)?;
-                recovery.on_fetched(start, table, chunk, role.replica_mut()?, cx);
+                if recovery.agent.decision().is_some() {
+                    recovery.on_fetched(start, table, chunk, role.replica_mut()?, cx);
+                } else {
+                    recovery.on_salvaged(from, table, chunk, cx);
+                    recovery.advance(role.replica(), cx);
+                }
             }
 
             // Messages of a roll to the new primary.
@@ -333,8 +343,6 @@ impl Segment {
         loss_accepted: bool,
         cx: &mut Context<'_>,
     ) -> Option<()> {
-        let tail = self.role.replica().map(|replica| replica.state.tail());
-        let tail = tail.unwrap_or(Replica::new(cx.segment).tail());
         let raise = match self.role.replica_mut().filter(|r| r.header_durable) {
             // A missing replica may have been lost, so it must not answer as an empty one.
             None => traps::active(Trap::LostDiskVotes).then_some(Raise::Answer),
@@ -342,9 +350,13 @@ impl Segment {
             Some(replica) if loss_accepted => replica.state.fence_accepting_loss(epoch, agent),
             Some(replica) => replica.state.fence(epoch, agent),
         };
+        let answer = match self.role.replica() {
+            Some(replica) => replica.state.answer(epoch),
+            None => Replica::new(cx.segment).answer(epoch),
+        };
         match raise {
             None => cx.send(agent, Peer::CannotAnswer { epoch }),
-            Some(Raise::Answer) => cx.send(agent, Peer::Promised { epoch, tail }),
+            Some(Raise::Answer) => cx.send(agent, answer),
             Some(Raise::Refused(promised)) => cx.send(agent, Peer::Fenced { promised }),
             Some(Raise::Wait) => {}
             Some(Raise::Persist) => {
@@ -352,7 +364,7 @@ impl Segment {
                     writer.on_own_replica_fenced(cx);
                 }
                 if traps::active(Trap::EpochAfterReply) {
-                    cx.send(agent, Peer::Promised { epoch, tail });
+                    cx.send(agent, answer);
                 }
                 self.role.replica_mut()?.persist_promise(epoch, cx);
             }

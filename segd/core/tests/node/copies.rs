@@ -196,15 +196,19 @@ fn no_recovery_hears_empty_from_a_deleted_or_damaged_file() {
         running.input(changed(LOST)).listed(),
         Some(CopyState::Damaged)
     );
-    for mut rig in [deleted, with_copy(LOST), running] {
+    let (epoch, tail) = (EPOCH, running.replica(OLD).tail());
+    for (mut rig, answer) in [
+        (deleted, Peer::CannotAnswer { epoch }),
+        (with_copy(LOST), Peer::CannotAnswer { epoch }),
+        (running, Peer::Testified { epoch, tail }),
+    ] {
         rig.see([
             old(AS_FOLLOWER, open(START)),
             new(AS_FOLLOWER, SegmentState::Planned),
         ]);
-        assert_eq!(
-            rig.receive(1, OLD, FENCE).sent_to(1),
-            [Peer::CannotAnswer { epoch: EPOCH }]
-        );
+        rig.receive(1, OLD, FENCE);
+        rig.sync();
+        assert_eq!(rig.receive(1, OLD, FENCE).sent_to(1), [answer]);
         assert_eq!(rig.node.copy_state(NEW), CopyState::Open);
 
         assert!(

@@ -12,6 +12,7 @@ mod many;
 mod recovery;
 mod rig;
 mod room;
+mod salvage;
 mod seal;
 mod trust;
 mod views;

@@ -102,8 +102,20 @@ impl Recoveries {
         self.stalled_at.retain(|id, _| active(id));
         self.detections.retain(|id, _| active(id));
         self.deferred_commits.retain(|id, _| active(id));
-        while let Some(&finished) = self.agents.keys().find(|id| !active(id)) {
-            self.end_recovery(finished);
-        }
+        self.damaged_replicas.retain(|id, _| active(id));
+        self.agents.retain(|id, _| active(id));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_deleted_segment_is_forgotten_although_its_agent_has_no_timer_yet() {
+        let mut recoveries = Recoveries::default();
+        recoveries.note_damaged(SegmentId(1), vec![NodeId(2)]);
+        recoveries.retain(|_| false);
+        assert!(recoveries.damaged_replicas.is_empty());
     }
 }

@@ -1,0 +1,43 @@
+//! What a replica knows about its end after a start on a damaged file.
+
+use super::*;
+use seam_wire::envelope::{self, ENVELOPE_HEADER_LEN};
+
+#[test]
+fn a_damaged_file_tells_its_end_unless_the_damage_may_hide_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("segments/7.log");
+    let (mut rig, _) = open(dir.path());
+    rig.fill();
+    rig.stop();
+    std::fs::remove_dir_all(dir.path().join("journal")).unwrap();
+    let sound = std::fs::read(&file).unwrap();
+    let after = |at: usize| at + envelope::decode(&sound[at..]).unwrap().2;
+    let first = after(after(0));
+    let (last, promise) = (after(first), after(after(first)));
+    let told_end = |flipped: usize, length: usize| {
+        let mut bytes = sound[..length].to_vec();
+        bytes[flipped] ^= 1;
+        std::fs::write(&file, bytes).unwrap();
+        let (rig, restored) = open(dir.path());
+        rig.stop();
+        assert!(!restored[0].state.tail_known);
+        restored[0].state.testimony.map(|tail| tail.durable_end.0)
+    };
+    for flipped in [
+        first,
+        first + ENVELOPE_HEADER_LEN,
+        last + ENVELOPE_HEADER_LEN,
+    ] {
+        assert_eq!(told_end(flipped, sound.len()), Some(12), "byte {flipped}");
+    }
+    assert_eq!(told_end(last, sound.len()), None);
+    assert_eq!(told_end(promise, sound.len()), None);
+    assert_eq!(told_end(first, promise - 1), None, "the file is cut");
+    std::fs::write(dir.path().join("segments/7.damaged"), "").unwrap();
+    assert_eq!(
+        told_end(first, sound.len()),
+        None,
+        "it may have missed writes"
+    );
+}
