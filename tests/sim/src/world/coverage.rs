@@ -92,6 +92,8 @@ situations! {
     OtherClustersDisk WithFaults "a node runs on the disk of another cluster",
     RestartsItself WithFaults "a node starts again with a higher incarnation",
     BitFlipped WithFaults "a bit flips in a segment file",
+    HeadRots WithFaults "bits flip in an ack quorum of a head's files",
+    DamageTestifies Never "a damaged replica tells a recovery its end",
     FileDeleted WithFaults "somebody deletes a segment file",
     JournalFileHarmed WithFaults "somebody deletes, empties or zeroes a journal file",
     JournalFileRestored WithFaults "a running node restores a deleted journal file",

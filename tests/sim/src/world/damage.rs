@@ -2,12 +2,12 @@
 //! that should have a copy of a sealed segment.
 
 use super::coverage::Situation;
-use super::fault::Harm;
+use super::fault::{Fault, Harm};
 use super::files::{digest_on, segments_on, sound_batches};
 use super::process::{Proc, id_of, index_of};
 use super::servers::{crash, draw, node_dir};
 use super::trace::trace;
-use super::{World, plan, world};
+use super::{MS, World, plan, world};
 use seam_journal::Disk;
 use seam_wire::SegmentId;
 use seam_wire::meta::SegmentView;
@@ -38,6 +38,43 @@ pub fn rot_copies(n: u8) {
             let position = batch.position + batch.bytes.len() / 2;
             harm_file(n, view.spec.id, Harm::FlipBit, position);
         }
+    }
+}
+
+/// Injects [`Fault::RotHeads`]. Spares a head whose files have too few batches. Does nothing if the
+/// plan lets writes fail, because a file that has missed one cannot tell its end.
+pub fn rot_heads() {
+    let fails_writes =
+        |fault: &Fault| matches!(fault, Fault::DiskError { .. } | Fault::FillDisk { .. });
+    if plan().faults.iter().any(|(_, fault)| fails_writes(fault)) {
+        return;
+    }
+    (0..plan().sizes.segds).for_each(|n| crash(Proc::Segd(n), 5 * MS));
+    let heads = world(|world| {
+        let ranges = world.ranges().into_iter();
+        Vec::from_iter(ranges.filter_map(|id| world.meta.segment(world.meta.range(id)?.head?)))
+    });
+    for SegmentView { spec, .. } in heads {
+        let read = |node| sound_batches(node, spec.id).unwrap_or_default();
+        let files = Vec::from_iter(spec.replicas.iter().copied().map(read));
+        let victims = usize::from(spec.ack_quorum);
+        let all_have = |index: usize| {
+            let mut batches = files.iter().map(|file| Some(file.get(index)?.offsets()));
+            let first = batches.next().flatten();
+            first.is_some() && batches.all(|batch| batch == first)
+        };
+        if !(0..victims).all(all_have) {
+            continue;
+        }
+        let followers = spec.replicas.iter().zip(&files).skip(1);
+        for (index, (node, file)) in followers.take(victims).enumerate() {
+            let position = file[index].position + file[index].bytes.len() / 2;
+            harm_file(index_of(*node), spec.id, Harm::FlipBit, position);
+        }
+        world(|world| {
+            world.oracle.testimony.note_readable(spec.id);
+            world.reached(Situation::HeadRots, true);
+        });
     }
 }
 
@@ -73,6 +110,10 @@ fn harm_file(n: u8, segment: SegmentId, harm: Harm, position: usize) {
     let (dir, name) = (node_dir(n, "segments"), file_name(segment));
     let situation = match harm {
         Harm::FlipBit => {
+            let batches = sound_batches(id_of(n), segment).unwrap_or_default();
+            if let Some(hit) = batches.iter().rfind(|batch| batch.position <= position) {
+                world(|world| world.oracle.testimony.note_hit(segment, hit.offsets()));
+            }
             dir.flip_bit(
                 &name,
                 position as u64 * 8 + draw(Proc::Segd(n), |rng| rng.below(8)),

@@ -38,7 +38,7 @@ pub fn draw(plan: &mut Plan, rng: &mut Rng) {
         let node = (first + index) % plan.sizes.segds;
         let other =
             (node + 1 + rng.below(u64::from(plan.sizes.segds) - 1) as u8) % plan.sizes.segds;
-        let mut faults = match rng.below(12) {
+        let mut faults = match rng.below(13) {
             0..=4 => data_loss(node, rng),
             5 | 6 => move_copies(plan, node, rng),
             7 | 8 => {
@@ -59,6 +59,7 @@ pub fn draw(plan: &mut Plan, rng: &mut Rng) {
                     for_us: 200 * MS,
                 },
             )],
+            11 => vec![(0, Fault::RotHeads)],
             _ => vec![(0, last_copies(rng))],
         };
         if rng.percent(50) {

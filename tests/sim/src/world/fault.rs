@@ -158,6 +158,9 @@ pub enum Fault {
     HarmFiles { node: u8, harm: Harm, percent: u32 },
     /// A bit flips in the node's copy of each sealed segment that has all its copies.
     RotCopies { node: u8 },
+    /// All nodes crash. Bits flip in so many followers' files of each head that no recovery quorum
+    /// is sound, but in a different batch on each.
+    RotHeads,
     /// Each copy of one sealed segment is deleted, or damaged in one of its first `batches`, and an
     /// operator accepts any loss. With `away_us`, one node keeps its copy but is down for that
     /// time.

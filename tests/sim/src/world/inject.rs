@@ -154,6 +154,7 @@ pub fn inject(fault: Fault) {
             percent,
         } => damage::harm_files(node, harm, percent),
         Fault::RotCopies { node } => damage::rot_copies(node),
+        Fault::RotHeads => damage::rot_heads(),
         Fault::HarmAllCopies {
             harm,
             batches,

@@ -28,6 +28,7 @@ impl World {
         let is_begun = || node.primary(segment).and_then(|it| it.start()).is_some();
         match msg {
             Peer::Fenced { .. } => self.reached(Situation::ZombieRefused, is_begun()),
+            Peer::Testified { .. } => self.reached(Situation::DamageTestifies, true),
             Peer::Opened => self.reached(Situation::Straggler, is_begun()),
             Peer::Begin { begin_right, .. } if *begin_right == BeginRight::Primary => {
                 let view = self.meta.segment(segment);

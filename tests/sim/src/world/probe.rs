@@ -217,6 +217,15 @@ impl World {
                 report: Report::Disputed { segment } | Report::Shortened { segment, .. },
                 ..
             } => panic!("R5: {who:?} disputes metad's view of {segment}"),
+            Effect::Report {
+                report:
+                    Report::Undecidable {
+                        segment,
+                        ref damaged,
+                        ..
+                    },
+                ..
+            } => self.oracle.testimony.check_undecidable(segment, damaged),
             Effect::Send {
                 segment, ref msg, ..
             } => self.check_promises(n, segment, msg),
@@ -281,7 +290,10 @@ impl World {
     fn check_promises(&mut self, n: u8, segment: SegmentId, msg: &Peer) {
         let promises = &mut self.oracle.promises;
         match *msg {
-            Peer::Promised { epoch, tail } => {
+            Peer::Promised { epoch, mut tail } | Peer::Testified { epoch, mut tail } => {
+                if matches!(msg, Peer::Testified { .. }) {
+                    tail.durable_end = self.oracle.testimony.whole_end(segment, tail.durable_end);
+                }
                 let durable = self.nodes[usize::from(n)].synced(segment).promised;
                 // An empty replica may have forgotten the start, which the agent knows anyway. The
                 // end is not checked for a segment outside the chain.

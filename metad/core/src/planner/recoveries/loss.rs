@@ -5,6 +5,7 @@ use super::Recoveries;
 use crate::planner::outbox::Waiter;
 use crate::planner::requests::{invalid, unavailable};
 use crate::planner::{Answer, Context, Nodes, Outbox, ReplyId};
+use seam_wire::codec::LEVEL_OF_0_2;
 use seam_wire::error::WireError;
 use seam_wire::{NodeId, RangeId, SegmentId};
 
@@ -37,9 +38,15 @@ impl Recoveries {
                 Ok(_) => String::new(),
                 Err(_) => format!("add nodes until {} work and then ", config.quorum().open()),
             };
+            let is_old = cx.meta.format_level().number < LEVEL_OF_0_2;
+            let upgrade = if is_old && self.damaged_replicas.contains_key(&id) {
+                " (a damaged file can answer only after `seam cluster finish-upgrade`)"
+            } else {
+                ""
+            };
             format!(
                 "the end of {id} cannot be decided: {needed} of its {all} replicas must answer, \
-                 and {}; bring them back, or {first}give up the lost records with \
+                 and {}{upgrade}; bring them back, or {first}give up the lost records with \
                  `seam range accept-loss {} --range {}`",
                 problems.join(", "),
                 topic.unwrap_or_default(),

@@ -12,6 +12,7 @@ mod precautions;
 mod promises;
 mod readers;
 mod records;
+mod testimony;
 mod zones;
 
 pub use log::SeenLog;
@@ -44,6 +45,8 @@ pub struct Oracle {
     pub decided: Boundaries,
     /// The fences and acks that each replica has sent.
     pub promises: Promises,
+    /// What damaged replicas can still tell a recovery.
+    pub testimony: testimony::Testimony,
 }
 
 impl Oracle {
@@ -55,6 +58,7 @@ impl Oracle {
             readers: Readers::new(plan.topic.ranges, plan.sizes.consumers),
             decided: Boundaries::default(),
             promises: Promises::default(),
+            testimony: Default::default(),
         }
     }
 

@@ -1,0 +1,37 @@
+//! Checks that damage leaves no range stuck while its records exist (invariant H16).
+
+use seam_wire::{NodeId, Offset, SegmentId};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+#[derive(Default)]
+pub struct Testimony {
+    /// The damaged heads in which each batch is readable, and each file shows its end.
+    readable: BTreeSet<SegmentId>,
+    /// The end of each batch with a flipped bit, by the offset after its first record.
+    hit: BTreeMap<(SegmentId, Offset), Offset>,
+}
+
+impl Testimony {
+    pub fn note_readable(&mut self, segment: SegmentId) {
+        self.readable.insert(segment);
+    }
+
+    pub fn note_hit(&mut self, segment: SegmentId, batch: Range<Offset>) {
+        self.hit.insert((segment, batch.start.plus(1)), batch.end);
+    }
+
+    /// Returns the end that a testimony stands for. It names only the first record of a damaged
+    /// last batch.
+    pub fn whole_end(&self, segment: SegmentId, told: Offset) -> Offset {
+        self.hit.get(&(segment, told)).copied().unwrap_or(told)
+    }
+
+    /// Checks an agent's report that makes metad advise an operator to accept a loss.
+    pub fn check_undecidable(&self, segment: SegmentId, damaged: &[NodeId]) {
+        assert!(
+            !self.readable.contains(&segment),
+            "H16: all records of {segment} exist, and its agent gives up on {damaged:?}"
+        );
+    }
+}
