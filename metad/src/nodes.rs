@@ -15,8 +15,7 @@ use seam_grpc::{
 };
 use seam_transport::telemetry::{OpenSpan, extract};
 use seam_wire::access::{Action, Resource};
-use seam_wire::admin::AdminChange;
-use seam_wire::health::{CheckAnswer, CheckFor};
+use seam_wire::health::CheckAnswer;
 use seam_wire::identity::{Admission, DiskClaim, MAX_EARLIER_INCARNATIONS};
 use seam_wire::report::Report;
 use seam_wire::{Incarnation, NodeId};
@@ -89,8 +88,8 @@ impl Metadata for NodesService {
         Ok(Response::new(RegisterResponse { admission }))
     }
 
-    /// Reserves the calling node for a wipe if the other nodes can do without its data, and answers
-    /// whether it did.
+    /// Reserves the calling node for a wipe if the other nodes can do without its journal, and
+    /// answers whether it did.
     async fn give_up_journal(
         &self,
         request: Request<GiveUpJournalRequest>,
@@ -104,16 +103,11 @@ impl Metadata for NodesService {
             None | Some(HistoryMismatch::FoundedAgain(_)) => {}
             Some(why) => return Err(history::refuse(engine, &why)),
         }
-        // The reservation keeps two nodes from each relying on the other.
-        let request = AdminChange::CheckNode {
-            node,
-            purpose: CheckFor::QuickWipe,
-            reserve: true,
-        };
-        match engine.ask(|reply| Input::Admin { request, reply }).await {
+        match engine.ask(|reply| Input::GiveUpJournal(node, reply)).await {
             Answer::Checked(check) => Ok(Response::new(GiveUpJournalResponse {
                 allowed: check.answer == CheckAnswer::Yes,
                 why: check.reasons.join("; "),
+                unprotected: check.unprotected,
             })),
             answer => Err(rejection(engine, answer)),
         }

@@ -20,6 +20,18 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 const WAY_OUT: &str = "start segd once with --without-journal, which gives up this node's replicas \
     of open segments";
 
+/// What a start does with a missing or damaged journal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BadJournal {
+    /// The start fails and changes nothing.
+    Refuse,
+    /// The node deletes the files and begins a new journal.
+    Delete,
+    /// The node renames the files to `NAME.kept`, because they may have the only copy of some
+    /// records, and begins a new journal.
+    SetAside,
+}
+
 /// An open data directory.
 pub struct DataDir {
     pub store: Arc<Store>,
@@ -43,10 +55,13 @@ pub struct DamagedJournal {
 /// for dead meanwhile, and moves its ranges. A missing journal fails the call. With
 /// `without_journal`, gives up either kind at once.
 pub async fn open(config: &SegdConfig, metad: &MetaClient) -> anyhow::Result<DataDir> {
-    let (mut may_give_up, mut logged) = (config.without_journal, None);
+    let (mut if_bad, mut logged) = (BadJournal::Refuse, None);
+    if config.without_journal {
+        if_bad = BadJournal::Delete;
+    }
     loop {
         let settings = config.clone();
-        let damage = match seam_work::blocking(move || try_open(&settings, may_give_up)).await? {
+        let damage = match seam_work::blocking(move || try_open(&settings, if_bad)).await? {
             Ok(dir) => return Ok(dir),
             Err(error) => error.downcast::<DamagedJournal>()?,
         };
@@ -54,8 +69,18 @@ pub async fn open(config: &SegdConfig, metad: &MetaClient) -> anyhow::Result<Dat
             metad.note_seen(seen);
         }
         let why = match metad.give_up_journal(NodeId(config.id)).await {
+            Ok(answer) if answer.allowed && answer.unprotected.is_empty() => {
+                if_bad = BadJournal::Delete;
+                continue;
+            }
             Ok(answer) if answer.allowed => {
-                may_give_up = true;
+                tracing::error!(
+                    topics = ?answer.unprotected,
+                    "{damage}. These topics have no other copy, so their open ranges on this node \
+                     stop: see `seam status`. The node keeps the files as journal/*.kept; delete \
+                     them to free their space"
+                );
+                if_bad = BadJournal::SetAside;
                 continue;
             }
             Ok(answer) => answer.why,
@@ -74,9 +99,10 @@ pub async fn open(config: &SegdConfig, metad: &MetaClient) -> anyhow::Result<Dat
 }
 
 /// Tries once to open the data directory. Replaces a missing or damaged journal with an empty one
-/// if `may_give_up`, or if an earlier start began to. Otherwise a damaged one fails with
+/// as `if_bad` says, or if an earlier start began to. Otherwise a damaged one fails with
 /// [`DamagedJournal`], and a missing one with another error. Blocks.
-pub fn try_open(config: &SegdConfig, may_give_up: bool) -> anyhow::Result<DataDir> {
+pub fn try_open(config: &SegdConfig, if_bad: BadJournal) -> anyhow::Result<DataDir> {
+    let may_give_up = if_bad != BadJournal::Refuse;
     let home = open_shared_dir(&config.data_dir)?;
     folder::claim(&*home)?;
     let path = config.data_dir.join("journal");
@@ -112,7 +138,7 @@ pub fn try_open(config: &SegdConfig, may_give_up: bool) -> anyhow::Result<DataDi
                 why,
                 "giving up the journal and the replicas of open segments"
             );
-            give_up_journal(&mut identity, &*home, &*open_dir(&path)?)?;
+            give_up_journal(&mut identity, &*home, &*open_dir(&path)?, if_bad)?;
             Store::open(&config.data_dir, &config.limits)?
         }
         Err(why) => bail!(DamagedJournal { why, seen }),
@@ -182,17 +208,24 @@ fn reconcile(
     Ok(identity)
 }
 
-/// Removes the journal's files, after storing that the disk has lost writes.
+/// Removes or renames the journal's files, after storing that the disk has lost writes.
 fn give_up_journal(
     identity: &mut Identity,
     home: &dyn Disk,
     journal: &dyn Disk,
+    if_bad: BadJournal,
 ) -> std::io::Result<()> {
     identity.vouches_for.clear();
     identity.journal_given_up = true;
     identity::write(identity, home)?;
     for name in journal_files(journal)? {
-        journal.remove(&name)?;
+        match if_bad {
+            BadJournal::Delete => journal.remove(&name)?,
+            // With `Refuse`, an earlier start was interrupted, and may have had to keep the files.
+            BadJournal::SetAside | BadJournal::Refuse => {
+                journal.rename(&name, &format!("{name}.kept"))?
+            }
+        }
     }
     journal.sync_dir()
 }

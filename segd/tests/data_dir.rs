@@ -4,7 +4,7 @@
 
 use seam_wire::identity::MAX_EARLIER_INCARNATIONS;
 use segd::SegdConfig;
-use segd::data_dir::{DamagedJournal, DataDir, try_open};
+use segd::data_dir::{BadJournal, DamagedJournal, DataDir, try_open};
 use segd_core::identity::Identity;
 use std::fs;
 use std::os::unix::fs::FileExt;
@@ -27,12 +27,21 @@ impl Folder {
 
     /// Starts and stops node `id`. Returns whether it claimed to have all its earlier writes.
     fn start(&self, id: u32, without_journal: bool) -> anyhow::Result<bool> {
-        let dir = self.open(id, without_journal)?;
+        let if_bad = if without_journal {
+            BadJournal::Delete
+        } else {
+            BadJournal::Refuse
+        };
+        self.start_with(id, if_bad)
+    }
+
+    fn start_with(&self, id: u32, if_bad: BadJournal) -> anyhow::Result<bool> {
+        let dir = self.open(id, if_bad)?;
         dir.store.shutdown(&Default::default());
         Ok(dir.identity.at_start.vouches_for.len() > 1)
     }
 
-    fn open(&self, id: u32, without_journal: bool) -> anyhow::Result<DataDir> {
+    fn open(&self, id: u32, if_bad: BadJournal) -> anyhow::Result<DataDir> {
         let settings = format!(
             "id = {id}\nname = ''\nzone = ''\nlisten = '0.0.0.0:0'\nmetrics_listen = '0.0.0.0:0'\n\
              data_dir = {:?}\ntls = {{ ca = '', cert = '', key = '' }}\nmetad = []\n\
@@ -41,7 +50,7 @@ impl Folder {
             21 << 20
         );
         let config: SegdConfig = toml::from_str(&settings).unwrap();
-        try_open(&config, without_journal)
+        try_open(&config, if_bad)
     }
 
     #[track_caller]
@@ -93,7 +102,7 @@ fn a_damaged_journal_stays_until_it_may_be_given_up() {
 #[test]
 fn a_running_node_restores_its_deleted_journal_and_identity() {
     let folder = Folder::used();
-    let dir = folder.open(1, false).unwrap();
+    let dir = folder.open(1, BadJournal::Refuse).unwrap();
     let names = ["identity", "journal/identity", "journal/00000001.journal"];
     for name in names {
         fs::remove_file(folder.path(name)).unwrap();
@@ -110,7 +119,7 @@ fn a_running_node_restores_its_deleted_journal_and_identity() {
 fn a_running_node_takes_a_replaced_folder_for_a_failed_disk() {
     for name in ["journal", "segments"] {
         let folder = Folder::used();
-        let dir = folder.open(1, false).unwrap();
+        let dir = folder.open(1, BadJournal::Refuse).unwrap();
         fs::rename(folder.path(name), folder.path("moved")).unwrap();
         fs::create_dir(folder.path(name)).unwrap();
         dir.store.check_folder(Duration::MAX).unwrap();
@@ -162,5 +171,24 @@ fn an_unreadable_marker_or_identity_keeps_no_node_down() {
         // A link to itself fails every read.
         std::os::unix::fs::symlink(name, folder.path(name)).unwrap();
         assert_eq!(folder.start(1, false).unwrap(), has_all_writes, "{name}");
+    }
+}
+
+#[test]
+fn a_journal_that_may_have_the_only_copy_of_a_record_is_set_aside() {
+    let folder = Folder::used();
+    let files = fs::read_dir(folder.path("journal")).unwrap();
+    let mut paths = Vec::from_iter(files.map(|file| file.unwrap().path()));
+    paths.retain(|path| path.extension().is_some_and(|it| it == "journal"));
+    for path in &paths {
+        fs::write(path, [7; 4096]).unwrap();
+    }
+    assert!(!folder.start_with(1, BadJournal::SetAside).unwrap());
+    assert!(folder.start(1, false).unwrap());
+    for path in paths {
+        assert_eq!(
+            fs::read(path.with_extension("journal.kept")).unwrap(),
+            [7; 4096]
+        );
     }
 }

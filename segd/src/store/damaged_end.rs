@@ -14,7 +14,7 @@ use std::ops::Range;
 /// What the file and the journal have from the file's first damage on.
 #[derive(Default)]
 pub struct DamagedEnd {
-    /// The last batch or seal entry: its end offset, the seal entry, and the byte position after it.
+    /// The last batch or seal entry: its end offset, the seal entry, and the byte after it.
     last: Option<(Offset, Option<SealEntry>, u64)>,
     /// The byte position after each promise and decision, by the position at which it begins.
     notes: BTreeMap<u64, u64>,

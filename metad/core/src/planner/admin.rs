@@ -1,4 +1,4 @@
-//! Turns operators' requests into commands.
+//! Turns operators' requests into commands, and a node's request to give up its journal.
 
 use super::copies::reservation_request;
 use super::outbox::Waiter;
@@ -6,18 +6,37 @@ use super::requests::{find_heads, find_topic, invalid, unavailable};
 use super::rolls::roll_request;
 use super::{Answer, Context, Planner, ReplyId};
 use crate::{Command, Departure, Meta, Refusal};
-use seam_wire::TopicId;
 use seam_wire::admin::AdminChange;
 use seam_wire::error::WireError;
-use seam_wire::health::CheckAnswer;
+use seam_wire::health::{CheckAnswer, CheckFor};
 use seam_wire::meta::{NodeState, RollReason, TopicView};
 use seam_wire::topic::{AlterTopic, TopicConfig, is_internal, validate_name};
+use seam_wire::{NodeId, TopicId};
 
 impl Planner {
     /// Proposes the commands for `request`, or answers immediately if it is invalid or needs none.
     pub(super) fn on_admin(&mut self, cx: Context<'_>, request: AdminChange, reply: ReplyId) {
         if let Err(error) = self.try_admin(cx, request, reply) {
             self.out.reply(reply, Answer::Failed(error));
+        }
+    }
+
+    /// Answers whether `node` may give up its journal. A yes first reserves the node for a wipe, so
+    /// that two nodes cannot each rely on the other.
+    pub(super) fn on_give_up_journal(&mut self, cx: Context<'_>, node: NodeId, reply: ReplyId) {
+        let Some(incarnation) = cx.meta.incarnation(node) else {
+            let error = invalid(Refusal::UnknownNode(node));
+            return self.out.reply(reply, Answer::Failed(error));
+        };
+        self.count_copies(cx);
+        let check = self
+            .copies
+            .check_journal(cx, &self.nodes, &self.rolls, node);
+        if check.answer == CheckAnswer::Yes {
+            let command = reservation_request(cx, node, incarnation, CheckFor::QuickWipe);
+            self.out.propose_for(cx, command, Waiter::Request(reply));
+        } else {
+            self.out.reply(reply, Answer::Checked(check));
         }
     }
 

@@ -93,6 +93,7 @@ impl Machine for Planner {
             Input::Register(_, reply)
             | Input::Heartbeat(_, reply)
             | Input::Inventory(_, reply)
+            | Input::GiveUpJournal(_, reply)
             | Input::Report { reply, .. }
             | Input::Admin { reply, .. }
                 if !self.leads =>
@@ -117,6 +118,7 @@ impl Machine for Planner {
                 report,
                 reply,
             } => self.on_report(cx, (node, incarnation), report, reply),
+            Input::GiveUpJournal(node, reply) => self.on_give_up_journal(cx, node, reply),
             Input::Admin { request, reply } => self.on_admin(cx, request, reply),
             Input::Applied {
                 token,

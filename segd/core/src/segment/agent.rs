@@ -259,7 +259,7 @@ impl RecoveryRun {
         }
     }
 
-    /// Takes each step that is possible: salvage, and with a chosen end fetch, copy, begin and report.
+    /// Takes each possible step: salvage, and with a chosen end fetch, copy, begin and report.
     pub fn advance(&mut self, local: Option<&LocalReplica>, cx: &mut Context<'_>) -> Option<()> {
         self.continue_salvage(local, cx);
         let (epoch, decision) = (self.order.epoch, self.agent.decision()?);

@@ -293,7 +293,7 @@ async fn run_segd(n: u8) {
     if is_restart && draw(who, |rng| rng.percent(10)) {
         // The node crashes again while it recovers its journal.
         node_dir(n, "journal").fault_after(draw(who, |rng| rng.below(8)), DiskFault::Crash);
-        let _opened = segd::data_dir::try_open(&config, false);
+        let _opened = segd::data_dir::try_open(&config, segd::data_dir::BadJournal::Refuse);
         after(0, move || crash(who, 1));
         return pending().await;
     }

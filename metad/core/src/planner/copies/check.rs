@@ -7,6 +7,7 @@ use super::survey::{NodeCopy, Survey};
 use super::unsealed::unsealed_segments;
 use crate::Meta;
 use crate::planner::{Context, Nodes, Rolls};
+use seam_wire::codec::LEVEL_OF_0_2;
 use seam_wire::health::CopyCondition::{self, *};
 use seam_wire::health::{CheckAnswer, CheckFor, NodeCheck};
 use seam_wire::meta::SegmentState;
@@ -50,6 +51,10 @@ impl Survey<'_> {
             if may_have_data && (!survives || good + 1 < self.wanted) {
                 findings.push(Finding::ForbidsWipe(copy.node));
             }
+            // A digest shows that copies were closed, and those need no journal.
+            if may_have_data && !survives && self.wanted > 1 && self.segment.digest.is_none() {
+                findings.push(Finding::NeedsJournal(copy.node));
+            }
         }
     }
 }
@@ -69,6 +74,24 @@ impl Copies {
             CheckFor::Wipe | CheckFor::QuickWipe => Finding::ForbidsWipe(node),
         };
         self.check_absence(cx, nodes, rolls, &[node], purpose, finding)
+    }
+
+    /// Checks whether `node` may give up its damaged journal. It keeps its closed copies, and no
+    /// wait would help a topic with a single copy.
+    pub fn check_journal(
+        &self,
+        cx: Context<'_>,
+        nodes: &Nodes,
+        rolls: &Rolls,
+        node: NodeId,
+    ) -> NodeCheck {
+        // A node of 0.1.0 would delete a journal that has the only copy of some records.
+        let finding = if cx.meta.format_level().number < LEVEL_OF_0_2 {
+            Finding::ForbidsWipe(node)
+        } else {
+            Finding::NeedsJournal(node)
+        };
+        self.check_absence(cx, nodes, rolls, &[node], CheckFor::QuickWipe, finding)
     }
 
     /// Answers [`crate::Planner::check_zone`].
@@ -185,7 +208,7 @@ impl Copies {
                 )
             }));
         }
-        if purpose != CheckFor::Stop && !unprotected.is_empty() {
+        if matches!(finding, Finding::ForbidsWipe(_)) && !unprotected.is_empty() {
             let why = "topics with a single copy would lose records: give them more with \
                        `seam topic alter --replicas`, or move them with `seam nodes remove`";
             reasons.push(why.to_owned());

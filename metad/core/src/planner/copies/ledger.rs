@@ -45,6 +45,8 @@ pub(super) enum Finding {
     ForbidsZoneStop(ZoneId),
     /// The segment would keep too few copies if this node were wiped.
     ForbidsWipe(NodeId),
+    /// Some records of this replicated segment may be only in this node's journal.
+    NeedsJournal(NodeId),
     /// The leader can act now.
     Due(Task),
 }

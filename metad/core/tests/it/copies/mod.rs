@@ -4,6 +4,7 @@ mod checks;
 mod evidence;
 mod fleet;
 mod holes;
+mod journals;
 mod moves;
 mod repairs;
 mod spares;

@@ -1,0 +1,49 @@
+//! Tests of the question whether a node may give up its damaged journal.
+
+use super::fleet::Fleet;
+use metad_core::{Answer, Command, FormatLevel, Input};
+use seam_wire::NodeId;
+use seam_wire::codec::LEVEL_OF_0_2;
+use seam_wire::health::CheckAnswer::{No, Yes};
+use seam_wire::health::NodeCheck;
+
+fn finish_upgrade(fleet: &mut Fleet) {
+    let (number, release) = (LEVEL_OF_0_2, String::new());
+    fleet
+        .rig
+        .commit(None, Command::RaiseLevel(FormatLevel { number, release }));
+}
+
+fn ask(Fleet { rig, .. }: &mut Fleet, node: u32) -> NodeCheck {
+    let reply = rig.reply();
+    rig.input(Input::GiveUpJournal(NodeId(node), reply));
+    rig.settle();
+    let Answer::Checked(check) = rig.answer(reply) else {
+        panic!("the leader refuses the question");
+    };
+    check
+}
+
+#[test]
+fn a_single_copy_keeps_no_node_down_once_nodes_keep_the_files() {
+    // Node 1 has the sealed segment, and node 2 the open one.
+    for node in [1, 2] {
+        let mut fleet = Fleet::new(3, 1, 1);
+        fleet.rig.kill(node);
+        fleet.run(1000);
+        assert_eq!(ask(&mut fleet, node).answer, No);
+        finish_upgrade(&mut fleet);
+        let check = ask(&mut fleet, node);
+        assert_eq!(
+            (check.answer, check.unprotected),
+            (Yes, vec!["t".to_owned()])
+        );
+    }
+}
+
+#[test]
+fn two_replicas_of_an_open_segment_do_not_both_give_up_their_journals() {
+    let mut fleet = Fleet::new(3, 3, 1);
+    finish_upgrade(&mut fleet);
+    assert_eq!([1, 2].map(|node| ask(&mut fleet, node).answer), [Yes, No]);
+}
