@@ -11,6 +11,7 @@ use crate::metrics::{ClientMetrics, Counters};
 use crate::producer::ProducerBuilder;
 use crate::query::RangeQuery;
 use seam_transport::clock::Clock;
+use seam_transport::cluster::KnownCluster;
 use seam_transport::grpc::GrpcConfig;
 use seam_transport::meta_client::{MetaClient, MetaClientConfig, MetaMember};
 use seam_transport::{CertWatch, TlsMaterial};
@@ -37,6 +38,7 @@ pub(crate) struct ClientShared {
 }
 
 /// A handle to a cluster. Cheap to clone. It connects on first use and reconnects after failures.
+/// It stays with the cluster that it reaches first, and refuses the services of any other.
 ///
 /// ```
 /// # seamlog::example::run(async |_, topic| {
@@ -81,6 +83,11 @@ impl Client {
     /// reloads the certificate files within seconds when they change. Call it inside a tokio
     /// runtime.
     pub fn connect(config: ClientConfig) -> Result<Client, Error> {
+        Client::connect_in(KnownCluster::default(), config)
+    }
+
+    /// Like [`Client::connect`], for a client that shares its `cluster` with another one.
+    pub(crate) fn connect_in(cluster: KnownCluster, config: ClientConfig) -> Result<Client, Error> {
         config.validate()?;
         let tls = TlsMaterial::load(&config.tls)?;
         // Reloaded certificates apply to new connections. The task ends when `tls` is no longer
@@ -94,9 +101,11 @@ impl Client {
             call_timeout_ms: config.request_timeout_ms,
             ..MetaClientConfig::default()
         };
-        let meta = MetaClient::new(&members, &tls, &GrpcConfig::default(), meta_config)
+        let grpc = GrpcConfig::default();
+        let meta = MetaClient::new_in(cluster.clone(), &members, &tls, &grpc, meta_config)
             .map_err(|error| Error::Setting(format!("[[metad]]: {error}")))?;
-        let connector = (!config.routers.is_empty()).then(|| RouterConnector::new(&config, &tls));
+        let connector =
+            (!config.routers.is_empty()).then(|| RouterConnector::new(cluster, &config, &tls));
         let inner = Arc::new(ClientShared {
             connector: connector.transpose()?.map(Arc::new),
             config,

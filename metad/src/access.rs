@@ -1,6 +1,6 @@
 //! Asks [`permit`] about metad's callers, and names the permission that each admin request needs.
 //!
-//! Every refusal here is `PermissionDenied`, and counts as a bad request.
+//! Every refusal of a permission is `PermissionDenied`, and counts as a bad request.
 
 use crate::engine::Engine;
 use seam_wire::NodeId;
@@ -9,12 +9,13 @@ use seam_wire::admin::{AdminChange, AdminRequest};
 use seam_wire::members::MembersRequest;
 use tonic::{Request, Status};
 
-/// Returns the sender of `call` if it may take `action` on the cluster.
+/// Returns the sender of `call` if it may take `action` on the cluster, and names no other cluster.
 pub fn authorize<T>(
     engine: &Engine,
     call: &Request<T>,
     action: Action,
 ) -> Result<Principal, Status> {
+    crate::history::check_cluster(engine, call.metadata())?;
     seam_transport::grpc::authorize(call, action).inspect_err(|_| {
         engine.metrics.bad_requests.inc();
     })

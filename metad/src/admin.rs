@@ -208,6 +208,7 @@ impl AdminService {
 #[tonic::async_trait]
 impl Admin for AdminService {
     async fn call(&self, call: Request<AdminMessage>) -> Result<Response<AdminMessage>, Status> {
+        crate::history::check_cluster(&self.engine, call.metadata())?;
         let request: AdminRequest = call.get_ref().clone().unpack().or_else(|status| {
             authorize(&self.engine, &call, Action::Describe)?;
             Err(bad_request(&self.engine, status.message()))

@@ -17,6 +17,7 @@ use parking_lot::{Mutex, MutexGuard};
 use seam_grpc::Release;
 use seam_service::metrics::Registry;
 use seam_transport::clock::{Clock, unix_ms};
+use seam_transport::cluster::KnownCluster;
 use seam_transport::runner::Runner;
 use seam_wire::Tick;
 use std::collections::BTreeMap;
@@ -34,6 +35,8 @@ pub struct Engine {
     /// The nodes' wall clocks, which give the cluster's time.
     pub node_clocks: NodeClocks,
     pub releases: Releases,
+    /// The cluster of the state, for readers that must not wait for the engine's lock.
+    pub cluster: KnownCluster,
     /// The interval at which the planner expects each node's heartbeats. Sessions tell the nodes.
     pub node_heartbeat_ms: u64,
     /// Publishes whether the planner leads.
@@ -90,6 +93,7 @@ impl Engine {
     ) -> Arc<Engine> {
         let clock = Clock::new();
         Arc::new(Engine {
+            cluster: KnownCluster::default(),
             node_heartbeat_ms: timing.node_heartbeat_ms,
             core: Mutex::new(LockedCore {
                 meta: Meta::default(),
@@ -258,6 +262,12 @@ impl StateMachine for Applier {
             let adopted = engine.releases.adopt(core.meta.format_level());
             adopted.unwrap_or_else(|why| panic!("{why}"));
         }
+        if let Command::BeginTerm { .. } = entry.command {
+            let learned = engine
+                .cluster
+                .learn(core.meta.history_point().map(|at| at.cluster));
+            learned.expect("only a snapshot can bring another cluster");
+        }
         engine.metrics.applied.inc();
         let segments = applied.segments();
         // Publish first: a caller that gets an answer may expect watchers to have the change.
@@ -279,6 +289,10 @@ impl StateMachine for Applier {
         Bytes::new()
     }
 
+    fn cluster(&self) -> KnownCluster {
+        self.0.cluster.clone()
+    }
+
     fn snapshot(&self) -> Vec<u8> {
         self.0.state().snapshot()
     }
@@ -289,6 +303,11 @@ impl StateMachine for Applier {
             .releases
             .adopt(meta.format_level())
             .map_err(RestoreError)?;
+        let learned = self
+            .0
+            .cluster
+            .learn(meta.history_point().map(|at| at.cluster));
+        learned.map_err(|it| RestoreError(format!("it is of {}, not {}", it.theirs, it.ours)))?;
         let mut core = self.0.core.lock();
         self.0.hub.reset(meta.version());
         core.meta = meta;

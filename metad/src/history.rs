@@ -7,9 +7,11 @@
 use crate::engine::Engine;
 use crate::status::{bad_request, not_leader, read_failed};
 use metad_core::HistoryMismatch;
+use seam_transport::cluster::{OtherCluster, cluster_named_in};
 use seam_transport::meta_client::HISTORY_POINT_KEY;
 use seam_wire::codec;
 use seam_wire::identity::HistoryPoint;
+use seam_wire::traps::{self, Trap};
 use std::time::Duration;
 use tonic::Status;
 use tonic::metadata::MetadataMap;
@@ -25,6 +27,18 @@ pub fn seen_by(engine: &Engine, call: &MetadataMap) -> Result<Option<HistoryPoin
     };
     let seen = codec::decode(&value.to_bytes().unwrap_or_default()).map(Some);
     seen.map_err(|why| bad_request(engine, format!("{HISTORY_POINT_KEY} does not parse: {why}")))
+}
+
+/// Refuses a call that names another cluster. Any member does so, and names neither its leader nor
+/// its members, which the caller would take for its own.
+pub fn check_cluster(engine: &Engine, call: &MetadataMap) -> Result<(), Status> {
+    let theirs = cluster_named_in(call).filter(|_| !traps::active(Trap::AnyHistoryAccepted));
+    let Err(OtherCluster { ours, theirs }) = engine.cluster.check(theirs) else {
+        return Ok(());
+    };
+    let mut refusal = refuse(engine, &HistoryMismatch::Cluster { ours, theirs });
+    engine.cluster.name_in(refusal.metadata_mut());
+    Err(refusal)
 }
 
 fn mismatch(engine: &Engine, seen: Option<HistoryPoint>) -> Option<HistoryMismatch> {

@@ -13,6 +13,7 @@ mod admin;
 mod audit;
 mod backups;
 mod clocks;
+mod cluster_file;
 pub mod config;
 mod copies;
 mod copy_metrics;

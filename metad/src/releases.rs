@@ -8,7 +8,7 @@ use crate::engine::Engine;
 use crate::status::{bad_request, read_failed};
 use futures::{Stream, StreamExt};
 use metad_core::{Command, FormatLevel};
-use metad_log::raft::{CHECK_FILES_EVERY, Dialer};
+use metad_log::raft::CHECK_FILES_EVERY;
 use parking_lot::Mutex;
 use seam_grpc::admin_client::AdminClient;
 use seam_grpc::{ProcessRelease, Release, StatusRequest, WatchUpdate};
@@ -179,7 +179,7 @@ impl AdminService {
         };
         let members = self.current_members();
         let others = members.iter().filter(|member| member.name != self.name);
-        let lists = futures::future::join_all(others.map(|member| ask(&self.dialer, member))).await;
+        let lists = futures::future::join_all(others.map(|member| ask(self, member))).await;
         let releases = &self.engine.releases;
         let mut processes = releases.list(&self.name);
         processes.extend(lists.into_iter().flatten().flatten());
@@ -204,9 +204,10 @@ impl AdminService {
 }
 
 /// Returns the processes that `member` knows, or `None` if it does not answer.
-async fn ask(dialer: &Dialer, member: &MemberAddr) -> Option<Vec<ProcessRelease>> {
-    let mut client = AdminClient::new(dialer(member).ok()?);
-    let answer = tokio::time::timeout(SURVEY_TIMEOUT, client.status(StatusRequest {})).await;
+async fn ask(service: &AdminService, member: &MemberAddr) -> Option<Vec<ProcessRelease>> {
+    let mut client = AdminClient::new((service.dialer)(member).ok()?);
+    let request = service.engine.cluster.request(StatusRequest {});
+    let answer = tokio::time::timeout(SURVEY_TIMEOUT, client.status(request)).await;
     Some(answer.ok()?.ok()?.into_inner().releases)
 }
 

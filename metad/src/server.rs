@@ -127,13 +127,21 @@ impl Metad {
         let engine = Engine::new(config.planner_timing(), hub, &registry, release);
         let log = open_log(Box::new(Applier(engine.clone())), tls.clone()).await?;
         engine.attach(log.meta());
+        let mut tasks = JoinSet::new();
+        if config.etcd.is_some() {
+            let (dir, cluster) = (config.data_dir.clone(), engine.cluster.clone());
+            if let Err(why) = crate::cluster_file::check(&dir, cluster.id()) {
+                engine.log().shutdown().await;
+                return Err(why);
+            }
+            tasks.spawn(crate::cluster_file::write(dir, cluster));
+        }
 
         let reaction = "this member refuses new topics while it leads";
         let memory = MemoryLimit::start(limits.memory_bytes, reaction, &registry);
         let routes = routes(config, &engine, &log, memory, &tls);
         let (stop_serving, stopped) = oneshot::channel::<()>();
         let serving = tokio::spawn(server.serve(routes, async move { drop(stopped.await) }));
-        let mut tasks = JoinSet::new();
         tasks.spawn(leadership::follow_leadership(engine.clone()));
         tasks.spawn(engine.clone().run_timer());
         tasks.spawn(crate::releases::keep_folder_marked(

@@ -9,7 +9,9 @@ use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::{Code, Status};
 
 /// Adds the leader's name and the list of members to a response's metadata, if a leader is known.
+/// Also names their cluster.
 pub fn name_leader(engine: &Engine, metadata: &mut MetadataMap) {
+    engine.cluster.name_in(metadata);
     let leader = engine.log().leadership().borrow().leader.clone();
     if let Some(value) = leader.and_then(|name| MetadataValue::try_from(name).ok()) {
         metadata.insert(LEADER_KEY, value);

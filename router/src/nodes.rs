@@ -152,11 +152,11 @@ async fn dial(
     current: watch::Sender<Option<Connection>>,
     router: Arc<Router>,
 ) {
-    let (mut backoff, mut logged) = (BACKOFF, false);
+    let (mut backoff, mut logged) = (BACKOFF, None);
     loop {
         router.metrics.segd_dials.inc();
         backoff = (backoff * 2).min(BACKOFF_MAX);
-        match quic::connect(&endpoint, &addr, &name, DIAL_TIMEOUT).await {
+        match quic::connect_in(&router.cluster, &endpoint, &addr, &name, DIAL_TIMEOUT).await {
             Ok(connection) => {
                 tracing::debug!(node = %name, %addr, "connected");
                 current.send_replace(Some(connection.clone()));
@@ -168,11 +168,12 @@ async fn dial(
                 if since.elapsed() > BACKOFF_MAX {
                     backoff = BACKOFF;
                 }
-                logged = false;
+                logged = None;
             }
             Err(error) => {
                 router.metrics.segd_dial_failures.inc();
-                if !std::mem::replace(&mut logged, true) {
+                let kind = error.is_other_cluster();
+                if logged.replace(kind) != Some(kind) {
                     tracing::warn!(node = %name, %error, "cannot connect; retrying");
                 }
             }

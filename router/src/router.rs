@@ -9,6 +9,7 @@ use crate::ranges::ActiveRanges;
 use crate::topic_metrics::TopicLabels;
 use seam_service::memory_limit::MemoryLimit;
 use seam_transport::clock::Clock;
+use seam_transport::cluster::KnownCluster;
 use seam_transport::meta_client::MetaClient;
 use seam_wire::{ErrorCode, WireError};
 use std::sync::OnceLock;
@@ -19,6 +20,8 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 pub struct Router {
     /// The name in this router's certificate.
     pub name: String,
+    /// The router learns it from metad, before it learns of any node.
+    pub cluster: KnownCluster,
     pub limits: RouterLimits,
     pub clock: Clock,
     pub memory: MemoryLimit,

@@ -11,8 +11,9 @@ use crate::topic_metrics::TopicLabels;
 use seam_service::memory_limit::MemoryLimit;
 use seam_service::metrics::{MetricsServer, Registry, serve_metrics};
 use seam_transport::clock::Clock;
+use seam_transport::cluster::KnownCluster;
 use seam_transport::meta_client::MetaClient;
-use seam_transport::quic::{self, Acceptor};
+use seam_transport::quic::{self, Acceptor, Greeter};
 use seam_transport::tls::{CertWatch, TlsMaterial};
 use seam_wire::meta::MetaUpdate;
 use serde_json::json;
@@ -41,7 +42,7 @@ impl Server {
         let tls = TlsMaterial::load(&config.tls)?;
         let metad = MetaClient::new(&config.metad, &tls, &config.grpc, Default::default())?;
         let updates = metad.watch(0, &config.name);
-        let mut server = Server::start_with(config, tls, updates).await?;
+        let mut server = Server::start_with(config, tls, metad.cluster().clone(), updates).await?;
         let pings = crate::pings::run(server.router.clone(), metad.clone());
         server.tasks.spawn(pings);
         server.router.metad.get_or_init(|| metad);
@@ -66,19 +67,22 @@ impl Server {
         }
     }
 
-    /// Like `start`, with loaded certificates and with `updates` in place of metad's watch.
+    /// Like `start`, with loaded certificates, and with `cluster` and `updates` in place of metad.
     pub async fn start_with(
         config: RouterConfig,
         tls: TlsMaterial,
+        cluster: KnownCluster,
         updates: impl Stream<Item = MetaUpdate> + Send + Unpin + 'static,
     ) -> anyhow::Result<Server> {
         let RouterConfig { quic, limits, .. } = &config;
+        let tls = tls.with_greetings();
         let endpoint = quic::endpoint(config.listen, &tls, quic)?;
         let tail_quic = quic.with_independent_streams(limits.tail_window_bytes);
         let registry = Registry::new("router");
         let reaction = "this router reads nothing ahead for slow readers";
         let router = Arc::new(Router {
             name: config.name.clone(),
+            cluster: cluster.clone(),
             limits: limits.clone(),
             clock: Clock::new(),
             memory: MemoryLimit::start(limits.memory_bytes, reaction, &registry),
@@ -112,7 +116,13 @@ impl Server {
         let mut tasks = JoinSet::new();
         tasks.spawn(apply_updates(router.clone(), updates));
         let service = Service::new(router.clone());
-        tasks.spawn(accept_loop(acceptor, service, quic.max_bidi_streams));
+        let greeter = Greeter::new(cluster, &acceptor, quic.handshake_timeout());
+        tasks.spawn(accept_loop(
+            acceptor,
+            greeter,
+            service,
+            quic.max_bidi_streams,
+        ));
         let (swept, idle) = (router.clone(), Duration::from_millis(limits.range_idle_ms));
         tasks.spawn(async move { swept.ranges.sweep(idle).await });
         tracing::info!(listen = %endpoint.local_addr()?, metrics = %metrics.local_addr(), "ready");

@@ -5,7 +5,8 @@
 //! `PeerUp` when a connection is back.
 
 use crate::node_loop::{Inbox, NodeEvent};
-use seam_transport::quic::{self, Connection, Endpoint, connect};
+use seam_transport::cluster::KnownCluster;
+use seam_transport::quic::{self, Connection, Endpoint, connect_in};
 use seam_transport::stream::{FrameSender, WriterLimits, spawn_writer_with};
 use seam_wire::frame::Frame;
 use seam_wire::meta::NodeView;
@@ -40,6 +41,7 @@ struct PeerLink {
 
 /// The outgoing connections to all other nodes. Owned by the node loop.
 pub struct PeerLinks {
+    cluster: KnownCluster,
     endpoint: Endpoint,
     handshake_timeout: Duration,
     /// Where the dialers send [`NodeEvent::Link`].
@@ -48,8 +50,14 @@ pub struct PeerLinks {
 }
 
 impl PeerLinks {
-    pub fn new(endpoint: Endpoint, handshake_timeout: Duration, inbox: Inbox) -> Self {
+    pub fn new(
+        cluster: KnownCluster,
+        endpoint: Endpoint,
+        handshake_timeout: Duration,
+        inbox: Inbox,
+    ) -> Self {
         PeerLinks {
+            cluster,
             endpoint,
             handshake_timeout,
             inbox,
@@ -70,7 +78,8 @@ impl PeerLinks {
             }
         }
         let (endpoint, inbox) = (self.endpoint.clone(), self.inbox.clone());
-        let dialer = keep_connected(peer.clone(), endpoint, self.handshake_timeout, inbox);
+        let (cluster, timeout) = (self.cluster.clone(), self.handshake_timeout);
+        let dialer = keep_connected(peer.clone(), cluster, endpoint, timeout, inbox);
         let link = PeerLink {
             peer: peer.clone(),
             connection: None,
@@ -123,8 +132,14 @@ impl PeerLink {
 
 /// Dials `peer` again and again, and reports each connection and its loss, until the node loop
 /// stops.
-async fn keep_connected(peer: NodeView, endpoint: Endpoint, timeout: Duration, inbox: Inbox) {
-    let (node, mut warned) = (peer.id, false);
+async fn keep_connected(
+    peer: NodeView,
+    cluster: KnownCluster,
+    endpoint: Endpoint,
+    timeout: Duration,
+    inbox: Inbox,
+) {
+    let (node, mut warned) = (peer.id, None);
     let report = |connection| {
         inbox
             .internal
@@ -132,9 +147,9 @@ async fn keep_connected(peer: NodeView, endpoint: Endpoint, timeout: Duration, i
             .is_ok()
     };
     loop {
-        match connect(&endpoint, &peer.addr, &peer.name, timeout).await {
+        match connect_in(&cluster, &endpoint, &peer.addr, &peer.name, timeout).await {
             Ok(connection) => {
-                warned = false;
+                warned = None;
                 if !report(Some(connection.clone())) {
                     return;
                 }
@@ -145,7 +160,8 @@ async fn keep_connected(peer: NodeView, endpoint: Endpoint, timeout: Duration, i
                 }
             }
             Err(error) => {
-                if !std::mem::replace(&mut warned, true) {
+                let kind = error.is_other_cluster();
+                if warned.replace(kind) != Some(kind) {
                     tracing::warn!(%node, %error, "cannot reach a peer; retrying");
                 }
             }

@@ -13,7 +13,9 @@ use crate::old_reads::OldReadPace;
 use crate::store::Store;
 use crate::tails;
 use seam_service::memory_limit::MemoryLimit;
-use seam_transport::quic::{self, Accepted, Acceptor, Connection, RecvStream, SendStream, code};
+use seam_transport::quic::{
+    self, Accepted, Acceptor, Connection, Greeter, RecvStream, SendStream, code,
+};
 use seam_transport::stream::{FrameReader, FrameWriter, StreamError};
 use seam_wire::NodeId;
 use seam_wire::access::{Action, Principal, Resource, permit};
@@ -47,25 +49,30 @@ pub struct StreamContext {
 }
 
 /// Serves each incoming connection on its own task, until the endpoint closes.
-pub async fn accept_loop(mut acceptor: Acceptor, shared: StreamContext) {
+pub async fn accept_loop(mut acceptor: Acceptor, greeter: Greeter, shared: StreamContext) {
     while let Some(accepted) = acceptor.accept().await {
-        tokio::spawn(serve_connection(accepted, shared.clone()));
+        tokio::spawn(serve_connection(accepted, greeter.clone(), shared.clone()));
     }
 }
 
 /// Serves the one protocol that the peer may speak. That permission covers all its streams.
-async fn serve_connection(accepted: Accepted, shared: StreamContext) {
+async fn serve_connection(accepted: Accepted, greeter: Greeter, shared: StreamContext) {
     let (connection, principal) = (accepted.connection, accepted.principal);
     let refuse = |why| quic::close(&connection, code::NOT_AUTHORIZED, why);
     let may = |action| permit(&principal, action, Resource::Cluster).is_ok();
     if may(Action::UseSegments) {
-        serve_router(connection, principal, shared).await;
+        let serving = serve_router(connection.clone(), principal, shared);
+        greeter.serve_service(&connection, serving).await;
     } else if may(Action::ActAsNode) {
         match node_of(&principal) {
-            Some(node) => serve_node(connection, node, shared).await,
+            Some(node) => {
+                let serving = serve_node(connection.clone(), node, shared);
+                greeter.serve_service(&connection, serving).await;
+            }
             None => refuse("a segd certificate must have exactly one name segd-<id>"),
         }
     } else if may(Action::ActAsMember) {
+        // `metad --found-again` may know no cluster, and checks the one that the answer names.
         while let Ok((send, recv)) = connection.accept_bi().await {
             shared.meta_backup.serve(send, recv).await;
         }

@@ -21,7 +21,7 @@ use seam_service::memory_limit::MemoryLimit;
 use seam_service::metrics::{MetricsServer, Registry, serve_health};
 use seam_transport::clock::Clock;
 use seam_transport::meta_client::MetaClient;
-use seam_transport::quic::{self, Acceptor};
+use seam_transport::quic::{self, Acceptor, Greeter};
 use seam_transport::runner::Runner;
 use seam_transport::tls::{CertWatch, TlsMaterial};
 use seam_wire::{NodeId, SegmentId};
@@ -81,7 +81,8 @@ impl Server {
         if let Some(seen) = identity.at_start.seen {
             client.note_seen(seen);
         }
-        let endpoint = quic::endpoint(config.listen, &tls, &config.quic)?;
+        let cluster = client.cluster().clone();
+        let endpoint = quic::endpoint(config.listen, &tls.with_greetings(), &config.quic)?;
         let registry = Registry::new("segd");
         registry.show_certificates(CertWatch::start(&tls, &config.tls));
         let counters = Arc::new(NodeMetrics::new(&registry));
@@ -116,7 +117,7 @@ impl Server {
             registry.clone(),
         );
         let handshake_timeout = config.quic.handshake_timeout();
-        let fills = Fills::new(&config, &endpoint, &store, &inbox, &counters);
+        let fills = Fills::new(&config, &cluster, &endpoint, &store, &inbox, &counters);
         let metad = Arc::new(MetadLink {
             fills: Arc::clone(&fills),
             client,
@@ -133,7 +134,12 @@ impl Server {
             inbox: inbox.clone(),
             network: network_events,
             internal: internal_events,
-            links: PeerLinks::new(endpoint.clone(), handshake_timeout, inbox.clone()),
+            links: PeerLinks::new(
+                cluster.clone(),
+                endpoint.clone(),
+                handshake_timeout,
+                inbox.clone(),
+            ),
             metad: Arc::clone(&metad),
             counters: Arc::clone(&counters),
             health,
@@ -171,6 +177,7 @@ impl Server {
         };
         let acceptor = Acceptor::new(endpoint.clone(), handshake_timeout);
         registry.show_handshakes(acceptor.failures());
+        let greeter = Greeter::new(cluster, &acceptor, handshake_timeout);
         store.begin().context("cannot clear the clean-stop mark")?;
         let node_loop = tokio::spawn(node_loop.run(stop.clone()));
         let (refuse, refusal) = oneshot::channel();
@@ -181,7 +188,7 @@ impl Server {
         tasks.spawn(fills.run());
         tasks.spawn(backups);
         tasks.spawn(trim);
-        tasks.spawn(accept_loop(acceptor, shared));
+        tasks.spawn(accept_loop(acceptor, greeter, shared));
         tasks.spawn(Arc::clone(&metad).watch());
         tasks.spawn(Arc::clone(&metad).keep_history_stored());
         tasks.spawn(Arc::clone(&metad).keep_folder_marked());

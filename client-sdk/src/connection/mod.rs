@@ -8,6 +8,7 @@ use crate::error::Error;
 use parking_lot::Mutex;
 use quinn::ConnectionError;
 use seam_transport::TlsMaterial;
+use seam_transport::cluster::KnownCluster;
 use seam_transport::quic::{self, ConnectError, code};
 use seam_transport::quic::{Connection, Endpoint};
 use seam_transport::stream::{self, FrameReader, FrameWriter, StreamError};
@@ -63,6 +64,8 @@ pub(crate) struct RouterConnector {
     /// The client's settings, with the keep-alive interval capped at `router_ping_ms`.
     config: ClientConfig,
     endpoint: Endpoint,
+    /// All of a client's connections, to routers and to metad, share this.
+    cluster: KnownCluster,
     /// The newest connection, which may have closed since. `None` before the first one.
     current: Mutex<Option<Arc<RouterConnection>>>,
     /// The number of the next dial, from a random start. The task that dials holds this lock, and
@@ -77,14 +80,19 @@ pub(crate) struct RouterConnector {
 impl RouterConnector {
     /// Creates the endpoint but does not dial. Panics if `config` names no router. Needs a tokio
     /// runtime.
-    pub fn new(config: &ClientConfig, tls: &TlsMaterial) -> Result<Self, Error> {
+    pub fn new(
+        cluster: KnownCluster,
+        config: &ClientConfig,
+        tls: &TlsMaterial,
+    ) -> Result<Self, Error> {
         let mut config = config.clone();
         config.quic.keep_alive_ms = config
             .quic
             .keep_alive_ms
             .min(config.router_ping_ms.unwrap_or(PING_MS));
         Ok(RouterConnector {
-            endpoint: quic::client_endpoint(tls, &config.quic)?,
+            cluster,
+            endpoint: quic::client_endpoint(&tls.with_greetings(), &config.quic)?,
             current: Mutex::default(),
             // A random start spreads the clients over the routers.
             next_dial: (rand::random::<u64>() as usize % config.routers.len()).into(),
@@ -142,7 +150,7 @@ impl RouterConnector {
     }
 
     /// Converts a stream's failure into a retryable `Unavailable`, unless the router rejected our
-    /// certificate, which with TLS 1.3 shows only after the dial. Such a rejection is recorded and
+    /// certificate, which with 0.1.0 shows only after the dial. Such a rejection is recorded and
     /// gives `NotAuthorized`, which is retryable until all routers have rejected us.
     pub fn stream_error(&self, router: &RouterConnection, error: &StreamError) -> WireError {
         let mut detail = format!("{}: {error}", router.name);
@@ -207,7 +215,8 @@ impl RouterConnector {
             let dial = DialNumber(*next_dial);
             *next_dial += 1;
             let Peer { name, addr } = self.config.routers[self.router_index(dial)].clone();
-            let error = match quic::connect(&self.endpoint, &addr, &name, limit).await {
+            let dialed = quic::connect_in(&self.cluster, &self.endpoint, &addr, &name, limit).await;
+            let error = match dialed {
                 Ok(quic) => {
                     let router = Arc::new(RouterConnection { quic, name, dial });
                     let patience = match self.config.routers.len() {

@@ -1,9 +1,10 @@
-//! Failover past routers that do not answer.
+//! Failover past routers that do not answer, or that belong to another cluster.
 
 use super::*;
 use seam_transport::Role;
 use seam_transport::pki::DevCa;
-use seam_transport::quic::{Acceptor, QuicConfig};
+use seam_transport::quic::{Acceptor, Greeter, QuicConfig};
+use seam_wire::identity::ClusterId;
 use std::net::UdpSocket;
 
 /// Regression: each caller started with the same dead routers, and timed out before a live one.
@@ -27,7 +28,8 @@ async fn a_dial_continues_where_a_cancelled_dial_stopped() {
     });
     let mut config = ClientConfig::new(peers.collect(), Vec::new(), ca.paths("client"));
     config.connect_timeout_ms = 400;
-    let mut connector = RouterConnector::new(&config, &tls("client")).unwrap();
+    let mut connector =
+        RouterConnector::new(KnownCluster::default(), &config, &tls("client")).unwrap();
     connector.next_dial = 0.into();
     // This is enough for one dead router, but not for two.
     let patience = Duration::from_millis(700);
@@ -38,4 +40,36 @@ async fn a_dial_continues_where_a_cancelled_dial_stopped() {
         }
     }
     panic!("twelve tries did not get past three dead routers");
+}
+
+#[tokio::test]
+async fn a_client_reconnects_only_to_the_cluster_that_it_reached_first() {
+    let dir = tempfile::tempdir().unwrap();
+    let ca = DevCa::create(dir.path()).unwrap();
+    let (limit, mut peers) = (Duration::from_secs(30), Vec::new());
+    for (name, id) in [("router-1", 1), ("router-2", 2), ("router-3", 1)] {
+        let tls = TlsMaterial::load(&ca.issue(name, Role::Router).unwrap()).unwrap();
+        let (any, cluster) = ("127.0.0.1:0".parse().unwrap(), KnownCluster::default());
+        cluster.learn(Some(ClusterId(id))).unwrap();
+        let router = quic::endpoint(any, &tls.with_greetings(), &QuicConfig::default()).unwrap();
+        let (name, addr) = (name.to_owned(), router.local_addr().unwrap().to_string());
+        peers.push(Peer { name, addr });
+        let mut acceptor = Acceptor::new(router, limit);
+        let greeter = Greeter::new(cluster, &acceptor, limit);
+        tokio::spawn(async move {
+            let connection = acceptor.accept().await.unwrap().connection;
+            greeter
+                .serve_client(&connection, std::future::pending())
+                .await;
+        });
+    }
+    let paths = ca.issue("client", Role::Client).unwrap();
+    let tls = TlsMaterial::load(&paths).unwrap();
+    let mut config = ClientConfig::new(peers, Vec::new(), paths);
+    config.connect_timeout_ms = 30_000;
+    let mut connector = RouterConnector::new(KnownCluster::default(), &config, &tls).unwrap();
+    connector.next_dial = 0.into();
+    let first = connector.connection(None).await.unwrap();
+    let second = connector.connection(Some(first.dial)).await.unwrap();
+    assert_eq!((&*first.name, &*second.name), ("router-1", "router-3"));
 }

@@ -94,7 +94,8 @@ impl TopicReader {
         let connector = if settings.shares_connection {
             Arc::clone(shared)
         } else {
-            Arc::new(RouterConnector::new(&config, &client.inner.tls)?)
+            let cluster = client.inner.meta.cluster().clone();
+            Arc::new(RouterConnector::new(cluster, &config, &client.inner.tls)?)
         };
         let request_timeout = client.request_timeout();
         connector.connect(request_timeout).await.map_err(failed())?;

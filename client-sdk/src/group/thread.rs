@@ -26,9 +26,10 @@ pub fn client_for(client: &Client, default_ping_ms: u64) -> Result<Client, Error
     if let Some(made) = clients.get(&ping_ms) {
         return Ok(made.clone());
     }
+    let cluster = client.inner.meta.cluster().clone();
     let _entered = RUNTIME.enter();
     Ok(clients
         .entry(ping_ms)
-        .or_insert(Client::connect(config)?)
+        .or_insert(Client::connect_in(cluster, config)?)
         .clone())
 }

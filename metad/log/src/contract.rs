@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use seam_transport::cluster::KnownCluster;
 use seam_wire::members::MemberAddr;
 use thiserror::Error;
 use tokio::sync::watch;
@@ -24,6 +25,12 @@ pub trait StateMachine: Send + Sync + 'static {
     /// # Errors
     /// The snapshot cannot be parsed. The log then stops.
     fn restore(&mut self, index: u64, snapshot: &[u8]) -> Result<(), RestoreError>;
+
+    /// Returns a handle that names the state's cluster as soon as the state has one. Members of
+    /// different clusters refuse each other's greetings. By default the state never has one.
+    fn cluster(&self) -> KnownCluster {
+        KnownCluster::default()
+    }
 }
 
 /// The reason why the state machine cannot read a snapshot.

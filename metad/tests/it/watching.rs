@@ -8,6 +8,7 @@ use seam_transport::Role;
 use seam_transport::grpc::GrpcConfig;
 use seam_transport::meta_client::{MetaClient, MetaClientConfig};
 use seam_wire::NodeId;
+use seam_wire::admin::request::ListTopics;
 use seam_wire::identity::{ClusterId, HistoryPoint};
 use seam_wire::meta::MetaUpdate;
 use std::time::Duration;
@@ -150,5 +151,42 @@ async fn a_caller_from_another_history_gets_no_session_and_no_watch() {
         let mut watch = client.watch(0, "segd-1");
         let update = tokio::time::timeout(Duration::from_millis(500), watch.next()).await;
         assert!(update.is_err(), "{update:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn clients_routers_and_members_of_another_cluster_are_refused() {
+    let cluster = Cluster::started().await;
+    let at = cluster.leader().await;
+    cluster.fingerprint().await;
+    let client = cluster.client("admin", Role::Client);
+    client.admin(ListTopics).await.unwrap();
+    let ours = client.cluster().id().unwrap();
+    let stranger = |name: &str, role| {
+        let client = cluster.client(name, role);
+        client.cluster().learn(Some(ClusterId(!ours.0))).unwrap();
+        client
+    };
+    let (admin, router) = (
+        stranger("admin", Role::Client),
+        stranger("router-1", Role::Router),
+    );
+    let mut member = rpc::raft_client::RaftClient::new(cluster.channel(at, "metad-9", Role::Metad));
+    let greeting = admin.cluster().request(rpc::RaftMessage::default());
+    for why in [
+        admin.admin(ListTopics).await.unwrap_err().to_string(),
+        admin
+            .status(Default::default())
+            .await
+            .unwrap_err()
+            .to_string(),
+        router
+            .unreachable(&[NodeId(1)])
+            .await
+            .unwrap_err()
+            .to_string(),
+        member.greet(greeting).await.unwrap_err().to_string(),
+    ] {
+        assert!(why.contains(&ours.to_string()), "{why}");
     }
 }

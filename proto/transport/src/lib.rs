@@ -5,6 +5,7 @@
 //! | `quic`, `stream` | QUIC connections, and frames over their streams |
 //! | `grpc`, `meta_client` | gRPC over mutual TLS, and the client of metad |
 //! | `tls`, `identity`, `crypto`, `handshake` | certificates, and who a peer is |
+//! | `cluster` | the cluster to which a process belongs |
 //! | `pki` | a certificate authority for development and tests |
 //! | `net` | real or simulated sockets |
 //! | `memory` | QUIC and TLS replaced by queues, for the simulator |
@@ -18,6 +19,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod clock;
+pub mod cluster;
 pub mod config;
 pub mod crypto;
 pub mod grpc;

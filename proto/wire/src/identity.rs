@@ -3,6 +3,7 @@
 //! An operator founds a cluster again, from a backup, when metad has lost its state. An incarnation
 //! is one run of a node's process.
 
+use crate::frame::{Family, Message};
 use crate::{Epoch, Incarnation, Offset, SegmentId};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -19,6 +20,17 @@ impl fmt::Display for ClusterId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "cluster-{:016x}", self.0)
     }
+}
+
+/// The first message of each end of a QUIC connection (ADR 45).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Hello {
+    /// The sender's cluster; `None` if it has not learned it yet.
+    Cluster(Option<ClusterId>),
+}
+
+impl Message for Hello {
+    const FAMILY: Family = Family::Hello;
 }
 
 /// The history of a cluster from one founding on. The default is that of a new cluster.

@@ -64,6 +64,8 @@ traps! {
     FormerDiskCreates = "former-disk-creates",
     /// metad serves a node that knows another cluster or another history.
     AnyHistoryAccepted = "any-history-accepted",
+    /// A process ignores the cluster that the other end of a connection names.
+    StrangerServed = "stranger-served",
     /// A primary switches to a candidate that it has released.
     ReleasedIsChosen = "released-is-chosen" | "V8",
     /// A primary answers a retry before the original append is committed.

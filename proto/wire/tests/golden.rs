@@ -29,6 +29,7 @@ fn golden_frames() {
     golden = family::<fetch::Fetch>(golden, "Fetch");
     golden = family::<fetch::Fetched>(golden, "Fetched");
     golden = family::<backup::BackupMessage>(golden, "BackupMessage");
+    golden = family::<identity::Hello>(golden, "Hello");
     golden.check();
 }
 

@@ -7,7 +7,7 @@ mod produce;
 mod tail;
 
 use crate::service::{RangeName, Service, Session};
-use seam_transport::quic::{self, Acceptor, RecvStream, SendStream, code};
+use seam_transport::quic::{self, Acceptor, Greeter, RecvStream, SendStream, code};
 use seam_transport::stream::{FrameReader, FrameWriter, StreamError};
 use seam_wire::frame::Frame;
 use seam_wire::msg::{FromRouter, ToRouter};
@@ -17,9 +17,14 @@ use std::time::Duration;
 /// How long the router waits for a client to receive a stream's last message.
 const LAST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Serves each client connection in a task of its own. Closes the connections of other roles.
-/// A client may have `max_streams` streams open.
-pub async fn accept_loop(mut acceptor: Acceptor, service: Service, max_streams: u32) {
+/// Serves each client connection in a task of its own. Closes the connections of other roles and
+/// of other clusters. A client may have `max_streams` streams open.
+pub async fn accept_loop(
+    mut acceptor: Acceptor,
+    greeter: Greeter,
+    service: Service,
+    max_streams: u32,
+) {
     while let Some(accepted) = acceptor.accept().await {
         let connection = accepted.connection;
         let session = match service.admit(accepted.principal) {
@@ -29,8 +34,8 @@ pub async fn accept_loop(mut acceptor: Acceptor, service: Service, max_streams: 
                 continue;
             }
         };
-        tokio::spawn(async move {
-            let mut streams = quic::IncomingStreams::new(connection, max_streams);
+        let mut streams = quic::IncomingStreams::new(connection.clone(), max_streams);
+        let serve_streams = async move {
             while let Some((send, recv, open)) = streams.accept().await {
                 let serving = session.clone();
                 session.tasks().spawn(async move {
@@ -38,7 +43,9 @@ pub async fn accept_loop(mut acceptor: Acceptor, service: Service, max_streams: 
                     drop(open);
                 });
             }
-        });
+        };
+        let greeter = greeter.clone();
+        tokio::spawn(async move { greeter.serve_client(&connection, serve_streams).await });
     }
 }
 

@@ -58,7 +58,12 @@ impl World {
         tune(&mut config.limits);
         let (updates, watch) = mpsc::unbounded_channel();
         let watch = tokio_stream::wrappers::UnboundedReceiverStream::new(watch);
-        let server = Server::start_with(config, tls(&ca, "router-1", Role::Router), watch);
+        let server = Server::start_with(
+            config,
+            tls(&ca, "router-1", Role::Router),
+            Default::default(),
+            watch,
+        );
         let server = server.await.unwrap();
         let world = World {
             client: dial(&server, &ca, Role::Client, &QuicConfig::default()).await,

@@ -5,6 +5,7 @@
 
 use anyhow::Context;
 use parking_lot::Mutex;
+use seam_transport::cluster::KnownCluster;
 use seam_transport::quic::{self, Connection, Endpoint};
 use seam_transport::stream::{FrameReader, FrameWriter};
 use seam_wire::fetch::{Fetch, Fetched};
@@ -26,6 +27,7 @@ enum SourceLink {
 }
 
 pub struct SourceLinks {
+    cluster: KnownCluster,
     endpoint: Endpoint,
     /// The limit for one request, dialing included.
     timeout: Duration,
@@ -33,8 +35,9 @@ pub struct SourceLinks {
 }
 
 impl SourceLinks {
-    pub fn new(endpoint: Endpoint, timeout: Duration) -> Self {
+    pub fn new(cluster: KnownCluster, endpoint: Endpoint, timeout: Duration) -> Self {
         SourceLinks {
+            cluster,
             endpoint,
             timeout,
             links: Mutex::default(),
@@ -84,8 +87,14 @@ impl SourceLinks {
         {
             return Ok(connection.clone());
         }
-        let connection =
-            quic::connect(&self.endpoint, &node.addr, &node.name, self.timeout).await?;
+        let connection = quic::connect_in(
+            &self.cluster,
+            &self.endpoint,
+            &node.addr,
+            &node.name,
+            self.timeout,
+        )
+        .await?;
         let link = SourceLink::Connected(node.incarnation, connection.clone());
         self.links.lock().insert(node.id, link);
         Ok(connection)

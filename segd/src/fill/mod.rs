@@ -21,6 +21,7 @@ use links::SourceLinks;
 use pace::Pacer;
 use parking_lot::Mutex;
 use seam_transport::clock::Clock;
+use seam_transport::cluster::KnownCluster;
 use seam_transport::quic::Endpoint;
 use seam_wire::copies::{Fill, Inventory};
 use seam_wire::{NodeId, SegmentId};
@@ -65,6 +66,7 @@ const WARNING_PAUSE_US: u64 = 10_000_000;
 impl Fills {
     pub fn new(
         config: &crate::SegdConfig,
+        cluster: &KnownCluster,
         endpoint: &Endpoint,
         store: &Arc<Store>,
         inbox: &Inbox,
@@ -84,7 +86,7 @@ impl Fills {
             unverified: Mutex::default(),
             verify_ordered: Notify::new(),
             is_admitted: AtomicBool::new(false),
-            links: SourceLinks::new(endpoint.clone(), timeout),
+            links: SourceLinks::new(cluster.clone(), endpoint.clone(), timeout),
             filling: Pacer::new(limits, store.journal(), clock),
             serving: Pacer::new(limits, store.journal(), clock),
             last_warning: Mutex::default(),

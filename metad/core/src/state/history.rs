@@ -40,7 +40,8 @@ pub(super) struct History {
 pub enum HistoryMismatch {
     #[error(
         "the caller belongs to {theirs}, and this metad to {ours}: check the caller's data_dir \
-         and [[metad]] addresses; if metad has lost its data, use `metad --found-again`"
+         and [[metad]] addresses, and restart a client whose cluster was replaced; if metad has \
+         lost its data, use `metad --found-again`"
     )]
     Cluster { ours: ClusterId, theirs: ClusterId },
     #[error(

@@ -14,6 +14,7 @@ use super::store::LogStore;
 use super::{RaftSettings, StartError};
 use futures::future::join_all;
 use seam_journal::{Disk, OpenError, open_dir, open_shared_dir, whole};
+use seam_transport::cluster::KnownCluster;
 use seam_wire::members::MemberAddr;
 use std::io;
 use std::sync::Arc;
@@ -93,7 +94,8 @@ pub async fn ask_all(
     for member in members {
         calls.push(async move {
             let client = Contact::new(&member, dial).ok()?.control;
-            greet(client, &member.name, own).await.ok()
+            let unknown = KnownCluster::default();
+            greet(client, &member.name, own, &unknown).await.ok()
         });
     }
     join_all(calls).await.into_iter().flatten().collect()

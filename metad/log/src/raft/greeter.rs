@@ -8,6 +8,7 @@ use super::peers::{Contact, Peers};
 use super::types::{Raft, decode, encode};
 use openraft::async_runtime::WatchReceiver;
 use seam_grpc::raft_client::RaftClient;
+use seam_transport::cluster::KnownCluster;
 use seam_transport::grpc::Channel;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
@@ -41,13 +42,15 @@ pub fn own_greeting(raft: &Raft, peers: &Peers) -> Greeting {
 }
 
 /// Sends `own` to the member `name`, and returns its answer. Fails after [`TIMEOUT`], or if a
-/// member with another name answers.
+/// member with another name, or of another cluster than `cluster`, answers.
 pub async fn greet(
     mut client: RaftClient<Channel>,
     name: &str,
     own: &Greeting,
+    cluster: &KnownCluster,
 ) -> Result<Greeting, Status> {
-    let answer = tokio::time::timeout(TIMEOUT, client.greet(encode(own))).await;
+    let request = cluster.request(encode(own));
+    let answer = tokio::time::timeout(TIMEOUT, client.greet(request)).await;
     let answer = answer.map_err(|_| Status::deadline_exceeded("no answer"))??;
     let answer: Greeting = decode(answer.get_ref())?;
     match answer.member.name == name {
@@ -81,10 +84,10 @@ async fn keep_greeting(raft: Raft, peers: Arc<Peers>, contact: Weak<Contact>) {
     while let Some(contact) = contact.upgrade() {
         let (peer, addr) = (&contact.member.name, &contact.member.addr);
         let (own, started) = (own_greeting(&raft, &peers), Instant::now());
-        let first = greet(contact.control.clone(), peer, &own);
+        let first = greet(contact.control.clone(), peer, &own, &peers.cluster);
         // One connection is enough to notice that a dead member has returned.
         let has_answered = contact.answer.lock().is_some();
-        let second = greet(contact.heartbeats.clone(), peer, &own);
+        let second = greet(contact.heartbeats.clone(), peer, &own, &peers.cluster);
         let answer = match has_answered {
             true => tokio::join!(first, second).0,
             false => first.await,

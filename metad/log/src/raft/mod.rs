@@ -170,6 +170,7 @@ impl RaftLog {
         let home = seam_journal::open_shared_dir(&settings.data_dir).map_err(io::Error::other)?;
         damage::finish_giving_up(&settings, &*home)?;
         let snapshot = SnapshotFile::new(home.clone());
+        let cluster = state.cluster();
         let opening = seam_work::blocking(move || RaftMachine::open(state, snapshot));
         let machine = opening.await.map_err(io::Error::other)?;
         let machine = machine.map_err(damage::classify)?;
@@ -189,6 +190,7 @@ impl RaftLog {
         }
         let id = file.id;
         let peers = Peers::new(
+            cluster,
             settings.clone(),
             FolderIdentity::new(file, home.clone()),
             dial,

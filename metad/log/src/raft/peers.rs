@@ -10,6 +10,7 @@ use super::settings::RaftSettings;
 use super::types::{Membership, RaftId, Vote};
 use parking_lot::Mutex;
 use seam_grpc::raft_client::RaftClient;
+use seam_transport::cluster::KnownCluster;
 use seam_transport::grpc::{Channel, ChannelError};
 use seam_wire::members::{MAX_MEMBERS, MemberAddr};
 use std::collections::BTreeMap;
@@ -68,6 +69,7 @@ impl Contact {
 
 /// This member's place among the others.
 pub struct Peers {
+    pub cluster: KnownCluster,
     pub settings: RaftSettings,
     pub identity: Arc<FolderIdentity>,
     pub dial: Dialer,
@@ -83,8 +85,14 @@ pub struct Peers {
 
 impl Peers {
     /// Starts without contacts. [`Peers::update`] creates them.
-    pub fn new(settings: RaftSettings, identity: Arc<FolderIdentity>, dial: Dialer) -> Arc<Self> {
+    pub fn new(
+        cluster: KnownCluster,
+        settings: RaftSettings,
+        identity: Arc<FolderIdentity>,
+        dial: Dialer,
+    ) -> Arc<Self> {
         Arc::new(Peers {
+            cluster,
             settings,
             identity,
             dial,

@@ -11,6 +11,7 @@ use super::types::{AppendRequest, Raft, Snapshot, VoteRequest, decode, encode};
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt};
 use seam_grpc::RaftMessage;
+use seam_transport::cluster::cluster_named_in;
 use seam_transport::grpc::authorize;
 use seam_wire::access::{Action, Resource, permit};
 use serde::Serialize;
@@ -88,6 +89,14 @@ impl seam_grpc::raft_server::Raft for RaftService {
 
     async fn greet(&self, request: Request<RaftMessage>) -> Reply {
         let caller = authorize(&request, Action::ActAsMember)?;
+        if let Err(other) = self
+            .peers
+            .cluster
+            .check(cluster_named_in(request.metadata()))
+        {
+            let why = format!("{other}; check the members' addresses");
+            return Err(Status::failed_precondition(why));
+        }
         let greeting: Greeting = decode(request.get_ref())?;
         let name = Resource::ProcessName(&greeting.member.name);
         if permit(&caller, Action::ActAsMember, name).is_err() || !greeting.member.is_valid() {

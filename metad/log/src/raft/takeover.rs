@@ -90,7 +90,13 @@ async fn answers(raft: &Raft, peers: &Peers, leader: RaftId) -> bool {
         return false;
     };
     let own = own_greeting(raft, peers);
-    let answer = greet(contact.heartbeats.clone(), &contact.member.name, &own).await;
+    let answer = greet(
+        contact.heartbeats.clone(),
+        &contact.member.name,
+        &own,
+        &peers.cluster,
+    )
+    .await;
     answer.is_ok_and(|answer| answer.id == leader)
 }
 

@@ -269,6 +269,10 @@ impl Connection {
         self.link.dialer.clone()
     }
 
+    pub fn remote_address(&self) -> SocketAddr {
+        ([10, 0, 0, self.link.hosts[1 - self.side] as u8], 0).into()
+    }
+
     pub async fn open_uni(&self) -> Result<SendStream, ConnectionError> {
         self.close_reason().map_or(Ok(()), Err)?;
         let mut ends = <[StreamEnd; 2]>::default();

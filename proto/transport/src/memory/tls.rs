@@ -20,6 +20,11 @@ impl TlsMaterial {
         Ok(TlsMaterial(Principal { name, names, role }))
     }
 
+    /// Changes nothing, because all simulated processes greet.
+    pub fn with_greetings(&self) -> TlsMaterial {
+        self.clone()
+    }
+
     pub fn principal(&self) -> Principal {
         self.0.clone()
     }

@@ -4,6 +4,7 @@
 use super::MetaClient;
 use super::error::{AfterFailure, MetaError, next_after};
 use super::members::Members;
+use crate::cluster::cluster_named_in;
 use crate::grpc::Channel;
 use crate::grpc::{NoConnection, root_cause};
 use std::collections::BTreeMap;
@@ -76,6 +77,8 @@ impl MemberRotation {
 struct MemberFailure {
     /// True if one side rejected the other's certificate.
     untrusted: bool,
+    /// True if the member belongs to another cluster.
+    is_stranger: bool,
     why: String,
 }
 
@@ -90,8 +93,8 @@ fn describe(failures: &BTreeMap<usize, MemberFailure>, members: &Members) -> Str
 
 impl MetaClient {
     /// Repeats `attempt` with `request` until a member answers or refuses for good, TLS trust fails
-    /// with most members, or the deadline passes. Updates the presumed leader. `name` names the
-    /// call in errors.
+    /// with most members, most belong to another cluster, or the deadline passes. Updates the
+    /// presumed leader. `name` names the call in errors.
     pub(super) async fn call<Q, A, F>(
         &self,
         name: &'static str,
@@ -136,21 +139,37 @@ impl MetaClient {
                 }
             };
             let status = match answer {
-                Ok(Ok(answer)) => {
-                    // A follower's answer names the leader. Any other answer is the leader's.
-                    let named = members.named_in(answer.metadata(), Some(rotation.at));
-                    members.set_leader(named.unwrap_or(rotation.at));
-                    return Ok(answer.into_inner());
-                }
+                Ok(Ok(answer)) => match self.cluster().learn(cluster_named_in(answer.metadata())) {
+                    Ok(()) => {
+                        // A follower's answer names the leader. Any other answer is the leader's.
+                        let named = members.named_in(answer.metadata(), Some(rotation.at));
+                        members.set_leader(named.unwrap_or(rotation.at));
+                        return Ok(answer.into_inner());
+                    }
+                    // The process learned its cluster while this attempt, which named none, ran.
+                    Err(other) => Status::unavailable(other.to_string()),
+                },
                 Ok(Err(status)) => status,
                 Err(_) => Status::from_error("no answer".into()),
             };
-            let next = next_after(&status);
+            let is_stranger = self
+                .cluster()
+                .check(cluster_named_in(status.metadata()))
+                .is_err();
+            let next = if is_stranger {
+                AfterFailure::Elsewhere
+            } else {
+                next_after(&status)
+            };
             let settled = started.elapsed() >= Duration::from_millis(config.settle_ms);
             if next == AfterFailure::GiveUp || (next == AfterFailure::Settle && settled) {
                 return Err(MetaError::Refused(status));
             }
-            let hint = members.named_in(status.metadata(), Some(rotation.at));
+            let hint = if is_stranger {
+                None
+            } else {
+                members.named_in(status.metadata(), Some(rotation.at))
+            };
             rotation.members = members.count();
             // Only a status that this process made has a cause: the member sent nothing.
             let cause = || std::error::Error::source(&status);
@@ -161,14 +180,25 @@ impl MetaClient {
                 (None, Some(cause)) => root_cause(cause),
                 (None, None) => status.message().to_owned(),
             };
-            failures.insert(rotation.at, MemberFailure { untrusted, why });
+            failures.insert(
+                rotation.at,
+                MemberFailure {
+                    untrusted,
+                    is_stranger,
+                    why,
+                },
+            );
+            let strangers = failures.values().filter(|it| it.is_stranger).count();
+            if is_stranger && !*unsure && strangers * 2 > members.count() {
+                return Err(MetaError::Refused(status));
+            }
             let distrusting = failures.values().filter(|failure| failure.untrusted);
             if distrusting.count() * 2 > members.count() {
                 let (members, unsure) = (describe(&failures, members), *unsure);
                 return Err(MetaError::Untrusted { members, unsure });
             }
             if next == AfterFailure::Elsewhere {
-                *unsure |= hint.is_none() && unconnected.is_none();
+                *unsure |= hint.is_none() && unconnected.is_none() && !is_stranger;
                 members.forget_leader(rotation.at);
                 if rotation.follow(hint) {
                     continue;

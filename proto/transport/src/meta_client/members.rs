@@ -3,6 +3,7 @@
 use super::config::MetaMember;
 use super::level::KnownLevel;
 use super::seen::Seen;
+use crate::cluster::KnownCluster;
 use crate::grpc::Channel;
 use crate::grpc::{ChannelError, GrpcConfig, channel};
 use crate::tls::TlsMaterial;
@@ -73,6 +74,7 @@ impl Members {
         members: &[MetaMember],
         tls: &TlsMaterial,
         grpc: &GrpcConfig,
+        cluster: KnownCluster,
     ) -> Result<Members, ChannelError> {
         if members.is_empty() {
             return Err(ChannelError::NoMembers);
@@ -88,7 +90,7 @@ impl Members {
             failed: Mutex::new(None),
             announced: Mutex::default(),
             level: KnownLevel::default(),
-            seen: Seen::default(),
+            seen: Seen::new(cluster),
         })
     }
 

@@ -23,6 +23,7 @@ pub use seen::HISTORY_POINT_KEY;
 pub use session::MetaSession;
 pub use watch::MetaWatch;
 
+use crate::cluster::KnownCluster;
 use crate::grpc::Channel;
 use crate::grpc::{ChannelError, GrpcConfig, MAX_MESSAGE_BYTES};
 use crate::telemetry::{inject, inject_context};
@@ -82,7 +83,18 @@ impl MetaClient {
         grpc: &GrpcConfig,
         config: MetaClientConfig,
     ) -> Result<MetaClient, ChannelError> {
-        let members = Arc::new(Members::new(members, tls, grpc)?);
+        MetaClient::new_in(KnownCluster::default(), members, tls, grpc, config)
+    }
+
+    /// Like [`MetaClient::new`], for a client that shares its `cluster` with others.
+    pub fn new_in(
+        cluster: KnownCluster,
+        members: &[MetaMember],
+        tls: &TlsMaterial,
+        grpc: &GrpcConfig,
+        config: MetaClientConfig,
+    ) -> Result<MetaClient, ChannelError> {
+        let members = Arc::new(Members::new(members, tls, grpc, cluster)?);
         Ok(MetaClient { members, config })
     }
 
@@ -131,7 +143,11 @@ impl MetaClient {
         &self,
         request: rpc::StatusRequest,
     ) -> Result<rpc::StatusResponse, MetaError> {
-        let attempt = |channel, body| async move { admin(channel).status(traced(body)).await };
+        let attempt = |channel, body| async move {
+            admin(channel)
+                .status(self.members.seen.attach(traced(body)))
+                .await
+        };
         self.call("status", &request, attempt).await
     }
 
@@ -156,7 +172,9 @@ impl MetaClient {
         let node_ids = nodes.iter().map(|node| node.0).collect();
         let request = rpc::UnreachableRequest { node_ids };
         let attempt = |channel, request: rpc::UnreachableRequest| async move {
-            metadata(channel).unreachable(request).await
+            metadata(channel)
+                .unreachable(self.cluster().request(request))
+                .await
         };
         self.call("unreachable", &request, attempt).await.map(drop)
     }
@@ -197,7 +215,11 @@ impl MetaClient {
         unsure: &'a mut bool,
     ) -> Pin<Box<dyn Future<Output = EncodedAnswer> + Send + 'a>> {
         let request = rpc::AdminMessage::pack(&request);
-        let attempt = |channel, request| async move { admin(channel).call(traced(request)).await };
+        let attempt = move |channel, request| async move {
+            admin(channel)
+                .call(self.members.seen.attach(traced(request)))
+                .await
+        };
         Box::pin(async move { self.call_noting("admin", &request, attempt, unsure).await })
     }
 

@@ -4,6 +4,7 @@
 //! A lineage is the cluster's history since it was last founded, anew or again from a backup.
 
 use super::MetaClient;
+use crate::cluster::KnownCluster;
 use seam_wire::codec;
 use seam_wire::identity::HistoryPoint;
 use tokio::sync::watch;
@@ -13,8 +14,9 @@ use tonic::metadata::MetadataValue;
 /// The gRPC metadata key under which a caller names the newest [`HistoryPoint`] that it has seen.
 pub const HISTORY_POINT_KEY: &str = "seam-seen-bin";
 
-#[derive(Default)]
 pub(super) struct Seen {
+    /// The cluster of `point`. A client of the SDK knows its cluster, but no point.
+    pub cluster: KnownCluster,
     /// `None` until the process learns of any history. It never changes its lineage afterwards.
     point: watch::Sender<Option<HistoryPoint>>,
     /// A point of a later lineage, once a member has shown one.
@@ -22,8 +24,19 @@ pub(super) struct Seen {
 }
 
 impl Seen {
+    pub fn new(cluster: KnownCluster) -> Seen {
+        Seen {
+            cluster,
+            point: Default::default(),
+            successor: Default::default(),
+        }
+    }
+
     /// See [`MetaClient::note_seen`].
     pub fn note(&self, new: HistoryPoint) -> bool {
+        if self.cluster.learn(Some(new.cluster)).is_err() {
+            return false;
+        }
         let mut fits = false;
         self.point.send_modify(|point| {
             let known = point.get_or_insert(new);
@@ -37,8 +50,9 @@ impl Seen {
         fits
     }
 
-    /// Adds the point to `request`, if there is one.
+    /// Adds the cluster and the point to `request`, as far as they are known.
     pub fn attach<T>(&self, mut request: Request<T>) -> Request<T> {
+        self.cluster.name_in(request.metadata_mut());
         if let Some(point) = *self.point.borrow() {
             let value = MetadataValue::from_bytes(&codec::encode(&point));
             request.metadata_mut().insert_bin(HISTORY_POINT_KEY, value);
@@ -48,6 +62,11 @@ impl Seen {
 }
 
 impl MetaClient {
+    /// Returns the cluster that this client names in its calls, and learns from their answers.
+    pub fn cluster(&self) -> &KnownCluster {
+        &self.members.seen.cluster
+    }
+
     /// Returns the newest point that this client was told or has watched; `None` before the first.
     pub fn seen(&self) -> Option<HistoryPoint> {
         *self.members.seen.point.borrow()

@@ -257,6 +257,7 @@ impl WatchLoop {
                 }
                 self.version = update.version;
                 self.members.level.note(message.format_level);
+                self.members.seen.cluster.note_level(message.format_level);
                 // Dropping the receiver aborts this task.
                 let _ = self.sender.send(update).await;
             }

@@ -1,7 +1,10 @@
 //! Dials a QUIC peer. It tries all addresses of the host side by side, within one deadline.
 
+use super::greeting::{GreetingError, greet};
+use crate::cluster::KnownCluster;
 use crate::net::race;
-use crate::quic::{Connection, Endpoint};
+use crate::quic::{Connection, Endpoint, code};
+use crate::stream::StreamError;
 use quinn::{ConnectError as StartError, ConnectionError};
 use std::io;
 use std::net::SocketAddr;
@@ -35,6 +38,25 @@ pub enum ConnectError {
         server_name: String,
         source: ConnectionError,
     },
+    #[error("cannot greet {addr:?}: {source}; check which process has this address")]
+    Greeting { addr: String, source: GreetingError },
+}
+
+impl ConnectError {
+    /// Returns whether a process of another cluster has the address.
+    pub fn is_other_cluster(&self) -> bool {
+        if let ConnectError::Greeting { source, .. } = self {
+            return matches!(
+                source,
+                GreetingError::OtherCluster(_) | GreetingError::Unnamed
+            );
+        }
+        matches!(self, ConnectError::Handshake { source, .. } if refuses_our_cluster(source))
+    }
+}
+
+fn refuses_our_cluster(error: &ConnectionError) -> bool {
+    matches!(error, ConnectionError::ApplicationClosed(it) if it.error_code == code::OTHER_CLUSTER)
 }
 
 /// Connects to `addr` (`host:port`), whose certificate must carry `server_name` as name or role.
@@ -42,6 +64,28 @@ pub enum ConnectError {
 /// In TLS 1.3 the server checks our certificate after our side of the handshake is complete. If it
 /// rejects us, the returned connection closes one round trip later.
 pub async fn connect(
+    endpoint: &Endpoint,
+    addr: &str,
+    server_name: &str,
+    timeout: Duration,
+) -> Result<Connection, ConnectError> {
+    dial(None, endpoint, addr, server_name, timeout).await
+}
+
+/// Like [`connect`], and also fails unless the peer belongs to `cluster`. If `cluster` is not known
+/// yet, it becomes the peer's. `endpoint` must come from `TlsMaterial::with_greetings`.
+pub async fn connect_in(
+    cluster: &KnownCluster,
+    endpoint: &Endpoint,
+    addr: &str,
+    server_name: &str,
+    timeout: Duration,
+) -> Result<Connection, ConnectError> {
+    dial(Some(cluster), endpoint, addr, server_name, timeout).await
+}
+
+async fn dial(
+    cluster: Option<&KnownCluster>,
     endpoint: &Endpoint,
     addr: &str,
     server_name: &str,
@@ -67,11 +111,24 @@ pub async fn connect(
             server_name: server_name.to_owned(),
             source,
         })?;
-        handshake.await.map_err(|source| ConnectError::Handshake {
+        let failed = |source| ConnectError::Handshake {
             addr: addr.to_owned(),
             server_name: server_name.to_owned(),
             source,
-        })
+        };
+        let connection = handshake.await.map_err(failed)?;
+        let Some(cluster) = cluster else {
+            return Ok(connection);
+        };
+        let greeted = greet(&connection, cluster).await;
+        match greeted {
+            Ok(()) => Ok(connection),
+            Err(GreetingError::Stream(StreamError::Connection(source))) => Err(failed(source)),
+            Err(source) => Err(ConnectError::Greeting {
+                addr: addr.to_owned(),
+                source,
+            }),
+        }
     };
     let attempts = targets.into_iter().map(attempt).collect();
     let connected = race::first_success(attempts, deadline).await;
@@ -85,6 +142,9 @@ pub async fn connect(
 
 fn hint(error: &ConnectionError) -> &'static str {
     match error {
+        _ if refuses_our_cluster(error) => {
+            "check which process has this address, and restart a client whose cluster was replaced"
+        }
         ConnectionError::TransportError(_) | ConnectionError::ConnectionClosed(_) => {
             "check that both sides use the same CA, that both certificates are in date, and that \
              the server's certificate has this name"

@@ -10,6 +10,7 @@ mod config;
 mod connect;
 #[cfg(not(feature = "sim"))]
 mod endpoint;
+mod greeting;
 mod incoming;
 mod silence;
 
@@ -20,9 +21,10 @@ pub use crate::memory::{
 };
 pub use accept::{Accepted, Acceptor};
 pub use config::{QuicConfig, QuicConfigError};
-pub use connect::{ConnectError, connect};
+pub use connect::{ConnectError, connect, connect_in};
 #[cfg(not(feature = "sim"))]
 pub use endpoint::{EndpointError, client_endpoint, endpoint};
+pub use greeting::{Greeter, GreetingError};
 pub use incoming::IncomingStreams;
 #[cfg(not(feature = "sim"))]
 pub use quinn::{Connection, Endpoint, Incoming, RecvStream, SendStream};
@@ -45,6 +47,8 @@ pub mod code {
     pub const SHUTDOWN: VarInt = VarInt::from_u32(3);
     /// The receiver no longer needs the stream's data.
     pub const CANCELLED: VarInt = VarInt::from_u32(4);
+    /// The peer belongs to another cluster.
+    pub const OTHER_CLUSTER: VarInt = VarInt::from_u32(5);
 }
 
 /// Returns the principal of the peer that dialed an accepted connection.

@@ -21,6 +21,8 @@ use std::sync::Arc;
 
 /// The application protocol of our QUIC connections.
 pub const ALPN_QUIC: &[u8] = b"seamlog/1";
+/// Like [`ALPN_QUIC`], but both ends first name their cluster.
+pub const ALPN_QUIC_GREETING: &[u8] = b"seamlog/2";
 /// The application protocol of gRPC.
 pub const ALPN_GRPC: &[u8] = b"h2";
 
@@ -59,6 +61,16 @@ impl TlsMaterial {
             quic_client: client_config(&current, ALPN_QUIC)?,
             loaded,
         })
+    }
+
+    /// Returns the same certificates for QUIC endpoints that offer to name their cluster. Such an
+    /// endpoint must dial with `quic::connect_in`, and serve through a `quic::Greeter`.
+    pub fn with_greetings(&self) -> TlsMaterial {
+        let protocols = || vec![ALPN_QUIC_GREETING.to_vec(), ALPN_QUIC.to_vec()];
+        let mut tls = self.clone();
+        Arc::make_mut(&mut tls.quic_server).alpn_protocols = protocols();
+        Arc::make_mut(&mut tls.quic_client).alpn_protocols = protocols();
+        tls
     }
 
     /// Derives a secret for `purpose` from the private key. It stays the same across restarts,

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod frames;
+mod greeting;
 mod grpc;
 mod quic;
 mod rotation;

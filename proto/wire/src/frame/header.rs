@@ -33,6 +33,7 @@ pub enum Family {
     Fetch = 10,
     Fetched = 11,
     Backup = 12,
+    Hello = 13,
 }
 
 impl Family {
@@ -46,6 +47,7 @@ impl Family {
             10 => Ok(Family::Fetch),
             11 => Ok(Family::Fetched),
             12 => Ok(Family::Backup),
+            13 => Ok(Family::Hello),
             _ => Err(FrameError::UnknownFamily(family)),
         }
     }

@@ -1,13 +1,15 @@
-//! Every service rejects and counts peers that have no valid certificate or the wrong role. Other
-//! clients notice nothing.
+//! Every service rejects and counts peers that have no valid certificate, the wrong role or another
+//! cluster. Other clients notice nothing.
 
 use crate::rig::raw::{anonymous_endpoint, anonymous_tls, endpoint, metad_channel, rejection};
-use crate::rig::{Cluster, Load, SMALL, TOPIC, soon, until};
+use crate::rig::{Cluster, Load, SMALL, TIMEOUT, TOPIC, soon, until};
 use quinn::ConnectionError::{ApplicationClosed, ConnectionClosed};
 use seam_grpc::{AdminMessage, RegisterRequest, StatusRequest};
 use seam_grpc::{admin_client::AdminClient, metadata_client::MetadataClient};
 use seam_transport::{Role, TlsPaths, pki::DevCa, quic::code, tls::ALPN_GRPC};
+use seam_transport::{TlsMaterial, cluster::KnownCluster, quic};
 use seam_wire::admin::{AdminChange, AdminRequest};
+use seam_wire::identity::ClusterId;
 use std::{error::Error, sync::Arc};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tonic::Code;
@@ -48,9 +50,29 @@ async fn strangers_get_nowhere() {
     let rejections = || cluster.metric("segd-1", "not_authorized", "");
     until("the rejection to be counted", || rejections() == 1.0);
 
+    check_other_cluster(&cluster).await;
     soon("gRPC calls", check_metad(&cluster, &foreign(Role::Segd))).await;
     load.progress(200).await;
     load.finish().await;
+}
+
+async fn check_other_cluster(cluster: &Cluster) {
+    let ca = DevCa::load(cluster.lab.pki_dir()).expect("the cluster's CA");
+    let other = KnownCluster::default();
+    other.learn(Some(ClusterId(1))).expect("its first cluster");
+    for (server, paths) in [
+        ("router-1", cluster.settings().tls),
+        ("segd-1", ca.paths("router-1")),
+        ("segd-1", ca.paths("segd-2")),
+    ] {
+        let failures = || cluster.metric(server, "handshake_failures", "");
+        let (before, addr) = (failures(), cluster.addr(server));
+        let tls = TlsMaterial::load(&paths).expect("valid").with_greetings();
+        let stranger = quic::client_endpoint(&tls, &Default::default()).expect("a socket");
+        let dialed = quic::connect_in(&other, &stranger, &addr, server, TIMEOUT).await;
+        assert!(dialed.expect_err("refused").is_other_cluster());
+        until("the refusal to be counted", || failures() > before);
+    }
 }
 
 async fn check_metad(cluster: &Cluster, foreign: &TlsPaths) {

@@ -5,6 +5,7 @@
 //! the test takes only the last two steps, from this build's programs in another folder.
 
 use crate::rig::{Background, Cluster, assert_contains, text, until};
+use seam_wire::codec::{NEWEST_LEVEL, OLDEST_LEVEL};
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
@@ -115,6 +116,13 @@ async fn clients_do_not_feel_an_upgrade_or_the_way_back() {
         load.progress(RATE_PER_S).await;
         let version = assert_all_run(&cluster, programs);
         let level = cluster.json("status")["format_level"].to_string();
+        let can_go_back = release.is_some() && step != "finish";
+        let expected = if can_go_back {
+            OLDEST_LEVEL
+        } else {
+            NEWEST_LEVEL
+        };
+        assert_eq!(level, expected.to_string(), "after the step {step}");
         let (acked, ms) = (load.acked() - acked_before, load.take_longest_ack_ms());
         table += &format!("{step:<8} {version:<13} {level:>5} {acked:>7} {ms:>9} ms\n");
         longest_ms.push(ms);

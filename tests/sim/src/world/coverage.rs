@@ -90,6 +90,8 @@ situations! {
     FolderRolledBack WithFaults "one folder of a disk goes back to a snapshot",
     OtherNodesDisk WithFaults "a node refuses the disk of another node",
     OtherClustersDisk WithFaults "a node runs on the disk of another cluster",
+    StrangerForReplica WithFaults "another cluster's node has the address of an open replica",
+    LevelRises WithFaults "the format level rises in a running cluster",
     RestartsItself WithFaults "a node starts again with a higher incarnation",
     BitFlipped WithFaults "a bit flips in a segment file",
     HeadRots WithFaults "bits flip in an ack quorum of a head's files",

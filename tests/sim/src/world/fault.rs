@@ -148,7 +148,8 @@ pub enum Fault {
         age_us: u64,
     },
     /// The node restarts with a copy of another node's disk, and after `for_us` with its own. With
-    /// `other_cluster`, the copy says that it is this node's in another cluster.
+    /// `other_cluster`, the copy says that it is this node's in another cluster. A stranger then
+    /// has the node's name and address, and segments with the same ids.
     ForeignDisk {
         node: u8,
         other_cluster: bool,

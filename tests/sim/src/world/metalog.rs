@@ -97,10 +97,14 @@ impl SimLog {
         connected: impl Fn(u8, u8) -> bool + 'static,
         on_event: impl FnMut(LogEvent<'_>) + 'static,
     ) -> SimLog {
-        let meta = Meta::new(MetaLimits {
+        let mut meta = Meta::new(MetaLimits {
             candidates: plan.candidates,
             ..MetaLimits::default()
         });
+        if plan.upgrade_at_us.is_some() {
+            // A leader raises the level by itself only in a cluster that has had no term.
+            meta.apply(&Command::BeginTerm { tag: plan.seed });
+        }
         let (jobs, mut queue) = mpsc::unbounded_channel();
         let log = SimLog {
             jobs: Jobs(jobs),

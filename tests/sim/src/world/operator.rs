@@ -1,6 +1,8 @@
 //! A simulated operator who uses the SDK's admin API: creates the topic, asks for rolls, drains
-//! nodes and accepts losses (ADR 13). Requests may fail, as the cluster is under faults.
+//! nodes, finishes an upgrade and accepts losses (ADR 13). Requests may fail, as the cluster is
+//! under faults.
 
+use super::coverage::Situation;
 use super::fault::Fault;
 use super::rng::Rng;
 use super::settle::Stage;
@@ -36,6 +38,9 @@ pub async fn start(client: Client) {
             tokio::spawn(drain(client.clone(), u32::from(node) + 1, during));
         }
     }
+    if let Some(at) = plan.upgrade_at_us {
+        tokio::spawn(finish_upgrade(client.clone(), at));
+    }
     if let Some(patience_us) = plan.operator_us {
         tokio::spawn(accept_losses(client, patience_us));
     }
@@ -43,6 +48,14 @@ pub async fn start(client: Client) {
 
 async fn sleep_until(at: u64) {
     host::sleep_us(at.saturating_sub(host::now_us())).await;
+}
+
+async fn finish_upgrade(client: Client, at: u64) {
+    sleep_until(at).await;
+    while client.admin().finish_upgrade().await.is_err() {
+        host::sleep_us(200 * MS).await;
+    }
+    world(|world| world.reached(Situation::LevelRises, true));
 }
 
 async fn drain(client: Client, node: u32, during: std::ops::Range<u64>) {

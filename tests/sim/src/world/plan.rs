@@ -183,6 +183,10 @@ pub struct Plan {
     /// is healthy after the one before. If that takes too long, the remaining groups are skipped.
     #[serde(default)]
     pub episodes: Vec<Vec<(u64, Fault)>>,
+    /// If set, the cluster starts at the oldest format level, and from this time on an operator
+    /// tries to finish the upgrade. Otherwise it starts at the newest level.
+    #[serde(default)]
+    pub upgrade_at_us: Option<u64>,
     /// Whether metad moves copies to even out the disks.
     #[serde(default)]
     pub rebalance: bool,
@@ -244,6 +248,7 @@ impl Plan {
             faults: Vec::new(),
             episodes: Vec::new(),
             rebalance: false,
+            upgrade_at_us: None,
             segd_limits: BTreeMap::new(),
             delete_after_us: None,
             heal_at_us,
@@ -269,6 +274,8 @@ impl Plan {
             draw_episodes::draw_clock_jumps(&mut plan, &mut Rng::new(seed, 18));
             draw_faults::draw_full_disks(&mut plan, &mut Rng::new(seed, 20));
             plan.segd_limits = draw_small_limits(&mut Rng::new(seed, 21));
+            let mut upgrade = Rng::new(seed, 45);
+            plan.upgrade_at_us = upgrade.percent(20).then(|| upgrade.below(plan.heal_at_us));
             plan.faults.sort_by_key(|(at, _)| *at);
             if has_episodes {
                 draw_episodes::draw(&mut plan, &mut Rng::new(seed, 19));

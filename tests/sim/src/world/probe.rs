@@ -92,6 +92,15 @@ impl World {
                 "H7: metad serves {}, whose segments are another cluster's",
                 id_of(n)
             );
+            let is_used = match cast::<Input>(input) {
+                Input::Peer { from, .. } => *from != id_of(n),
+                input => matches!(input, Input::StreamOpen { .. } | Input::Delivered { .. }),
+            };
+            assert!(
+                !is_used,
+                "H7: another cluster's {} serves this one",
+                id_of(n)
+            );
         }
     }
 

@@ -331,7 +331,9 @@ async fn run_segd(n: u8) {
             return after(0, move || replace_disk(n, 1));
         }
     };
-    world(|world| world.reached(Situation::OtherClustersDisk, is_foreign));
+    if is_foreign {
+        world(|world| world.see_stranger(n));
+    }
     match server.refused().await {
         segd::Exit::Restart(_) => world(|world| world.reached(Situation::RestartsItself, true)),
         // After an injected disk error, an operator restarts the node.

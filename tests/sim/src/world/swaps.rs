@@ -106,6 +106,15 @@ pub async fn mount_foreign(n: u8, other_cluster: bool, for_us: u64) {
 }
 
 impl World {
+    /// Counts that a node of another cluster now listens at the address of node `n`.
+    pub(super) fn see_stranger(&mut self, n: u8) {
+        let is_needed = self
+            .chains()
+            .any(|view| view.state.decision().is_none() && view.spec.replicas.contains(&id_of(n)));
+        self.reached(Situation::OtherClustersDisk, true);
+        self.reached(Situation::StrangerForReplica, is_needed);
+    }
+
     /// Asserts that a committed registration does not come from a foreign disk.
     pub(super) fn check_not_foreign(&self, new: &metad_core::Registration) {
         let shadow = self.node_by_id(new.id);

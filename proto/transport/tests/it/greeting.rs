@@ -1,0 +1,118 @@
+//! Tests that a QUIC connection serves only one cluster, and still serves peers that do not greet.
+
+use crate::world::{PATIENCE, World, any_port, soon};
+use seam_transport::cluster::KnownCluster;
+use seam_transport::quic::{self, Acceptor, ConnectError, Connection, Greeter, QuicConfig};
+use seam_transport::{Role, TlsMaterial};
+use seam_wire::codec::LEVEL_OF_0_2;
+use seam_wire::identity::ClusterId;
+
+fn cluster(id: u64) -> KnownCluster {
+    let known = KnownCluster::default();
+    known.learn(Some(ClusterId(id))).unwrap();
+    known
+}
+
+/// Starts a listener that finishes each bidirectional stream, and returns its address.
+fn listen(tls: &TlsMaterial, own: &KnownCluster) -> String {
+    let endpoint = quic::endpoint(any_port(), tls, &QuicConfig::default()).unwrap();
+    let addr = endpoint.local_addr().unwrap().to_string();
+    let mut acceptor = Acceptor::new(endpoint, PATIENCE);
+    let greeter = Greeter::new(own.clone(), &acceptor, PATIENCE);
+    tokio::spawn(async move {
+        while let Some(accepted) = acceptor.accept().await {
+            let greeter = greeter.clone();
+            tokio::spawn(async move {
+                let connection = &accepted.connection;
+                let serving = async { while connection.accept_bi().await.is_ok() {} };
+                if accepted.principal.role == Role::Client {
+                    greeter.serve_client(connection, serving).await;
+                } else {
+                    greeter.serve_service(connection, serving).await;
+                }
+            });
+        }
+    });
+    addr
+}
+
+async fn dial(
+    tls: &TlsMaterial,
+    addr: &str,
+    own: &KnownCluster,
+) -> Result<Connection, ConnectError> {
+    let endpoint = quic::client_endpoint(tls, &QuicConfig::default()).unwrap();
+    quic::connect_in(own, &endpoint, addr, "segd-1", PATIENCE).await
+}
+
+async fn is_served(connection: &Connection) -> bool {
+    let Ok((send, mut recv)) = connection.open_bi().await else {
+        return false;
+    };
+    drop(send);
+    soon("the stream's end", recv.read_to_end(1)).await.is_ok()
+}
+
+#[tokio::test]
+async fn a_dialer_keeps_its_first_cluster_and_is_refused_by_others() {
+    let world = World::new();
+    let node = world.member("segd-1", Role::Segd).with_greetings();
+    let [ours, theirs] = [1, 2].map(|id| listen(&node, &cluster(id)));
+    for (name, role) in [("app", Role::Client), ("router-1", Role::Router)] {
+        let (tls, own) = (
+            world.member(name, role).with_greetings(),
+            KnownCluster::default(),
+        );
+        assert!(is_served(&dial(&tls, &ours, &own).await.unwrap()).await);
+        let error = dial(&tls, &theirs, &own).await.unwrap_err();
+        let names = |id| error.to_string().contains(&ClusterId(id).to_string());
+        assert!(error.is_other_cluster() && names(1) && names(2), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn another_node_of_the_same_cluster_is_not_taken_for_the_one_that_was_dialed() {
+    let (world, own) = (World::new(), cluster(1));
+    let addr = listen(&world.member("segd-2", Role::Segd).with_greetings(), &own);
+    let router = world.member("router-1", Role::Router).with_greetings();
+    assert!(dial(&router, &addr, &own).await.is_err());
+}
+
+#[tokio::test]
+async fn a_listener_that_learns_its_cluster_late_keeps_no_stranger() {
+    let (world, late, own) = (World::new(), KnownCluster::default(), cluster(1));
+    let addr = listen(&world.member("segd-1", Role::Segd).with_greetings(), &late);
+    let client = world.member("app", Role::Client).with_greetings();
+    let router = world.member("router-1", Role::Router).with_greetings();
+    let (refused, ()) = tokio::join!(dial(&router, &addr, &own), async {
+        let early = dial(&client, &addr, &own).await.unwrap();
+        assert!(is_served(&early).await);
+        late.learn(Some(ClusterId(2))).unwrap();
+        assert!(!is_served(&early).await);
+    });
+    assert!(refused.unwrap_err().is_other_cluster());
+}
+
+#[tokio::test]
+async fn services_must_greet_from_level_3_on_and_clients_never() {
+    let (world, own, none) = (World::new(), cluster(1), KnownCluster::default());
+    let node = world.member("segd-1", Role::Segd);
+    let router = world.member("router-1", Role::Router);
+    let (old, new) = (listen(&node, &none), listen(&node.with_greetings(), &own));
+    let new_router = router.with_greetings();
+    own.note_level(LEVEL_OF_0_2 - 1);
+    assert!(is_served(&dial(&new_router, &old, &own).await.unwrap()).await);
+    let from_old = dial(&router, &new, &none).await.unwrap();
+    assert!(is_served(&from_old).await);
+
+    own.note_level(LEVEL_OF_0_2);
+    assert!(!is_served(&from_old).await);
+    assert!(
+        dial(&new_router, &old, &own)
+            .await
+            .unwrap_err()
+            .is_other_cluster()
+    );
+    let client = world.member("app", Role::Client);
+    assert!(is_served(&dial(&client, &new, &none).await.unwrap()).await);
+}
