@@ -274,8 +274,6 @@ impl Plan {
             draw_episodes::draw_clock_jumps(&mut plan, &mut Rng::new(seed, 18));
             draw_faults::draw_full_disks(&mut plan, &mut Rng::new(seed, 20));
             plan.segd_limits = draw_small_limits(&mut Rng::new(seed, 21));
-            let mut upgrade = Rng::new(seed, 45);
-            plan.upgrade_at_us = upgrade.percent(20).then(|| upgrade.below(plan.heal_at_us));
             plan.faults.sort_by_key(|(at, _)| *at);
             if has_episodes {
                 draw_episodes::draw(&mut plan, &mut Rng::new(seed, 19));
@@ -283,9 +281,17 @@ impl Plan {
                 draw_faults::draw_replicated(&mut plan, &mut Rng::new(seed, 13));
                 draw_faults::draw_losses(&mut plan, &mut Rng::new(seed, 15));
             }
+            plan.upgrade_at_us = draw_upgrade(&plan, &mut Rng::new(seed, 45));
         }
         plan
     }
+}
+
+/// Draws no upgrade beside [`Fault::RotHeads`], which a range survives only from format level 3 on.
+fn draw_upgrade(plan: &Plan, rng: &mut Rng) -> Option<u64> {
+    let mut faults = plan.episodes.iter().flatten();
+    let needs_level_3 = faults.any(|(_, fault)| *fault == Fault::RotHeads);
+    (!needs_level_3 && rng.percent(20)).then(|| rng.below(plan.heal_at_us))
 }
 
 fn long_patience_us() -> u64 {
