@@ -63,6 +63,9 @@ pub struct GiveUpJournalResponse {
     /// The reasons against it, for logs.
     #[prost(string, tag = "2")]
     pub why: ::prost::alloc::string::String,
+    /// The topics whose only copy of a segment the caller has.
+    #[prost(string, repeated, tag = "3")]
+    pub unprotected: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HeartbeatRequest {
@@ -119,6 +122,9 @@ pub struct HeartbeatResponse {
     /// All reachable nodes that take no appends for lack of room.
     #[prost(message, repeated, tag = "40")]
     pub full_disks: ::prost::alloc::vec::Vec<FullDisk>,
+    /// The interval at which the leader expects heartbeats; 0 if not told.
+    #[prost(uint64, tag = "57")]
+    pub heartbeat_ms: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FullDisk {
@@ -176,6 +182,12 @@ pub struct WatchUpdate {
     /// The cluster's format level, as far as the member knows.
     #[prost(uint32, tag = "2")]
     pub format_level: u32,
+    /// The name of metad's leader. Empty if the member knows none, or runs 0.1.0.
+    #[prost(string, tag = "3")]
+    pub leader: ::prost::alloc::string::String,
+    /// The election term of `leader`.
+    #[prost(uint64, tag = "4")]
+    pub term: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackupRequest {
