@@ -76,9 +76,10 @@ pub async fn open(config: &SegdConfig, metad: &MetaClient) -> anyhow::Result<Dat
             Ok(answer) if answer.allowed => {
                 tracing::error!(
                     topics = ?answer.unprotected,
-                    "{damage}. These topics have no other copy, so their open ranges on this node \
-                     stop: see `seam status`. The node keeps the files as journal/*.kept; delete \
-                     them to free their space"
+                    "{damage}. Unless a last attempt can read it, the node renames its files to \
+                     journal/*.kept and never reads them again. These topics have no other copy, \
+                     so their open ranges on this node then wait for `seam range accept-loss`, \
+                     which keeps the records in the segment files"
                 );
                 if_bad = BadJournal::SetAside;
                 continue;
@@ -218,12 +219,18 @@ fn give_up_journal(
     identity.vouches_for.clear();
     identity.journal_given_up = true;
     identity::write(identity, home)?;
+    let taken = journal.list()?;
     for name in journal_files(journal)? {
         match if_bad {
             BadJournal::Delete => journal.remove(&name)?,
             // With `Refuse`, an earlier start was interrupted, and may have had to keep the files.
             BadJournal::SetAside | BadJournal::Refuse => {
-                journal.rename(&name, &format!("{name}.kept"))?
+                // Each new journal uses the same names again.
+                let mut kept = format!("{name}.kept");
+                while taken.contains(&kept) {
+                    kept.push_str(".kept");
+                }
+                journal.rename(&name, &kept)?;
             }
         }
     }

@@ -185,6 +185,9 @@ fn a_journal_that_may_have_the_only_copy_of_a_record_is_set_aside() {
     }
     assert!(!folder.start_with(1, BadJournal::SetAside).unwrap());
     assert!(folder.start(1, false).unwrap());
+    // The files of a second damaged journal do not replace those of the first.
+    fs::remove_file(folder.path("journal/identity")).unwrap();
+    assert!(!folder.start_with(1, BadJournal::SetAside).unwrap());
     for path in paths {
         assert_eq!(
             fs::read(path.with_extension("journal.kept")).unwrap(),

@@ -51,8 +51,8 @@ impl Survey<'_> {
             if may_have_data && (!survives || good + 1 < self.wanted) {
                 findings.push(Finding::ForbidsWipe(copy.node));
             }
-            // A digest shows that copies were closed, and those need no journal.
-            if may_have_data && !survives && self.wanted > 1 && self.segment.digest.is_none() {
+            // A digest does not help: it may come from a lost copy, while this one is not closed.
+            if may_have_data && !survives && self.wanted > 1 {
                 findings.push(Finding::NeedsJournal(copy.node));
             }
         }

@@ -47,3 +47,15 @@ fn two_replicas_of_an_open_segment_do_not_both_give_up_their_journals() {
     finish_upgrade(&mut fleet);
     assert_eq!([1, 2].map(|node| ask(&mut fleet, node).answer), [Yes, No]);
 }
+
+#[test]
+fn the_last_holder_of_a_sealed_segment_keeps_its_journal() {
+    let mut fleet = Fleet::new(3, 3, 1);
+    finish_upgrade(&mut fleet);
+    for node in 1..=3 {
+        fleet.rig.kill(node);
+    }
+    fleet.run(1000);
+    let why = ask(&mut fleet, 1).reasons.join("; ");
+    assert!(why.contains("1 of the sealed segments"), "{why}");
+}
