@@ -50,8 +50,8 @@ pub enum Report {
     /// The segment needs a recovery: its primary cannot reach an ack quorum, or its successor has
     /// waited too long for it to be decided.
     Stalled { segment: SegmentId },
-    /// The recovery agent cannot reach a recovery quorum, because the `damaged` replicas sent
-    /// `CannotAnswer`. The agent keeps asking.
+    /// The recovery agent lacks a recovery quorum, and the `damaged` replicas cannot help. The
+    /// range is stuck if too few of the others live. The agent keeps asking.
     Undecidable {
         segment: SegmentId,
         epoch: Epoch,

@@ -51,6 +51,10 @@ impl Salvage {
         self.testimonies.insert(node, tail);
     }
 
+    pub fn has_testified(&self, node: NodeId) -> bool {
+        self.testimonies.contains_key(&node)
+    }
+
     /// Notes that `node` has sent the records with `offsets`. An empty range means that it cannot
     /// read the batch there.
     pub fn fetched(&mut self, node: NodeId, offsets: Range<Offset>) {
@@ -68,8 +72,7 @@ impl Salvage {
 
     /// Returns whether a recovery quorum of `replicas` has told its end, or may still do so.
     pub fn may_reach_quorum(&self, agent: &Agent, replicas: &[NodeId]) -> bool {
-        let may_tell =
-            |node: &&NodeId| !agent.is_unable(**node) || self.testimonies.contains_key(*node);
+        let may_tell = |node: &&NodeId| !agent.is_unable(**node) || self.has_testified(**node);
         replicas.iter().filter(may_tell).count() >= self.quorum
     }
 

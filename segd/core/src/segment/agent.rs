@@ -46,8 +46,8 @@ pub(super) struct RecoveryRun {
     fetching: bool,
     /// The replicas for which a read of the local replica is running.
     reading_for: BTreeSet<NodeId>,
-    /// The `Undecidable` report was sent.
-    reported_undecidable: bool,
+    /// The replicas that the latest `Undecidable` report has named.
+    reported_damaged: Vec<NodeId>,
     /// The `Recovered` report was sent.
     reported_end: bool,
     started_at: Tick,
@@ -74,7 +74,7 @@ impl RecoveryRun {
             replicas: spec.replicas.clone(),
             fetching: false,
             reading_for: BTreeSet::new(),
-            reported_undecidable: false,
+            reported_damaged: Vec::new(),
             reported_end: false,
             started_at: cx.now,
             stats: AgentStats::default(),
@@ -93,6 +93,13 @@ impl RecoveryRun {
     /// where the others suffice.
     pub fn retry(&mut self, local: Option<&LocalReplica>, cx: &mut Context<'_>) {
         self.end_gathering(cx);
+        // Only metad knows whether the silent replicas are lost too. This comes before the agent
+        // gives up on them, so that a replica that was still being created is asked twice.
+        if self.agent.too_few_promises().is_some() {
+            let mut damaged = self.unable();
+            damaged.retain(|node| !self.salvage.has_testified(*node));
+            self.report_undecidable(damaged, cx);
+        }
         let is_awaited = |node| self.agent.depends_on(node) && !cx.metadata.dead.contains(&node);
         if !self.replicas.iter().copied().any(is_awaited)
             && self.agent.give_up_on_silent().is_some()
@@ -106,7 +113,7 @@ impl RecoveryRun {
         };
         let is_final = !self.replicas.iter().any(is_expected);
         if self.salvage_step.take() == Some(SalvageStep::Blocked) && is_final {
-            self.report_undecidable(cx);
+            self.report_undecidable(self.unable(), cx);
         }
         self.salvage.begin_round();
         self.fetching = false;
@@ -168,14 +175,20 @@ impl RecoveryRun {
         self.end_gathering_if_complete(cx);
         let is_short = self.agent.undecidable().is_some();
         if is_short && !self.salvage.may_reach_quorum(&self.agent, &self.replicas) {
-            self.report_undecidable(cx);
+            self.report_undecidable(self.unable(), cx);
         }
     }
 
-    fn report_undecidable(&mut self, cx: &mut Context<'_>) {
-        if !std::mem::replace(&mut self.reported_undecidable, true) {
-            let mut damaged = self.replicas.clone();
-            damaged.retain(|node| self.agent.is_unable(*node));
+    /// Returns the replicas that have answered `CannotAnswer` or `Testified`.
+    fn unable(&self) -> Vec<NodeId> {
+        let replicas = self.replicas.iter().copied();
+        replicas.filter(|it| self.agent.is_unable(*it)).collect()
+    }
+
+    /// Tells metad that the `damaged` replicas do not help, unless it was told of them all.
+    fn report_undecidable(&mut self, damaged: Vec<NodeId>, cx: &mut Context<'_>) {
+        if damaged.iter().any(|it| !self.reported_damaged.contains(it)) {
+            self.reported_damaged.clone_from(&damaged);
             cx.report(Report::Undecidable {
                 segment: cx.segment,
                 epoch: self.order.epoch,

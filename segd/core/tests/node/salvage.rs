@@ -86,3 +86,25 @@ fn a_testimony_needs_a_durable_promise_and_a_disk_that_metad_trusts() {
     let answers = old_image.receive(1, OLD, FENCE).sent_to(1);
     assert_eq!(answers, [Peer::CannotAnswer { epoch: EPOCH }]);
 }
+
+#[test]
+fn beside_a_silent_replica_the_agent_names_only_those_that_do_not_know_their_end() {
+    for own in [on_disk(END, None), damaged()] {
+        let mut rig = Rig::new(vec![own]);
+        rig.see([recovering(false)]);
+        let unable = Peer::CannotAnswer { epoch: EPOCH };
+        assert_eq!(rig.receive(3, OLD, unable).reports(), []);
+        let undecidable = Report::Undecidable {
+            segment: OLD,
+            epoch: EPOCH,
+            damaged: vec![NodeId(3)],
+        };
+        assert_eq!(rig.wait_seconds(1).reports().first(), Some(&undecidable));
+
+        let (epoch, tail) = (EPOCH, TAIL);
+        let reports = rig
+            .receive(1, OLD, Peer::Promised { epoch, tail })
+            .reports();
+        assert!(matches!(reports[..], [Report::Recovered { end: END, .. }]));
+    }
+}

@@ -44,9 +44,14 @@ impl Recoveries {
             } else {
                 ""
             };
+            let remedy = if head.replicas.iter().any(|node| nodes.is_lost(cx, *node)) {
+                "bring them back"
+            } else {
+                "if a disk was replaced or is not mounted, bring it back"
+            };
             format!(
                 "the end of {id} cannot be decided: {needed} of its {all} replicas must answer, \
-                 and {}{upgrade}; bring them back, or {first}give up the lost records with \
+                 and {}{upgrade}; {remedy}, or {first}give up the lost records with \
                  `seam range accept-loss {} --range {}`",
                 problems.join(", "),
                 topic.unwrap_or_default(),
