@@ -11,7 +11,7 @@ use seam_wire::msg::{ReplicaTail, SealEntry};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// What the file and the journal have from the file's first damage on.
+/// What the file has from its first damage on, and what the journal has.
 #[derive(Default)]
 pub struct DamagedEnd {
     /// The last batch or seal entry: its end offset, the seal entry, and the byte after it.

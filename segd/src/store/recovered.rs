@@ -68,8 +68,10 @@ pub struct RecoveredSegment {
     pub was_filled: bool,
     /// Why the file's valid prefix ends before the file does.
     pub error: Option<ReadError>,
-    /// What follows the gapless prefix.
+    /// What the file has after its first damage, and what the journal has.
     rest: DamagedEnd,
+    /// The journal has a batch. It releases its oldest entries first, so it has all later ones too.
+    has_journaled_batch: bool,
     /// An earlier process found damage in the file.
     pub is_marked: bool,
 }
@@ -150,6 +152,8 @@ impl RecoveredSegment {
         let position = write.position;
         let end = position + write.envelope.size() as u64;
         self.reserved_end = self.reserved_end.max(end);
+        self.has_journaled_batch |= matches!(item, Content::Batch { .. });
+        self.rest.note(&item, position..end);
         if position < self.gapless_end {
             self.overlap_start.get_or_insert(position);
             return;
@@ -157,8 +161,6 @@ impl RecoveredSegment {
         if position == self.gapless_end {
             self.gapless_end = end;
             self.take(item, None);
-        } else {
-            self.rest.note(&item, position..end);
         }
         self.missing.push(write);
     }
@@ -217,15 +219,22 @@ impl RecoveredSegment {
         file.sync_data()
     }
 
-    /// Returns where a damaged replica ends, if that is certain. It never is for a marked file,
-    /// which may have been cut short or have missed writes.
+    /// Returns where a damaged replica ends, if that is certain. A marked file may have been cut
+    /// short or have missed writes, so it needs a seal entry or the journal as proof.
     fn testimony(&self) -> Option<ReplicaTail> {
+        if self.seal.is_some() {
+            return Some(ReplicaTail {
+                start: self.start,
+                durable_end: self.end,
+                seal: self.seal,
+            });
+        }
         let mut tail = self.rest.tail(self.start?, self.reserved_end)?;
         if traps::active(Trap::EndsAtDamage) {
             tail.durable_end = self.end;
         }
-        let follows_prefix = tail.durable_end >= self.end && self.seal.is_none();
-        (self.is_damaged() && !self.is_marked && follows_prefix).then_some(tail)
+        let is_last = !self.is_marked || self.has_journaled_batch || tail.seal.is_some();
+        (is_last && tail.durable_end >= self.end).then_some(tail)
     }
 
     /// Returns the replica for the core, unless its header is lost. Its `tail_known` is false if it
@@ -241,7 +250,7 @@ impl RecoveredSegment {
         if !stopped_well {
             tracing::warn!(%segment, "a crash may have lost records; replica is out of service");
         }
-        let testimony = self.testimony().filter(|_| stopped_well);
+        let testimony = self.testimony().filter(|_| stopped_well && !tail_known);
         // An agent reports its replica's size for retention, so the damaged part has to count.
         let rest_bytes = testimony.map_or(0, |_| self.reserved_end - self.gapless_end);
         let state = RestoredState {

@@ -41,3 +41,31 @@ fn a_damaged_file_tells_its_end_unless_the_damage_may_hide_it() {
         "it may have missed writes"
     );
 }
+
+#[test]
+fn a_marked_file_tells_its_end_if_the_journal_or_a_seal_entry_proves_it() {
+    let entry = SealEntry {
+        end: Offset(12),
+        next: SegmentId(8),
+        table_hash: 0,
+    };
+    for (seal, has_journal) in [(None, true), (Some(entry), false), (None, false)] {
+        let dir = tempfile::tempdir().unwrap();
+        let (mut rig, _) = open(dir.path());
+        rig.fill();
+        if let Some(seal) = seal {
+            rig.persist(&[Write::Seal(seal)]);
+        }
+        rig.stop();
+        if !has_journal {
+            std::fs::remove_dir_all(dir.path().join("journal")).unwrap();
+        }
+        std::fs::write(dir.path().join("segments/7.damaged"), "").unwrap();
+        let (rig, restored) = open(dir.path());
+        rig.stop();
+        let state = &restored[0].state;
+        assert!(!state.tail_known);
+        let told = state.testimony.map(|tail| (tail.durable_end.0, tail.seal));
+        assert_eq!(told, (has_journal || seal.is_some()).then_some((12, seal)));
+    }
+}
