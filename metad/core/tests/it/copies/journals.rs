@@ -52,7 +52,7 @@ fn two_replicas_of_an_open_segment_do_not_both_give_up_their_journals() {
 fn the_last_holder_of_a_sealed_segment_keeps_its_journal() {
     let mut fleet = Fleet::new(3, 3, 1);
     finish_upgrade(&mut fleet);
-    for node in 1..=3 {
+    for node in [2, 3] {
         fleet.rig.kill(node);
     }
     fleet.run(1000);
