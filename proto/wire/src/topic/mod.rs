@@ -88,7 +88,7 @@ pub enum AckMode {
     /// An ack quorum has synced the record to disk.
     #[default]
     Durable,
-    /// An ack quorum has received the record. It is lost if they all lose power at once.
+    /// An ack quorum has received the record. It can be lost if they all crash at once.
     Replicated,
 }
 
