@@ -1,11 +1,11 @@
 //! A member whose journal or snapshot has lost something may have forgotten a vote or an entry, so
 //! its folder never votes again (invariant H8, ADR 43).
 //!
-//! Such a member changes nothing until a leader of its log answers, because its files may be the
-//! best that are left. It then empties the folder, and joins as any blank member does.
+//! Such a member changes nothing until a leader and a majority of its log answer, because its files
+//! may be the best that are left. It then empties the folder, and joins as any blank member does.
 
 use super::greeter::greet;
-use super::greeting::Greeting;
+use super::greeting::{Greeting, has_led_majority};
 use super::machine::AppliedProgress;
 use super::member_file::{self, MemberFile};
 use super::peers::{Contact, Dialer, Peers};
@@ -43,8 +43,8 @@ pub fn classify(error: io::Error) -> StartError {
     }
 }
 
-/// Call this after [`StartError::Damaged`], with its text as `why`. Waits until another member in
-/// the settings leads this folder's log, and then empties the folder for the next start.
+/// Call this after [`StartError::Damaged`], with its text as `why`. Waits until other members in
+/// the settings are a majority with a leader, and then empties the folder for the next start.
 ///
 /// # Errors
 /// Returns the damage at once if the other members are too few to elect a leader. Also fails if the
@@ -65,14 +65,15 @@ pub async fn give_up_folder(
     };
     let locked = open_dir(&settings.data_dir.join("journal")).map_err(io::Error::other)?;
     let data_dir = settings.data_dir.display();
-    tracing::error!(%data_dir, "this member waits until the others have a leader: {damage}");
+    tracing::error!(
+        %data_dir,
+        "this member waits until the other [[members]] are a majority with a leader: {damage}"
+    );
     // A folder that has joined no log has nothing to lose.
-    while log.is_some() {
-        let answers = ask_all(settings, others.clone(), dial).await;
-        if answers.iter().any(|it| it.log == log && it.leads.is_some()) {
-            break;
+    if let Some(log) = log {
+        while !has_led_majority(log, &ask_all(settings, others.clone(), dial).await) {
+            sleep(ASK_EVERY).await;
         }
-        sleep(ASK_EVERY).await;
     }
     tracing::warn!(%data_dir, "this member empties its folder, and copies the log from the leader");
     home.rename(member_file::NAME, GIVEN_UP)?;

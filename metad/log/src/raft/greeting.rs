@@ -43,6 +43,20 @@ impl Greeting {
     }
 }
 
+/// Returns whether `answers` come from a leader of `log` and, with it, from most of its members in
+/// its term. Each committed entry is then on one of them. A leader alone proves nothing: it may not
+/// know that it was replaced.
+pub fn has_led_majority(log: LogName, answers: &[Greeting]) -> bool {
+    let of_log = || answers.iter().filter(move |it| it.log == Some(log));
+    of_log().any(|leader| {
+        leader.leads.as_ref().is_some_and(|members| {
+            let following =
+                of_log().filter(|it| it.term == leader.term && members.contains(&it.member.name));
+            following.count() * 2 > members.len()
+        })
+    })
+}
+
 /// Returns the other voters of a new cluster. `others` are the other members in the settings, and
 /// `heard` has the latest greetings from anybody. Fails with the reason if one of `heard` belongs
 /// to a log, or one of `others` was not heard.
@@ -90,6 +104,27 @@ mod tests {
         assert!(cofounders(&others, &[greeting("b", Some((1, 0)), 1)]).is_err());
         let added_later = greeting("c", Some((1, 0)), 1);
         assert!(cofounders(&others, &[blank, added_later]).is_err());
+    }
+
+    #[test]
+    fn a_leader_proves_the_log_safe_only_together_with_most_members() {
+        let own = Some((1, 0));
+        let leader = Greeting {
+            leads: Some(["a", "b", "damaged"].map(str::to_owned).into()),
+            ..greeting("a", own, 5)
+        };
+        let log = leader.log.unwrap();
+        assert!(!has_led_majority(log, std::slice::from_ref(&leader)));
+        for (other, expected) in [
+            (greeting("b", own, 5), true),
+            (greeting("b", own, 6), false),
+            (greeting("b", None, 0), false),
+            (greeting("b", Some((2, 0)), 5), false),
+            (greeting("removed", own, 5), false),
+        ] {
+            let answers = [leader.clone(), other];
+            assert_eq!(has_led_majority(log, &answers), expected, "{answers:?}");
+        }
     }
 
     #[test]
