@@ -53,6 +53,14 @@ pub fn is_full(error: &io::Error) -> bool {
     )
 }
 
+/// Returns whether the process lacks memory or file descriptors, which says nothing about a file.
+pub fn is_shortage(error: &io::Error) -> bool {
+    const ENFILE: i32 = 23;
+    const EMFILE: i32 = 24;
+    error.kind() == io::ErrorKind::OutOfMemory
+        || matches!(error.raw_os_error(), Some(ENFILE | EMFILE))
+}
+
 /// A directory of files.
 pub trait Disk: Send + Sync + 'static {
     /// Names of all files, in any order.

@@ -8,7 +8,7 @@
 //! gives up a journal.
 
 use crate::format::SECTOR_BYTES;
-use crate::{Disk, DiskFile, Lsn, is_full, whole};
+use crate::{Disk, DiskFile, Lsn, is_full, is_shortage, whole};
 use parking_lot::Mutex;
 use std::io::{self, IoSlice};
 use std::sync::Arc;
@@ -23,7 +23,7 @@ pub(crate) struct EndFile {
 
 #[derive(Default)]
 struct Recorded {
-    /// `None` before the first write, and while the disk has no room for the file.
+    /// `None` before the first write, and while the file cannot be created.
     file: Option<Arc<dyn DiskFile>>,
     end: Lsn,
 }
@@ -41,8 +41,15 @@ impl EndFile {
     }
 
     /// Durably records that the entries up to `end` are synced. Never lowers the record. A full
-    /// disk is no error: the next call tries again to create the file.
+    /// disk or a lack of descriptors is no error: the next call tries again to create the file.
     pub fn record(&self, end: Lsn) -> io::Result<()> {
+        match self.try_record(end) {
+            Err(error) if is_shortage(&error) => Ok(()),
+            done => done,
+        }
+    }
+
+    fn try_record(&self, end: Lsn) -> io::Result<()> {
         let mut state = self.state.lock();
         if state.file.is_some() && end <= state.end {
             return Ok(());

@@ -45,7 +45,7 @@ mod writer;
 mod tests;
 
 pub use config::{CompleteWhen, JournalConfig};
-pub use disk::{Disk, DiskFile, FileStamp, is_full, open_dir, open_shared_dir};
+pub use disk::{Disk, DiskFile, FileStamp, is_full, is_shortage, open_dir, open_shared_dir};
 pub use entry::Entry;
 pub use error::{JournalError, OpenError};
 pub use journal::{Completion, Journal};

@@ -3,6 +3,7 @@
 //! A closed copy is the complete, synced file of a sealed segment, with a footer. A repair fills a
 //! copy by reading from other nodes.
 
+pub use seam_journal::is_shortage;
 use seam_journal::{Disk, DiskFile, whole};
 use seam_wire::SegmentId;
 use std::io;
@@ -56,14 +57,6 @@ pub fn file_name(segment: SegmentId) -> String {
 /// Parses a name made by [`file_name`]; `None` for any other name.
 pub fn segment_of(file_name: &str) -> Option<SegmentId> {
     FileKind::Log.parse(file_name)
-}
-
-/// Returns whether the process lacks memory or file descriptors, which says nothing about a file.
-pub fn is_shortage(error: &io::Error) -> bool {
-    const ENFILE: i32 = 23;
-    const EMFILE: i32 = 24;
-    error.kind() == io::ErrorKind::OutOfMemory
-        || matches!(error.raw_os_error(), Some(ENFILE | EMFILE))
 }
 
 /// Returns whether a write failed for lack of space, memory or descriptors, and can be repeated.

@@ -30,6 +30,8 @@ pub enum Fault {
     Eio,
     /// The operation fails with `ENOSPC`, with the same partial effects as `Eio`.
     NoSpace,
+    /// The operation fails with `EMFILE`, as the creation of a file can.
+    NoDescriptor,
     /// The next write reports success but lands on a random block of the same file, possibly the
     /// right one. Other operations do not trigger this.
     Misdirect,
@@ -277,6 +279,9 @@ impl Fault {
         match self {
             Fault::Eio => io::Error::from_raw_os_error(rustix::io::Errno::IO.raw_os_error()),
             Fault::NoSpace => io::Error::from_raw_os_error(rustix::io::Errno::NOSPC.raw_os_error()),
+            Fault::NoDescriptor => {
+                io::Error::from_raw_os_error(rustix::io::Errno::MFILE.raw_os_error())
+            }
             Fault::Crash | Fault::Misdirect => io::Error::other("the simulated machine is down"),
         }
     }

@@ -124,3 +124,14 @@ fn an_open_journal_names_a_file_that_was_cut_or_overwritten_under_its_writes() {
         assert!(find_loss(&engine).unwrap().contains(&newest), "{how:?}");
     }
 }
+
+#[test]
+fn a_lack_of_descriptors_only_delays_the_end_file() {
+    let (disk, engine) = written(1);
+    disk.tamper(END, Delete);
+    disk.fault_after(1, Fault::NoDescriptor);
+    assert_eq!(find_loss(&engine), None);
+    assert_eq!(disk.contents(END), None);
+    assert_eq!(find_loss(&engine), None);
+    assert!(disk.contents(END).is_some());
+}
