@@ -35,11 +35,12 @@ pub fn main() -> ExitCode {
 }
 
 fn run(args: Args) -> anyhow::Result<()> {
-    let config: MetadConfig = seam_service::settings::load_settings(&args.config)?;
     if args.check_config {
+        seam_service::settings::check_settings::<MetadConfig>(&args.config)?;
         println!("{} has no mistakes", args.config.display());
         return Ok(());
     }
+    let config: MetadConfig = seam_service::settings::load_settings(&args.config)?;
     tokio::runtime::Runtime::new()?.block_on(async {
         if args.found_again {
             seam_transport::install_default();

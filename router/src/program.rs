@@ -25,11 +25,12 @@ struct Args {
 /// Parses the command line and runs a router until SIGTERM or SIGINT.
 pub fn main() -> anyhow::Result<()> {
     let args = Args::parse();
-    let config: RouterConfig = seam_service::settings::load_settings(&args.config)?;
     if args.check_config {
+        seam_service::settings::check_settings::<RouterConfig>(&args.config)?;
         println!("{} has no mistakes", args.config.display());
         return Ok(());
     }
+    let config: RouterConfig = seam_service::settings::load_settings(&args.config)?;
     seam_service::runtime(config.limits.threads)?.block_on(serve(config))
 }
 

@@ -3,7 +3,7 @@
 use crate::{Exit, SegdConfig, Server};
 use anyhow::Context;
 use clap::Parser;
-use seam_service::settings::load_settings;
+use seam_service::settings::{check_settings, load_settings};
 use std::path::PathBuf;
 
 /// A Seamlog storage node. It stores replicas of segments, and serves appends and reads over QUIC.
@@ -30,11 +30,12 @@ struct Args {
 /// cleanly in both cases.
 pub fn main() -> anyhow::Result<()> {
     let args = Args::parse();
-    let mut config: SegdConfig = load_settings(&args.config)?;
     if args.check_config {
+        check_settings::<SegdConfig>(&args.config)?;
         println!("{} has no mistakes", args.config.display());
         return Ok(());
     }
+    let mut config: SegdConfig = load_settings(&args.config)?;
     config.without_journal |= args.without_journal;
     seam_service::runtime(config.limits.threads)?.block_on(serve(config))
 }

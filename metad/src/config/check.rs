@@ -40,18 +40,25 @@ impl Settings for MetadConfig {
         );
         mistakes.positive("limits.rolls_per_node", self.limits.rolls_per_node as u64);
         mistakes.positive("limits.watchers", self.limits.watchers as u64);
-        let stall_ms = MetaClientConfig::default().stall_ms;
-        mistakes.within(
-            "limits.watch_idle_ms",
-            self.limits.watch_idle_ms,
-            1..=stall_ms / 2,
-        );
+        mistakes.positive("limits.watch_idle_ms", self.limits.watch_idle_ms);
         mistakes.positive("repair.queued_fills", self.repair.queued_fills as u64);
         check_members(self, mistakes);
         check_timing(&self.timing, mistakes);
         if let Some(etcd) = &self.etcd {
             check_etcd(etcd, mistakes);
         }
+    }
+
+    fn advise(&self, mistakes: &mut Mistakes) {
+        let (ms, stall_ms) = (
+            self.limits.watch_idle_ms,
+            MetaClientConfig::default().stall_ms,
+        );
+        mistakes.require(
+            "limits.watch_idle_ms",
+            ms < stall_ms,
+            format!("{ms} is too long; keep it well below {stall_ms}, after which watchers leave"),
+        );
     }
 }
 

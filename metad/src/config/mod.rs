@@ -179,8 +179,8 @@ pub struct LimitsConfig {
     /// An answer about topics lists about this many segments at most: the newest of each range.
     /// Above 100,000, the answer may not fit into a message.
     pub listed_segments: usize,
-    /// Milliseconds without an update after which a watcher gets a keep-alive message. At most 350,
-    /// because a watcher leaves a member that is silent for 700 ms.
+    /// Milliseconds without an update after which a watcher gets a keep-alive message. Keep it
+    /// well below the 700 ms after which a watcher leaves a silent member.
     pub watch_idle_ms: u64,
     /// The average rate, in bytes per second, at which each node gets backups of the metadata. A
     /// large state is backed up less often, but at least every 30 minutes.

@@ -46,6 +46,19 @@ impl Settings for SegdConfig {
         mistakes.grpc(&self.grpc);
         check_limits(&self.limits, mistakes);
     }
+
+    fn advise(&self, mistakes: &mut Mistakes) {
+        let limits = &self.limits;
+        mistakes.require(
+            "limits.heartbeat_ms",
+            limits.heartbeat_ms <= MAX_HEARTBEAT_MS,
+            format!(
+                "{} is too long, because metad declares a silent node dead \
+                 (timing.node_suspect_ms); use at most {MAX_HEARTBEAT_MS}",
+                limits.heartbeat_ms
+            ),
+        );
+    }
 }
 
 fn check_limits(limits: &SegdLimits, mistakes: &mut Mistakes) {
@@ -76,15 +89,6 @@ fn check_limits(limits: &SegdLimits, mistakes: &mut Mistakes) {
     );
     mistakes.within("limits.journal_files", limits.journal_files, 3..=1 << 20);
     mistakes.positive("limits.disk_trend_ms", limits.disk_trend_ms);
-    mistakes.require(
-        "limits.heartbeat_ms",
-        limits.heartbeat_ms <= MAX_HEARTBEAT_MS,
-        format!(
-            "{} is too long, because metad declares a silent node dead \
-             (timing.node_suspect_ms); use at most {MAX_HEARTBEAT_MS}",
-            limits.heartbeat_ms
-        ),
-    );
     mistakes.positive("limits.stop_ms", limits.stop_ms);
     mistakes.positive("limits.reach_wait_ms", limits.reach_wait_ms);
 }

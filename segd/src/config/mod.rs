@@ -148,7 +148,7 @@ pub struct SegdLimits {
     /// How many milliseconds a node waits for another node to connect, before it reports
     /// that nobody reaches its advertised address.
     pub reach_wait_ms: u64,
-    /// The interval between heartbeats to metad, in milliseconds; at most 1000. If metad's
+    /// The interval between heartbeats to metad, in milliseconds. Use at most 1000. If metad's
     /// `timing.node_heartbeat_ms` is shorter, the node uses that. Values below 10 count as 10.
     pub heartbeat_ms: u64,
     /// The interval at which the node asks for a newer backup of metad's state, in milliseconds.

@@ -32,13 +32,30 @@ pub trait Settings: DeserializeOwned {
     /// Adds all that is wrong with the values. It may read files, but changes nothing, so it works
     /// beside a running service.
     fn check(&self, mistakes: &mut Mistakes);
+
+    /// Adds the values that do not suit the defaults of other services. They never keep this one
+    /// from starting, because it cannot know the others' settings.
+    fn advise(&self, _mistakes: &mut Mistakes) {}
 }
 
 /// Reads and checks a service's settings. The error lists all mistakes, in the order of the file.
 pub fn load_settings<T: Settings>(path: &Path) -> Result<T, SettingsError> {
+    load_with(path, T::check)
+}
+
+/// Like [`load_settings`], for `--check-config`: also fails for what [`Settings::advise`] finds.
+pub fn check_settings<T: Settings>(path: &Path) -> Result<(), SettingsError> {
+    let checked = load_with::<T>(path, |settings, mistakes| {
+        settings.check(mistakes);
+        settings.advise(mistakes);
+    });
+    checked.map(drop)
+}
+
+fn load_with<T: Settings>(path: &Path, check: fn(&T, &mut Mistakes)) -> Result<T, SettingsError> {
     let mut mistakes = Mistakes::new(read(path)?);
     let settings = shape::parse::<T>(&mut mistakes);
-    let settings = settings.inspect(|settings| settings.check(&mut mistakes));
+    let settings = settings.inspect(|settings| check(settings, &mut mistakes));
     let lines = mistakes.into_lines(path);
     settings
         .filter(|_| lines.is_empty())

@@ -92,7 +92,8 @@ fn all_mistakes_are_told_at_once_and_so_is_an_address_that_nobody_reaches() {
 
     cluster.kill("segd-1");
     let wrong = "advertise = '127.0.0.1:9'\nlimits.reach_wait_ms = 200\n";
-    change(&cluster, "segd", &[("", wrong)], "");
+    let only_unwise = "limits.heartbeat_ms = 5000\n";
+    change(&cluster, "segd", &[("", wrong), ("", only_unwise)], "");
     let log = cluster.scratch().join("said");
     let mut segd = cluster.program("segd", "--config changed.toml");
     let _segd = Background::start(segd.stderr(fs::File::create(&log).expect("created")));
