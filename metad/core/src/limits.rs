@@ -41,7 +41,8 @@ pub struct PlannerTiming {
     /// that stutters, while most other nodes are well. 0 turns this off.
     pub node_late_heartbeats: u64,
     /// The leader moves the primaries off a node whose disk has finished no write for this many
-    /// milliseconds while most other nodes are well. 0 turns this off.
+    /// milliseconds, or again and again for a fifth of them, while most other nodes are well. 0
+    /// turns this off.
     pub node_disk_wait_ms: u64,
     /// Time that a node has to replace a broken session before the leader declares it dead. A
     /// distant node gets more, but none gets more than `node_suspect_ms`.

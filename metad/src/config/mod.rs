@@ -97,7 +97,8 @@ pub struct TimingConfig {
     /// off.
     pub node_late_heartbeats: u64,
     /// The leader moves the primaries off a node whose disk has finished no write for this many
-    /// milliseconds while most other nodes are well. 0 turns this off.
+    /// milliseconds, or again and again for a fifth of them, while most other nodes are well. 0
+    /// turns this off.
     pub node_disk_wait_ms: u64,
     /// Milliseconds that a node has to reconnect after its session breaks, before the leader
     /// declares it dead. A distant node gets eight round trips if that is longer. No node gets more

@@ -109,6 +109,22 @@ fn a_primary_that_stutters_is_left_and_later_trusted_again() {
     assert!(rig.planner.suspects().is_empty());
 }
 
+#[test]
+fn a_primary_whose_disk_stutters_is_left_unless_that_is_rare_or_common() {
+    for (disks, pause_ms, is_left) in [(1, 100, true), (1, 3000, false), (3, 100, false)] {
+        let mut rig = cluster(TopicConfig::default());
+        assert_eq!(rig.primary(1), 1);
+        for _ in 0..20 {
+            (1..=disks).for_each(|node| hang_disk(&mut rig, node));
+            rig.advance(400);
+            rig.hanging_disks.clear();
+            rig.advance(pause_ms);
+        }
+        assert_eq!(rig.planner.suspects() == [NodeId(1)], is_left);
+        assert_eq!(rig.view(1).recovery.is_some(), is_left);
+    }
+}
+
 /// To an overloaded leader, all nodes seem to stutter.
 #[test]
 fn rare_stalls_and_those_of_most_nodes_cause_no_recovery() {

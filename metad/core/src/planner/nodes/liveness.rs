@@ -147,7 +147,12 @@ impl Nodes {
                 .now
                 .since(health.last_seen)
                 .saturating_sub(beat.round_trip_us);
-            health.stutter.note_gap(gap_us, cx.timing.node_heartbeat_ms);
+            // A wait beyond the limit is a hang, which must not count on after it has ended.
+            let limit_ms = cx.timing.node_disk_wait_ms;
+            let disk_stalls = beat.disk_wait_ms > limit_ms / 5 && beat.disk_wait_ms <= limit_ms;
+            health
+                .stutter
+                .note_gap(gap_us, cx.timing.node_heartbeat_ms, disk_stalls);
         }
         health.is_awaited = false;
         health.last_seen = cx.now;

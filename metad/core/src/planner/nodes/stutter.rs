@@ -1,5 +1,5 @@
-//! Remembers a node's late heartbeats. A node stutters if it stalls again and again, each time too
-//! briefly to become suspect for that stall alone.
+//! Remembers a node's late heartbeats and slow writes. A node stutters if it or its disk stalls
+//! again and again, each time too briefly to become suspect for that stall alone.
 
 /// The score counts in hundredths of a heartbeat interval.
 const INTERVAL: u64 = 100;
@@ -16,11 +16,13 @@ pub(super) struct StutterScore(u64);
 
 impl StutterScore {
     /// Counts the time between two heartbeats, without the round trip, that should be
-    /// `interval_ms`.
-    pub fn note_gap(&mut self, gap_us: u64, interval_ms: u64) {
+    /// `interval_ms`. `disk_stalls` says that the later one found the disk in a stall.
+    pub fn note_gap(&mut self, gap_us: u64, interval_ms: u64, disk_stalls: bool) {
         let gap = gap_us / 1000 * INTERVAL / interval_ms.max(1);
-        self.0 = if gap > STALL {
-            (self.0 + gap.min(STALL_MAX)).min(LIMIT + STALL_MAX)
+        self.0 = if gap > STALL || disk_stalls {
+            // No heartbeat shows the beginning of a disk's stall, so the rest counts for more.
+            let stall = if disk_stalls { gap + gap / 2 } else { gap };
+            (self.0 + stall.min(STALL_MAX)).min(LIMIT + STALL_MAX)
         } else {
             self.0.saturating_sub(gap / 4)
         };
