@@ -123,6 +123,12 @@ impl Client {
         &self.inner.config
     }
 
+    /// Returns the id of this client's cluster, as logs and errors write it. It is `None` until a
+    /// service has named it, which those of release 0.1.0 never do.
+    pub fn cluster_id(&self) -> Option<String> {
+        self.inner.meta.cluster().id().map(|id| id.to_string())
+    }
+
     /// Returns `tails_stuck` of [`Client::metrics`]. A value above 0 points to a faulty router.
     pub fn tails_stuck_total(&self) -> u64 {
         self.metrics().tails_stuck

@@ -3,6 +3,7 @@
 
 mod clocks;
 mod members;
+mod probe;
 mod releases;
 mod space;
 mod survey;

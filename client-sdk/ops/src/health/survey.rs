@@ -3,14 +3,14 @@
 
 use super::clocks::{WrongClock, wrong_clocks};
 use super::members::{PeerState, PeerStatus};
+use super::probe::{Probe, refuse_strangers};
 use super::releases::Releases;
 use super::space::{DiskWarning, disk_warnings};
 use crate::error::Result;
 use futures::future::{join, join_all, join3};
 use seam_wire::units::count;
 use seamlog::{
-    Client, ClientConfig, CopyHealth, HealthState, NodeInfo, NodeStatus, Peer, RangeHealth, Status,
-    Wait,
+    Client, ClientConfig, CopyHealth, HealthState, NodeInfo, NodeStatus, RangeHealth, Wait,
 };
 use serde::Serialize;
 
@@ -64,17 +64,40 @@ impl Survey {
         bounded.request_timeout_ms = config.request_timeout_ms.min(TIMEOUT_MS);
         let whole = Client::connect(bounded.clone())?;
         let processes = join(
-            join_all(bounded.metad.iter().map(|peer| member(&bounded, peer))),
-            join_all(bounded.routers.iter().map(|peer| router(&bounded, peer))),
+            join_all(
+                bounded
+                    .metad
+                    .iter()
+                    .map(|peer| Probe::member(&bounded, peer)),
+            ),
+            join_all(
+                bounded
+                    .routers
+                    .iter()
+                    .map(|peer| Probe::router(&bounded, peer)),
+            ),
         );
         let admin = whole.admin();
-        let ((members, routers), health, listed) =
+        let ((mut members, mut routers), mut health, mut listed) =
             join3(processes, admin.health(), admin.list_members()).await;
-        let (metad, answers): (Vec<_>, Vec<_>) = members.into_iter().unzip();
+        let ours = refuse_strangers(&mut members, &mut routers);
+        if ours.is_some() && whole.cluster_id().is_some() && whole.cluster_id() != ours {
+            // A stranger answered first, and the client has stayed with its cluster.
+            let mut own = bounded.clone();
+            own.metad.retain(|peer| {
+                members
+                    .iter()
+                    .any(|it| it.row.addr == peer.addr && it.cluster == ours)
+            });
+            let admin = Client::connect(own)?.admin();
+            (health, listed) = join(admin.health(), admin.list_members()).await;
+        }
+        let (metad, answers): (Vec<_>, Vec<_>) =
+            members.into_iter().map(|it| (it.row, it.answer)).unzip();
         let metad = super::members::combine(metad, listed.as_deref().unwrap_or_default().to_vec());
         let mut survey = Survey {
             metad,
-            routers,
+            routers: routers.into_iter().map(|it| it.row).collect(),
             wrong_clocks: wrong_clocks(answers.iter().flatten()),
             releases: Releases::of(answers.iter().flatten()),
             unreached_nodes: Vec::from_iter(
@@ -177,38 +200,6 @@ impl Survey {
     }
 }
 
-/// Queries one member. Also returns its answer, if it gave one.
-async fn member(config: &ClientConfig, peer: &Peer) -> (PeerStatus, Option<Status>) {
-    let mut alone = config.clone();
-    alone.metad = vec![peer.clone()];
-    alone.routers.clear();
-    let status = async { Client::connect(alone)?.admin().status().await }.await;
-    let answer = status.as_ref().ok().cloned();
-    let state = status.map(|status| match status.leader.as_str() {
-        _ if status.joining => PeerState::Joining,
-        "" => PeerState::NoLeader,
-        leader if leader == peer.name => PeerState::Leader,
-        _ => PeerState::Follower,
-    });
-    (peer_status(peer, state), answer)
-}
-
-async fn router(config: &ClientConfig, peer: &Peer) -> PeerStatus {
-    let mut alone = config.clone();
-    alone.routers = vec![peer.clone()];
-    let reached = async { Client::connect(alone)?.connect_router().await };
-    peer_status(peer, reached.await.map(|()| PeerState::Answers))
-}
-
-fn peer_status(peer: &Peer, answer: Result<PeerState, seamlog::Error>) -> PeerStatus {
-    PeerStatus {
-        name: peer.name.clone(),
-        addr: peer.addr.clone(),
-        state: answer.as_ref().map_or(PeerState::NoAnswer, |state| *state),
-        error: answer.err().map(|error| error.to_string()),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -235,7 +226,7 @@ mod tests {
     #[test]
     fn the_worst_of_copies_members_and_nodes_decides() {
         assert_eq!(Survey::default().judge(), Unknown);
-        let peer = Peer {
+        let peer = seamlog::Peer {
             name: "metad-1".into(),
             addr: String::new(),
         };
@@ -254,7 +245,7 @@ mod tests {
                     state: copies,
                     ..CopyHealth::default()
                 }),
-                metad: vec![peer_status(&peer, Ok(member))],
+                metad: vec![Probe::new(&peer, member, None).row],
                 nodes: Some(vec![NodeInfo {
                     state: node,
                     disk_failed,
