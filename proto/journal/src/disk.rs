@@ -119,4 +119,7 @@ pub trait DiskFile: Send + Sync {
     /// Lets the disk begin to store these bytes, so that a later sync has less to do. This is only
     /// a hint: it makes nothing durable, and the sync reports any error.
     fn start_write_out(&self, _bytes: std::ops::Range<u64>) {}
+    /// Asks the kernel to drop the file's synced bytes from its cache, so that the next reads reach
+    /// the disk. This is only a hint.
+    fn drop_cache(&self) {}
 }

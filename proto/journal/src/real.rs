@@ -181,6 +181,11 @@ impl DiskFile for RealFile {
     }
 
     #[cfg(target_os = "linux")]
+    fn drop_cache(&self) {
+        let _ = rustix::fs::fadvise(&self.file, 0, None, rustix::fs::Advice::DontNeed);
+    }
+
+    #[cfg(target_os = "linux")]
     #[allow(unsafe_code)] // Neither std nor rustix has this call.
     fn start_write_out(&self, bytes: std::ops::Range<u64>) {
         let fd = std::os::fd::AsRawFd::as_raw_fd(&self.file);

@@ -87,8 +87,8 @@ impl Fills {
             verify_ordered: Notify::new(),
             is_admitted: AtomicBool::new(false),
             links: SourceLinks::new(cluster.clone(), endpoint.clone(), timeout),
-            filling: Pacer::new(limits, store.journal(), clock),
-            serving: Pacer::new(limits, store.journal(), clock),
+            filling: Pacer::new(limits.repair_bytes_per_s, limits, store.journal(), clock),
+            serving: Pacer::new(limits.repair_bytes_per_s, limits, store.journal(), clock),
             last_warning: Mutex::default(),
         })
     }

@@ -6,7 +6,7 @@ use seam_transport::clock::Clock;
 use seam_wire::Tick;
 use segd_core::fill::Throttle;
 
-/// Limits the tasks that share it to `repair_bytes_per_s`. A step is one read of batches.
+/// Limits the tasks that share it to one rate. A step is one read of batches.
 pub struct Pacer {
     throttle: parking_lot::Mutex<Throttle>,
     /// Held by the task whose step comes next.
@@ -17,10 +17,10 @@ pub struct Pacer {
 }
 
 impl Pacer {
-    pub fn new(limits: &SegdLimits, journal: &Journal, clock: Clock) -> Self {
+    pub fn new(bytes_per_s: u64, limits: &SegdLimits, journal: &Journal, clock: Clock) -> Self {
         let slow_sync_us = limits.repair_slow_sync_ms.saturating_mul(1_000);
         Pacer {
-            throttle: Throttle::new(limits.repair_bytes_per_s, slow_sync_us).into(),
+            throttle: Throttle::new(bytes_per_s, slow_sync_us).into(),
             turn: Default::default(),
             journal: journal.clone(),
             clock,

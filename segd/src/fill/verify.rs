@@ -1,15 +1,14 @@
 //! Reads copies on the leader's order, before other copies are given up. The reading is as fast as
-//! a repair, or as the scrub if that is faster.
+//! a repair, or as the scrub if that is faster. Like a repair, it slows down beside appends.
 
 use super::Fills;
+use super::pace::Pacer;
 use crate::store::CopyCheck;
 use seam_wire::SegmentId;
 use std::time::Duration;
 
 /// The pause after an error that says nothing about the copy, such as a lack of descriptors.
 const RETRY: Duration = Duration::from_secs(1);
-/// What a small file counts as. It is little, because an operator waits for the result.
-const MIN_STEP_BYTES: u64 = 32 << 10;
 
 impl Fills {
     /// Queues the segments. The leader sends no more until the node has read them.
@@ -24,13 +23,14 @@ impl Fills {
             .limits
             .repair_bytes_per_s
             .max(self.limits.scrub_bytes_per_s);
+        let pacer = Pacer::new(rate, &self.limits, self.store.journal(), self.clock);
         loop {
             let Some(segment) = self.unverified.lock().first().copied() else {
                 self.verify_ordered.notified().await;
                 continue;
             };
             if let Some(log) = self.store.log(segment)
-                && let Err(error) = CopyCheck::new(log).run(rate, MIN_STEP_BYTES).await
+                && let Err(error) = run_paced(CopyCheck::new(log).without_cache(), &pacer).await
             {
                 self.warn(format_args!("cannot verify {segment} for now: {error}"));
                 tokio::time::sleep(RETRY).await;
@@ -41,4 +41,14 @@ impl Fills {
             self.unverified.lock().remove(&segment);
         }
     }
+}
+
+async fn run_paced(mut check: CopyCheck, pacer: &Pacer) -> anyhow::Result<()> {
+    while !check.is_finished() {
+        pacer.begin_step().await;
+        let (bytes, rest) = seam_work::blocking(move || (check.step(), check)).await?;
+        check = rest;
+        pacer.end_step(bytes? as usize);
+    }
+    Ok(())
 }

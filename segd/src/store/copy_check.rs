@@ -1,6 +1,7 @@
 //! Reads one segment file in small steps, compares it with the digest that it should have, and
 //! records any damage. For a replica without a footer, it reads what was written when it began.
 
+use super::contents::STEP_BYTES;
 use super::file_reader::{FileReader, ReadError};
 use super::folder::file_name;
 use super::scan::Scan;
@@ -16,6 +17,7 @@ pub struct CopyCheck {
     scan: Option<(Scan, u32, Digest)>,
     /// The scan has reached the end, or there is nothing to read.
     finished: bool,
+    drops_cache: bool,
 }
 
 impl CopyCheck {
@@ -24,17 +26,24 @@ impl CopyCheck {
             log,
             scan: None,
             finished: false,
+            drops_cache: false,
         }
     }
 
-    /// Takes all steps, at no more than `bytes_per_s`. Each counts as at least `min_step_bytes`,
+    /// Makes the check read a closed copy from the disk. The page cache could hide its damage.
+    pub fn without_cache(mut self) -> CopyCheck {
+        self.drops_cache = true;
+        self
+    }
+
+    /// Takes all steps, at no more than `bytes_per_s`. Each counts as at least `STEP_BYTES`,
     /// because small files cost seeks. Fails like [`Self::step`].
-    pub async fn run(mut self, bytes_per_s: u64, min_step_bytes: u64) -> anyhow::Result<()> {
+    pub async fn run(mut self, bytes_per_s: u64) -> anyhow::Result<()> {
         while !self.is_finished() {
             let began = Instant::now();
             let (bytes, rest) = seam_work::blocking(move || (self.step(), self)).await?;
             self = rest;
-            let cost_us = bytes?.max(min_step_bytes) * 1_000_000 / bytes_per_s.max(1);
+            let cost_us = bytes?.max(STEP_BYTES) * 1_000_000 / bytes_per_s.max(1);
             sleep_until(began + Duration::from_micros(cost_us)).await;
         }
         Ok(())
@@ -89,6 +98,9 @@ impl CopyCheck {
             return Ok(None);
         };
         if let Some((_, layout)) = closed {
+            if self.drops_cache {
+                file.drop_cache();
+            }
             log.unless_damaged(generation, footer::check_pieces(log.id, &file, layout))?;
         }
         let reader = FileReader::new(log.id, file, 0, data_end);

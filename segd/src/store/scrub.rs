@@ -73,7 +73,7 @@ async fn read_copies(store: &Arc<Store>, limits: &SegdLimits) {
                 store_position(store, log.id).await;
             }
             if let Err(error) = CopyCheck::new(log)
-                .run(rate.max(limits.scrub_bytes_per_s), STEP_BYTES)
+                .run(rate.max(limits.scrub_bytes_per_s))
                 .await
             {
                 tracing::warn!(%error, "cannot check a copy; the next pass tries again");
