@@ -99,7 +99,7 @@ pub struct CopyHealth {
     /// has none and has a node in service. The leader moves a copy there.
     #[serde(default)]
     pub crowded: u64,
-    /// Crowded segments for which no node in the unused zones has room. An operator must make room.
+    /// Crowded segments for which too few zones have a node with room. An operator must make room.
     #[serde(default)]
     pub crowded_without_room: u64,
     /// The size of all copies that are still to be made, for repairs and moves.

@@ -7,7 +7,7 @@ use super::{Context, Planner};
 use crate::Meta;
 use seam_wire::health::{CheckAnswer, CopyCondition, HealthState, Wait};
 use seam_wire::meta::{BeginRight, NodeState, NodeView, TopicView};
-use seam_wire::units::{count, span};
+use seam_wire::units::{bytes_rough, count, span};
 use seam_wire::{NodeId, RangeId, Tick};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -66,6 +66,7 @@ impl Planner {
             meta.nodes()
                 .filter_map(|node| self.maintenance_wait(cx, node)),
         );
+        waits.extend(meta.nodes().filter_map(|node| self.reading_wait(cx, node)));
         waits
     }
 
@@ -84,7 +85,13 @@ impl Planner {
             None if !self.nodes.explain_refusals(cx).is_empty() => {
                 return HealthState::NeedsOperator;
             }
-            None => Vec::from_iter(cx.meta.ranges.keys().copied()),
+            None => {
+                let mut readings = cx.meta.nodes().filter_map(|it| self.reading_wait(cx, it));
+                if readings.any(|wait| !wait.ends_by_itself) {
+                    return HealthState::NeedsOperator;
+                }
+                Vec::from_iter(cx.meta.ranges.keys().copied())
+            }
         };
         let working = self.working_nodes(cx);
         let waits = ranges
@@ -206,6 +213,24 @@ impl Planner {
                 "{name} has at least {time} left to return, and then other nodes get its copies: \
                  `seam nodes remove {name}` ends the wait"
             ))
+        })
+    }
+
+    /// Returns what the node must read before the leader gives up other copies.
+    fn reading_wait(&self, cx: Context<'_>, node: &NodeView) -> Option<Wait> {
+        let left = Some(self.copies.to_read(node.id)).filter(|left| left.count > 0)?;
+        let why = format!(
+            "{} must read {} with {} before metad gives up other copies",
+            node.name,
+            count(left.count, "segment"),
+            bytes_rough(left.bytes)
+        );
+        Some(if self.copies.is_reading_overdue(cx, node.id) {
+            lasting(format!(
+                "{why}, and is overdue: check its log, or raise its limits.repair_bytes_per_s"
+            ))
+        } else {
+            passing(why)
         })
     }
 

@@ -76,6 +76,8 @@ pub struct Rig {
     pub failed_disks: BTreeSet<u32>,
     /// What the heartbeats say about the room on each disk.
     pub space: BTreeMap<u32, seam_wire::space::SpaceReport>,
+    /// The free space that each node reports, if it is not plenty.
+    pub free_bytes: BTreeMap<u32, u64>,
     /// The journal end that each node's heartbeats report; 0 if it has no entry.
     pub journal_ends: BTreeMap<u32, u64>,
     /// Since when the disk of each of these nodes hangs.
@@ -215,7 +217,7 @@ impl Rig {
         let heartbeat = Heartbeat {
             node: NodeId(node),
             incarnation: Incarnation(self.running.get(&node).copied().unwrap_or(0)),
-            free_bytes: 1 << 40,
+            free_bytes: self.free_bytes.get(&node).copied().unwrap_or(1 << 40),
             space: self.space.get(&node).copied().unwrap_or_default(),
             write_bytes_per_s: 0,
             disk_wait_ms: self

@@ -12,6 +12,7 @@ use super::survey::Survey;
 use super::verify::{ORDER_BYTES, ORDER_SEGMENTS};
 use super::{Copies, copies_of};
 use crate::planner::Context;
+use crate::tally::Amount;
 use seam_wire::copies::CopyOrder;
 use seam_wire::traps::{self, Trap};
 use seam_wire::{NodeId, SegmentId, Tick};
@@ -47,7 +48,11 @@ impl Survey<'_> {
 
     /// Makes `task` due if all witnesses have read their copies, and else makes the readings due.
     pub(super) fn plan_after_reading(&self, found: &mut Assessment, task: Task) {
-        found.needs_readings = true;
+        if !std::mem::replace(&mut found.needs_readings, true) {
+            found
+                .findings
+                .extend(self.unread_witnesses().map(Finding::ToRead));
+        }
         for node in self.witnesses() {
             found.review(self.cx.now, self.reading_expires_at(node));
         }
@@ -60,6 +65,19 @@ impl Survey<'_> {
 }
 
 impl Copies {
+    /// Sums the copies that the node must read before drops and deletions go on.
+    pub fn to_read(&self, node: NodeId) -> Amount {
+        self.ledger.total(Finding::ToRead(node))
+    }
+
+    /// Returns whether the node's present order has taken so long that other readings expire.
+    pub fn is_reading_overdue(&self, cx: Context<'_>, node: NodeId) -> bool {
+        let since = self
+            .present_inventory(node)
+            .and_then(|it| it.verifying_since);
+        since.is_some_and(|since| cx.now >= since.after_ms(VALID_MS))
+    }
+
     /// Returns the next copies for a witness to read, unless it is still reading. All nodes read
     /// the oldest segments first, so that the readings of one segment lie close together.
     pub(super) fn due_reading(&mut self, cx: Context<'_>, node: NodeId) -> Option<CopyOrder> {

@@ -53,7 +53,7 @@ impl Copies {
             ),
         };
         let heads = ranges.iter().filter_map(|id| cx.meta.ranges[id].head);
-        let crowding = |id| self.head_crowding(cx, nodes, id);
+        let crowding = |id| self.head_crowding(cx, nodes, out, id);
         let crowded_heads = Vec::from_iter(heads.clone().filter_map(crowding));
         let without_room = crowded_heads.iter().filter(|it| **it == Crowding::NoRoom);
         let to_fill = cx.meta.nodes.keys().map(|node| sum(Finding::ToFill(*node)));

@@ -53,6 +53,8 @@ pub(super) struct NodeInventory {
     pub verifying: bool,
     /// The segments of that order if drops or deletions wait for it. Empty if a wipe does.
     pub witnessing: Vec<SegmentId>,
+    /// Since when the node has said without a break that it is reading.
+    pub verifying_since: Option<Tick>,
     /// The followers of this node's heads that lack committed records.
     pub lagging: BTreeSet<(SegmentId, NodeId)>,
     /// The fills that the leader ordered on this session, and that have not ended.
@@ -82,6 +84,8 @@ impl Copies {
         known.repair_bytes_per_s = inventory.repair_bytes_per_s;
         known.disk_bytes = inventory.disk_bytes;
         known.verifying = inventory.verifying;
+        let since = known.verifying_since.unwrap_or(cx.now);
+        known.verifying_since = inventory.verifying.then_some(since);
         known.lagging = BTreeSet::from_iter(inventory.lagging);
         if !inventory.verifying {
             self.finish_readings(cx, node);

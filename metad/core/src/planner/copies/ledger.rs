@@ -33,6 +33,8 @@ pub(super) enum Finding {
     CrowdedWithoutRoom,
     /// The segment has all its copies in enough zones, and one holder is to be dropped.
     Moving,
+    /// A drop or a deletion waits until this holder has read its copy.
+    ToRead(NodeId),
     /// A copy has no present node yet. The finding appears once for each such copy.
     Unplaced,
     /// The segment is under-replicated, and this holder has no good copy.

@@ -9,7 +9,8 @@ use super::changes::Change;
 use super::ledger::Finding;
 use super::survey::{NodeCopy, Survey};
 use crate::Meta;
-use crate::planner::{Context, Nodes};
+use crate::planner::rolls::could_use_more_zones;
+use crate::planner::{Context, Nodes, Outbox};
 use seam_wire::{NodeId, SegmentId};
 use std::collections::BTreeMap;
 
@@ -31,7 +32,7 @@ pub(super) fn zones_of_nodes(meta: &Meta) -> Vec<(NodeId, ZoneId)> {
 pub(super) enum Crowding {
     /// A roll will spread it.
     Repairable,
-    /// No node in the unused zones has room.
+    /// Too few zones have a node with room.
     NoRoom,
 }
 
@@ -55,6 +56,7 @@ impl Copies {
         &self,
         cx: Context<'_>,
         nodes: &Nodes,
+        out: &Outbox,
         id: SegmentId,
     ) -> Option<Crowding> {
         let head = cx.meta.record(id);
@@ -63,9 +65,13 @@ impl Copies {
         let used = head.replicas.iter().map(|id| self.standing(*id).zone);
         let mut others = self.nodes_in_lacking_zones(used.collect(), head.replicas.len());
         others.retain(is_fit);
+        let has_room = |id: &NodeId| nodes.has_room_for(cx, *id, config);
+        // A successor avoids a replica that lacks room, and may lose that zone as it gains another.
+        let gains =
+            || head.replicas.iter().all(has_room) || could_use_more_zones(cx, nodes, out, id);
         if others.is_empty() || !head.replicas.iter().all(is_fit) {
             None
-        } else if others.iter().any(|id| nodes.has_room_for(cx, *id, config)) {
+        } else if others.iter().any(has_room) && gains() {
             Some(Crowding::Repairable)
         } else {
             Some(Crowding::NoRoom)

@@ -7,6 +7,7 @@ mod renewal;
 mod turns;
 
 pub(super) use candidates::SuccessorRequest;
+pub(super) use renewal::could_use_more_zones;
 
 use super::{Context, Copies, Nodes, Outbox};
 use crate::{Command, Meta};

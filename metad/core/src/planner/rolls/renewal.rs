@@ -114,7 +114,12 @@ impl Rolls {
 }
 
 /// Returns whether a successor of the segment would lie in more zones.
-fn could_use_more_zones(cx: Context<'_>, nodes: &Nodes, out: &Outbox, id: SegmentId) -> bool {
+pub(in crate::planner) fn could_use_more_zones(
+    cx: Context<'_>,
+    nodes: &Nodes,
+    out: &Outbox,
+    id: SegmentId,
+) -> bool {
     let segment = cx.meta.record(id);
     let zones =
         |ids: &[NodeId]| BTreeSet::from_iter(ids.iter().map(|id| &cx.meta.nodes[id].view.zone));

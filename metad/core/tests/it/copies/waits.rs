@@ -6,7 +6,7 @@ use crate::rig::Rig;
 use metad_core::{Answer, HistoryMismatch, Input};
 use seam_wire::admin::AdminChange;
 use seam_wire::health::CheckFor::{self, QuickWipe, Stop};
-use seam_wire::health::HealthState::{self, Healing, NeedsOperator};
+use seam_wire::health::HealthState::{self, Healing, Healthy, NeedsOperator};
 use seam_wire::space::SpaceLevel;
 use seam_wire::{Incarnation, NodeId};
 
@@ -153,5 +153,27 @@ fn nodes_that_know_more_than_metad_are_no_reason_to_accept_a_loss() {
         stuck(&fleet.rig)
             .unwrap()
             .contains("add nodes until 2 work")
+    );
+}
+
+#[test]
+fn a_reading_that_holds_up_a_drop_is_named_and_becomes_overdue() {
+    let mut fleet = Fleet::new(3, 3, 1);
+    fleet.disk(2).links.verifying = true;
+    fleet.set_replicas(2);
+    fleet.run(3000);
+    assert_says(&fleet, Healthy, "segd-2 must read");
+    let rig = &fleet.rig;
+    let later = rig.planner.waits(rig.now.after_ms(3_600_000), &rig.meta);
+    let reading = later.iter().find(|it| it.why.contains("segd-2 must read"));
+    assert!(!reading.unwrap().ends_by_itself);
+    fleet.disk(2).links.verifying = false;
+    fleet.heal(5000);
+    assert!(
+        fleet
+            .rig
+            .planner
+            .waits(fleet.rig.now, &fleet.rig.meta)
+            .is_empty()
     );
 }

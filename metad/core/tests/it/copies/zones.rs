@@ -115,3 +115,21 @@ fn a_zone_may_not_stop_while_a_node_of_another_is_reserved() {
     let rig = &fleet.rig;
     assert!(rig.planner.check_zone(rig.now, &rig.meta, "moon").is_err());
 }
+
+#[test]
+fn a_head_that_could_only_swap_one_zone_for_another_needs_an_operator() {
+    let mut fleet = in_one_zone();
+    fleet.start_blank(2);
+    fleet.run(6000);
+    fleet.rig.free_bytes.insert(2, 1);
+    fleet.start_blank(3);
+    fleet.run(6000);
+    let health = fleet.health();
+    assert_eq!(
+        (health.state, health.crowded_without_room),
+        (NeedsOperator, 1)
+    );
+    fleet.rig.free_bytes.clear();
+    fleet.heal(20_000);
+    assert!(head_uses(&fleet.rig, 2) && head_uses(&fleet.rig, 3));
+}
