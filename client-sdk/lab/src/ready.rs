@@ -27,6 +27,8 @@ pub struct Probe {
     tls: TlsMaterial,
     /// All metad members, to tell whether a majority is running.
     members: Vec<Process>,
+    /// metad keeps its log in etcd, so one member is enough.
+    is_on_etcd: bool,
     /// A segd node is ready only with a higher incarnation than this; 0 accepts any.
     old_incarnation: u64,
 }
@@ -45,6 +47,7 @@ impl Lab {
             tls: TlsMaterial::load(&config.tls)?,
             client: Client::connect(config)?,
             members: self.select("metad")?,
+            is_on_etcd: self.topology()?.etcd.is_some(),
             old_incarnation: 0,
         })
     }
@@ -60,6 +63,27 @@ impl Probe {
             let node = nodes.iter().find(|node| node.name == process.name);
             self.old_incarnation = node.map_or(0, |node| node.incarnation);
         }
+    }
+
+    /// Fails if `process` is a node or a router that cannot get ready, because too few of metad's
+    /// members run.
+    pub async fn ensure_metad_for(&self, process: &Process) -> Result<()> {
+        let mut alive = 0;
+        for member in &self.members {
+            alive += usize::from(member.state()?.is_alive());
+        }
+        let can_elect = alive * 2 > self.members.len() || (self.is_on_etcd && alive > 0);
+        if can_elect || !matches!(process.role, LabRole::Segd | LabRole::Router) {
+            return Ok(());
+        }
+        // Somebody may have started members by hand.
+        let answer = self.client.admin().list_nodes().await;
+        ensure!(
+            answer.is_ok(),
+            "{} was started, and waits for metad: run `seam dev restart metad`",
+            process.name
+        );
+        Ok(())
     }
 
     /// Waits until each of `processes` has been ready once. A node that is filling, draining or

@@ -60,12 +60,20 @@ impl Lab {
     }
 
     /// Stops and starts the processes that match `pattern`, waiting for each to be ready before the
-    /// next. `all` also starts the relay and the disks if they are down. Each event comes with how
-    /// the old process ended.
+    /// next. Also starts the relay if it is down, and for `all` the disks. Each event comes with
+    /// how the old process ended.
     pub async fn restart(&self, pattern: &str) -> Result<Vec<(ProcessEvent, Shutdown)>> {
         let _lock = self.lock()?;
         let (silent, mut events) = (Progress::silent(), Vec::new());
-        for process in self.select_with_helpers(pattern)? {
+        let mut chosen = self.select_with_helpers(pattern)?;
+        if self.topology()?.has_relay() && chosen.iter().all(|it| it.service.is_some()) {
+            for relay in self.select("relay")? {
+                if !relay.state()?.is_alive() {
+                    chosen.insert(0, relay);
+                }
+            }
+        }
+        for process in chosen {
             if pattern == "all" && process.service.is_none() && process.state()?.is_alive() {
                 continue;
             }
@@ -74,6 +82,7 @@ impl Lab {
             probe.expect_restart(&process).await;
             let shutdown = process.stop()?;
             process.start()?;
+            probe.ensure_metad_for(&process).await?;
             let started = std::slice::from_ref(&process);
             probe.await_ready(started, ready::TIMEOUT, &silent).await?;
             let pid = process.pid()?.context("the process ended again")?;

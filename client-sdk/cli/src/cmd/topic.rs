@@ -118,8 +118,5 @@ fn deleted_by(changes: &AlterTopic, now: &TopicConfig) -> Option<&'static str> {
     {
         return Some("the records beyond the new retention");
     }
-    if lowers(changes.expire_ms, now.expire_ms) {
-        return Some("all records, once nobody writes for that long,");
-    }
     (changes.replicas? < now.replicas).then_some("copies of all records")
 }

@@ -23,7 +23,11 @@ async fn a_cluster_that_is_killed_whole_comes_back() {
         sealed.pop();
         cluster.kill("all");
         cluster.assert_all(lab::ProcessState::Crashed);
-        if round % 2 == 0 {
+        if round == 2 {
+            for role in ["metad", "segd", "router"] {
+                cluster.restart(role).await;
+            }
+        } else if round % 2 == 0 {
             cluster.stop_and_start().await;
         } else {
             cluster.restart("all").await;

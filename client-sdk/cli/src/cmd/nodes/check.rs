@@ -28,7 +28,8 @@ Examples:
 pub struct CheckArgs {
     /// The name of the node, or with --zone that of the zone.
     name: String,
-    /// Ask whether all nodes of the zone NAME may be stopped at once.
+    /// Ask whether all segd nodes of the zone NAME may be stopped at once. The answer does not
+    /// cover metad, etcd and the routers.
     #[arg(long, conflicts_with_all = ["reserve", "quick"])]
     zone: bool,
     /// What you want to do to the node.
@@ -76,9 +77,14 @@ impl CheckArgs {
         } else {
             Question::Node { purpose, reserve }
         };
-        let check = Check { question, wait }
+        let mut check = Check { question, wait }
             .run(&admin, &self.name, &Progress::on_stderr())
             .await?;
+        if self.zone && check.answer == CheckAnswer::Yes {
+            let limit = "this covers only segd nodes: make sure that a router and a majority of \
+                         metad's members, or of its etcd, run outside the zone";
+            check.reasons.push(limit.to_owned());
+        }
         let failure = match check.answer {
             CheckAnswer::Yes => None,
             CheckAnswer::No => Some(CheckFailed::No),
@@ -100,9 +106,6 @@ impl CheckArgs {
             CheckAnswer::Unknown => format!("unknown: ask again before you {verb} {name}"),
         }];
         lines.extend(check.reasons.clone());
-        if self.zone && check.answer == CheckAnswer::Yes {
-            lines.push("keep a majority of metad's members and a router running".to_owned());
-        }
         if !check.unprotected.is_empty() {
             let topics = spaced(&check.unprotected);
             lines.push(format!(
