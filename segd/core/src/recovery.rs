@@ -12,7 +12,8 @@ use seam_wire::msg::{Decision, ReplicaTail};
 use seam_wire::{Epoch, NodeId, Offset, SegmentId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The extra retry rounds for which an agent waits for silent replicas after an accepted loss.
+/// After an accepted loss, an agent waits this many retry rounds for silent replicas, and as many
+/// for a copy that makes no progress.
 const LOSS_ROUNDS: u8 = 8;
 
 /// What a recovery agent knows in one epoch.
@@ -38,6 +39,9 @@ pub struct Agent {
     /// Set if an operator accepted a loss: the rounds left to wait for silent replicas, before the
     /// agent chooses the end without a quorum.
     loss_rounds: Option<u8>,
+    /// The rounds since the end was chosen or a replica gained records, up to `LOSS_ROUNDS`. The
+    /// agent counts them only after an accepted loss.
+    stalled_rounds: u8,
     /// The durable end of each fenced replica, including the records copied to it since.
     holds: BTreeMap<NodeId, Offset>,
     /// The end and successor that the agent has chosen. They may not be safe to report yet.
@@ -59,6 +63,7 @@ impl Agent {
             unable: BTreeSet::new(),
             given_up: false,
             loss_rounds: None,
+            stalled_rounds: 0,
             holds: BTreeMap::new(),
             decision: None,
         }
@@ -144,6 +149,9 @@ impl Agent {
     /// Ends a retry round and stops waiting for silent replicas; after an accepted loss, only when
     /// the extra rounds are used up. Returns the decision only if this call made it.
     pub fn give_up_on_silent(&mut self) -> Option<Decision> {
+        if self.loss_rounds.is_some() && !self.behind().is_empty() {
+            self.stalled_rounds = LOSS_ROUNDS.min(self.stalled_rounds + 1);
+        }
         match &mut self.loss_rounds {
             Some(left) if *left > 0 => *left -= 1,
             Some(_) | None => self.given_up = true,
@@ -169,7 +177,9 @@ impl Agent {
     /// Notes that `node` durably holds all records below `end`. Ignores a lower value than before.
     pub fn holds(&mut self, node: NodeId, end: Offset) {
         let held = self.holds.entry(node).or_insert(end);
-        *held = (*held).max(end);
+        if end > *held {
+            (*held, self.stalled_rounds) = (end, 0);
+        }
     }
 
     /// Returns the replica with the most records, if it holds the record at `from`.
@@ -190,7 +200,7 @@ impl Agent {
     ///
     /// Enough is a recovery quorum, and also an ack quorum as far as that many can be reached.
     /// Silent replicas count as reachable until the agent gives up on them. After an accepted loss,
-    /// the replicas that promised suffice.
+    /// the replicas that promised suffice, and one does if the copying has stalled.
     pub fn safe(&self) -> Option<Decision> {
         let decision = self.decision?;
         let full = self.holds.len() - self.behind().len();
@@ -205,6 +215,10 @@ impl Agent {
         }
         if self.loss_rounds.is_some() {
             needed = needed.min(self.answers.len());
+        }
+        if self.stalled_rounds == LOSS_ROUNDS {
+            // Perhaps nobody can read the next batch. Repairs copy the rest, and report the hole.
+            needed = needed.min(1);
         }
         if Lineage::inherited(self.segment, self.epoch) {
             // Files may be closed or cut short, and take no more records. Repairs add the copies.
@@ -341,6 +355,21 @@ mod tests {
         let decision = agent.give_up_on_silent();
         assert_eq!(decision, Some(fixtures::decision(5, 9)), "empty");
         assert_eq!(agent.safe(), decision);
+    }
+
+    #[test]
+    fn only_an_accepted_loss_goes_on_without_a_copy_that_has_stalled() {
+        for (mut agent, goes_on) in [(agent(3, 2), false), (agent(3, 2).accepting_loss(), true)] {
+            agent.promised(NodeId(1), tail(9, None));
+            agent.promised(NodeId(2), tail(6, None));
+            agent.give_up_on_silent();
+            for _ in 0..LOSS_ROUNDS {
+                agent.holds(NodeId(2), Offset(7));
+                assert_eq!(agent.safe(), None, "progress starts the wait again");
+                agent.give_up_on_silent();
+            }
+            assert_eq!(agent.safe(), goes_on.then(|| fixtures::decision(9, 9)));
+        }
     }
 
     #[test]
