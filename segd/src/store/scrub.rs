@@ -111,6 +111,9 @@ impl Store {
     /// such segment files as damage, and has the checkpoint restored. Also frees the indexes that
     /// readers of closed copies have loaded, and removes the parts that no fill has used for
     /// `keep_parts`. Blocks.
+    ///
+    /// Fails, after it has checked the others, if it cannot open or read a file that exists. That
+    /// is no damage, because a passing fault would then cost all copies at once.
     pub fn check_folder(&self, keep_parts: Duration) -> io::Result<()> {
         self.journal.check_files();
         if !self.folder.disk.is_in_place()? || !self.home.is_in_place()? {
@@ -119,6 +122,7 @@ impl Store {
             return Ok(());
         }
         self.remove_unused_parts(keep_parts);
+        let mut outcome = Ok(());
         for log in self.logs_from(SegmentId(0)) {
             let mut state = log.state.lock();
             if state.damaged || state.file_bytes == 0 {
@@ -129,12 +133,24 @@ impl Store {
             }
             let generation = state.generation;
             drop(state);
-            log.unless_damaged(generation, log.check_file())
-                .map_err(io::Error::other)?;
+            match log.check_file() {
+                Ok(()) => {}
+                Err(error) if shows_change(&error) => log.note_damage(generation, &error),
+                Err(error) => outcome = Err(io::Error::other(error)),
+            }
         }
         self.file_writer.send(FileTask::RestoreCheckpoint);
-        Ok(())
+        outcome
     }
+}
+
+/// Returns whether `error` proves that the file is gone, too short, or has wrong bytes.
+fn shows_change(error: &ReadError) -> bool {
+    use io::ErrorKind::{InvalidData, NotFound, UnexpectedEof};
+    if let ReadError::Io { source, .. } = error {
+        return matches!(source.kind(), NotFound | UnexpectedEof | InvalidData);
+    }
+    error.is_damage()
 }
 
 impl SegmentLog {
@@ -164,7 +180,8 @@ impl SegmentLog {
                 && start != [0; ENVELOPE_HEADER_LEN]
         };
         if !is_sound {
-            return Err(failed(io::Error::other(
+            return Err(failed(io::Error::new(
+                io::ErrorKind::InvalidData,
                 "the file was cut, overwritten or replaced",
             )));
         }

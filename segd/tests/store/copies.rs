@@ -234,6 +234,28 @@ fn the_check_of_the_folder_finds_a_file_that_was_cut_or_emptied() {
 }
 
 #[test]
+fn the_check_of_the_folder_takes_a_failed_open_for_damage_only_if_the_file_is_gone() {
+    let dir = tempfile::tempdir().unwrap();
+    let (file, aside) = (dir.path().join("segments/7.log"), dir.path().join("aside"));
+    let (mut rig, _) = open(dir.path());
+    rig.replicate(110);
+    rig.close();
+    let check = || {
+        let failed = rig.store.check_folder(Duration::MAX).is_err();
+        let copy = rig.store.log(SEGMENT).unwrap().copy();
+        (failed, copy.unwrap().damaged)
+    };
+    fs::rename(&file, &aside).unwrap();
+    std::os::unix::fs::symlink(&file, &file).unwrap();
+    assert_eq!(check(), (true, false));
+    fs::rename(&aside, &file).unwrap();
+    assert_eq!(check(), (false, false));
+    fs::remove_file(&file).unwrap();
+    assert_eq!(check(), (false, true));
+    rig.stop();
+}
+
+#[test]
 fn a_file_that_cannot_be_opened_costs_one_copy() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("segments/7.log");
