@@ -249,12 +249,21 @@ impl Chains {
             &topic.name,
             topic.ranges.iter().position(|id| *id == range)?,
         );
-        let detail = format!(
-            "no live node can serve offset {from}, and perhaps {rest}: {}; bring these nodes or \
-             their disks back, or give the records up with \
-             `seam range accept-loss {name} --range {index}`",
-            self.describe(view.spec.id)
-        );
+        let place = self.describe(view.spec.id);
+        let accept = format!("`seam range accept-loss {name} --range {index}`");
+        // The router cannot tell a damaged copy from a live node that it does not reach.
+        let detail = if view.holders.iter().any(|id| self.is_alive(*id)) {
+            format!(
+                "this router cannot read offset {from}, and perhaps {rest}: {place}; the records \
+                 may be intact, so run `seam status` and check that the router reaches these \
+                 nodes; {accept} applies only if the status says UNREADABLE or STUCK"
+            )
+        } else {
+            format!(
+                "no live node can serve offset {from}, and perhaps {rest}: {place}; bring these \
+                 nodes or their disks back, or give the records up with {accept}"
+            )
+        };
         Some(WireError::retry(ErrorCode::NoCopy { from, end }, detail))
     }
 

@@ -85,3 +85,15 @@ fn the_wait_for_a_copy_starts_again_when_a_recovery_ends() {
         "{effects:?}"
     );
 }
+
+#[test]
+fn a_reader_is_advised_to_give_records_up_only_when_all_holders_are_dead() {
+    let mut chains = chains([segment(1, None, sealed(0, 9, 2))]);
+    for id in [10, 11, 12] {
+        apply(&mut chains, [node(id, NodeState::Dead)]);
+        let detail = chains.no_copy(RANGE, Offset(2)).unwrap().detail;
+        let says = ["no live node", "give the records up", "seam status"];
+        let expected = [id == 12, id == 12, id != 12];
+        assert_eq!(says.map(|it| detail.contains(it)), expected, "{detail}");
+    }
+}
