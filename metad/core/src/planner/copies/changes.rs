@@ -139,6 +139,7 @@ impl Survey<'_> {
             }
             Change::AddInLackingZone => {
                 let nodes = self.spreading_receivers().into_iter();
+                let nodes = nodes.filter(|id| spread.has_room(*id));
                 let node = spread.best_addition(self.segment.holders(), nodes)?;
                 return Some(add(spread, node));
             }

@@ -12,6 +12,12 @@ use std::collections::BTreeMap;
 /// A node whose fills kept failing is the last choice for this long, or until its next session.
 const SHUN_MS: u64 = 24 * 3_600_000;
 
+/// Returns whether sealed segments of `held_bytes` leave a disk room for copies that only add a
+/// zone. The last fifth is for appends and for lacking copies. `disk_bytes` is 0 if unknown.
+pub(super) fn has_room_to_spread(held_bytes: u64, disk_bytes: u64) -> bool {
+    disk_bytes == 0 || held_bytes < disk_bytes - disk_bytes / 5
+}
+
 struct Disk<'a> {
     zone: &'a str,
     /// The size of the sealed segments that the node should have.
@@ -60,6 +66,12 @@ impl Spread<'_> {
         if let Some(disk) = self.0.get_mut(&node) {
             disk.held_bytes = disk.held_bytes.saturating_sub(bytes);
         }
+    }
+
+    /// Applies [`has_room_to_spread`] to the node's disk with the planned copies on it.
+    pub fn has_room(&self, node: NodeId) -> bool {
+        let disk = &self.0[&node];
+        has_room_to_spread(disk.held_bytes, disk.disk_bytes)
     }
 
     /// Returns the fill of the node's disk with `more_bytes` on it. A full disk has 2^56.

@@ -3,6 +3,7 @@
 
 use super::Copies;
 use super::inventory::NodeInventory;
+use super::spread::has_room_to_spread;
 use super::zones::{ZoneId, zones_of_nodes};
 use crate::planner::{Context, Nodes, SessionId};
 use seam_wire::NodeId;
@@ -39,7 +40,7 @@ pub(super) struct Standing {
     pub zone: ZoneId,
     /// The node works, and is not draining, leaving or reserved. Its list may still be on its way.
     pub in_service: bool,
-    /// The node's disk is low or full.
+    /// The node's disk is low or full, or its sealed segments leave no room to spread others.
     pub lacks_room: bool,
 }
 
@@ -121,7 +122,10 @@ impl Copies {
             reserved: cx.meta.reservation(id).is_some(),
             zone,
             in_service: !failed && !cx.meta.nodes[&id].draining && !cx.meta.is_departing(id),
-            lacks_room: nodes.space_level(cx, id) != SpaceLevel::Ok,
+            lacks_room: nodes.space_level(cx, id) != SpaceLevel::Ok
+                || self.inventories.get(&id).is_some_and(|it| {
+                    !has_room_to_spread(cx.meta.holdings.by_node.get(id).bytes, it.disk_bytes)
+                }),
             ..Standing::default()
         };
         let session = nodes.health(cx, id).open_session();

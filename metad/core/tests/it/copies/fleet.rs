@@ -44,6 +44,8 @@ pub struct Disk {
     pub fills_fail: bool,
     /// How many records at a segment's start the node finds when no copy is good.
     pub salvages: u64,
+    /// The size of the disk, if it is small.
+    pub bytes: Option<u64>,
     /// Number of fills that the node was ever ordered to make.
     pub ordered: usize,
     /// The copies with damage that the node finds only by reading them.
@@ -343,7 +345,7 @@ impl Fleet {
             filling: disk.fills.iter().map(|fill| fill.segment).collect(),
             failed,
             repair_bytes_per_s: 1000,
-            disk_bytes: 1 << 41,
+            disk_bytes: disk.bytes.unwrap_or(1 << 41),
             ..disk.links.clone()
         };
         let (incarnation, reply) = (Incarnation(self.rig.running[&node]), self.rig.reply());

@@ -1,7 +1,7 @@
 //! Tests of segments that lie in too few zones, and of the question whether a zone may stop.
 
 use super::fleet::*;
-use crate::rig::Rig;
+use crate::rig::{Rig, SEGMENT_BYTES};
 use seam_wire::NodeId;
 use seam_wire::admin::AdminChange;
 use seam_wire::health::CheckAnswer::{No, Yes};
@@ -132,4 +132,15 @@ fn a_head_that_could_only_swap_one_zone_for_another_needs_an_operator() {
     fleet.rig.free_bytes.clear();
     fleet.heal(20_000);
     assert!(head_uses(&fleet.rig, 2) && head_uses(&fleet.rig, 3));
+}
+
+#[test]
+fn spreading_leaves_a_fifth_of_a_small_disk_free() {
+    let mut fleet = in_one_zone();
+    fleet.start_blank(2);
+    fleet.disk(2).bytes = Some(SEGMENT_BYTES * 5 / 2);
+    fleet.run(15_000);
+    let health = fleet.health();
+    assert_eq!((health.state, fleet.held_by(2)), (NeedsOperator, 2));
+    assert_eq!(health.crowded_without_room, health.sealed - 2);
 }
