@@ -3,7 +3,7 @@
 
 use crate::error::{OpsError, Result};
 use crate::progress::Progress;
-use seamlog::{Admin, NodeStatus, SegmentInfo, SegmentStatus, TopicInfo};
+use seamlog::{Admin, NodeInfo, NodeStatus, SegmentInfo, SegmentStatus, TopicInfo};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -31,6 +31,21 @@ pub fn ensure_enough_nodes(topics: &[TopicInfo], staying: usize) -> Result<()> {
     Ok(())
 }
 
+/// Fails unless enough of the `others` take new segments. Otherwise each roll would put a replica
+/// on the drained node again.
+fn ensure_heads_can_move(topics: &[TopicInfo], mut others: Vec<NodeInfo>) -> Result<()> {
+    others.retain(|other| !other.disk_failed && !other.leaving);
+    others.retain(|other| matches!(other.state, NodeStatus::Live | NodeStatus::Filling));
+    ensure_enough_nodes(topics, others.len())?;
+    let free = others.iter().filter(|it| it.reserved.is_none()).count();
+    match others.into_iter().find(|it| it.reserved.is_some()) {
+        Some(node) if ensure_enough_nodes(topics, free).is_err() => {
+            Err(OpsError::NeededNodeReserved(node.name))
+        }
+        _ => Ok(()),
+    }
+}
+
 fn abridged(items: Vec<String>) -> String {
     match items.len().saturating_sub(LISTED_MAX) {
         0 => items.join(", "),
@@ -43,9 +58,8 @@ fn abridged(items: Vec<String>) -> String {
 /// nodes would stay.
 pub async fn run(admin: &Admin, node_ids: &[u32], progress: &Progress) -> Result<()> {
     let mut others = admin.list_nodes().await?;
-    others.retain(|other| !node_ids.contains(&other.id) && !other.disk_failed);
-    others.retain(|other| matches!(other.state, NodeStatus::Live | NodeStatus::Filling));
-    ensure_enough_nodes(&admin.list_topics().await?, others.len())?;
+    others.retain(|other| !node_ids.contains(&other.id));
+    ensure_heads_can_move(&admin.list_topics().await?, others)?;
     for id in node_ids {
         admin.drain_node(*id, true).await?;
     }
@@ -114,6 +128,18 @@ mod tests {
         let mut topic = TopicInfo::default();
         (topic.name, topic.config.replicas) = (name.into(), replicas);
         topic
+    }
+
+    #[test]
+    fn a_drain_counts_on_no_reserved_or_leaving_node() {
+        let mut node = NodeInfo::default();
+        (node.name, node.state) = ("segd-1".into(), NodeStatus::Live);
+        let (topics, mut others) = ([topic("events", 3)], vec![node; 4]);
+        others[0].reserved = Some(seamlog::CheckFor::Stop);
+        ensure_heads_can_move(&topics, others.clone()).expect("three nodes are free");
+        others[1].leaving = true;
+        let error = ensure_heads_can_move(&topics, others).expect_err("two nodes are free");
+        assert!(error.to_string().contains("seam nodes release segd-1"));
     }
 
     #[test]

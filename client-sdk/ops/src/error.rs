@@ -37,6 +37,12 @@ pub enum OpsError {
         /// The first such topics with their replica counts, in words.
         topics: String,
     },
+    /// A drain needs this node for new segments, but it is reserved. Nothing was changed.
+    #[error(
+        "too few nodes take new segments while {0} is reserved: finish its maintenance, or run \
+         `seam nodes release {0}`"
+    )]
+    NeededNodeReserved(String),
     /// A request failed during a drain.
     #[error("{}", DRAIN_UNDONE)]
     DrainFailed(#[source] seamlog::Error),
@@ -80,6 +86,7 @@ impl OpsError {
             Self::Unreachable { .. }
             | Self::UnknownNode(_)
             | Self::TooFewNodes { .. }
+            | Self::NeededNodeReserved(_)
             | Self::DrainTimedOut { .. }
             | Self::RemovalCancelled(_)
             | Self::RemovalStalled(_) => None,
