@@ -146,7 +146,7 @@ impl Folder {
     /// Logs an error. Neither marks the file nor calls the listener.
     pub fn log_damage(&self, segment: SegmentId, why: &dyn std::fmt::Display) {
         let file = self.path(FileKind::Log, segment);
-        tracing::error!(%file, %why, "a segment file is damaged; metad will have it repaired");
+        tracing::error!(%file, %why, "a segment file is damaged; a repair needs another copy");
     }
 
     /// Calls the listener on this thread, if one is set.

@@ -62,8 +62,9 @@ pub fn remedies(copies: &CopyHealth) -> impl Iterator<Item = String> {
     let all = [
         (
             copies.unreadable,
-            "with records that no live node can read: bring the absent nodes or their disks back, \
-             or see `seam range accept-loss --help`",
+            "with records that no live node can read: bring back absent nodes or disks, or the \
+             files that the nodes' logs name. Only if those are gone for good, see \
+             `seam range accept-loss --help`",
         ),
         (
             copies.disputed,

@@ -59,7 +59,9 @@ impl Planner {
             };
             waits.push(wait);
         }
-        if waits.iter().all(|wait| wait.ends_by_itself) {
+        // While an operator must bring nodes back, the advice to remove them would mislead.
+        let any_stuck = meta.ranges.keys().any(|id| self.is_stuck(cx, *id));
+        if !any_stuck && waits.iter().all(|wait| wait.ends_by_itself) {
             waits.extend(meta.nodes().filter_map(|node| self.absence_wait(cx, node)));
         }
         waits.extend(
@@ -109,13 +111,14 @@ impl Planner {
         cx.meta.nodes.keys().copied().filter(works).collect()
     }
 
+    fn is_stuck(&self, cx: Context<'_>, range: RangeId) -> bool {
+        let why = self.recoveries.stuck(cx, &self.nodes, &self.out, range);
+        why.is_some()
+    }
+
     /// Returns why the range's writes wait, and why its repairs do. A stuck range says that itself.
     fn range_waits(&self, cx: Context<'_>, working: &[NodeId], id: RangeId) -> [Option<Wait>; 2] {
-        if self
-            .recoveries
-            .stuck(cx, &self.nodes, &self.out, id)
-            .is_some()
-        {
+        if self.is_stuck(cx, id) {
             return [None, None];
         }
         [self.write_wait(cx, id), self.replica_wait(cx, working, id)]
@@ -210,8 +213,8 @@ impl Planner {
         let (name, time) = (&node.name, span(Duration::from_millis(left_ms)));
         (cx.meta.holdings.by_node.get(node.id).count > 0).then(|| {
             passing(format!(
-                "{name} has at least {time} left to return, and then other nodes get its copies: \
-                 `seam nodes remove {name}` ends the wait"
+                "{name} has at least {time} left to return, and then metad replaces its copies \
+                 from any others: `seam nodes remove {name}` ends the wait"
             ))
         })
     }

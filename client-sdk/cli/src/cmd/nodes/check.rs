@@ -128,6 +128,6 @@ pub async fn release(name: &str, global: &Global, out: &mut Out) -> Result<()> {
     let admin = session::admin(global).await?;
     let node = find(&admin, name).await?;
     admin.release_node(node.id).await?;
-    let text = format!("{name} is not reserved: check again before you stop it");
+    let text = format!("{name} is no longer reserved: check again before you stop it");
     out.json_or_line(&json!({ "released": name }), text)
 }

@@ -51,7 +51,7 @@ impl Recoveries {
             };
             format!(
                 "the end of {id} cannot be decided: {needed} of its {all} replicas must answer, \
-                 and {}{upgrade}; {remedy}, or {first}give up the lost records with \
+                 and {}{upgrade}; {remedy}. Only if that data is gone for good, {first}run \
                  `seam range accept-loss {} --range {}`",
                 problems.join(", "),
                 topic.unwrap_or_default(),
