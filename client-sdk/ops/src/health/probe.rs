@@ -110,7 +110,9 @@ fn processes_of_another_cluster_than_that_of_most_members_do_not_count() {
         let all = members.into_iter().chain(routers);
         let refused = all.filter(|probe| probe.row.state == PeerState::NoAnswer);
         assert_eq!(
-            String::from_iter(refused.map(|probe| probe.cluster.unwrap())),
+            String::from_iter(
+                refused.map(|probe| probe.cluster.expect("a stranger names its cluster"))
+            ),
             strangers
         );
     }
