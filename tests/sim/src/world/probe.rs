@@ -235,6 +235,13 @@ impl World {
                     },
                 ..
             } => self.oracle.testimony.check_undecidable(segment, damaged),
+            Effect::Report {
+                report:
+                    Report::Recovered {
+                        segment, ref stats, ..
+                    },
+                ..
+            } => self.note_recovered(node, segment, stats.promised as usize),
             Effect::Send {
                 segment, ref msg, ..
             } => self.check_promises(n, segment, msg),
@@ -296,11 +303,24 @@ impl World {
         }
     }
 
+    /// Notes whether the `agent` needed damaged replicas beside the `sound` ones that answered.
+    fn note_recovered(&mut self, agent: &Node, segment: SegmentId, sound: usize) {
+        let view = self.meta.segment(segment);
+        if view.is_some_and(|view| sound < view.spec.quorum().recovery()) {
+            self.oracle.testimony.note_salvaged(segment);
+            // The agent's own replica testifies without a message.
+            if agent.copy_state(segment) == seam_wire::copies::CopyState::Damaged {
+                self.oracle.testimony.note_witness(segment, agent.id());
+            }
+        }
+    }
+
     fn check_promises(&mut self, n: u8, segment: SegmentId, msg: &Peer) {
         let promises = &mut self.oracle.promises;
         match *msg {
             Peer::Promised { epoch, mut tail } | Peer::Testified { epoch, mut tail } => {
                 if matches!(msg, Peer::Testified { .. }) {
+                    self.oracle.testimony.note_witness(segment, id_of(n));
                     tail.durable_end = self.oracle.testimony.whole_end(segment, tail.durable_end);
                 }
                 let durable = self.nodes[usize::from(n)].synced(segment).promised;

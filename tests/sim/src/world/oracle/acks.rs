@@ -20,16 +20,19 @@ impl World {
     /// `segment` and the segments before it, because the ack of a retry can name an earlier offset.
     pub(in crate::world) fn check_ack(&self, n: u8, segment: SegmentId, offset: Offset) {
         let holders = |id: SegmentId, replicas: &[NodeId]| {
-            let mut held = 0;
+            let (mut held, mut damaged) = (0, 0);
             for node in replicas {
                 let segd = self.node_by_id(*node);
                 let extent = self.ackable(*node, id);
                 // A disk that was lost since counts as having held the record.
-                held += usize::from(
-                    (extent.start..extent.end).contains(&offset) || id < segd.lost_below,
-                );
+                if (extent.start..extent.end).contains(&offset) || id < segd.lost_below {
+                    held += 1;
+                } else if self.oracle.testimony.was_needed(id, *node) {
+                    damaged += 1;
+                }
             }
-            held
+            // A damaged file counts like a lost disk, but only beside a real copy (ADR 46).
+            if held > 0 { held + damaged } else { 0 }
         };
         // Retention may have deleted the record, or even the whole segment while its primary was
         // paused.

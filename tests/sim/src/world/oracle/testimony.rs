@@ -10,6 +10,10 @@ pub struct Testimony {
     readable: BTreeSet<SegmentId>,
     /// The end of each batch with a flipped bit, by the offset after its first record.
     hit: BTreeMap<(SegmentId, Offset), Offset>,
+    /// The damaged replicas that have told a recovery their end.
+    witnesses: BTreeSet<(SegmentId, NodeId)>,
+    /// The segments whose recovery had too few sound replicas for its quorum.
+    salvaged: BTreeSet<SegmentId>,
 }
 
 impl Testimony {
@@ -19,6 +23,19 @@ impl Testimony {
 
     pub fn note_hit(&mut self, segment: SegmentId, batch: Range<Offset>) {
         self.hit.insert((segment, batch.start.plus(1)), batch.end);
+    }
+
+    pub fn note_witness(&mut self, segment: SegmentId, node: NodeId) {
+        self.witnesses.insert((segment, node));
+    }
+
+    pub fn note_salvaged(&mut self, segment: SegmentId) {
+        self.salvaged.insert(segment);
+    }
+
+    /// Returns whether a recovery needed the damaged replica on `node`, which can take no copies.
+    pub fn was_needed(&self, segment: SegmentId, node: NodeId) -> bool {
+        self.salvaged.contains(&segment) && self.witnesses.contains(&(segment, node))
     }
 
     /// Returns the end that a testimony stands for. It names only the first record of a damaged
