@@ -55,7 +55,9 @@ impl MemberFile {
         match MemberFile::read(&**home)? {
             Some(file) if file.name != name => Err(StartError::OtherMember(file.name)),
             Some(file) if has_journal => Ok(file),
-            Some(_) => Err(StartError::Incomplete("the journal is missing")),
+            Some(_) => Err(StartError::Incomplete(
+                "the journal is missing from the folder `journal`",
+            )),
             None if is_used => Err(StartError::Incomplete("the file `member` is missing")),
             None => {
                 let id = match traps::active(Trap::BlankMemberVotes) {

@@ -86,7 +86,10 @@ pub enum StartError {
     #[error("the data folder belongs to {0}; give each member its own")]
     OtherMember(String),
     /// A part of the data folder is lost, so the member may have forgotten a vote.
-    #[error("{0}; empty the whole data folder, and this member copies the log from the others")]
+    #[error(
+        "{0}. If most members are intact, empty the whole data folder, and this member copies \
+         their log. Otherwise found the cluster again (see docs/operating/metad-members.md)"
+    )]
     Incomplete(&'static str),
     /// The journal or the snapshot has lost something. [`give_up_folder`] is the way on.
     #[error(
