@@ -5,6 +5,7 @@ use crate::server::StartError;
 use metad_log::raft::{Dialer, RaftLog};
 use metad_log::{MetaLog, StateMachine};
 use seam_journal::{open_shared_dir, whole};
+use seam_service::ready::Readiness;
 use seam_transport::TlsMaterial;
 use seam_transport::grpc::channel;
 use std::path::Path;
@@ -54,6 +55,15 @@ impl Log {
     pub fn is_disk_full(&self) -> bool {
         self.disk()
             .is_some_and(|(_, disk)| disk.level == seam_wire::space::SpaceLevel::Full)
+    }
+
+    /// Returns the answer for `/readyz`. An external log has caught up when it has started.
+    pub fn readiness(&self) -> Readiness {
+        match self {
+            Log::Raft(log) => log.readiness(),
+            Log::External(log) if log.leadership().borrow().leader.is_some() => Ok(()),
+            Log::External(_) => Err("this member knows no leader".to_owned()),
+        }
     }
 
     /// Returns the log through the interface that all kinds of log share.

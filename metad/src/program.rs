@@ -1,8 +1,8 @@
 //! The command line of `metad`. It is part of the library so that the async code is compiled only
 //! once.
 
-use crate::Metad;
 use crate::config::MetadConfig;
+use crate::{Metad, StartError};
 use clap::Parser;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -48,8 +48,13 @@ fn run(args: Args) -> anyhow::Result<()> {
         }
         let (telemetry, stop) =
             seam_service::init("metad", &config.name, seam_service::STOP_LIMIT)?;
-        let outcome = Metad::start(config).await?.run_until(stop).await;
+        let server = Metad::start(config).await?;
+        tokio::spawn(seam_service::ready::announce(server.ready_check()));
+        let outcome = server.run_until(stop).await;
         telemetry.shutdown().await;
+        if matches!(outcome, Err(StartError::AddedAgain)) {
+            return Err(seam_service::start_again());
+        }
         Ok(outcome?)
     })
 }

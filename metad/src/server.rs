@@ -15,7 +15,8 @@ use seam_grpc::admin_server::AdminServer;
 use seam_grpc::backups_server::BackupsServer;
 use seam_grpc::metadata_server::MetadataServer;
 use seam_service::memory_limit::MemoryLimit;
-use seam_service::metrics::{MetricsServer, Registry, serve_metrics};
+use seam_service::metrics::{MetricsServer, Registry, serve_health};
+use seam_service::ready::Readiness;
 use seam_transport::grpc::{GrpcError, GrpcServer, MAX_MESSAGE_BYTES};
 use seam_transport::{CertWatch, TlsError, TlsMaterial};
 use seam_wire::members::MemberAddr;
@@ -58,11 +59,15 @@ pub enum StartError {
     /// While the member was running, its log failed for good or its gRPC server ended.
     #[error("the metadata log has stopped: {0}")]
     Failed(String),
+    /// The member was removed, and an operator has added it again. A new process can join.
+    #[error("this member was added again, and must start again")]
+    AddedAgain,
 }
 
 /// A running member.
 pub struct Metad {
     engine: Arc<Engine>,
+    log: Log,
     /// The address of the gRPC server.
     addr: SocketAddr,
     registry: Registry,
@@ -73,7 +78,7 @@ pub struct Metad {
     /// The tasks that give the planner its ticks and its leadership changes.
     tasks: JoinSet<()>,
     /// Serves `/metrics` until it is dropped. `None` without `metrics_listen`.
-    _metrics: Option<MetricsServer>,
+    metrics: Option<MetricsServer>,
 }
 
 impl Metad {
@@ -149,14 +154,16 @@ impl Metad {
             config.data_dir.clone(),
         ));
 
-        metrics::register(&registry, engine.clone(), log);
+        metrics::register(&registry, engine.clone(), log.clone());
         registry.show_handshakes(failures);
         registry.show_certificates(CertWatch::start(&tls, &config.tls));
         let metrics = match config.metrics_listen {
             Some(listen) => {
                 let (engine, name) = (engine.clone(), config.name.clone());
                 let status = move || metrics::status_json(&engine, &name);
-                let server = serve_metrics(listen, registry.clone(), status).await;
+                let log = log.clone();
+                let (health, ready) = (|| Ok("ok".to_owned()), move || log.readiness());
+                let server = serve_health(listen, registry.clone(), health, ready, status).await;
                 Some(server.map_err(StartError::Metrics)?)
             }
             None => None,
@@ -164,18 +171,25 @@ impl Metad {
         tracing::info!(name = config.name, %addr, "metad is serving");
         Ok(Metad {
             engine,
+            log,
             addr,
             registry,
             stop_serving,
             serving,
             tasks,
-            _metrics: metrics,
+            metrics,
         })
     }
 
     /// Returns the address on which the member serves gRPC.
     pub fn addr(&self) -> SocketAddr {
         self.addr
+    }
+
+    /// Returns the check behind `/readyz`.
+    pub fn ready_check(&self) -> impl Fn() -> Readiness + use<> {
+        let log = self.log.clone();
+        move || log.readiness()
     }
 
     /// Returns the member's metrics.
@@ -203,10 +217,12 @@ impl Metad {
     /// Runs until `stop` resolves, then calls [`Metad::stop`].
     ///
     /// # Errors
-    /// Returns early if the log or the gRPC server fails. The process should then exit.
+    /// Returns early if the log or the gRPC server fails. The process should then exit. A removed
+    /// member serves only its HTTP pages, until it returns [`StartError::AddedAgain`].
     pub async fn run_until(mut self, stop: impl Future<Output = ()>) -> Result<(), StartError> {
+        let mut stop = std::pin::pin!(stop);
         let failure = tokio::select! {
-            () = stop => {
+            () = &mut stop => {
                 self.stop().await;
                 return Ok(());
             }
@@ -217,6 +233,17 @@ impl Metad {
                 Err(why) => StartError::Failed(why.to_string()),
             },
         };
+        if let Log::Raft(log) = self.log.clone()
+            && log.is_removed()
+        {
+            tracing::warn!("{failure}");
+            let _pages = self.metrics.take();
+            self.stop().await;
+            return tokio::select! {
+                () = stop => Ok(()),
+                () = log.added_again() => Err(StartError::AddedAgain),
+            };
+        }
         self.engine.log().shutdown().await;
         Err(failure)
     }

@@ -8,6 +8,7 @@ use crate::status::{bad_request, not_leader, rejection};
 use metad_core::{Answer, Heartbeat, Input, SessionId};
 use seam_grpc::{FullDisk, HeartbeatRequest, HeartbeatResponse};
 use seam_wire::access::Principal;
+use seam_wire::meta::NodeState;
 use seam_wire::{Incarnation, NodeId};
 use std::sync::Arc;
 use tokio::sync::mpsc;
@@ -79,6 +80,7 @@ async fn answer_heartbeat(
         session,
         round_trip_us: beat.round_trip_us,
         journal_end: beat.journal_end,
+        stopping: beat.stopping,
     };
     let time = engine.node_clocks.cluster_time();
     match engine.ask(|reply| Input::Heartbeat(heartbeat, reply)).await {
@@ -89,12 +91,33 @@ async fn answer_heartbeat(
             time_agreed: time.agreed,
             full_disks: full_disks(engine),
             orders: crate::copies::exchange(engine, session, number, &beat).await?,
+            // This comes last, so that it sees the copies which the heartbeat has listed.
+            ..start_or_stop_news(engine, &beat)
         }),
         Answer::Heartbeat { known } => Ok(HeartbeatResponse {
             known,
             ..Default::default()
         }),
         answer => Err(rejection(engine, answer)),
+    }
+}
+
+/// Returns an answer with only the fields that a starting or stopping node waits for.
+fn start_or_stop_news(engine: &Engine, beat: &HeartbeatRequest) -> HeartbeatResponse {
+    if !beat.starting && !beat.stopping {
+        return HeartbeatResponse::default();
+    }
+    let (guard, node) = (engine.lock(), NodeId(beat.node_id));
+    let (planner, meta) = (guard.planner(), guard.meta());
+    let others = meta.nodes().filter(|other| other.id != node);
+    let peers = others
+        .filter(|other| other.state != NodeState::Dead)
+        .count();
+    HeartbeatResponse {
+        filling: beat.starting && planner.is_still_filling(guard.now, meta, node),
+        peers: peers as u32,
+        handing_over: beat.stopping && planner.is_handing_over(guard.now, meta, node),
+        ..Default::default()
     }
 }
 

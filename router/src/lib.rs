@@ -15,6 +15,7 @@ mod pings;
 mod program;
 mod range;
 mod ranges;
+mod ready;
 mod relay;
 mod replica;
 mod router;

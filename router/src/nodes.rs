@@ -107,6 +107,14 @@ impl NodeConnections {
         Ok(reader)
     }
 
+    /// Returns whether a connection to `node` is established now.
+    pub fn is_connected(&self, node: NodeId) -> bool {
+        let links = self.links.lock();
+        links
+            .get(&node)
+            .is_some_and(|link| link.connection.borrow().is_some())
+    }
+
     /// Returns an entry for each node that is connected or being dialed, ordered by id.
     pub fn status(&self) -> Vec<LinkStatus> {
         let status = |link: &NodeLink| LinkStatus {

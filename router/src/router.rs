@@ -44,6 +44,8 @@ pub struct Router {
     pub topics: TopicLabels,
     /// Cancelled when the router shuts down.
     pub stop: CancellationToken,
+    /// Set once [`Router::readiness`] has said yes.
+    pub was_ready: std::sync::atomic::AtomicBool,
     /// The tasks of all client streams. A shutdown waits for them to send their last answers.
     pub streams: TaskTracker,
 }

@@ -9,7 +9,8 @@ use crate::router::Router;
 use crate::service::Service;
 use crate::topic_metrics::TopicLabels;
 use seam_service::memory_limit::MemoryLimit;
-use seam_service::metrics::{MetricsServer, Registry, serve_metrics};
+use seam_service::metrics::{MetricsServer, Registry, serve_health};
+use seam_service::ready::Readiness;
 use seam_transport::clock::Clock;
 use seam_transport::cluster::KnownCluster;
 use seam_transport::meta_client::MetaClient;
@@ -101,6 +102,7 @@ impl Server {
             },
             topics: TopicLabels::new(&registry, limits.metric_topics),
             stop: Default::default(),
+            was_ready: Default::default(),
             streams: Default::default(),
         });
         let acceptor = Acceptor::new(endpoint.clone(), quic.handshake_timeout());
@@ -109,9 +111,11 @@ impl Server {
         // The router owns the registry, so the registry must not own the router.
         let weak = Arc::downgrade(&router);
         registry.on_scrape(move || weak.upgrade().iter().for_each(refresh_gauges));
-        let shown = router.clone();
+        let (shown, checked) = (router.clone(), router.clone());
+        let (health, ready) = (|| Ok("ok".to_owned()), move || checked.readiness());
+        let describe = move || status(&shown);
         let metrics =
-            serve_metrics(config.metrics_listen, registry, move || status(&shown)).await?;
+            serve_health(config.metrics_listen, registry, health, ready, describe).await?;
 
         let mut tasks = JoinSet::new();
         tasks.spawn(apply_updates(router.clone(), updates));
@@ -125,13 +129,20 @@ impl Server {
         ));
         let (swept, idle) = (router.clone(), Duration::from_millis(limits.range_idle_ms));
         tasks.spawn(async move { swept.ranges.sweep(idle).await });
-        tracing::info!(listen = %endpoint.local_addr()?, metrics = %metrics.local_addr(), "ready");
+        let listen = endpoint.local_addr()?;
+        tracing::info!(%listen, metrics = %metrics.local_addr(), "serving");
         Ok(Server {
             router,
             endpoint,
             tasks,
             metrics,
         })
+    }
+
+    /// Returns the check behind `/readyz`.
+    pub fn ready_check(&self) -> impl Fn() -> Readiness + use<> {
+        let router = self.router.clone();
+        move || router.readiness()
     }
 
     /// Returns the bound address for clients.

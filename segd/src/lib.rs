@@ -12,6 +12,7 @@ pub mod counters;
 pub mod data_dir;
 pub mod entry;
 pub mod fill;
+pub mod handover;
 pub mod health;
 pub mod identity;
 pub mod inventory;

@@ -63,8 +63,12 @@ impl MetadLink {
             let mut session = self.client.open_session(self.heartbeat(round_trip)).await?;
             let why = loop {
                 let (orders, expected_ms) = match session.answer().await {
-                    Ok(answer) if !answer.known => return Ok(()),
+                    Ok(answer) if !answer.known => {
+                        self.health.metad_forgot();
+                        return Ok(());
+                    }
                     Ok(answer) => {
+                        self.health.metad_answered(&answer);
                         self.health.clock.set(&answer, session.round_trip());
                         self.health.space.lock().full_disks =
                             Some((answer.full_disks, Instant::now()));
@@ -72,7 +76,6 @@ impl MetadLink {
                     }
                     Err(why) => break why,
                 };
-                self.health.metad_answered();
                 self.obey(&orders, sent).await?;
                 let period = if self.has_backlog() {
                     Duration::ZERO
@@ -104,6 +107,8 @@ impl MetadLink {
             unix_ms: seam_transport::clock::unix_ms(),
             disk_wait_ms: self.health.disk_wait().as_millis() as u64,
             unreached: self.health.reach.is_unreached(),
+            starting: self.health.is_starting(),
+            stopping: self.health.handover.on_heartbeat(),
             node_id: self.config.id,
             incarnation: self.incarnation.0,
             free_bytes: self.home.free_bytes().unwrap_or(0),

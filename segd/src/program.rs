@@ -46,6 +46,7 @@ async fn serve(config: SegdConfig) -> anyhow::Result<()> {
     let name = config.name.clone();
     let started = Server::start(config).await;
     let mut server = started.with_context(|| format!("{name} cannot start"))?;
+    tokio::spawn(seam_service::ready::announce(server.ready_check()));
     let exit = tokio::select! {
         () = stop => None,
         exit = server.refused() => Some(exit),
@@ -55,7 +56,7 @@ async fn serve(config: SegdConfig) -> anyhow::Result<()> {
             tracing::error!(%why, "metad permanently refuses this node; stopping")
         }
         Some(Exit::Restart(why)) => tracing::warn!(%why, "starting again"),
-        None => {}
+        None => server.hand_over(stop_limit).await,
     }
     server.shutdown().await;
     telemetry.shutdown().await;

@@ -19,6 +19,7 @@ use crate::traces::NodeTraces;
 use anyhow::Context;
 use seam_service::memory_limit::MemoryLimit;
 use seam_service::metrics::{MetricsServer, Registry, serve_health};
+use seam_service::ready::Readiness;
 use seam_transport::clock::Clock;
 use seam_transport::meta_client::MetaClient;
 use seam_transport::quic::{self, Acceptor, Greeter};
@@ -91,8 +92,17 @@ impl Server {
         status::register_copies(&registry, &health);
         let checked = Arc::clone(&health);
         let check = move || checked.check();
+        let asked = Arc::clone(&health);
+        let ready = move || asked.readiness();
         let status = status::json(config.name.clone(), &store);
-        let metrics = serve_health(config.metrics_listen, registry.clone(), check, status).await?;
+        let metrics = serve_health(
+            config.metrics_listen,
+            registry.clone(),
+            check,
+            ready,
+            status,
+        )
+        .await?;
 
         let (network, network_events) = mpsc::channel(config.limits.input_queue.max(1));
         let (internal, internal_events) = mpsc::unbounded_channel();
@@ -214,6 +224,18 @@ impl Server {
             Ok(why) => why,
             Err(_) => std::future::pending().await,
         }
+    }
+
+    /// Returns the check behind `/readyz`.
+    pub fn ready_check(&self) -> impl Fn() -> Readiness + use<> {
+        let health = Arc::clone(&self.metad.health);
+        move || health.readiness()
+    }
+
+    /// Has metad roll this node's heads to other primaries. Waits for that for at most five
+    /// seconds, or a quarter of `stop_limit`. The caller must then shut the node down.
+    pub async fn hand_over(&self, stop_limit: std::time::Duration) {
+        crate::handover::run(&self.metad.health, stop_limit).await;
     }
 
     /// Stops the tasks, syncs all data and records a clean stop. Errors are only logged. If the

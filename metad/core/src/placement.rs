@@ -17,7 +17,7 @@ use thiserror::Error;
 pub enum Fitness {
     #[default]
     Usable,
-    /// The node works, but an operator has drained it, reserved it or ordered its removal.
+    /// The node works, but is drained, reserved, leaving or about to stop.
     Draining,
     /// The node has missed heartbeats or lost its session, but is not dead yet.
     Unresponsive,

@@ -41,7 +41,10 @@ pub enum Refusal {
     /// node that is registered already.
     #[error("node name {name:?} belongs to {holder}: give each node its own id and name")]
     NodeNameConflict { name: String, holder: NodeId },
-    #[error("{0} was removed from the cluster: stop it, or restart it to join as a new node")]
+    #[error(
+        "{0} was removed from the cluster: stop it, admit it with `seam cluster scale`, or start \
+         it with an empty data_dir"
+    )]
     NodeRemoved(NodeId),
     #[error("{0} is not leaving, or still has segments")]
     NodeInUse(NodeId),
@@ -125,7 +128,7 @@ impl Refusal {
             StaleIncarnation { current, given, .. } => given > current,
             // Nodes may register or return.
             UnknownNode(_) | NodeDead(_) | BadReplicas(_) => true,
-            // A process that gave up would be restarted by its supervisor, and join again.
+            // An operator may admit the node again.
             NodeRemoved(_) => true,
             // Another command won the compare-and-set.
             StaleTopicId { .. }

@@ -4,7 +4,8 @@
 //! | --- | --- |
 //! | `start`, [`descriptors`] | the threads, signals and limits of a process |
 //! | [`settings`] | reads a settings file and lists all its mistakes |
-//! | [`metrics`] | `/metrics`, `/healthz` and `/status` |
+//! | [`metrics`] | `/metrics`, `/healthz`, `/readyz` and `/status` |
+//! | [`ready`] | tells systemd that a process is ready, and asks whether another is |
 //! | [`alloc`], [`memory_limit`] | the allocator, and whether a process uses too much memory |
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
@@ -13,6 +14,7 @@ pub mod alloc;
 pub mod descriptors;
 pub mod memory_limit;
 pub mod metrics;
+pub mod ready;
 pub mod settings;
 mod start;
 

@@ -76,6 +76,10 @@ impl Planner {
             AdminChange::DeleteTopic { name } => Command::DeleteTopic {
                 topic: find_topic(cx.meta, &name)?.id,
             },
+            AdminChange::DrainNode { node, drain: false } if cx.meta.keeps_out(node) => {
+                let departure = Departure::Admit;
+                Command::Depart { node, departure }
+            }
             AdminChange::DrainNode { node: id, drain } => {
                 let unknown = || invalid(Refusal::UnknownNode(id));
                 let incarnation = cx.meta.incarnation(id).ok_or_else(unknown)?;

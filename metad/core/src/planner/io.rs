@@ -43,6 +43,9 @@ pub struct Heartbeat {
     pub round_trip_us: u64,
     /// The number of the last entry that the node's journal has synced.
     pub journal_end: u64,
+    /// The process is about to stop. The leader treats the node as draining, and commits nothing
+    /// about that.
+    pub stopping: bool,
 }
 
 /// An event that the planner reacts to. Each input with a [`ReplyId`] gets exactly one

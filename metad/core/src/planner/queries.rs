@@ -142,6 +142,20 @@ impl Planner {
         self.copies.is_filling(meta, node, copies)
     }
 
+    /// Like [`Planner::is_filling`], but also true if the node lags behind a primary or is
+    /// unknown, and on a member that does not lead.
+    pub fn is_still_filling(&self, now: Tick, meta: &Meta, node: NodeId) -> bool {
+        let cx = self.context(now, meta);
+        !self.leads || self.copies.is_still_filling(cx, &self.rolls, node)
+    }
+
+    /// Returns whether a stopping node should wait, because it is the primary of a head that can
+    /// roll to another. True on a member that does not lead.
+    pub fn is_handing_over(&self, now: Tick, meta: &Meta, node: NodeId) -> bool {
+        let cx = self.context(now, meta);
+        !self.leads || self.nodes.is_handing_over(cx, &self.out, node)
+    }
+
     /// Returns the names of the nodes that are not present, except those that are dead or have a
     /// failed disk.
     pub fn unknown_nodes(&self, now: Tick, meta: &Meta) -> Vec<String> {

@@ -3,6 +3,7 @@
 use super::nodes::check_incarnation;
 use super::{CommandResult, Meta};
 use crate::{Outcome, Refusal};
+use seam_wire::codec::LEVEL_OF_0_2;
 use seam_wire::health::CheckFor;
 use seam_wire::meta::NodeState;
 use seam_wire::{Incarnation, NodeId};
@@ -40,6 +41,8 @@ pub enum Departure {
     Leave,
     /// Forgets a leaving node. Refused while a segment needs it (invariant H10).
     Forget,
+    /// Lets a forgotten node register again with its old disk. Needs format level 3.
+    Admit,
 }
 
 /// The nodes that have gone or are about to go.
@@ -50,7 +53,8 @@ pub(crate) struct Departures {
     pub reservations: BTreeMap<NodeId, Reservation>,
     /// The nodes whose removal an operator has ordered, until they are forgotten or it is canceled.
     pub leaving: BTreeSet<NodeId>,
-    /// The last incarnation of each forgotten node. That process may not register again.
+    /// The last incarnation of each forgotten node. Until `Admit`, that process may not register
+    /// again, and from format level 3 on neither may a later one on its disk.
     pub removed: BTreeMap<NodeId, Incarnation>,
 }
 
@@ -58,6 +62,13 @@ impl Meta {
     /// Returns whether an operator has ordered the node's removal.
     pub fn is_leaving(&self, node: NodeId) -> bool {
         self.departures.leaving.contains(&node)
+    }
+
+    /// Returns whether the node was removed, and its disk may join again only after `Admit`.
+    pub(crate) fn keeps_out(&self, node: NodeId) -> bool {
+        self.format_level().number >= LEVEL_OF_0_2
+            && self.departures.removed.contains_key(&node)
+            && !self.nodes.contains_key(&node)
     }
 
     /// Returns the node's reservation. An expired one stays until the leader commits its end.
@@ -83,9 +94,13 @@ impl Meta {
             && self.nodes[&node].replicas == 0
     }
 
-    /// Applies `departure`. Refuses an unknown node, except that `Forget` then succeeds.
+    /// Applies `departure`. Refuses an unknown node, except for `Forget` and `Admit`.
     pub(super) fn depart(&mut self, node: NodeId, departure: &Departure) -> CommandResult {
         let Some(incarnation) = self.incarnation(node) else {
+            if *departure == Departure::Admit {
+                self.departures.removed.remove(&node);
+                return Ok(Outcome::Done);
+            }
             let repeated = *departure == Departure::Forget;
             return repeated
                 .then_some(Outcome::Done)
@@ -117,6 +132,8 @@ impl Meta {
             }
             Departure::Leave => return self.leave(node, incarnation),
             Departure::Forget => return self.forget(node, incarnation),
+            // The node has joined meanwhile.
+            Departure::Admit => {}
         }
         Ok(Outcome::Done)
     }

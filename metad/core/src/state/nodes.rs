@@ -34,9 +34,12 @@ impl Meta {
     }
 
     /// Checks that id and name conflict with no other node, and that the incarnation is at least
-    /// the registered one. A refusal is final.
+    /// the registered one. Also refuses a removed node; all other refusals are final.
     pub(crate) fn check_registration(&self, new: &Registration) -> Result<(), Refusal> {
-        if self.departures.removed.get(&new.id) == Some(&new.incarnation) {
+        if let Some(last) = self.departures.removed.get(&new.id)
+            && (*last == new.incarnation
+                || (self.keeps_out(new.id) && new.disk.earlier.contains(last)))
+        {
             return Err(Refusal::NodeRemoved(new.id));
         }
         // Two machines with one id would each answer for the other's replicas.

@@ -17,4 +17,5 @@ mod replay;
 mod retention;
 mod rig;
 mod space;
+mod stops;
 mod trim;

@@ -74,6 +74,8 @@ pub struct Rig {
     pub sessions: BTreeMap<u32, SessionId>,
     /// The nodes whose heartbeats report a failed disk.
     pub failed_disks: BTreeSet<u32>,
+    /// The nodes whose heartbeats say that they are about to stop.
+    pub stopping: BTreeSet<u32>,
     /// What the heartbeats say about the room on each disk.
     pub space: BTreeMap<u32, seam_wire::space::SpaceReport>,
     /// The free space that each node reports, if it is not plenty.
@@ -227,6 +229,7 @@ impl Rig {
             disk_failed: self.failed_disks.contains(&node),
             session: *self.sessions.entry(node).or_insert(SessionId(reply.0)),
             round_trip_us: 500,
+            stopping: self.stopping.contains(&node),
             journal_end: self.journal_ends.get(&node).copied().unwrap_or(0),
         };
         self.input(Input::Heartbeat(heartbeat, reply));

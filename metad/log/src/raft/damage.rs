@@ -23,8 +23,8 @@ use tokio::time::sleep;
 
 /// How often a running member checks its files.
 pub const CHECK_FILES_EVERY: Duration = Duration::from_secs(10);
-/// How often a damaged member asks who leads.
-const ASK_EVERY: Duration = Duration::from_millis(500);
+/// How often a damaged or removed member asks who leads.
+pub const ASK_EVERY: Duration = Duration::from_millis(500);
 /// The name of the file `member` while its folder is being emptied.
 const GIVEN_UP: &str = "member.given-up";
 

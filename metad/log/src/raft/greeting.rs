@@ -37,10 +37,16 @@ impl Greeting {
         }
         // A deposed leader does not know the members that were added after its term.
         let is_current = other == own && (1..=answer.term).contains(&self.term);
-        (is_current && !members.contains(name)).then(|| {
-            format!("{name} was removed from the cluster; `seam metad add` lets it join again")
-        })
+        (is_current && !members.contains(name)).then(|| removal_notice(name))
     }
+}
+
+/// Returns the reason to stop that the member `name` has after its removal.
+pub fn removal_notice(name: &str) -> String {
+    format!(
+        "{name} was removed from the cluster; `seam metad add` or `seam cluster scale` lets it \
+         join again"
+    )
 }
 
 /// Returns whether `answers` come from a leader of `log` and, with it, from most of its members in

@@ -12,6 +12,7 @@
 //! | `leader_probe`, `takeover` | noticing a lost leader, and replacing it early |
 //! | `roster`, `membership` | adding, replacing and removing members |
 //! | `bootstrap`, `found_again` | the first start, restarts, and the start after a disaster |
+//! | `ready` | whether this member does its share, and its wait after a removal |
 //! | `damage` | files that were cut, changed or deleted |
 //! | `upkeep`, `space` | background tasks; a full disk |
 
@@ -29,6 +30,7 @@ mod member_file;
 mod membership;
 mod network;
 mod peers;
+mod ready;
 mod record;
 mod roster;
 mod route;
@@ -127,6 +129,8 @@ pub struct RaftLog {
     /// `shutdown` was called. Proposals are refused, and the status does not show the stop as a
     /// failure.
     stopping: AtomicBool,
+    /// Set once `readiness` has seen all applied that a leader calls committed.
+    was_current: AtomicBool,
     /// The background tasks. They are aborted at shutdown.
     tasks: parking_lot::Mutex<JoinSet<()>>,
 }
@@ -245,6 +249,7 @@ impl RaftLog {
             startup_index,
             leadership,
             stopping: AtomicBool::new(false),
+            was_current: AtomicBool::new(false),
             tasks: parking_lot::Mutex::new(tasks),
         }))
     }

@@ -1,4 +1,4 @@
-//! The registry of metrics, and the HTTP server for `/metrics`, `/healthz` and `/status`.
+//! The registry of metrics, and the HTTP server for `/metrics` and the other pages of a process.
 //!
 //! No label may name a segment or a producer, because their number has no bound. Only a set number
 //! of topics and groups get a label of their own.

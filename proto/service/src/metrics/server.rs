@@ -1,7 +1,8 @@
-//! Serves `/metrics`, `/healthz` and `/status` over plain HTTP, read-only and without
+//! Serves `/metrics`, `/healthz`, `/readyz` and `/status` over plain HTTP, read-only and without
 //! authentication.
 
 use super::Registry;
+use crate::ready::Readiness;
 use axum::Router;
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
@@ -43,22 +44,23 @@ impl Drop for MetricsServer {
     }
 }
 
-/// Serves `registry` at `/metrics`, `ok` at `/healthz`, and the JSON document that `status` returns
-/// at `/status`. The server calls `status` for each request, so it must not block.
+/// Serves `registry` at `/metrics`, `ok` at `/healthz` and `/readyz`, and the JSON document from
+/// `status` at `/status`. The server calls `status` for each request, so it must not block.
 pub async fn serve_metrics(
     addr: SocketAddr,
     registry: Registry,
     status: impl Fn() -> String + Send + Sync + 'static,
 ) -> io::Result<MetricsServer> {
-    serve_health(addr, registry, || Ok("ok".to_owned()), status).await
+    serve_health(addr, registry, || Ok("ok".to_owned()), || Ok(()), status).await
 }
 
 /// Like [`serve_metrics`], but `/healthz` answers with the text from `health`: with status 200 for
-/// `Ok` and 503 for `Err`. `health` must not block.
+/// `Ok` and 503 for `Err`. `/readyz` does the same with `ready`. Neither may block.
 pub async fn serve_health(
     addr: SocketAddr,
     registry: Registry,
     health: impl Fn() -> Result<String, String> + Send + Sync + 'static,
+    ready: impl Fn() -> Readiness + Send + Sync + 'static,
     status: impl Fn() -> String + Send + Sync + 'static,
 ) -> io::Result<MetricsServer> {
     if !HAS_SOCKETS {
@@ -74,23 +76,29 @@ pub async fn serve_health(
     };
     let listener = TcpListener::bind(addr).await.map_err(explain)?;
     let local_addr = listener.local_addr()?;
-    let (health, status) = (Arc::new(health), Arc::new(status));
-    let health = async move || match health() {
-        Ok(word) => (StatusCode::OK, word + "\n"),
-        Err(why) => (StatusCode::SERVICE_UNAVAILABLE, why + "\n"),
-    };
+    let (health, ready, status) = (Arc::new(health), Arc::new(ready), Arc::new(status));
+    let health = async move || page_of(health());
+    let ready = async move || page_of(ready().map(|()| "ok".to_owned()));
     let routes = Router::new()
         .route(
             "/metrics",
             get(async move || ([(CONTENT_TYPE, OPEN_METRICS)], registry.render())),
         )
         .route("/healthz", get(health))
+        .route("/readyz", get(ready))
         .route(
             "/status",
             get(async move || ([(CONTENT_TYPE, "application/json")], status())),
         );
     let task = tokio::spawn(accept_loop(listener, routes));
     Ok(MetricsServer { local_addr, task })
+}
+
+fn page_of(verdict: Result<String, String>) -> (StatusCode, String) {
+    match verdict {
+        Ok(word) => (StatusCode::OK, word + "\n"),
+        Err(why) => (StatusCode::SERVICE_UNAVAILABLE, why + "\n"),
+    }
 }
 
 async fn accept_loop(listener: TcpListener, routes: Router) {

@@ -1,4 +1,4 @@
-//! Tests `/metrics`, `/healthz` and `/status` over plain HTTP.
+//! Tests `/metrics`, `/healthz`, `/readyz` and `/status` over plain HTTP.
 
 use crate::soon;
 use seam_service::metrics::{Registry, serve_health, serve_metrics};
@@ -54,9 +54,15 @@ async fn metrics_health_and_status_are_served() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_process_that_does_no_work_is_not_healthy() {
     let health = || Err("not registered".to_owned());
-    let server = serve_health(any_port(), Registry::new("x"), health, String::new)
-        .await
-        .unwrap();
+    let server = serve_health(
+        any_port(),
+        Registry::new("x"),
+        health,
+        || Ok(()),
+        String::new,
+    )
+    .await
+    .unwrap();
     let told = get(server.local_addr(), "/healthz").await;
     assert!(
         told.starts_with("HTTP/1.1 503") && told.ends_with("not registered\n"),
@@ -82,4 +88,18 @@ async fn silent_connections_are_bounded_and_keep_no_scraper_out() {
         let read = soon("the close", tcp.read(&mut [0])).await;
         assert_eq!(read.unwrap_or(0), 0);
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_healthy_process_says_whether_it_is_ready() {
+    for expected in [Ok(()), Err("it lacks copies".to_owned())] {
+        let told = expected.clone();
+        let (health, ready) = (|| Ok("ok".to_owned()), move || told.clone());
+        let server = serve_health(any_port(), Registry::new("x"), health, ready, String::new)
+            .await
+            .unwrap();
+        let answer = seam_service::ready::ask(&server.local_addr().to_string()).await;
+        assert_eq!(answer.unwrap(), expected);
+    }
+    assert!(seam_service::ready::ask("no-port").await.is_err());
 }

@@ -80,6 +80,16 @@ pub fn rejoin(n: u8) {
         replace_disk(n, 50 * MS);
     } else {
         crash(who, 50 * MS);
+        start(|client| admit(client, n));
+    }
+}
+
+/// Lets a removed node join with its old disk. Below format level 3 it joins by itself.
+async fn admit(client: Client, n: u8) {
+    while world(|world| world.meta.node(id_of(n)).is_none())
+        && client.admin().drain_node(id_of(n).0, false).await.is_err()
+    {
+        host::sleep_us(RETRY_US).await;
     }
 }
 

@@ -11,7 +11,7 @@ use super::zones::Crowding;
 use crate::Meta;
 use crate::planner::{Context, Nodes, Outbox, Recoveries, Rolls};
 use crate::tally::Amount;
-use seam_wire::health::CopyCondition::{Damaged, Missing, Unknown};
+use seam_wire::health::CopyCondition::{Damaged, Lagging, Missing, Unknown};
 use seam_wire::health::{
     CopyHealth, HealthState, HolderInfo, NodeCopies, RangeHealth, SegmentCopies,
 };
@@ -215,6 +215,18 @@ impl Copies {
         let is_used = copies.held > 0 || meta.nodes.get(&node).is_some_and(|n| n.replicas > 0);
         let counted = self.present_inventory(node).is_some_and(|i| i.counted);
         copies.to_fill + copies.open_lacking > 0 || (is_used && !counted)
+    }
+
+    /// Answers [`crate::Planner::is_still_filling`].
+    pub fn is_still_filling(&self, cx: Context<'_>, rolls: &Rolls, node: NodeId) -> bool {
+        let lagging = (node, Lagging);
+        // The first test spares each heartbeat of a long fill the walk over all unsealed segments.
+        self.ledger.total(Finding::ToFill(node)).count > 0
+            || self
+                .node_copies(cx, rolls)
+                .get(&node)
+                .is_none_or(|copies| self.is_filling(cx.meta, node, copies))
+            || unsealed_segments(cx.meta).any(|id| self.replicas(cx, rolls, id).contains(&lagging))
     }
 
     /// Answers [`crate::Planner::unknown_nodes`].

@@ -106,7 +106,28 @@ impl Nodes {
         };
         let working = segment.replicas.iter().filter(|id| !self.is_lost(cx, **id));
         !segment.replicas.iter().all(can_stay)
-            && self.can_place_better(cx, out, segment, working.count())
+            && (self.can_hand_over(cx, out, segment)
+                || self.can_place_better(cx, out, segment, working.count()))
+    }
+
+    /// Returns whether the segment's primary is about to stop, and a successor would get a usable
+    /// one. That spares a recovery even if the stopping node must stay a follower.
+    fn can_hand_over(&self, cx: Context<'_>, out: &Outbox, segment: &SegmentRecord) -> bool {
+        let place =
+            || self.place_candidate(cx, out, cx.meta.config_of(segment), &segment.replicas, &[]);
+        self.health(cx, segment.primary()).is_stopping()
+            && place().is_ok_and(|replicas| self.fitness(cx, replicas[0]) == Fitness::Usable)
+    }
+
+    /// Answers [`crate::Planner::is_handing_over`].
+    pub fn is_handing_over(&self, cx: Context<'_>, out: &Outbox, node: NodeId) -> bool {
+        // A new leader can place nothing until the other nodes have called it.
+        let is_awaited = |id: &NodeId| self.health(cx, *id).is_awaited && !self.is_lost(cx, *id);
+        let is_early = cx.meta.nodes.keys().any(is_awaited);
+        let ranges = cx.meta.ranges.iter();
+        let live = ranges.filter(|(id, _)| cx.meta.live_config(**id).is_ok());
+        let mut heads = live.filter_map(|(_, range)| Some(cx.meta.record(range.head?)));
+        heads.any(|head| head.primary() == node && (is_early || self.can_hand_over(cx, out, head)))
     }
 
     /// Returns whether a successor of the segment could have all its replicas on usable nodes,
@@ -177,7 +198,7 @@ impl Nodes {
             Some(NodeState::Dead) | None => Fitness::Dead,
             _ if !self.is_responsive(cx, id) => Fitness::Unresponsive,
             Some(NodeState::Draining) => Fitness::Draining,
-            _ if cx.meta.reservation(id).is_some() => Fitness::Draining,
+            _ if cx.meta.reservation(id).is_some() || health.is_stopping() => Fitness::Draining,
             Some(NodeState::Live) => Fitness::Usable,
         }
     }

@@ -69,6 +69,11 @@ impl NodeLiveness {
         self.heartbeat.is_some_and(|beat| beat.disk_failed)
     }
 
+    /// Returns whether the latest heartbeat said that the process is about to stop.
+    pub fn is_stopping(&self) -> bool {
+        self.heartbeat.is_some_and(|beat| beat.stopping)
+    }
+
     /// Returns the node's newest session, unless it is broken.
     pub fn open_session(&self) -> Option<SessionId> {
         Some(self.session.filter(|_| !self.session_is_broken())?.id)
@@ -118,8 +123,8 @@ impl Nodes {
     }
 
     /// Answers a heartbeat, and records it if the node is alive and registered in that incarnation.
-    /// Marks all ranges for reconciling if the node was unreachable, or its disk has just failed or
-    /// has another level of free space.
+    /// Marks all ranges for reconciling if the node was unreachable or begins to stop, or its disk
+    /// has just failed or has another level of free space.
     pub fn on_heartbeat(
         &mut self,
         cx: Context<'_>,
@@ -138,7 +143,9 @@ impl Nodes {
         } else {
             !self.is_reachable(cx, beat.node)
         };
-        if has_changed || beat.space.disk.level != self.space_level(cx, beat.node) {
+        let begins_to_stop = beat.stopping && !self.health(cx, beat.node).is_stopping();
+        if has_changed || begins_to_stop || beat.space.disk.level != self.space_level(cx, beat.node)
+        {
             out.schedule.mark_all(cx.meta);
         }
         let health = self.observed.entry(beat.node).or_default();

@@ -1,7 +1,8 @@
 //! Tests of removing and adding nodes, of zones, and of changing the replica count.
 
 use super::fleet::*;
-use metad_core::{Answer, Command, Departure, Meta, Refusal};
+use crate::common::registration;
+use metad_core::{Answer, Command, Departure, FormatLevel, Meta, Refusal};
 use seam_wire::NodeId;
 use seam_wire::admin::AdminChange;
 use seam_wire::health::HealthState::Healthy;
@@ -11,7 +12,7 @@ fn is_gone(fleet: &Fleet, node: u32) -> bool {
 }
 
 #[test]
-fn a_removed_node_hands_over_everything_and_stays_out_until_it_restarts() {
+fn a_removed_node_hands_over_everything_and_stays_out_until_its_disk_is_empty() {
     let mut fleet = Fleet::new(4, 3, 8);
     fleet.rig.prepare_successor(9);
     assert_eq!(fleet.remove(1), Answer::Recorded);
@@ -145,4 +146,33 @@ fn rebalancing_leaves_a_node_alone_whose_fills_kept_failing() {
     fleet.run(PATIENCE_MS + 10_000);
     assert!(fleet.disk(4).ordered > 0);
     assert_eq!((fleet.held_by(4), fleet.health().moving), (0, 0));
+}
+
+#[test]
+fn a_removed_disk_stays_out_until_it_is_admitted() {
+    let mut fleet = Fleet::new(4, 3, 2);
+    let next = fleet.rig.running[&1] + 1;
+    assert_eq!(fleet.remove(1), Answer::Recorded);
+    fleet.until(10_000, |fleet| is_gone(fleet, 1));
+    let may_join = |fleet: &Fleet, is_blank: bool| {
+        let mut node = registration(1, next);
+        if is_blank {
+            node.disk.earlier.clear();
+        }
+        let applied = fleet.rig.meta.clone().apply(&Command::RegisterNode(node));
+        applied.outcome.refusal().is_none()
+    };
+    let admit = || AdminChange::DrainNode {
+        node: NodeId(1),
+        drain: false,
+    };
+    assert!(may_join(&fleet, false), "a member of 0.1.0 would accept it");
+    assert!(matches!(fleet.rig.call(admit()), Answer::Failed(_)));
+
+    let (number, release) = (seam_wire::codec::LEVEL_OF_0_2, String::new());
+    let raise = Command::RaiseLevel(FormatLevel { number, release });
+    fleet.rig.commit(None, raise);
+    assert!(!may_join(&fleet, false) && may_join(&fleet, true));
+    assert_eq!(fleet.rig.call(admit()), Answer::Recorded);
+    assert!(may_join(&fleet, false));
 }

@@ -1,0 +1,32 @@
+//! Decides whether this router is ready (ADR 52).
+
+use crate::nodes::NodeConnections;
+use crate::router::Router;
+use seam_service::ready::Readiness;
+use std::sync::atomic::Ordering;
+
+impl Router {
+    /// A router is ready from when it has first reached all live nodes until it stops. Otherwise
+    /// one lost node would take all routers out of their load balancer.
+    pub fn readiness(&self) -> Readiness {
+        if self.stop.is_cancelled() {
+            return Err("this router is stopping".to_owned());
+        }
+        if self.was_ready.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        let chains = self.metadata.read();
+        if chains.live_nodes().next().is_none() {
+            return Err("this router waits for metad to name a live node".to_owned());
+        }
+        for node in chains.live_nodes() {
+            let reaches = |links: &NodeConnections| links.is_connected(node.id);
+            if !reaches(&self.nodes) || !reaches(&self.tail_nodes) {
+                let (name, addr) = (&node.name, &node.addr);
+                return Err(format!("this router has not reached {name} at {addr} yet"));
+            }
+        }
+        self.was_ready.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+}
