@@ -1,7 +1,8 @@
 //! The top level of the command line: the subcommands and their help.
 
 use crate::cmd::{
-    cluster, completion, consume, group, metad, nodes, observe, produce, range, roll, status, topic,
+    cluster, completion, consume, group, metad, nodes, observe, produce, range, ready, roll,
+    status, topic,
 };
 use crate::dev;
 use crate::global::Global;
@@ -49,6 +50,8 @@ pub enum CliCommand {
     Nodes(nodes::Nodes),
     /// Show the health of metad, the routers and the nodes, and which segments lack copies.
     Status(status::Status),
+    /// Ask one process whether it is ready, so that the next one may stop.
+    Ready(ready::Ready),
     /// Show rates, lag, rolls, repairs and disks, live.
     Top(observe::Top),
     /// Print or serve the metrics of topics and consumer groups, for Prometheus.
@@ -56,7 +59,7 @@ pub enum CliCommand {
     /// List, add or remove the members of metad.
     #[command(subcommand)]
     Metad(metad::MetadCommand),
-    /// Finish an upgrade.
+    /// Scale the cluster, or finish an upgrade.
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
     /// Run a cluster of real processes on this machine.

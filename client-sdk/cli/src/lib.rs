@@ -80,6 +80,7 @@ async fn run(cli: Cli) -> Result<()> {
     let global = &cli.global;
     match cli.command {
         CliCommand::Status(status) => status.run(global, &mut out).await,
+        CliCommand::Ready(ready) => ready.run(global, &mut out).await,
         CliCommand::Top(top) => top.run(global, &mut out).await,
         CliCommand::Metrics(metrics) => metrics.run(global, &mut out).await,
         CliCommand::Completion(completion) => completion.run(command(), &mut out),

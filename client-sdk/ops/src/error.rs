@@ -43,6 +43,9 @@ pub enum OpsError {
          `seam nodes release {0}`"
     )]
     NeededNodeReserved(String),
+    /// The cluster cannot get the wanted size. Holds the reason and the remedy.
+    #[error("{0}; nothing was changed")]
+    CannotScale(String),
     /// A request failed during a drain.
     #[error("{}", DRAIN_UNDONE)]
     DrainFailed(#[source] seamlog::Error),
@@ -85,6 +88,7 @@ impl OpsError {
             Self::RemovalNotUndone { source, .. } => source.code(),
             Self::Unreachable { .. }
             | Self::UnknownNode(_)
+            | Self::CannotScale(_)
             | Self::TooFewNodes { .. }
             | Self::NeededNodeReserved(_)
             | Self::DrainTimedOut { .. }

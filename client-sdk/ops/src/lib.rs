@@ -24,6 +24,7 @@ pub mod reach;
 pub mod removal;
 pub mod roll;
 pub mod sample;
+pub mod scale;
 
 pub use error::OpsError;
 pub use progress::Progress;
@@ -40,5 +41,7 @@ fn _futures_are_send(client: &seamlog::Client, sampler: &mut sample::Sampler, ch
     is_send(drain::run(admin, &[], progress));
     is_send(removal::order(admin, &[]));
     is_send(removal::wait(admin, &[], progress));
+    is_send(scale::Target::default().plan(admin));
+    is_send(scale::Plan::default().run(admin, progress));
     is_send(roll::wait(admin, "", &[], std::time::Duration::ZERO));
 }

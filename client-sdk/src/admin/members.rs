@@ -37,7 +37,7 @@ impl Admin {
             .await
     }
 
-    /// Removes a member, which then stops. Succeeds if there is no such member. Fails if the log is
+    /// Removes a member, which then idles. Succeeds if there is no such member. Fails if the log is
     /// in etcd, or if no working majority would be left.
     pub async fn remove_member(&self, name: &str) -> Result<(), Error> {
         self.change(

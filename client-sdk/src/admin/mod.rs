@@ -319,7 +319,7 @@ impl Admin {
 
     /// Starts draining the node with this id. A draining node gets no new segments, and its open
     /// segments roll away. Does not wait for these rolls. If `drain` is `false`, stops the draining
-    /// and cancels a removal of the node.
+    /// and cancels a removal of the node, or lets a removed node join again.
     pub async fn drain_node(&self, node: u32, drain: bool) -> Result<(), Error> {
         let (what, node) = (format!("drain node {node}"), NodeId(node));
         self.change(&what, request::DrainNode { node, drain }).await

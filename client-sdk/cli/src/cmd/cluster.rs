@@ -14,11 +14,16 @@ pub enum ClusterCommand {
     /// that does not know these formats cannot start. See docs/operating/upgrade.md.
     #[command(after_help = "Example:\n  seam cluster finish-upgrade")]
     FinishUpgrade(Consent),
+    /// Set the number of segd nodes and of metad's members.
+    Scale(super::scale::Scale),
 }
 
 impl ClusterCommand {
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
-        let ClusterCommand::FinishUpgrade(consent) = self;
+        let consent = match self {
+            ClusterCommand::FinishUpgrade(consent) => consent,
+            ClusterCommand::Scale(scale) => return scale.run(global, out).await,
+        };
         consent.ask("finish the upgrade, with no way back")?;
         let admin = session::admin(global).await?;
         // After this call the client knows the leader, whose level is the newest.

@@ -70,9 +70,9 @@ impl MetadCommand {
                     members.is_empty() || members.iter().any(|member| member.name == name),
                     "{name} is not a member: see `seam metad list`"
                 );
-                consent.ask(&format!("remove {name} from metad and stop it"))?;
+                consent.ask(&format!("remove {name} from metad"))?;
                 admin.remove_member(&name).await?;
-                let text = format!("{name} is removed, and stops if it runs\n{UPDATE_SETTINGS}");
+                let text = format!("{name} is removed: you can switch it off\n{UPDATE_SETTINGS}");
                 out.json_or_line(&json!({ "removed": name }), text)
             }
         }

@@ -29,6 +29,7 @@ mod observe;
 mod old_reads;
 mod on_etcd;
 mod pipes;
+mod ready;
 mod recoveries;
 mod repairs;
 mod replay;
