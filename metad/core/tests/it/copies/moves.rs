@@ -176,3 +176,15 @@ fn a_removed_disk_stays_out_until_it_is_admitted() {
     assert_eq!(fleet.rig.call(admit()), Answer::Recorded);
     assert!(may_join(&fleet, false));
 }
+
+#[test]
+fn a_blank_node_hears_that_it_is_filling_until_it_has_all_its_copies() {
+    let mut fleet = Fleet::new(3, 3, 8);
+    fleet.start_blank(2);
+    fleet.until(30_000, |Fleet { rig, .. }| {
+        !rig.planner.is_still_filling(rig.now, &rig.meta, NodeId(2))
+    });
+    // Segment 9 was the head, which had to roll first.
+    let copies = &fleet.disk(2).copies;
+    assert!((1..=9).all(|id| copies.contains_key(&seam_wire::SegmentId(id))));
+}
