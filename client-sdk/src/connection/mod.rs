@@ -9,8 +9,7 @@ use parking_lot::Mutex;
 use quinn::ConnectionError;
 use seam_transport::TlsMaterial;
 use seam_transport::cluster::KnownCluster;
-use seam_transport::quic::{self, ConnectError, code};
-use seam_transport::quic::{Connection, Endpoint};
+use seam_transport::quic::{self, ConnectError, Connection, code};
 use seam_transport::stream::{self, FrameReader, FrameWriter, StreamError};
 use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::frame::Frame;
@@ -63,7 +62,7 @@ impl RouterStream {
 pub(crate) struct RouterConnector {
     /// The client's settings, with the keep-alive interval capped at `router_ping_ms`.
     config: ClientConfig,
-    endpoint: Endpoint,
+    tls: TlsMaterial,
     /// All of a client's connections, to routers and to metad, share this.
     cluster: KnownCluster,
     /// The newest connection, which may have closed since. `None` before the first one.
@@ -78,8 +77,8 @@ pub(crate) struct RouterConnector {
 }
 
 impl RouterConnector {
-    /// Creates the endpoint but does not dial. Panics if `config` names no router. Needs a tokio
-    /// runtime.
+    /// Checks that the settings give an endpoint, but does not dial. Panics if `config` names no
+    /// router. Needs a tokio runtime.
     pub fn new(
         cluster: KnownCluster,
         config: &ClientConfig,
@@ -90,9 +89,10 @@ impl RouterConnector {
             .quic
             .keep_alive_ms
             .min(config.router_ping_ms.unwrap_or(PING_MS));
+        quic::client_endpoint(tls, &config.quic)?;
         Ok(RouterConnector {
             cluster,
-            endpoint: quic::client_endpoint(&tls.with_greetings(), &config.quic)?,
+            tls: tls.with_greetings(),
             current: Mutex::default(),
             // A random start spreads the clients over the routers.
             next_dial: (rand::random::<u64>() as usize % config.routers.len()).into(),
@@ -215,8 +215,9 @@ impl RouterConnector {
             let dial = DialNumber(*next_dial);
             *next_dial += 1;
             let Peer { name, addr } = self.config.routers[self.router_index(dial)].clone();
-            let dialed = quic::connect_in(&self.cluster, &self.endpoint, &addr, &name, limit).await;
-            let error = match dialed {
+            let (cluster, tls, config) = (&self.cluster, &self.tls, &self.config.quic);
+            let dialing = quic::connect_from_new_sockets(cluster, tls, config, &addr, &name, limit);
+            let error = match dialing.await {
                 Ok(quic) => {
                     let router = Arc::new(RouterConnection { quic, name, dial });
                     let patience = match self.config.routers.len() {

@@ -73,3 +73,44 @@ async fn a_client_reconnects_only_to_the_cluster_that_it_reached_first() {
     let second = connector.connection(Some(first.dial)).await.unwrap();
     assert_eq!((&*first.name, &*second.name), ("router-1", "router-3"));
 }
+
+/// Acts as a load balancer that sends the first two source ports to a dead server, and the third
+/// to `router`.
+async fn balance(front: tokio::net::UdpSocket, router: std::net::SocketAddr) {
+    let (mut sources, mut buffer) = (Vec::new(), vec![0; 1 << 16]);
+    while let Ok((len, from)) = front.recv_from(&mut buffer).await {
+        if from != router && !sources.contains(&from) {
+            sources.push(from);
+        }
+        let to = match sources.get(2) {
+            Some(&client) if from == router => client,
+            Some(&client) if from == client => router,
+            _ => continue,
+        };
+        front.send_to(&buffer[..len], to).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn one_dial_gets_past_dead_routers_behind_a_load_balancer() {
+    let dir = tempfile::tempdir().unwrap();
+    let ca = DevCa::create(dir.path()).unwrap();
+    let tls = TlsMaterial::load(&ca.issue("router-3", Role::Router).unwrap()).unwrap();
+    let any: std::net::SocketAddr = "127.0.0.1:0".parse().unwrap();
+    let router = quic::endpoint(any, &tls, &QuicConfig::default()).unwrap();
+    let mut acceptor = Acceptor::new(router.clone(), Duration::from_secs(30));
+    let front = tokio::net::UdpSocket::bind(any).await.unwrap();
+    let (name, addr) = ("router".to_owned(), front.local_addr().unwrap().to_string());
+    tokio::spawn(balance(front, router.local_addr().unwrap()));
+
+    let paths = ca.issue("client", Role::Client).unwrap();
+    let tls = TlsMaterial::load(&paths).unwrap();
+    let mut config = ClientConfig::new(vec![Peer { name, addr }], Vec::new(), paths);
+    config.connect_timeout_ms = 30_000;
+    let connector = RouterConnector::new(KnownCluster::default(), &config, &tls).unwrap();
+    connector.connection(None).await.unwrap();
+    assert_eq!(
+        acceptor.accept().await.unwrap().principal.role,
+        Role::Client
+    );
+}

@@ -5,6 +5,7 @@ use socket2::{Domain, Protocol, Socket, Type};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 pub use tokio::net::{TcpListener, TcpStream};
 
@@ -19,7 +20,9 @@ pub fn udp(addr: SocketAddr, buffer_bytes: usize) -> io::Result<Arc<dyn AsyncUdp
     socket.set_recv_buffer_size(buffer_bytes)?;
     socket.set_send_buffer_size(buffer_bytes)?;
     let got = socket.recv_buffer_size()?.min(socket.send_buffer_size()?);
-    if got < buffer_bytes {
+    // A client binds a socket for each dial, and one warning is enough.
+    static WARNED: AtomicBool = AtomicBool::new(false);
+    if got < buffer_bytes && !WARNED.swap(true, Ordering::Relaxed) {
         // The kernel clamps the size silently, and small buffers drop bursts of packets.
         tracing::warn!(
             asked = buffer_bytes,

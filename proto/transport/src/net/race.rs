@@ -11,6 +11,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 const HEAD_START: Duration = Duration::from_millis(50);
 /// After this many head starts, all remaining addresses start together.
 const MAX_HEAD_STARTS: u32 = 4;
+/// How often a dial that still waits looks its name up again.
+const LOOKUP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Returns the addresses of `addr` (`host:port`), or fails by `deadline`. Their order is random,
 /// which spreads clients over the servers behind one name and lets them leave a faulty one.
@@ -47,6 +49,45 @@ pub async fn first_success<T, E>(
     Err(errors)
 }
 
+/// Like [`first_success`], with one `attempt` for each address in `known`. While any attempt waits,
+/// it calls `look_up` each second and also dials the addresses that are new.
+pub async fn first_success_with_lookups<T, E, F, L>(
+    mut known: Vec<SocketAddr>,
+    look_up: impl Fn() -> L,
+    attempt: impl Fn(SocketAddr) -> F,
+    deadline: Instant,
+) -> Result<T, Vec<E>>
+where
+    F: Future<Output = Result<T, E>>,
+    L: Future<Output = Vec<SocketAddr>>,
+{
+    let start = |targets: Vec<SocketAddr>| {
+        let attempts: Vec<F> = targets.into_iter().map(&attempt).collect();
+        first_success(attempts, deadline)
+    };
+    let (mut running, mut errors) = (FuturesUnordered::new(), Vec::new());
+    running.push(start(known.clone()));
+    loop {
+        let next_lookup = async {
+            sleep(LOOKUP_INTERVAL).await;
+            look_up().await
+        };
+        tokio::select! {
+            biased;
+            ended = running.next() => match ended {
+                Some(Ok(connection)) => return Ok(connection),
+                Some(Err(failed)) => errors.extend(failed),
+                None => return Err(errors),
+            },
+            found = next_lookup => {
+                let new = Vec::from_iter(found.into_iter().filter(|it| !known.contains(it)));
+                known.extend_from_slice(&new);
+                running.push(start(new));
+            }
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -56,6 +97,20 @@ mod tests {
             Some(answer) => answer,
             None => std::future::pending().await,
         }
+    }
+
+    #[tokio::test]
+    async fn a_waiting_dial_follows_its_name_to_a_new_address() {
+        let [stale, new] = [1, 2].map(|port| SocketAddr::from(([127, 0, 0, 1], port)));
+        let dialed = std::cell::RefCell::new(Vec::new());
+        let dial = |target: SocketAddr| {
+            dialed.borrow_mut().push(target);
+            attempt((target == new).then_some(Ok(2)))
+        };
+        let look_up = || std::future::ready(vec![stale, new]);
+        let deadline = Instant::now() + Duration::from_secs(60);
+        let connected = first_success_with_lookups(vec![stale], look_up, dial, deadline).await;
+        assert_eq!((connected, dialed.take()), (Ok(2), vec![stale, new]));
     }
 
     #[tokio::test]

@@ -1,19 +1,27 @@
 //! Dials a QUIC peer. It tries all addresses of the host side by side, within one deadline.
+//! While it waits, it looks the host up again each second, because the peer may have moved.
 
 use super::greeting::{GreetingError, greet};
 use crate::cluster::KnownCluster;
 use crate::net::race;
-use crate::quic::{Connection, Endpoint, code};
+use crate::quic::{Connection, Endpoint, EndpointError, QuicConfig, client_endpoint, code};
 use crate::stream::StreamError;
+use crate::tls::TlsMaterial;
+use futures::stream::{FuturesUnordered, StreamExt};
 use quinn::{ConnectError as StartError, ConnectionError};
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 use thiserror::Error;
 
+/// When [`connect_from_new_sockets`] dials from a further socket, in milliseconds after its start.
+const SPARE_DIALS_MS: [u64; 4] = [200, 400, 800, 1_600];
+
 /// Why a connection could not be made. `addr` is the address as the caller gave it.
 #[derive(Debug, Error)]
 pub enum ConnectError {
+    #[error(transparent)]
+    Endpoint(#[from] EndpointError),
     #[error("cannot resolve {addr:?}: {source}; write host:port with a host that resolves here")]
     Resolve { addr: String, source: io::Error },
     #[error("an endpoint bound to {local} cannot reach {addr:?}; bind it to the same IP version")]
@@ -84,6 +92,44 @@ pub async fn connect_in(
     dial(Some(cluster), endpoint, addr, server_name, timeout).await
 }
 
+/// Like [`connect_in`], for an address that may belong to a load balancer (ADR 51). `tls` must come
+/// from `TlsMaterial::with_greetings`. The connection's socket closes with it.
+///
+/// A load balancer sends all packets from one UDP port to one server, even if that has died. This
+/// function therefore dials from a new socket, and from further ones while the first dial waits.
+/// The first connection wins. It fails when the first dial fails.
+pub async fn connect_from_new_sockets(
+    cluster: &KnownCluster,
+    tls: &TlsMaterial,
+    config: &QuicConfig,
+    addr: &str,
+    server_name: &str,
+    timeout: Duration,
+) -> Result<Connection, ConnectError> {
+    let dial_after = |delay_ms: u64| async move {
+        if delay_ms > 0 {
+            tokio::time::sleep(Duration::from_millis(delay_ms)).await;
+        }
+        let endpoint = client_endpoint(tls, config)?;
+        connect_in(cluster, &endpoint, addr, server_name, timeout).await
+    };
+    let mut first = Box::pin(dial_after(0));
+    let mut spares = FuturesUnordered::new();
+    for delay_ms in SPARE_DIALS_MS {
+        spares.push(dial_after(delay_ms));
+    }
+    loop {
+        tokio::select! {
+            biased;
+            dialed = &mut first => return dialed,
+            Some(dialed) = spares.next() => match dialed {
+                Ok(connection) => return Ok(connection),
+                Err(error) => tracing::debug!(%error, "a spare dial failed"),
+            },
+        }
+    }
+}
+
 async fn dial(
     cluster: Option<&KnownCluster>,
     endpoint: &Endpoint,
@@ -97,9 +143,12 @@ async fn dial(
         source,
     };
     let local = endpoint.local_addr().map_err(unresolved)?;
-    let mut targets = race::addresses(addr, deadline).await.map_err(unresolved)?;
-    // An IPv6 socket reaches IPv4 addresses too, but not the reverse.
-    targets.retain(|target| local.is_ipv6() || target.is_ipv4());
+    let reachable = move |mut targets: Vec<SocketAddr>| {
+        // An IPv6 socket reaches IPv4 addresses too, but not the reverse.
+        targets.retain(|target| local.is_ipv6() || target.is_ipv4());
+        targets
+    };
+    let targets = reachable(race::addresses(addr, deadline).await.map_err(unresolved)?);
     if targets.is_empty() {
         let addr = addr.to_owned();
         return Err(ConnectError::NoAddress { addr, local });
@@ -130,8 +179,10 @@ async fn dial(
             }),
         }
     };
-    let attempts = targets.into_iter().map(attempt).collect();
-    let connected = race::first_success(attempts, deadline).await;
+    // A name may be missing while its host moves, so a later look-up may fail.
+    let look_up =
+        || async move { reachable(race::addresses(addr, deadline).await.unwrap_or_default()) };
+    let connected = race::first_success_with_lookups(targets, look_up, attempt, deadline).await;
     connected.map_err(|mut errors| {
         errors.pop().unwrap_or_else(|| ConnectError::Timeout {
             addr: addr.to_owned(),

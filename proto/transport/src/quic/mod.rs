@@ -21,7 +21,7 @@ pub use crate::memory::{
 };
 pub use accept::{Accepted, Acceptor};
 pub use config::{QuicConfig, QuicConfigError};
-pub use connect::{ConnectError, connect, connect_in};
+pub use connect::{ConnectError, connect, connect_from_new_sockets, connect_in};
 #[cfg(not(feature = "sim"))]
 pub use endpoint::{EndpointError, client_endpoint, endpoint};
 pub use greeting::{Greeter, GreetingError};
