@@ -24,8 +24,9 @@ use std::time::Duration;
 pub(crate) struct ClientShared {
     pub config: ClientConfig,
     pub tls: TlsMaterial,
-    /// The gRPC client for metad.
-    pub meta: MetaClient,
+    pub cluster: KnownCluster,
+    /// The gRPC client for metad. `None` if the settings name no member.
+    pub meta: Option<MetaClient>,
     /// The connection for producers and queries. `None` if the settings name no router.
     connector: Option<Arc<RouterConnector>>,
     /// Wakes the tasks of all the client's producers when a batch has waited long enough.
@@ -102,14 +103,17 @@ impl Client {
             ..MetaClientConfig::default()
         };
         let grpc = GrpcConfig::default();
-        let meta = MetaClient::new_in(cluster.clone(), &members, &tls, &grpc, meta_config)
+        let meta = (!members.is_empty())
+            .then(|| MetaClient::new_in(cluster.clone(), &members, &tls, &grpc, meta_config))
+            .transpose()
             .map_err(|error| Error::Setting(format!("[[metad]]: {error}")))?;
-        let connector =
-            (!config.routers.is_empty()).then(|| RouterConnector::new(cluster, &config, &tls));
+        let connector = (!config.routers.is_empty())
+            .then(|| RouterConnector::new(cluster.clone(), &config, &tls));
         let inner = Arc::new(ClientShared {
             connector: connector.transpose()?.map(Arc::new),
             config,
             tls,
+            cluster,
             meta,
             linger_timer: LingerTimer::default(),
             clock: Clock::new(),
@@ -126,7 +130,7 @@ impl Client {
     /// Returns the id of this client's cluster, as logs and errors write it. It is `None` until a
     /// service has named it, which those of release 0.1.0 never do.
     pub fn cluster_id(&self) -> Option<String> {
-        self.inner.meta.cluster().id().map(|id| id.to_string())
+        self.inner.cluster.id().map(|id| id.to_string())
     }
 
     /// Returns `tails_stuck` of [`Client::metrics`]. A value above 0 points to a faulty router.

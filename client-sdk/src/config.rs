@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 #[serde(deny_unknown_fields)]
 pub struct Peer {
     /// The name in the server's certificate, such as `router-1` or `metad-2`. For several routers
-    /// behind one host name, write `router`.
+    /// behind one host name or load balancer, write `router`.
     pub name: String,
     /// The server's address, as `host:port`. The client tries all addresses of the host.
     pub addr: String,
@@ -67,10 +67,11 @@ impl DevConfig {
 #[serde(deny_unknown_fields)]
 pub struct ClientConfig {
     /// The routers for producing and consuming. The client starts with a random one and moves to
-    /// the next after a failure. Managing topics and nodes needs no router.
+    /// the next after a failure. One entry is enough for routers behind a load balancer.
     #[serde(default)]
     pub routers: Vec<Peer>,
-    /// The metad members. List all of them; at least one is required.
+    /// The metad members: list all or none. With none, routers forward the calls on topics and all
+    /// reads. Only changes to nodes, members, losses and the format level need the members.
     #[serde(default)]
     pub metad: Vec<Peer>,
     /// The cluster's CA, and a certificate of role `client` with its key. Relative paths start at
@@ -152,11 +153,11 @@ impl ClientConfig {
         Ok(config)
     }
 
-    /// Fails if `metad` is empty, a timeout is 0, or this process is outside the cluster's network
-    /// namespace. `tls` and `quic` are checked when they are used.
+    /// Fails if no server is named, a timeout is 0, or this process is outside the cluster's
+    /// network namespace. `tls` and `quic` are checked when they are used.
     pub(crate) fn validate(&self) -> Result<(), Error> {
-        if self.metad.is_empty() {
-            return Err(Error::NoPeers("metad member"));
+        if self.metad.is_empty() && self.routers.is_empty() {
+            return Err(Error::NoPeers("router and no metad member"));
         }
         let is_elsewhere = self.dev.as_ref().is_some_and(DevConfig::is_elsewhere);
         let remedy = "the cluster has a network of its own: \

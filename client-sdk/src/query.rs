@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 /// How long one server may take to answer before the client asks another.
 pub(crate) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
-const RETRY_PAUSE: Duration = Duration::from_millis(50);
+pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// How long the client waits for metad to find a topic before it asks a router too.
 const METAD_HEAD_START: Duration = Duration::from_millis(500);
 /// How long a query retries while routers do not know the topic or range.

@@ -3,10 +3,13 @@
 //! Every refusal of a permission is `PermissionDenied`, and counts as a bad request.
 
 use crate::engine::Engine;
+use crate::status::bad_request;
+use seam_transport::meta_client::client_named_in;
 use seam_wire::NodeId;
-use seam_wire::access::{Action, Principal, Resource, permit};
+use seam_wire::access::{Action, Denied, Principal, Resource, permit, permit_forwarded};
 use seam_wire::admin::{AdminChange, AdminRequest};
 use seam_wire::members::MembersRequest;
+use std::net::SocketAddr;
 use tonic::{Request, Status};
 
 /// Returns the sender of `call` if it may take `action` on the cluster, and names no other cluster.
@@ -28,10 +31,58 @@ pub fn check(
     action: Action,
     resource: Resource<'_>,
 ) -> Result<(), Status> {
-    permit(principal, action, resource).map_err(|denied| {
-        engine.metrics.bad_requests.inc();
-        Status::permission_denied(denied.to_string())
-    })
+    permit(principal, action, resource).map_err(|denied| refusal(engine, &denied))
+}
+
+fn refusal(engine: &Engine, denied: &Denied) -> Status {
+    engine.metrics.bad_requests.inc();
+    Status::permission_denied(denied.to_string())
+}
+
+/// The one who asks for an admin call: its sender, or the client of a router (ADR 51).
+#[derive(Clone)]
+pub struct Caller {
+    pub principal: Principal,
+    /// The router that has forwarded the call.
+    pub via: Option<Principal>,
+    /// The address of the sender, which may be that router.
+    pub addr: SocketAddr,
+}
+
+impl Caller {
+    /// Fails if `call` names another cluster, or names a client and does not come from a router.
+    pub fn of<T>(engine: &Engine, call: &Request<T>) -> Result<Caller, Status> {
+        crate::history::check_cluster(engine, call.metadata())?;
+        let peer = seam_transport::grpc::peer(call)?;
+        let (sender, addr) = (peer.principal.clone(), peer.addr);
+        let (principal, via) = match client_named_in(call.metadata()) {
+            Ok(None) => (sender, None),
+            Ok(Some(client)) => {
+                check(engine, &sender, Action::Forward, Resource::Cluster)?;
+                (client, Some(sender))
+            }
+            Err(status) => return Err(bad_request(engine, status.message())),
+        };
+        Ok(Caller {
+            principal,
+            via,
+            addr,
+        })
+    }
+
+    /// Refuses unless the caller may take `action` on `resource` in the way that the call came.
+    pub fn check(
+        &self,
+        engine: &Engine,
+        action: Action,
+        resource: Resource<'_>,
+    ) -> Result<(), Status> {
+        let verdict = match self.via {
+            Some(_) => permit_forwarded(&self.principal, action, resource),
+            None => permit(&self.principal, action, resource),
+        };
+        verdict.map_err(|denied| refusal(engine, &denied))
+    }
 }
 
 /// Refuses if `node` is registered under a name that `principal` does not have. An unknown node

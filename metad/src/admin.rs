@@ -3,7 +3,7 @@
 //! Changes go to the planner. Reads are linearizable: the leader answers them from its state after
 //! a read barrier.
 
-use crate::access::{authorize, check, needed_for};
+use crate::access::{Caller, needed_for};
 use crate::audit::AuditLine;
 use crate::engine::{Engine, EngineGuard};
 use crate::log::Log;
@@ -14,7 +14,7 @@ use metad_log::raft::Dialer;
 use seam_grpc::admin_server::Admin;
 use seam_grpc::{AdminMessage, StatusRequest, StatusResponse};
 use seam_service::memory_limit::MemoryLimit;
-use seam_wire::access::{Action, Principal};
+use seam_wire::access::{Action, Resource};
 use seam_wire::admin::{AcceptedLoss, AdminChange, AdminRequest, TopicInfo, request};
 use seam_wire::members::MemberAddr;
 use seam_wire::meta::TopicView;
@@ -131,14 +131,10 @@ fn find_topic(guard: &EngineGuard<'_>, name: &str) -> Result<TopicView, Status> 
 }
 
 impl AdminService {
-    /// Carries out `request` if `principal` may make it.
-    async fn serve(
-        &self,
-        principal: &Principal,
-        request: AdminRequest,
-    ) -> Result<AdminMessage, Status> {
+    /// Carries out `request` if `caller` may make it.
+    async fn serve(&self, caller: &Caller, request: AdminRequest) -> Result<AdminMessage, Status> {
         let (action, resource) = needed_for(&request);
-        check(&self.engine, principal, action, resource)?;
+        caller.check(&self.engine, action, resource)?;
         Ok(match request {
             AdminRequest::Change(change) => self.change(change).await?,
             AdminRequest::Members(request) => self.serve_members(request).await?,
@@ -208,14 +204,13 @@ impl AdminService {
 #[tonic::async_trait]
 impl Admin for AdminService {
     async fn call(&self, call: Request<AdminMessage>) -> Result<Response<AdminMessage>, Status> {
-        crate::history::check_cluster(&self.engine, call.metadata())?;
+        let caller = Caller::of(&self.engine, &call)?;
         let request: AdminRequest = call.get_ref().clone().unpack().or_else(|status| {
-            authorize(&self.engine, &call, Action::Describe)?;
+            caller.check(&self.engine, Action::Describe, Resource::Cluster)?;
             Err(bad_request(&self.engine, status.message()))
         })?;
-        let peer = seam_transport::grpc::peer(&call)?;
-        let audit = AuditLine::begin(peer, &request);
-        let answer = self.serve(&peer.principal, request).await;
+        let audit = AuditLine::begin(&caller, &request);
+        let answer = self.serve(&caller, request).await;
         if let Some(audit) = audit {
             audit.end(answer.as_ref().err());
         }
@@ -228,7 +223,8 @@ impl Admin for AdminService {
         &self,
         request: Request<StatusRequest>,
     ) -> Result<Response<StatusResponse>, Status> {
-        authorize(&self.engine, &request, Action::AskStatus)?;
+        let caller = Caller::of(&self.engine, &request)?;
+        caller.check(&self.engine, Action::AskStatus, Resource::Cluster)?;
         let log = self.engine.log().status();
         let leader = self.engine.log().leadership().borrow().leader.clone();
         let (version, counters) = {

@@ -1,7 +1,6 @@
 //! Logs each admin request that asks for a change, with its sender and its outcome.
 
-use crate::access::needed_for;
-use seam_transport::grpc::Peer;
+use crate::access::{Caller, needed_for};
 use seam_wire::access::Action;
 use seam_wire::admin::AdminRequest;
 use std::fmt;
@@ -14,7 +13,7 @@ const MAX_TEXT_BYTES: usize = 1024;
 /// One line of the log, with the target `audit`. Dropping it writes the line: a caller that hangs
 /// up cancels its call, but metad may still commit the change.
 pub struct AuditLine {
-    peer: Peer,
+    caller: Caller,
     request: String,
     /// `None` until the caller has an answer.
     outcome: Option<String>,
@@ -22,11 +21,11 @@ pub struct AuditLine {
 
 impl AuditLine {
     /// Starts the line about `request`. Returns `None` if the request only reads.
-    pub fn begin(peer: &Peer, request: &AdminRequest) -> Option<AuditLine> {
+    pub fn begin(caller: &Caller, request: &AdminRequest) -> Option<AuditLine> {
         let (action, _) = needed_for(request);
         let only_reads = matches!(action, Action::Describe | Action::DescribeHeads);
         (!only_reads).then(|| AuditLine {
-            peer: peer.clone(),
+            caller: caller.clone(),
             request: shorten(format_args!("{request:?}")),
             outcome: None,
         })
@@ -46,8 +45,9 @@ impl Drop for AuditLine {
         let outcome = self.outcome.as_deref();
         tracing::info!(
             target: "audit",
-            principal = %self.peer.principal,
-            addr = %self.peer.addr,
+            principal = %self.caller.principal,
+            via = self.caller.via.as_ref().map(|router| &*router.name),
+            addr = %self.caller.addr,
             request = %self.request,
             outcome = outcome.unwrap_or("unknown: the call ended before the answer"),
             "a caller asked for a change"

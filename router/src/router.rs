@@ -39,6 +39,8 @@ pub struct Router {
     pub feeds: Feeds,
     /// Holds one permit for each further tail that clients may open.
     pub tail_permits: Semaphore,
+    /// Holds one permit for each further admin call that the router may forward.
+    pub admin_turns: Semaphore,
     pub metrics: RouterMetrics,
     pub errors: ErrorMetrics,
     pub topics: TopicLabels,

@@ -6,7 +6,7 @@ use crate::native::accept_loop;
 use crate::nodes::NodeConnections;
 use crate::range::RangeStatus;
 use crate::router::Router;
-use crate::service::Service;
+use crate::service::{ADMIN_CALLS_PER_ROUTER, Service};
 use crate::topic_metrics::TopicLabels;
 use seam_service::memory_limit::MemoryLimit;
 use seam_service::metrics::{MetricsServer, Registry, serve_health};
@@ -95,6 +95,7 @@ impl Server {
             tail_nodes: NodeConnections::new(quic::client_endpoint(&tls, &tail_quic)?, &config),
             feeds: Default::default(),
             tail_permits: Semaphore::new(limits.tails),
+            admin_turns: Semaphore::new(ADMIN_CALLS_PER_ROUTER),
             metrics: RouterMetrics::new(&registry),
             errors: ErrorMetrics {
                 registry: registry.clone(),

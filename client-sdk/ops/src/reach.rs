@@ -56,17 +56,20 @@ impl Tier {
     /// which is at least 1 s and by default 4 s, or at once if the certificates do not fit.
     pub async fn reach(self, client: &Client, wait: Option<Duration>) -> Result<()> {
         let wait = wait.unwrap_or(DEFAULT_WAIT).max(Duration::from_secs(1));
-        let kind = match self {
-            Tier::Router => "router",
-            Tier::Metad => "metad member",
+        let (kind, dialed) = match self {
+            Tier::Router => ("router", self),
+            Tier::Metad if client.config().metad.is_empty() => {
+                ("router that reaches metad", Tier::Router)
+            }
+            Tier::Metad => ("metad member", self),
         };
         let (mut config, mut names, mut each) =
             (client.config().clone(), Vec::new(), JoinSet::new());
         // The client tries one address after another, and the silent ones may use up the time.
-        for peer in std::mem::take(self.peers(&mut config)) {
+        for peer in std::mem::take(dialed.peers(&mut config)) {
             names.push(format!("{} at {}", peer.name, peer.addr));
             let mut alone = config.clone();
-            self.peers(&mut alone).push(peer);
+            dialed.peers(&mut alone).push(peer);
             each.spawn(async move {
                 sleep(activity::QUIET).await;
                 self.ask(&Client::connect(alone)?, drop).await

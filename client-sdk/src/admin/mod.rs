@@ -1,7 +1,8 @@
-//! Administers topics, nodes and rolls. The calls go to metad over gRPC, and need no router.
+//! Administers topics, nodes and rolls. The calls go to metad over gRPC, or through a router if
+//! the settings name no member.
 
 mod copies;
-
+mod forwarded;
 mod members;
 
 pub use seam_grpc::StatusResponse as Status;
@@ -22,10 +23,12 @@ use seam_wire::admin::request::{self, Request};
 use seam_wire::loss::{LossConsent, SealedLoss};
 use seam_wire::topic::{TopicConfig, is_internal, validate_user_name};
 use seam_wire::{Certainty, ErrorCode, NodeId, SegmentId, WireError};
-use tonic::Code;
 
 /// A handle for administering a cluster. It is cheap to clone. Each call ends within the client's
 /// `request_timeout_ms`. Calls that name a missing topic fail with `UnknownTopic`.
+///
+/// If the settings name no metad member, a router forwards the calls. Those that change nodes or
+/// members, accept or acknowledge a loss, or finish an upgrade then fail with `NotAuthorized`.
 ///
 /// ```
 /// # seamlog::example::run(async |client, _| {
@@ -56,19 +59,25 @@ impl Admin {
         Admin { client }
     }
 
-    fn meta(&self) -> &MetaClient {
-        &self.client.inner.meta
+    fn meta(&self) -> Option<&MetaClient> {
+        self.client.inner.meta.as_ref()
     }
 
     /// Sends a request that changes nothing. `what` describes the request in errors.
     pub(crate) async fn read<R: Request>(&self, what: &str, query: R) -> Result<R::Answer, Error> {
-        let answer = self.meta().admin(query).await;
+        let Some(meta) = self.meta() else {
+            return forwarded::read(&self.client, what, query.into()).await;
+        };
+        let answer = meta.admin(query).await;
         answer.map_err(|error| read_error(what, error))
     }
 
     /// Sends a request that changes the cluster. `what` describes the request in errors.
     async fn change<R: Request>(&self, what: &str, change: R) -> Result<R::Answer, Error> {
-        let answer = self.meta().admin(change).await;
+        let Some(meta) = self.meta() else {
+            return forwarded::change(&self.client, what, change.into()).await;
+        };
+        let answer = meta.admin(change).await;
         answer.map_err(|error| change_error(what, error))
     }
 
@@ -110,8 +119,12 @@ impl Admin {
         config: TopicConfig,
     ) -> Result<TopicInfo, Error> {
         config.validate()?;
-        let answer = self.meta().create_topic(name, config).await;
-        answer.map_err(|error| change_error(&format!("create topic {name:?}"), error))
+        let what = format!("create topic {name:?}");
+        let Some(meta) = self.meta() else {
+            return forwarded::create_topic(&self.client, &what, name, config).await;
+        };
+        let answer = meta.create_topic(name, config).await;
+        answer.map_err(|error| change_error(&what, error))
     }
 
     /// Changes the settings that are `Some` in `patch`, and returns the changed topic. Fails if a
@@ -339,7 +352,10 @@ impl Admin {
 
     /// Returns the status of one metad member: the leader, if the client knows it.
     pub async fn status(&self) -> Result<Status, Error> {
-        let answer = self.meta().status(seam_grpc::StatusRequest {}).await;
+        let Some(meta) = self.meta() else {
+            return forwarded::status(&self.client).await;
+        };
+        let answer = meta.status(seam_grpc::StatusRequest {}).await;
         answer.map_err(|error| read_error("status", error))
     }
 }
@@ -362,28 +378,14 @@ fn change_error(what: &str, error: MetaError) -> Error {
 /// Converts the error of a request that changes nothing.
 fn read_error(what: &str, error: MetaError) -> Error {
     let (what, detail) = (what.to_owned(), error.to_string());
-    let source = match error {
-        MetaError::Deadline { .. } => WireError::retry(ErrorCode::DeadlineExceeded, detail),
-        MetaError::Untrusted { .. } => WireError::refused(ErrorCode::NotAuthorized, detail),
-        MetaError::Refused(status) => WireError::refused(code_of(status.code()), detail),
-        MetaError::Undecodable(_) => return Error::Protocol { what, detail },
+    if let MetaError::Undecodable(_) = error {
+        return Error::Protocol { what, detail };
+    }
+    let source = WireError {
+        certainty: Certainty::Definite,
+        ..WireError::from(error)
     };
     Error::Request { what, source }
-}
-
-fn code_of(code: Code) -> ErrorCode {
-    match code {
-        Code::NotFound => ErrorCode::UnknownTopic,
-        Code::AlreadyExists => ErrorCode::AlreadyExists,
-        Code::InvalidArgument | Code::OutOfRange => ErrorCode::InvalidArgument,
-        Code::PermissionDenied | Code::Unauthenticated => ErrorCode::NotAuthorized,
-        Code::FailedPrecondition | Code::Unavailable | Code::Aborted | Code::Cancelled => {
-            ErrorCode::Unavailable
-        }
-        Code::ResourceExhausted => ErrorCode::Overloaded,
-        Code::DeadlineExceeded => ErrorCode::DeadlineExceeded,
-        _ => ErrorCode::Internal,
-    }
 }
 
 #[cfg(test)]

@@ -121,13 +121,26 @@ impl RouterConnector {
         avoid: Option<DialNumber>,
         used: &mut Option<DialNumber>,
     ) -> Result<(FromRouter, RouterStream), WireError> {
+        let (first, stream) = self.exchange(Frame::new(request), avoid, used).await?;
+        match first.msg {
+            FromRouter::Error { error } => Err(error),
+            message => Ok((message, stream)),
+        }
+    }
+
+    /// Like [`Self::open_stream`], with whole frames. `Err` means that no router has answered.
+    pub async fn exchange(
+        &self,
+        request: Frame<ToRouter>,
+        avoid: Option<DialNumber>,
+        used: &mut Option<DialNumber>,
+    ) -> Result<(Frame<FromRouter>, RouterStream), WireError> {
         let router = self.connection(avoid).await?;
         let broken = |error| self.stream_error(&router, &error);
         let opening = stream::open_bi(&router.quic, self.config.quic.open_timeout());
         let (send, recv) = opening.await.map_err(broken)?;
         *used = Some(router.dial);
         let (mut writer, mut reader) = (FrameWriter::new(send), FrameReader::new(recv));
-        let request = Frame::new(request);
         writer.write(&request).await.map_err(broken)?;
         if !matches!(request.msg, ToRouter::ProduceOpen { .. }) {
             writer.finish().map_err(broken)?;
@@ -139,9 +152,8 @@ impl RouterConnector {
             reader,
             writer,
         };
-        match first.map(|frame| frame.msg) {
-            Some(FromRouter::Error { error }) => Err(error),
-            Some(message) => Ok((message, stream)),
+        match first {
+            Some(frame) => Ok((frame, stream)),
             None => {
                 let detail = format!("{} ended the stream without an answer", stream.router.name);
                 Err(WireError::retry(ErrorCode::Unavailable, detail))

@@ -94,7 +94,7 @@ impl TopicReader {
         let connector = if settings.shares_connection {
             Arc::clone(shared)
         } else {
-            let cluster = client.inner.meta.cluster().clone();
+            let cluster = client.inner.cluster.clone();
             Arc::new(RouterConnector::new(cluster, &config, &client.inner.tls)?)
         };
         let request_timeout = client.request_timeout();

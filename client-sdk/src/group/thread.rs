@@ -26,7 +26,7 @@ pub fn client_for(client: &Client, default_ping_ms: u64) -> Result<Client, Error
     if let Some(made) = clients.get(&ping_ms) {
         return Ok(made.clone());
     }
-    let cluster = client.inner.meta.cluster().clone();
+    let cluster = client.inner.cluster.clone();
     let _entered = RUNTIME.enter();
     Ok(clients
         .entry(ping_ms)

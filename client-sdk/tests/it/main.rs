@@ -8,6 +8,7 @@ mod consume;
 mod deadlines;
 mod double;
 mod faults;
+mod forwarded;
 mod group_control;
 mod groups;
 mod helpers;

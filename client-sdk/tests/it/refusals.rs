@@ -151,9 +151,10 @@ async fn an_unreachable_metad_gives_a_definite_error_with_all_addresses() {
 async fn settings_that_cannot_work_are_refused_at_once() {
     let cluster = Cluster::start(1, 1).await;
     let good = cluster.config();
-    let mut no_metad = good.clone();
-    no_metad.metad.clear();
-    assert!(matches!(Client::connect(no_metad), Err(Error::NoPeers(_))));
+    let mut nobody = good.clone();
+    nobody.metad.clear();
+    nobody.routers.clear();
+    assert!(matches!(Client::connect(nobody), Err(Error::NoPeers(_))));
     let mut no_file = good.clone();
     no_file.tls.cert = cluster.dir.path().join("absent.crt");
     let error = Client::connect(no_file).unwrap_err().to_string();

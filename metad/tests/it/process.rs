@@ -194,12 +194,20 @@ async fn the_log_names_who_asked_for_each_change() {
     intern.admin(delete("clicks")).await.unwrap();
     intern.admin(DrainNode { node, drain }).await.unwrap();
     intern.admin(RemoveMember { name }).await.unwrap();
+    let billing = seam_transport::Principal {
+        name: "billing".into(),
+        names: ["billing".into()].into(),
+        role: Role::Client,
+    };
+    let forwarding = router.on_behalf_of(&billing, std::time::Duration::MAX);
+    forwarding.admin(delete("bills")).await.unwrap_err();
 
     // A member writes the line before it answers.
     let log = std::fs::read_to_string(&path).unwrap();
     for words in [
         ["router-1", "DeleteTopic", "clicks", "PermissionDenied"],
         ["router-1", "long\\nlong", "...", "PermissionDenied"],
+        ["billing (client)", "via=\"router-1\"", "bills", "NotFound"],
         ["intern", "DeleteTopic", "clicks", "outcome=\"ok\""],
         ["intern", "DrainNode", "drain: true", "outcome=\"ok\""],
         ["intern", "Remove", "metad-9", "outcome=\"ok\""],

@@ -39,6 +39,22 @@ async fn a_caller_may_act_only_in_its_own_role_and_name() {
     assert_eq!(unknown.code(), Some(Code::NotFound));
     assert_denied(router.status(rpc::StatusRequest {}).await);
 
+    // Only a router may name a client, and not to operate the cluster.
+    let billing = seam_transport::Principal {
+        name: "billing".into(),
+        names: ["billing".into()].into(),
+        role: Role::Client,
+    };
+    for other in [&segd, &client] {
+        let posing = other.on_behalf_of(&billing, TIMEOUT);
+        assert_denied(posing.admin(request::ListTopics).await);
+        assert_denied(posing.status(rpc::StatusRequest {}).await);
+    }
+    let forwarding = router.on_behalf_of(&billing, TIMEOUT);
+    forwarding.admin(request::ListTopics).await.unwrap();
+    forwarding.status(rpc::StatusRequest {}).await.unwrap();
+    assert_denied(forwarding.admin(request::FinishUpgrade).await);
+
     // A node cannot act as another node.
     assert_denied(segd.register(registration(NodeId(9))).await);
     let beat = crate::nodes::heartbeat(NodeId(1));

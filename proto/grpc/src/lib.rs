@@ -23,8 +23,13 @@ impl AdminMessage {
 
     /// Decodes the body. Fails with `InvalidArgument` unless it is exactly one `T`.
     pub fn unpack<T: DeserializeOwned>(&self) -> Result<T, tonic::Status> {
+        self.unpack_at_most(MAX_ADMIN_BYTES)
+    }
+
+    /// Like [`Self::unpack`], and also fails if the body expands to more than `max_bytes`.
+    pub fn unpack_at_most<T: DeserializeOwned>(&self, max_bytes: u32) -> Result<T, tonic::Status> {
         let value = match self.body.first_chunk().copied().map(u32::from_le_bytes) {
-            Some(0..=MAX_ADMIN_BYTES) => codec::load_compressed(&self.body),
+            Some(bytes) if bytes <= max_bytes => codec::load_compressed(&self.body),
             _ => Err(codec::CodecError::Malformed("bad length".to_owned())),
         };
         value.map_err(|why| {

@@ -97,6 +97,8 @@ pub enum Action {
     Watch,
     /// Tell metad which nodes do not answer.
     ReportUnreachable,
+    /// Make an admin call to metad in the name of a client.
+    Forward,
     /// Append to, read and query the segments on a node, and ping it.
     UseSegments,
     /// At metad: register, send heartbeats and reports, give up a journal, and fetch backups. At
@@ -123,6 +125,7 @@ impl Action {
             Action::AskStatus => (&[Metad, Client], "ask for a member's status"),
             Action::Watch => (&[Segd, Router, Client], "watch the metadata"),
             Action::ReportUnreachable => (&[Router], "report unreachable nodes"),
+            Action::Forward => (&[Router], "forward a client's call"),
             Action::UseSegments => (&[Router], "use a node's segments"),
             Action::ActAsNode => (&[Segd], "act as a node"),
             Action::ActAsMember => (&[Metad], "act as a metad member"),
@@ -172,6 +175,25 @@ pub fn permit(principal: &Principal, action: Action, resource: Resource<'_>) -> 
     }
 }
 
+/// Like [`permit`], for a request that a router has forwarded in the name of `client`.
+///
+/// # Errors
+/// Also refuses [`Action::Operate`]. A router can name any client, and its key must not be enough
+/// to remove nodes or members (ADR 51).
+pub fn permit_forwarded(
+    client: &Principal,
+    action: Action,
+    resource: Resource<'_>,
+) -> Result<(), Denied> {
+    if action == Action::Operate {
+        return Err(Denied(format!(
+            "{client} may not operate the cluster through a router; list metad's members under \
+             [[metad]] in the client's settings"
+        )));
+    }
+    permit(client, action, resource)
+}
+
 #[cfg(test)]
 mod tests {
     use super::Action::*;
@@ -198,7 +220,13 @@ mod tests {
             AskStatus,
             Watch,
         ];
-        let router = [DescribeHeads, Watch, ReportUnreachable, UseSegments];
+        let router = [
+            DescribeHeads,
+            Watch,
+            ReportUnreachable,
+            Forward,
+            UseSegments,
+        ];
         let allowed: [(Role, &[Action]); 4] = [
             (Role::Client, &client),
             (Role::Router, &router),

@@ -8,7 +8,7 @@
 //! | `Peer` | unidirectional, one per (peer, segment), opened by the sender | segd → segd |
 //!
 //! Payloads are one record batch (`Append`), or record batches back to back (`Records`,
-//! `Replicate`, `RecoveryData`).
+//! `Replicate`, `RecoveryData`), or an admin message (`Admin`, `AdminAnswer`).
 
 use crate::error::WireError;
 use crate::meta::BeginRight;
@@ -57,6 +57,11 @@ pub enum ToRouter {
     },
     /// The only frame of a query stream. Asks which topic has this name now.
     FindTopic { topic: String },
+    /// The only frame of a query stream. Payload: an admin request, encoded as for metad. The
+    /// router forwards it in the client's name, and tries for about `timeout_ms`.
+    Admin { timeout_ms: u64 },
+    /// Like `Admin`, without a payload. Asks for the status of one metad member.
+    MetadStatus { timeout_ms: u64 },
 }
 
 /// A message from a router to a client.
@@ -88,6 +93,8 @@ pub enum FromRouter {
     Error { error: WireError },
     /// Answers `FindTopic` with the topic's id and its number of ranges.
     TopicFound { id: TopicId, ranges: u32 },
+    /// Answers `Admin` and `MetadStatus`. Payload: the answer, encoded as an admin answer of metad.
+    AdminAnswer,
 }
 
 /// A message from a router to a segd node, about the frame's segment.

@@ -3,10 +3,12 @@
 //!
 //! It only translates between frames and calls of `service`, which checks every request.
 
+mod admin;
 mod produce;
 mod tail;
 
 use crate::service::{RangeName, Service, Session};
+use bytes::Bytes;
 use seam_transport::quic::{self, Acceptor, Greeter, RecvStream, SendStream, code};
 use seam_transport::stream::{FrameReader, FrameWriter, StreamError};
 use seam_wire::frame::Frame;
@@ -52,7 +54,15 @@ pub async fn accept_loop(
 /// Serves one stream to its end. Returns `None` where the client needs no last message from here.
 async fn serve_stream(session: &Session, send: SendStream, recv: RecvStream) -> Option<()> {
     let (mut reader, mut writer) = (FrameReader::new(recv), FrameWriter::new(send));
-    let last = match reader.read().await.transpose()?.map(|frame| frame.msg) {
+    let mut payload = Bytes::new();
+    let first = reader.read::<ToRouter>().await.transpose()?.map(|frame| {
+        // A stream may live long, so it keeps no payload that it does not need.
+        if let ToRouter::Admin { .. } = frame.msg {
+            payload = frame.payload;
+        }
+        frame.msg
+    });
+    let last = match first {
         Ok(ToRouter::ProduceOpen {
             topic,
             topic_id,
@@ -94,6 +104,18 @@ async fn serve_stream(session: &Session, send: SendStream, recv: RecvStream) -> 
             let found = session.find_topic(&topic);
             found.map(|(id, ranges)| FromRouter::TopicFound { id, ranges })
         }
+        // The calls are boxed, or the task of every stream would have their size.
+        Ok(ToRouter::Admin { timeout_ms }) => match admin::decode(session, payload) {
+            Ok(request) => {
+                let call = Box::pin(session.admin(request, Duration::from_millis(timeout_ms)));
+                Err(admin::serve(call, &mut writer).await?)
+            }
+            Err(error) => Err(error),
+        },
+        Ok(ToRouter::MetadStatus { timeout_ms }) => {
+            let call = Box::pin(session.metad_status(Duration::from_millis(timeout_ms)));
+            Err(admin::serve(call, &mut writer).await?)
+        }
         Ok(ToRouter::Append { .. }) => {
             let detail = "a produce stream begins with ProduceOpen, not with an append";
             session.count_violation("order", &detail);
@@ -107,6 +129,11 @@ async fn serve_stream(session: &Session, send: SendStream, recv: RecvStream) -> 
         FromRouter::Error { error }
     });
     writer.write(&Frame::new(last)).await.ok()?;
+    finish(&mut writer).await
+}
+
+/// Ends a stream, and waits briefly until the client has it all. Returns `None` if it was broken.
+async fn finish(writer: &mut FrameWriter) -> Option<()> {
     writer.finish().ok()?;
     // A shutdown closes the connection after this task, which drops whatever has not arrived.
     let _ = tokio::time::timeout(LAST_MESSAGE_TIMEOUT, writer.stopped()).await;

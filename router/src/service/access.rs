@@ -3,10 +3,12 @@
 //! Each look-up asks [`permit`] first, so a refusal does not reveal whether a topic exists.
 
 use super::Session;
+use super::admin::ADMIN_CALLS_PER_SESSION;
 use crate::router::Router;
 use seam_wire::access::{Action, Denied, Principal, Resource, permit};
 use seam_wire::{RangeId, TopicId, WireError};
 use std::sync::Arc;
+use tokio::sync::Semaphore;
 
 /// A listener's handle on the router.
 pub struct Service {
@@ -26,7 +28,11 @@ impl Service {
             router.metrics.not_authorized.inc();
             tracing::warn!(%denied, "refused a connection");
         })?;
-        Ok(Session { router, principal })
+        Ok(Session {
+            router,
+            principal,
+            admin_turns: Arc::new(Semaphore::new(ADMIN_CALLS_PER_SESSION)),
+        })
     }
 }
 

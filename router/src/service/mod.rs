@@ -5,6 +5,7 @@
 //! knows no frames and no streams, and its calls run in the listener's task.
 
 mod access;
+mod admin;
 mod append;
 mod bounds;
 mod offsets;
@@ -13,6 +14,7 @@ mod read;
 pub use crate::feeds::{FeedItem, Records};
 pub use crate::range::{Answer, AnswerSink, SinkError};
 pub use access::{RangeName, Service};
+pub use admin::{ADMIN_CALLS_PER_ROUTER, AdminAnswer};
 pub use append::{Appender, WritableRange};
 pub use read::Tail;
 
@@ -22,6 +24,7 @@ use seam_wire::ErrorCode;
 use seam_wire::access::Principal;
 use std::fmt::Display;
 use std::sync::Arc;
+use tokio::sync::Semaphore;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 /// One client's access to the router. Cheap to clone.
@@ -29,6 +32,8 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 pub struct Session {
     router: Arc<Router>,
     principal: Principal,
+    /// Holds one permit for each further admin call that the client may make.
+    admin_turns: Arc<Semaphore>,
 }
 
 impl Session {

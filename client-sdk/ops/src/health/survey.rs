@@ -92,8 +92,15 @@ impl Survey {
             let admin = Client::connect(own)?.admin();
             (health, listed) = join(admin.health(), admin.list_members()).await;
         }
-        let (metad, answers): (Vec<_>, Vec<_>) =
+        let (metad, mut answers): (Vec<_>, Vec<_>) =
             members.into_iter().map(|it| (it.row, it.answer)).unzip();
+        if config.metad.is_empty() && health.is_ok() {
+            // The router has just found the leader, so this is the leader's status.
+            match admin.status().await {
+                Ok(status) => answers.push(Some(status)),
+                Err(error) => health = Err(error),
+            }
+        }
         let metad = super::members::combine(metad, listed.as_deref().unwrap_or_default().to_vec());
         let mut survey = Survey {
             metad,

@@ -1,5 +1,6 @@
 //! The errors of a call to metad, and which of them the client retries.
 
+use seam_wire::{Certainty, ErrorCode, WireError};
 use thiserror::Error;
 use tonic::{Code, Status};
 
@@ -50,6 +51,45 @@ impl MetaError {
             Code::InvalidArgument | Code::AlreadyExists | Code::PermissionDenied
         );
         is_at_fault && !status.metadata().contains_key(RETRY_KEY)
+    }
+}
+
+impl From<MetaError> for WireError {
+    /// The result is indeterminate if an attempt may have taken effect.
+    fn from(error: MetaError) -> WireError {
+        let detail = error.to_string();
+        let (mut converted, unsure) = match error {
+            MetaError::Deadline { unsure, .. } => (
+                WireError::retry(ErrorCode::DeadlineExceeded, detail),
+                unsure,
+            ),
+            MetaError::Untrusted { unsure, .. } => {
+                (WireError::refused(ErrorCode::NotAuthorized, detail), unsure)
+            }
+            MetaError::Refused(status) => {
+                (WireError::refused(code_of(status.code()), detail), false)
+            }
+            MetaError::Undecodable(_) => (WireError::refused(ErrorCode::Internal, detail), true),
+        };
+        if unsure {
+            converted.certainty = Certainty::Indeterminate;
+        }
+        converted
+    }
+}
+
+fn code_of(code: Code) -> ErrorCode {
+    match code {
+        Code::NotFound => ErrorCode::UnknownTopic,
+        Code::AlreadyExists => ErrorCode::AlreadyExists,
+        Code::InvalidArgument | Code::OutOfRange => ErrorCode::InvalidArgument,
+        Code::PermissionDenied | Code::Unauthenticated => ErrorCode::NotAuthorized,
+        Code::FailedPrecondition | Code::Unavailable | Code::Aborted | Code::Cancelled => {
+            ErrorCode::Unavailable
+        }
+        Code::ResourceExhausted => ErrorCode::Overloaded,
+        Code::DeadlineExceeded => ErrorCode::DeadlineExceeded,
+        _ => ErrorCode::Internal,
     }
 }
 

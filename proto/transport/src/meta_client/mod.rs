@@ -8,6 +8,7 @@ mod backup;
 mod call;
 mod config;
 mod error;
+mod forward;
 mod level;
 mod members;
 mod seen;
@@ -17,6 +18,7 @@ mod watch;
 pub use backup::BackupParts;
 pub use config::{MetaClientConfig, MetaMember};
 pub use error::{MetaError, RETRY_KEY};
+pub use forward::client_named_in;
 pub use level::WRONG_RELEASE_KEY;
 pub use members::{LEADER_KEY, MEMBERS_KEY};
 pub use seen::HISTORY_POINT_KEY;
@@ -32,6 +34,7 @@ use members::Members;
 use seam_grpc as rpc;
 use seam_grpc::admin_client::AdminClient;
 use seam_grpc::metadata_client::MetadataClient;
+use seam_wire::access::Principal;
 use seam_wire::admin::request::{self, CreateTopic, DescribeTopic};
 use seam_wire::admin::{AdminRequest, TopicInfo};
 use seam_wire::identity::Admission;
@@ -47,6 +50,8 @@ use tonic::{Code, Request, Status};
 pub struct MetaClient {
     members: Arc<Members>,
     config: MetaClientConfig,
+    /// The client in whose name a router makes admin calls.
+    forwards_for: Option<Principal>,
 }
 
 fn metadata(channel: Channel) -> MetadataClient<Channel> {
@@ -95,7 +100,11 @@ impl MetaClient {
         config: MetaClientConfig,
     ) -> Result<MetaClient, ChannelError> {
         let members = Arc::new(Members::new(members, tls, grpc, cluster)?);
-        Ok(MetaClient { members, config })
+        Ok(MetaClient {
+            members,
+            config,
+            forwards_for: None,
+        })
     }
 
     /// Returns the name of the presumed leader, without a call. `None` before the first answer, and
@@ -143,11 +152,8 @@ impl MetaClient {
         &self,
         request: rpc::StatusRequest,
     ) -> Result<rpc::StatusResponse, MetaError> {
-        let attempt = |channel, body| async move {
-            admin(channel)
-                .status(self.members.seen.attach(traced(body)))
-                .await
-        };
+        let attempt =
+            |channel, body| async move { admin(channel).status(self.admin_call(body)).await };
         self.call("status", &request, attempt).await
     }
 
@@ -216,9 +222,7 @@ impl MetaClient {
     ) -> Pin<Box<dyn Future<Output = EncodedAnswer> + Send + 'a>> {
         let request = rpc::AdminMessage::pack(&request);
         let attempt = move |channel, request| async move {
-            admin(channel)
-                .call(self.members.seen.attach(traced(request)))
-                .await
+            admin(channel).call(self.admin_call(request)).await
         };
         Box::pin(async move { self.call_noting("admin", &request, attempt, unsure).await })
     }

@@ -7,6 +7,7 @@ use crate::net::race;
 use crate::quic::{Connection, Endpoint, EndpointError, QuicConfig, client_endpoint, code};
 use crate::stream::StreamError;
 use crate::tls::TlsMaterial;
+use futures::FutureExt;
 use futures::stream::{FuturesUnordered, StreamExt};
 use quinn::{ConnectError as StartError, ConnectionError};
 use std::io;
@@ -113,10 +114,10 @@ pub async fn connect_from_new_sockets(
         let endpoint = client_endpoint(tls, config)?;
         connect_in(cluster, &endpoint, addr, server_name, timeout).await
     };
-    let mut first = Box::pin(dial_after(0));
+    let mut first = dial_after(0).boxed();
     let mut spares = FuturesUnordered::new();
     for delay_ms in SPARE_DIALS_MS {
-        spares.push(dial_after(delay_ms));
+        spares.push(dial_after(delay_ms).boxed());
     }
     loop {
         tokio::select! {

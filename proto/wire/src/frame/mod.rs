@@ -66,7 +66,7 @@ pub struct Frame<M> {
     pub epoch: Epoch,
     pub trace: Option<TraceContext>,
     pub msg: M,
-    /// Record batches, or empty. Each message's documentation says which.
+    /// Record batches, an admin message, or empty. Each message's documentation says which.
     pub payload: Bytes,
 }
 

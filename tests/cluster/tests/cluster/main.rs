@@ -28,6 +28,7 @@ mod names;
 mod observe;
 mod old_reads;
 mod on_etcd;
+mod one_address;
 mod pipes;
 mod ready;
 mod recoveries;

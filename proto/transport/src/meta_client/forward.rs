@@ -1,0 +1,102 @@
+//! Lets a router make admin calls in the name of a client (ADR 51).
+//!
+//! A header of the call holds the client's names. It holds no role, so a router cannot pose as a
+//! node or a member. metad of release 0.1.0 ignores it, and permits only what a router may do.
+
+use super::{MetaClient, MetaError, traced};
+use seam_grpc::AdminMessage;
+use seam_wire::access::{Principal, Role};
+use seam_wire::admin::{AdminChange, AdminRequest};
+use seam_wire::codec;
+use std::sync::Arc;
+use std::time::Duration;
+use tonic::metadata::{MetadataMap, MetadataValue};
+use tonic::{Request, Status};
+
+/// The gRPC metadata key under which a router names its client.
+const CLIENT_KEY: &str = "seam-client-bin";
+
+impl MetaClient {
+    /// Returns a clone whose admin and status calls name `client`, and end after `limit`.
+    ///
+    /// The limit is at most this client's own, and at least that of one attempt: a shorter one
+    /// would make all clones take a sound leader for failed.
+    pub fn on_behalf_of(&self, client: &Principal, limit: Duration) -> MetaClient {
+        let own_limit = Duration::from_millis(self.config.call_timeout_ms);
+        let limit = limit.max(self.config.attempt_timeout()).min(own_limit);
+        let mut clone = self.clone();
+        clone.config.call_timeout_ms = limit.as_millis() as u64;
+        clone.forwards_for = Some(client.clone());
+        clone
+    }
+
+    /// Like [`Self::admin`] and [`Self::create_topic`], but returns the answer encoded.
+    pub async fn admin_encoded(&self, request: AdminRequest) -> Result<AdminMessage, MetaError> {
+        if let AdminRequest::Change(AdminChange::CreateTopic { name, config }) = &request {
+            let topic = self.create_topic(name, config.clone()).await?;
+            return Ok(AdminMessage::pack(&topic));
+        }
+        self.send_admin(request, &mut false).await
+    }
+
+    /// Wraps `message` in a request to metad's admin service.
+    pub(super) fn admin_call<T>(&self, message: T) -> Request<T> {
+        let mut call = self.members.seen.attach(traced(message));
+        if let Some(client) = &self.forwards_for {
+            name_client(call.metadata_mut(), client);
+        }
+        call
+    }
+}
+
+fn name_client(headers: &mut MetadataMap, client: &Principal) {
+    let names: Vec<&str> = client.names.iter().map(|name| &**name).collect();
+    let encoded = codec::encode(&(&*client.name, names));
+    headers.insert_bin(CLIENT_KEY, MetadataValue::from_bytes(&encoded));
+}
+
+/// Returns the client that a call's `headers` name, if any. The caller must check that the sender
+/// may forward calls. Fails with `InvalidArgument` if the header is malformed.
+pub fn client_named_in(headers: &MetadataMap) -> Result<Option<Principal>, Status> {
+    let Some(value) = headers.get_bin(CLIENT_KEY) else {
+        return Ok(None);
+    };
+    let decoded = codec::decode::<(String, Vec<String>)>(&value.to_bytes().unwrap_or_default());
+    // metad logs the name, so a line break in it could forge a line.
+    let decoded = decoded
+        .ok()
+        .filter(|(name, _)| !name.contains(char::is_control));
+    let (name, names) = decoded.ok_or_else(|| {
+        Status::invalid_argument(format!(
+            "the header {CLIENT_KEY} is malformed; check the router"
+        ))
+    })?;
+    Ok(Some(Principal {
+        name: name.into(),
+        names: names.into_iter().map(Arc::<str>::from).collect(),
+        role: Role::Client,
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_header_carries_all_names_but_no_role_and_no_line_break() {
+        let principal = |name: &str, role| Principal {
+            name: name.into(),
+            names: [name, "db.example.com"].map(Arc::<str>::from).into(),
+            role,
+        };
+        let mut headers = MetadataMap::new();
+        assert_eq!(client_named_in(&headers).unwrap(), None);
+        name_client(&mut headers, &principal("billing", Role::Metad));
+        let named = client_named_in(&headers).unwrap();
+        assert_eq!(named, Some(principal("billing", Role::Client)));
+        name_client(&mut headers, &principal("two\nlines", Role::Client));
+        assert!(client_named_in(&headers).is_err());
+        headers.insert_bin(CLIENT_KEY, MetadataValue::from_bytes(b"junk"));
+        assert!(client_named_in(&headers).is_err());
+    }
+}

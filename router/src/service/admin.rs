@@ -1,0 +1,99 @@
+//! Forwards a client's admin calls to metad, with the client's principal (ADR 51).
+//!
+//! metad permits and logs each call as that client's. The router only limits how many run at once,
+//! because they share its connections to metad with the watch.
+
+use super::Session;
+use crate::router::unavailable;
+use seam_grpc::{AdminMessage, StatusRequest};
+use seam_transport::meta_client::{MetaClient, MetaError};
+use seam_wire::admin::AdminRequest;
+use seam_wire::codec::{LEVEL_OF_0_2, OLDEST_LEVEL};
+use seam_wire::{ErrorCode, WireError};
+use std::time::Duration;
+use tokio::sync::SemaphorePermit;
+use tokio::time::{Instant, timeout};
+
+/// The most calls that a router has at metad. Further ones wait.
+pub const ADMIN_CALLS_PER_ROUTER: usize = 64;
+/// The most calls and unsent answers of one session, so that it cannot keep the others waiting.
+pub(super) const ADMIN_CALLS_PER_SESSION: usize = 16;
+
+/// metad's answer. It counts against the session's limit, so keep it until you have sent it.
+pub struct AdminAnswer<'s> {
+    /// It stays encoded, so that a client also gets the fields that this router does not know.
+    pub message: AdminMessage,
+    _turn: SemaphorePermit<'s>,
+}
+
+impl Session {
+    /// Has metad's leader carry out `request` for this client, and tries for about `limit`. The
+    /// answer unpacks to the type that `seam_wire::admin::request` pairs with the request.
+    ///
+    /// Fails with metad's refusal, with `Overloaded` if the call got no turn, or with
+    /// `DeadlineExceeded`. The error says whether metad may have carried out the request.
+    pub async fn admin(
+        &self,
+        request: AdminRequest,
+        limit: Duration,
+    ) -> Result<AdminAnswer<'_>, WireError> {
+        let call = |metad: MetaClient| async move { metad.admin_encoded(request).await };
+        self.forward_to_metad(limit, call).await
+    }
+
+    /// Like [`Self::admin`], for the `StatusResponse` of one member: the leader, if it is known.
+    pub async fn metad_status(&self, limit: Duration) -> Result<AdminAnswer<'_>, WireError> {
+        let call = |metad: MetaClient| async move {
+            let status = metad.status(StatusRequest {}).await;
+            status.map(|status| AdminMessage::pack(&status))
+        };
+        self.forward_to_metad(limit, call).await
+    }
+
+    async fn forward_to_metad<F>(
+        &self,
+        limit: Duration,
+        call: impl FnOnce(MetaClient) -> F,
+    ) -> Result<AdminAnswer<'_>, WireError>
+    where
+        F: Future<Output = Result<AdminMessage, MetaError>>,
+    {
+        let (router, started) = (&self.router, Instant::now());
+        let starting = || unavailable(format!("{} is starting; try again", router.name));
+        let metad = router.metad.get().ok_or_else(starting)?;
+        let turns = async {
+            let own = self.admin_turns.acquire().await.ok()?;
+            Some((own, router.admin_turns.acquire().await.ok()?))
+        };
+        let Ok(Some((own, _shared))) = timeout(limit, turns).await else {
+            let name = &router.name;
+            let detail = format!("{name} has too many admin calls waiting; check that metad is up");
+            return Err(WireError::retry(ErrorCode::Overloaded, detail));
+        };
+        let left = limit.saturating_sub(started.elapsed());
+        let answer = call(metad.on_behalf_of(&self.principal, left)).await;
+        let message = answer.map_err(|error| explain(error, &router.name, metad))?;
+        Ok(AdminAnswer {
+            message,
+            _turn: own,
+        })
+    }
+}
+
+/// Converts the error of a call that the router `name` has made, for its client.
+fn explain(error: MetaError, name: &str, metad: &MetaClient) -> WireError {
+    let got_no_answer = matches!(
+        error,
+        MetaError::Deadline { .. } | MetaError::Untrusted { .. }
+    );
+    let may_be_old = (OLDEST_LEVEL..LEVEL_OF_0_2).contains(&*metad.format_level().borrow());
+    let mut error = WireError::from(error);
+    if got_no_answer {
+        // Another router may reach metad.
+        error.retryable = true;
+        error.detail = format!("{name}: {}", error.detail);
+    } else if error.code == ErrorCode::NotAuthorized && may_be_old {
+        error.detail += "; while a member runs 0.1.0, every client needs [[metad]]";
+    }
+    error
+}
