@@ -83,8 +83,11 @@ pub fn register(registry: &Registry, engine: Arc<Engine>, log: Log) {
     let nodes = [(Live, "live"), (Draining, "draining"), (Dead, "dead")]
         .map(|(state, label)| (state, by_state("nodes", "Registered nodes by state", label)));
     let (help, peers) = ("Latest round-trip time to another member", log.clone());
-    let round_trips = move || peers.round_trips_us();
-    registry.gauges_by("member_round_trip_us", help, "member", round_trips);
+    let round_trips = move || {
+        let trips = peers.round_trips_us().into_iter();
+        Vec::from_iter(trips.map(|(member, us)| (member, us as f64 / 1e6)))
+    };
+    registry.gauges_by("member_round_trip_seconds", help, "member", round_trips);
 
     registry.on_scrape(move || {
         let (metrics, status) = (&engine.metrics, engine.log().status());

@@ -108,6 +108,7 @@ impl Server {
         });
         let acceptor = Acceptor::new(endpoint.clone(), quic.handshake_timeout());
         registry.show_handshakes(acceptor.failures());
+        registry.show_udp();
         registry.show_certificates(CertWatch::start(&tls, &config.tls));
         // The router owns the registry, so the registry must not own the router.
         let weak = Arc::downgrade(&router);

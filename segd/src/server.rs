@@ -187,6 +187,7 @@ impl Server {
         };
         let acceptor = Acceptor::new(endpoint.clone(), handshake_timeout);
         registry.show_handshakes(acceptor.failures());
+        registry.show_udp();
         let greeter = Greeter::new(cluster, &acceptor, handshake_timeout);
         store.begin().context("cannot clear the clean-stop mark")?;
         let node_loop = tokio::spawn(node_loop.run(stop.clone()));

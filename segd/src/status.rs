@@ -13,9 +13,9 @@ seam_service::metric_struct! {
         /// Durations of the journal's syncs, rounded up by at most a quarter
         journal_sync_seconds: Histogram,
         /// 99th percentile of the journal's syncs since the start
-        journal_sync_p99_us: Gauge,
+        journal_sync_p99_seconds: FloatGauge,
         /// Longest sync of the journal since the start
-        journal_sync_max_us: Gauge,
+        journal_sync_max_seconds: FloatGauge,
         /// Times the journal had no file ready and made one itself
         journal_file_waits: Counter,
         /// Bytes that wait for the journal
@@ -38,10 +38,10 @@ pub fn register(registry: &Registry, store: &Arc<Store>) {
         let syncs = store.journal().sync_counts_us();
         disk.journal_sync_seconds
             .set(syncs, micros(stats.sync_total));
-        disk.journal_sync_p99_us
-            .set(gauge_value(micros(stats.sync_p99)));
-        disk.journal_sync_max_us
-            .set(gauge_value(micros(stats.sync_max)));
+        disk.journal_sync_p99_seconds
+            .set(stats.sync_p99.as_secs_f64());
+        disk.journal_sync_max_seconds
+            .set(stats.sync_max.as_secs_f64());
         disk.journal_file_waits.inc_by(
             stats
                 .journal_file_waits

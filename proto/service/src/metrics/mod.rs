@@ -7,14 +7,22 @@ mod histogram;
 mod registry;
 mod server;
 mod tls;
+mod udp;
 
 pub use histogram::Histogram;
 pub use prometheus_client::metrics::{counter::Counter, gauge::Gauge};
 pub use registry::Registry;
 pub use server::{MetricsServer, serve_health, serve_metrics};
 
+/// A gauge for fractions, such as a time in seconds.
+pub type FloatGauge = Gauge<f64, std::sync::atomic::AtomicU64>;
+
 /// The label of all topics or groups beyond the limit, together. It is no valid name.
 pub const OTHER: &str = "(other)";
+
+fn raise_to(counter: &Counter, count: u64) {
+    counter.inc_by(count.saturating_sub(counter.get()));
+}
 
 /// Declares a struct of counters, gauges and histograms, with a `new(&Registry)` that registers
 /// them. A field's name is the name of its metric, and its doc comment is the help text.

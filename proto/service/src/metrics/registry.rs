@@ -1,6 +1,6 @@
 //! The metrics of a process. Asking for a name again returns the same metric.
 
-use super::{Counter, Gauge};
+use super::{Counter, FloatGauge, Gauge};
 use parking_lot::Mutex;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::{TypedMetric, family::Family};
@@ -26,11 +26,16 @@ pub struct Registry {
 
 impl Registry {
     /// Creates a registry that prefixes all names: `segd` and `appends` give `segd_appends_total`.
+    /// It starts with the gauge `build_info`.
     pub fn new(prefix: &str) -> Registry {
-        Registry {
+        let registry = Registry {
             encoder: Arc::new(Mutex::new(registry::Registry::with_prefix(prefix))),
             ..Registry::default()
-        }
+        };
+        let help = "Always 1; the label names the release of this program";
+        let version = [("version", env!("CARGO_PKG_VERSION"))];
+        registry.gauge_with("build_info", help, &version).set(1);
+        registry
     }
 
     /// Returns the metric `name` with the given label names and values, and creates it if needed.
@@ -92,15 +97,15 @@ impl Registry {
         name: &str,
         help: &str,
         label: &'static str,
-        series: impl Fn() -> Vec<(String, u64)> + Send + Sync + 'static,
+        series: impl Fn() -> Vec<(String, f64)> + Send + Sync + 'static,
     ) {
-        let family = Labelled::<Gauge>::default();
+        let family = Labelled::<FloatGauge>::default();
         self.encoder.lock().register(name, help, family.clone());
         self.on_scrape(move || {
             family.clear();
             for (value, figure) in series() {
                 let gauge = family.get_or_create(&owned(&[(label, &value)]));
-                gauge.set(figure.try_into().unwrap_or(i64::MAX));
+                gauge.set(figure);
             }
         });
     }
@@ -140,9 +145,9 @@ mod tests {
         let series = members.clone();
         registry.gauges_by("trip", "A trip", "member", move || series.lock().clone());
         for (name, former) in [("one", "two"), ("two", "one")] {
-            *members.lock() = vec![(name.to_owned(), 7)];
+            *members.lock() = vec![(name.to_owned(), 0.25)];
             let text = registry.render();
-            assert!(text.contains(&format!("test_trip{{member=\"{name}\"}} 7")));
+            assert!(text.contains(&format!("test_trip{{member=\"{name}\"}} 0.25")));
             assert!(!text.contains(former), "{text}");
         }
     }
@@ -164,6 +169,11 @@ mod tests {
             "seam_test_appends_total 3",
             "seam_test_errors_total{code=\"fenced\"} 1",
             "seam_test_depth 7",
+            concat!(
+                "seam_test_build_info{version=\"",
+                env!("CARGO_PKG_VERSION"),
+                "\"} 1"
+            ),
         ] {
             assert!(
                 text.lines().any(|have| have == line),

@@ -1,6 +1,6 @@
 //! Shows the transport's counts of certificate reloads and failed handshakes as metrics.
 
-use super::{Counter, Registry};
+use super::{Registry, raise_to};
 use seam_transport::CertWatch;
 use seam_transport::handshake::HandshakeFailures;
 use std::sync::Arc;
@@ -34,8 +34,4 @@ impl Registry {
         let shown = self.counter("handshake_failures", "Incoming TLS handshakes that failed");
         self.on_scrape(move || raise_to(&shown, failures.count()));
     }
-}
-
-fn raise_to(counter: &Counter, count: u64) {
-    counter.inc_by(count.saturating_sub(counter.get()));
 }

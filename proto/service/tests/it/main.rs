@@ -4,6 +4,7 @@
 
 mod certificates;
 mod http;
+mod udp;
 
 use std::time::Duration;
 

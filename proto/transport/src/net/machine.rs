@@ -2,8 +2,11 @@
 
 use quinn::{AsyncUdpSocket, Runtime, TokioRuntime};
 use socket2::{Domain, Protocol, Socket, Type};
+use std::fs::File;
 use std::io;
 use std::net::SocketAddr;
+use std::os::fd::OwnedFd;
+use std::os::unix::fs::MetadataExt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -31,5 +34,11 @@ pub fn udp(addr: SocketAddr, buffer_bytes: usize) -> io::Result<Arc<dyn AsyncUdp
         );
     }
     socket.bind(&addr.into())?;
-    TokioRuntime.wrap_udp_socket(socket.into())
+    // Linux reports twice the granted size, because it adds room for its bookkeeping.
+    let granted_bytes = socket.recv_buffer_size()? / 2;
+    let file = File::from(OwnedFd::from(socket));
+    let inode = file.metadata()?.ino();
+    let socket = TokioRuntime.wrap_udp_socket(OwnedFd::from(file).into())?;
+    super::buffers::watch(Arc::downgrade(&socket), inode, granted_bytes);
+    Ok(socket)
 }

@@ -1,5 +1,6 @@
 //! Sockets: the operating system's, or with the feature `sim-full` those of a simulated network.
 
+pub mod buffers;
 #[cfg(not(feature = "sim-full"))]
 mod machine;
 pub(crate) mod race;
