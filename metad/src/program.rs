@@ -4,19 +4,15 @@
 use crate::config::MetadConfig;
 use crate::{Metad, StartError};
 use clap::Parser;
-use std::path::PathBuf;
+use seam_service::settings::SettingsArgs;
 use std::process::ExitCode;
 
 /// Runs one member of Seamlog's metadata service.
 #[derive(Parser)]
 #[command(version, about)]
 struct Args {
-    /// This member's settings file (TOML). See docs/reference/settings.md.
-    #[arg(long, value_name = "FILE")]
-    config: PathBuf,
-    /// List all mistakes in the settings, and exit with 1 if there are any. Changes nothing.
-    #[arg(long)]
-    check_config: bool,
+    #[command(flatten)]
+    settings: SettingsArgs,
     /// After a majority of the members is lost for good: start a new log from the newest state that
     /// this member or any node has, and exit. Stop all members first. See
     /// docs/operating/metad-members.md.
@@ -35,12 +31,14 @@ pub fn main() -> ExitCode {
 }
 
 fn run(args: Args) -> anyhow::Result<()> {
-    if args.check_config {
-        seam_service::settings::check_settings::<MetadConfig>(&args.config)?;
-        println!("{} has no mistakes", args.config.display());
-        return Ok(());
+    if args.settings.check_config {
+        return Ok(args.settings.check::<MetadConfig>()?);
     }
-    let config: MetadConfig = seam_service::settings::load_settings(&args.config)?;
+    let config: MetadConfig = if args.found_again {
+        args.settings.load()?
+    } else {
+        args.settings.load_or_wait()?
+    };
     tokio::runtime::Runtime::new()?.block_on(async {
         if args.found_again {
             seam_transport::install_default();

@@ -4,13 +4,14 @@ use router_core::{ForwarderSettings, RelaySettings};
 use seam_service::memory_limit::MIN_MEMORY_BYTES;
 use seam_service::settings::{Mistakes, Settings};
 use seam_transport::Role;
+use seam_transport::config::ROUTER_PORT;
 use seam_transport::grpc::GrpcConfig;
 use seam_transport::meta_client::MetaMember;
 use seam_transport::quic::QuicConfig;
 use seam_transport::tls::TlsPaths;
 use seam_wire::batch::{BatchLimits, MAX_BATCH_BYTES, MAX_UNCOMPRESSED_BYTES};
 use serde::Deserialize;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 /// Settings of one router.
@@ -19,8 +20,10 @@ use std::time::Duration;
 #[serde(deny_unknown_fields)]
 pub struct RouterConfig {
     /// The name in the router's certificate, such as `router-1`.
+    #[cfg_attr(feature = "schema", schemars(extend("derived" = "from the certificate")))]
     pub name: String,
     /// The UDP address on which the router accepts QUIC connections from clients.
+    #[serde(default = "default_listen")]
     pub listen: SocketAddr,
     /// The TCP address that serves `/metrics`, `/healthz` and `/status` over plain HTTP.
     pub metrics_listen: SocketAddr,
@@ -39,6 +42,10 @@ pub struct RouterConfig {
     pub limits: RouterLimits,
 }
 
+fn default_listen() -> SocketAddr {
+    (Ipv4Addr::UNSPECIFIED, ROUTER_PORT).into()
+}
+
 /// The size limits and timeouts of a router.
 #[derive(Clone, Debug, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -55,6 +62,7 @@ pub struct RouterLimits {
     pub threads: usize,
     /// The memory that the router may use, in bytes; at least 64 MiB. Unanswered appends share a
     /// quarter of it. Near the limit, the router drops what it has read ahead for slow readers.
+    /// The default is at most 80 % of the memory limit of the process's cgroup.
     pub memory_bytes: usize,
     /// How long an append waits for room in its range before the router refuses it as overloaded.
     /// Keep it below the 4 s after which the SDK leaves a silent router.
@@ -174,9 +182,13 @@ impl Settings for RouterConfig {
         name = "router-1"
         listen = "0.0.0.0:7000"
         metrics_listen = "10.0.0.1:7200"
-        metad = [{ name = "metad-1", addr = "10.0.0.1:7101" }]
+        metad = [{ name = "metad-1", addr = "10.0.0.1:7100" }]
         tls = { ca = "ca.crt", cert = "router-1.crt", key = "router-1.key" }
     "#;
+
+    fn default_memory_bytes() -> usize {
+        RouterLimits::default().memory_bytes
+    }
 
     fn check(&self, mistakes: &mut Mistakes) {
         mistakes.listen("listen", self.listen);

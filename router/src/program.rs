@@ -3,6 +3,7 @@
 use crate::{RouterConfig, Server};
 use anyhow::Context;
 use clap::Parser;
+use seam_service::settings::SettingsArgs;
 use std::time::Duration;
 
 /// How long the router stays up to send its close packets. Without them, peers wait for a timeout.
@@ -14,23 +15,17 @@ const CLOSE_GRACE: Duration = Duration::from_millis(50);
 #[derive(Parser)]
 #[command(version)]
 struct Args {
-    /// The router's settings, in TOML. docs/reference/settings.md explains them.
-    #[arg(long, value_name = "FILE")]
-    config: std::path::PathBuf,
-    /// List all mistakes in the settings, and exit with 1 if there are any. Changes nothing.
-    #[arg(long)]
-    check_config: bool,
+    #[command(flatten)]
+    settings: SettingsArgs,
 }
 
 /// Parses the command line and runs a router until SIGTERM or SIGINT.
 pub fn main() -> anyhow::Result<()> {
     let args = Args::parse();
-    if args.check_config {
-        seam_service::settings::check_settings::<RouterConfig>(&args.config)?;
-        println!("{} has no mistakes", args.config.display());
-        return Ok(());
+    if args.settings.check_config {
+        return Ok(args.settings.check::<RouterConfig>()?);
     }
-    let config: RouterConfig = seam_service::settings::load_settings(&args.config)?;
+    let config: RouterConfig = args.settings.load_or_wait()?;
     seam_service::runtime(config.limits.threads)?.block_on(serve(config))
 }
 

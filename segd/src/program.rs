@@ -3,8 +3,7 @@
 use crate::{Exit, SegdConfig, Server};
 use anyhow::Context;
 use clap::Parser;
-use seam_service::settings::{check_settings, load_settings};
-use std::path::PathBuf;
+use seam_service::settings::SettingsArgs;
 
 /// A Seamlog storage node. It stores replicas of segments, and serves appends and reads over QUIC.
 #[derive(Parser)]
@@ -13,13 +12,8 @@ use std::path::PathBuf;
     after_help = "Stops cleanly on SIGTERM and SIGINT. Metrics: http://<metrics_listen>/metrics."
 )]
 struct Args {
-    /// The node's settings (TOML): id, name, listen, zone, data_dir, metrics_listen, [tls],
-    /// [[metad]].
-    #[arg(long, value_name = "FILE")]
-    config: PathBuf,
-    /// List all mistakes in the settings, and exit with 1 if there are any. Changes nothing.
-    #[arg(long)]
-    check_config: bool,
+    #[command(flatten)]
+    settings: SettingsArgs,
     /// Start with an empty journal if the journal is missing or damaged. This gives up the node's
     /// replicas of open segments, so ask `seam nodes check NODE --for wipe` first.
     #[arg(long)]
@@ -30,12 +24,10 @@ struct Args {
 /// cleanly in both cases.
 pub fn main() -> anyhow::Result<()> {
     let args = Args::parse();
-    if args.check_config {
-        check_settings::<SegdConfig>(&args.config)?;
-        println!("{} has no mistakes", args.config.display());
-        return Ok(());
+    if args.settings.check_config {
+        return Ok(args.settings.check::<SegdConfig>()?);
     }
-    let mut config: SegdConfig = load_settings(&args.config)?;
+    let mut config: SegdConfig = args.settings.load_or_wait()?;
     config.without_journal |= args.without_journal;
     seam_service::runtime(config.limits.threads)?.block_on(serve(config))
 }

@@ -4,7 +4,7 @@
 use crate::files::{read_toml, write_toml};
 use crate::{Lab, LabRole, Service, Topology};
 use anyhow::{Context, Result, bail, ensure};
-use seam_wire::units::{parse_bytes, parse_millis};
+use seam_service::settings::{insert, parse_value};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use toml::{Table, Value};
@@ -34,26 +34,9 @@ impl std::str::FromStr for SettingOverride {
             "router" => LabRole::Router,
             _ => bail!("{role:?} is not a role: start the key with metad, segd or router"),
         };
-        let value = match value.parse() {
-            Ok(value) => value,
-            Err(_) if key.ends_with("_ms") => Value::try_from(parse_millis(value)?)?,
-            Err(_) if key.contains("_bytes") => Value::try_from(parse_bytes(value)?)?,
-            Err(_) => value.into(),
-        };
+        let value = parse_value(key, value)?;
         let key = key.to_owned();
         Ok(SettingOverride { role, key, value })
-    }
-}
-
-/// Sets the dotted `key` in `table`, and creates the tables on its way.
-fn insert(table: &mut Table, key: &str, value: &Value) -> Result<()> {
-    let Some((name, rest)) = key.split_once('.') else {
-        table.insert(key.to_owned(), value.clone());
-        return Ok(());
-    };
-    match table.entry(name).or_insert(Table::new().into()) {
-        Value::Table(inner) => insert(inner, rest, value),
-        _ => bail!("cannot set {key}: {name} is not a table"),
     }
 }
 

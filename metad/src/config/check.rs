@@ -1,6 +1,6 @@
 //! The rules that a member's settings must keep.
 
-use super::{EtcdConfig, MetadConfig, TimingConfig};
+use super::{EtcdConfig, LimitsConfig, MetadConfig, TimingConfig};
 use crate::StartError;
 use seam_service::memory_limit::MIN_MEMORY_BYTES;
 use seam_service::settings::{Mistakes, Settings};
@@ -11,13 +11,17 @@ impl Settings for MetadConfig {
     const PLACEHOLDERS: &'static str = r#"
         name = "metad-1"
         id = 1
-        listen = "0.0.0.0:7101"
+        listen = "0.0.0.0:7100"
         metrics_listen = "10.0.0.1:7202"
         data_dir = "/var/lib/metad"
-        members = [{ id = 1, name = "metad-1", addr = "10.0.0.1:7101" }]
+        members = [{ id = 1, name = "metad-1", addr = "10.0.0.1:7100" }]
         etcd = { endpoints = ["https://10.0.0.1:2379"] }
         tls = { ca = "ca.crt", cert = "metad-1.crt", key = "metad-1.key" }
     "#;
+
+    fn default_memory_bytes() -> usize {
+        LimitsConfig::default().memory_bytes
+    }
 
     fn check(&self, mistakes: &mut Mistakes) {
         mistakes.listen("listen", self.listen);

@@ -9,9 +9,10 @@ use metad_core::{PlannerTiming, RepairSettings};
 use metad_log::LogLimits;
 use metad_log::raft::{RaftMember, RaftSettings, RaftStorageLimits, RaftTiming};
 use seam_transport::TlsPaths;
+use seam_transport::config::METAD_PORT;
 use seam_transport::grpc::GrpcConfig;
 use serde::Deserialize;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
 /// The contents of `metad.toml`.
@@ -21,10 +22,13 @@ use std::path::PathBuf;
 pub struct MetadConfig {
     /// This member's number. It must appear in `[[members]]`. The member with the lowest number
     /// founds a new cluster.
+    #[cfg_attr(feature = "schema", schemars(extend("derived" = "from the name")))]
     pub id: u64,
     /// This member's name. It must match its certificate and its entry in `[[members]]`.
+    #[cfg_attr(feature = "schema", schemars(extend("derived" = "from the certificate")))]
     pub name: String,
     /// The `ip:port` on which this member serves gRPC to nodes, routers, clients and other members.
+    #[serde(default = "default_listen")]
     pub listen: SocketAddr,
     /// The directory for this member's log and snapshots. With `[etcd]`, it only records the key
     /// prefix in use.
@@ -55,12 +59,17 @@ pub struct MetadConfig {
     pub grpc: GrpcConfig,
 }
 
+fn default_listen() -> SocketAddr {
+    (Ipv4Addr::UNSPECIFIED, METAD_PORT).into()
+}
+
 /// One entry of `[[members]]`.
 #[derive(Clone, Debug, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct MemberConfig {
     /// The member's number, unique in the cluster.
+    #[cfg_attr(feature = "schema", schemars(extend("derived" = "from the name")))]
     pub id: u64,
     /// The name in the member's certificate.
     pub name: String,
@@ -157,6 +166,7 @@ impl Default for TimingConfig {
 pub struct LimitsConfig {
     /// The memory that the member may use, in bytes; at least 64 MiB. Near the limit, the leader
     /// refuses new topics. Existing topics go on rolling, so their segments can still exceed it.
+    /// The default is at most 80 % of the memory limit of the process's cgroup.
     pub memory_bytes: usize,
     /// The most rolls that the leader prepares at once for the primaries of one node; at least 1.
     /// Segments that wait for their turn go on taking appends.

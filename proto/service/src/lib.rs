@@ -3,7 +3,7 @@
 //! | modules | purpose |
 //! | --- | --- |
 //! | `start`, [`descriptors`] | the threads, signals and limits of a process |
-//! | [`settings`] | reads a settings file and lists all its mistakes |
+//! | [`settings`] | reads a settings file and `--set`, derives defaults, and lists all mistakes |
 //! | [`metrics`] | `/metrics`, `/healthz`, `/readyz` and `/status` |
 //! | [`ready`] | tells systemd that a process is ready, and asks whether another is |
 //! | [`alloc`], [`memory_limit`] | the allocator, and whether a process uses too much memory |
@@ -11,6 +11,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod alloc;
+mod cgroup;
 pub mod descriptors;
 pub mod memory_limit;
 pub mod metrics;

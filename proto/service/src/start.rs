@@ -53,6 +53,12 @@ pub fn init(
     Ok((telemetry, watch_signals(stop_limit)?))
 }
 
+/// Lets SIGTERM and SIGINT end a process that waits before it calls [`init`]. The first process of
+/// a container ignores a signal for which it has no handler.
+pub(crate) fn exit_on_signal_until_started() -> std::io::Result<()> {
+    watch_signals(Duration::MAX).map(drop)
+}
+
 /// Makes any panic abort the process, after the usual message.
 fn abort_on_panic() {
     let tell = std::panic::take_hook();
@@ -82,8 +88,9 @@ fn watch_signals(stop_limit: Duration) -> std::io::Result<impl Future<Output = (
                 _ = interrupt.recv() => {}
             }
         });
-        STOPPING.store(true, Ordering::SeqCst);
-        tracing::info!("stopping");
+        if !STOPPING.swap(true, Ordering::SeqCst) {
+            tracing::info!("stopping");
+        }
         drop(stop);
         std::thread::sleep(START_GRACE);
         if !STARTED.load(Ordering::SeqCst) {

@@ -5,6 +5,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 use thiserror::Error;
 
+/// The default UDP port of a router.
+pub const ROUTER_PORT: u16 = 7000;
+/// The default UDP port of a node.
+pub const SEGD_PORT: u16 = 7001;
+/// The default TCP port of a member of metad.
+pub const METAD_PORT: u16 = 7100;
+
 /// A settings file that cannot be used.
 #[derive(Debug, Error)]
 pub enum ConfigError {

@@ -40,7 +40,12 @@ pub fn principal_of(cert: &CertificateDer<'_>) -> Result<Principal, IdentityErro
     };
     let mut own = Vec::from_iter(names.iter().map(String::as_str));
     own.retain(|name| *name != role.as_str() && *name != "localhost");
-    own.sort_by_key(|&name| (!name.starts_with(role.as_str()), name.len(), name));
+    // A certificate may also list its host, so a name such as `segd-3` goes before `segd3`.
+    own.sort_by_key(|&name| {
+        let rest = name.strip_prefix(role.as_str());
+        let number = rest.and_then(|rest| rest.strip_prefix('-')?.parse::<u64>().ok());
+        (number.is_none(), rest.is_none(), name.len(), name)
+    });
     if own.is_empty() {
         own.push(role.as_str());
     }
@@ -106,6 +111,12 @@ mod tests {
             names.rotate_left(1);
             assert_eq!(principal(&names).unwrap(), first);
         }
+    }
+
+    #[test]
+    fn a_similar_host_name_does_not_become_the_name() {
+        let node = principal(&["segd1", "segd-a", "segd-12", "segd"]).unwrap();
+        assert_eq!(&*node.name, "segd-12");
     }
 
     #[test]

@@ -18,9 +18,13 @@ impl Settings for SegdConfig {
         listen = "10.0.0.1:7001"
         metrics_listen = "10.0.0.1:7201"
         data_dir = "/var/lib/segd"
-        metad = [{ name = "metad-1", addr = "10.0.0.1:7101" }]
+        metad = [{ name = "metad-1", addr = "10.0.0.1:7100" }]
         tls = { ca = "ca.crt", cert = "segd-1.crt", key = "segd-1.key" }
     "#;
+
+    fn default_memory_bytes() -> usize {
+        SegdLimits::default().memory_bytes
+    }
 
     fn check(&self, mistakes: &mut Mistakes) {
         let SegdConfig { name, id, .. } = self;

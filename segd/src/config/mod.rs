@@ -2,13 +2,14 @@
 
 mod check;
 
+use seam_transport::config::SEGD_PORT;
 use seam_transport::grpc::GrpcConfig;
 use seam_transport::meta_client::MetaMember;
 use seam_transport::quic::QuicConfig;
 use seam_transport::tls::TlsPaths;
 use segd_core::node::NodeSettings;
 use serde::Deserialize;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 
 /// Settings of one node.
@@ -17,17 +18,21 @@ use std::path::PathBuf;
 #[serde(deny_unknown_fields)]
 pub struct SegdConfig {
     /// The node's number. It must be unique in the cluster.
+    #[cfg_attr(feature = "schema", schemars(extend("derived" = "from the name")))]
     pub id: u32,
     /// The node's name. It must be `segd-<id>` and match the name in the node's certificate.
+    #[cfg_attr(feature = "schema", schemars(extend("derived" = "from the certificate")))]
     pub name: String,
     /// The UDP address (`ip:port`) on which the node accepts QUIC connections from routers and
     /// other nodes.
+    #[serde(default = "default_listen")]
     pub listen: SocketAddr,
-    /// The address (`host:port`) that other processes dial. If unset, they dial `listen`, which
-    /// must then not be 0.0.0.0.
+    /// The address that other processes dial: `host:port`, or a bare host or IP, which gets the
+    /// port of `listen`. If unset, they dial `listen`, which must then not be 0.0.0.0.
     pub advertise: Option<String>,
     /// The node's failure domain, such as a rack. metad places a segment's replicas in different
     /// zones when there are enough of them.
+    #[cfg_attr(feature = "schema", schemars(extend("derived" = "the host name")))]
     pub zone: String,
     /// The directory for the journal and the segment files. It is created if missing.
     pub data_dir: PathBuf,
@@ -50,6 +55,10 @@ pub struct SegdConfig {
     /// asking. Leave it off, or a journal that is only unmounted costs its records.
     #[serde(default)]
     pub without_journal: bool,
+}
+
+fn default_listen() -> SocketAddr {
+    (Ipv4Addr::UNSPECIFIED, SEGD_PORT).into()
 }
 
 /// Sizes and intervals for a node's disk, queues and caches.
@@ -89,6 +98,7 @@ pub struct SegdLimits {
     pub threads: usize,
     /// The memory that the node may use, in bytes; at least 64 MiB. A quarter caches records. The
     /// node first frees those of the segments that were not written or read for the longest time.
+    /// The default is at most 80 % of the memory limit of the process's cgroup.
     pub memory_bytes: usize,
     /// The node frees the cache of a segment that was not written or read for this many
     /// milliseconds.
@@ -222,6 +232,12 @@ impl SegdLimits {
 impl SegdConfig {
     /// Returns the address that other processes dial.
     pub fn advertised(&self) -> String {
-        self.advertise.clone().unwrap_or(self.listen.to_string())
+        let port = self.listen.port();
+        match &self.advertise {
+            None => self.listen.to_string(),
+            Some(ip) if ip.parse::<Ipv6Addr>().is_ok() => format!("[{ip}]:{port}"),
+            Some(host) if host.ends_with(']') || !host.contains(':') => format!("{host}:{port}"),
+            Some(addr) => addr.clone(),
+        }
     }
 }

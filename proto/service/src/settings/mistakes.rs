@@ -1,10 +1,10 @@
 //! Collects the mistakes of one settings file, and has the checks that all services share.
 
-use super::position;
+use super::{Override, SettingsError, position};
 use seam_transport::grpc::GrpcConfig;
 use seam_transport::meta_client::MetaMember;
 use seam_transport::quic::QuicConfig;
-use seam_transport::{Role, TlsMaterial, TlsPaths};
+use seam_transport::{Principal, Role, TlsError, TlsMaterial, TlsPaths};
 use seam_wire::members::MemberAddr;
 use std::fmt::Display;
 use std::net::{IpAddr, SocketAddr};
@@ -12,34 +12,83 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 use toml::de::{DeTable, DeValue};
 
+/// Where the user has to correct a mistake.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Place {
+    File,
+    Line(usize),
+    Flag,
+}
+
 /// The mistakes found so far. A key is a path such as `limits.tails` or `metad.0.addr`.
 #[derive(Default)]
 pub struct Mistakes {
     /// The file, with empty lines in place of those that are not TOML.
     pub(super) text: String,
-    /// The line of each mistake, if it has one, and its description.
-    pub(super) found: Vec<(Option<usize>, String)>,
+    /// The place of each mistake, and its description.
+    pub(super) found: Vec<(Place, String)>,
     /// The names before the `=` of the lines that are not TOML.
     pub(super) unparsed: Vec<String>,
     /// The keys whose values were missing or malformed, and have a stand-in.
     pub(super) replaced: Vec<String>,
+    /// The keys that `--set` gives.
+    overridden: Vec<String>,
+    /// The result of loading `[tls]`. The default of `name` and the check share it, because the
+    /// files may arrive between the two.
+    pub(super) certificate: Option<Result<Principal, TlsError>>,
+    /// A file of `[tls]` did not exist just before that load.
+    pub(super) lacks_tls_file: bool,
+    /// How many of the mistakes say that the files of `[tls]` are unreadable or unusable.
+    about_tls_files: usize,
+}
+
+/// Returns true if the keys are equal, or one lies within the other.
+fn overlap(key: &str, other: &str) -> bool {
+    key.split('.').zip(other.split('.')).all(|(a, b)| a == b)
 }
 
 impl Mistakes {
-    pub(super) fn new(text: String) -> Self {
+    pub(super) fn new(text: String, overrides: &[Override]) -> Self {
         Mistakes {
             text,
+            overridden: overrides.iter().map(|one| one.key.clone()).collect(),
             ..Mistakes::default()
         }
     }
 
-    pub(super) fn into_lines(mut self, path: &Path) -> Vec<String> {
-        self.found.sort_by_key(|(line, _)| *line);
-        let describe = |(line, text)| match line {
-            Some(line) => format!("{}:{line}: {text}", path.display()),
-            None => format!("{}: {text}", path.display()),
+    /// Returns `settings` if there are no mistakes. `path` names the file in the error.
+    pub(super) fn verdict<T>(
+        mut self,
+        settings: Option<T>,
+        path: &Path,
+    ) -> Result<T, SettingsError> {
+        self.found.sort_by_key(|(place, _)| *place);
+        let describe = |(place, text): (Place, String)| match place {
+            Place::File => format!("{}: {text}", path.display()),
+            Place::Line(line) => format!("{}:{line}: {text}", path.display()),
+            Place::Flag => format!("--set {text}"),
         };
-        self.found.into_iter().map(describe).collect()
+        let lines = Vec::from_iter(self.found.into_iter().map(describe));
+        settings
+            .filter(|_| lines.is_empty())
+            .ok_or(SettingsError::Mistakes(lines))
+    }
+
+    /// Returns the first mistake, if new certificate files could correct them all.
+    pub(super) fn only_about_tls_files(&self) -> Option<String> {
+        let (_, first) = self.found.first()?;
+        (self.about_tls_files == self.found.len()).then(|| first.clone())
+    }
+
+    pub(super) fn is_overridden(&self, key: &str) -> bool {
+        self.overridden.iter().any(|other| overlap(key, other))
+    }
+
+    fn place_of(&self, key: &str) -> Place {
+        if self.is_overridden(key) {
+            return Place::Flag;
+        }
+        self.line_of(key).map_or(Place::File, Place::Line)
     }
 
     /// Returns the line of `key`, or else that of the innermost table around it.
@@ -60,15 +109,14 @@ impl Mistakes {
     /// Returns false if the value of `key`, or a part of it, only stands in for a mistake. A check
     /// that compares several keys should then stay silent.
     pub fn is_sound(&self, key: &str) -> bool {
-        let overlaps = |other: &String| key.split('.').zip(other.split('.')).all(|(a, b)| a == b);
-        !self.replaced.iter().any(overlaps)
+        !self.replaced.iter().any(|other| overlap(key, other))
     }
 
     /// Adds a mistake, unless `key` has a stand-in. `text` must name the remedy.
     pub fn add(&mut self, key: &str, text: impl Display) {
         if self.is_sound(key) {
             self.found
-                .push((self.line_of(key), format!("{key}: {text}")));
+                .push((self.place_of(key), format!("{key}: {text}")));
         }
     }
 
@@ -152,11 +200,16 @@ impl Mistakes {
 
     /// Requires that `[tls]` names a valid certificate for this `name` and `role`.
     pub fn tls(&mut self, paths: &TlsPaths, name: &str, role: Role) {
-        let unusable = match TlsMaterial::load(paths).map(|tls| tls.principal()) {
+        let load = || TlsMaterial::load(paths).map(|tls| tls.principal());
+        let unusable = match self.certificate.take().unwrap_or_else(load) {
+            Ok(principal) if principal.role != role => {
+                let remedy = format!("use one with the role {}", role.as_str());
+                return self.add("tls.cert", format!("it belongs to {principal}; {remedy}"));
+            }
             Ok(principal) => {
                 let why =
                     format!("this is {name} by its settings and {principal} by its certificate");
-                let agree = *principal.name == *name && principal.role == role;
+                let agree = principal.has_name(name);
                 return self.require("name", agree, format!("{why}; make them agree"));
             }
             Err(why) => why,
@@ -179,6 +232,7 @@ impl Mistakes {
         if self.found.len() == before {
             self.add("tls", unusable);
         }
+        self.about_tls_files = self.found.len() - before;
     }
 
     /// Checks the list `[[metad]]`.
@@ -205,7 +259,7 @@ impl Mistakes {
     pub fn quic(&mut self, quic: &QuicConfig) {
         for text in quic.mistakes().iter().map(ToString::to_string) {
             let key = text.split(' ').next().unwrap_or_default();
-            self.found.push((self.line_of(key), text));
+            self.found.push((self.place_of(key), text));
         }
     }
 

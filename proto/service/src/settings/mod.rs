@@ -1,9 +1,15 @@
 //! Loads the settings file of a service, and reports all its mistakes at once.
 
+mod args;
+mod derived;
 mod mistakes;
+mod overrides;
+mod paths;
 mod shape;
 
+pub use args::SettingsArgs;
 pub use mistakes::Mistakes;
+pub use overrides::{Override, insert, parse_value};
 
 use seam_transport::config::{ConfigError, position, read};
 use serde::de::DeserializeOwned;
@@ -25,9 +31,12 @@ pub enum SettingsError {
 
 /// The settings file of a service. Each of its tables must deny unknown fields.
 pub trait Settings: DeserializeOwned {
-    /// A file with every required key, also those of optional tables. Its values stand in for
-    /// missing and malformed ones, so that the check can go on.
+    /// A file with every required or derived key, also those of optional tables. Its values stand
+    /// in for missing and malformed ones, so that the check can go on.
     const PLACEHOLDERS: &'static str;
+
+    /// Returns the default of `limits.memory_bytes` for a process whose cgroup has no limit.
+    fn default_memory_bytes() -> usize;
 
     /// Adds all that is wrong with the values. It may read files, but changes nothing, so it works
     /// beside a running service.
@@ -40,24 +49,33 @@ pub trait Settings: DeserializeOwned {
 
 /// Reads and checks a service's settings. The error lists all mistakes, in the order of the file.
 pub fn load_settings<T: Settings>(path: &Path) -> Result<T, SettingsError> {
-    load_with(path, T::check)
+    let (settings, mistakes) = examine::<T>(path, &[])?;
+    mistakes.verdict(settings, path)
 }
 
-/// Like [`load_settings`], for `--check-config`: also fails for what [`Settings::advise`] finds.
-pub fn check_settings<T: Settings>(path: &Path) -> Result<(), SettingsError> {
-    let checked = load_with::<T>(path, |settings, mistakes| {
-        settings.check(mistakes);
-        settings.advise(mistakes);
-    });
-    checked.map(drop)
+/// Returns the settings, which may contain stand-ins, and their mistakes.
+fn examine<T: Settings>(
+    path: &Path,
+    overrides: &[Override],
+) -> Result<(Option<T>, Mistakes), SettingsError> {
+    let mut mistakes = Mistakes::new(read(path)?, overrides);
+    let Some(mut given) = shape::parse_lines(&mut mistakes) else {
+        return Ok((None, mistakes));
+    };
+    paths::anchor(&mut given, path, &mut mistakes);
+    for change in overrides {
+        if let Err(why) = change.apply::<T>(&mut given) {
+            mistakes.add(&change.key, why);
+        }
+    }
+    derived::fill::<T>(&mut given, &mut mistakes);
+    let settings = shape::parse::<T>(given, &mut mistakes);
+    if let Some(settings) = &settings {
+        settings.check(&mut mistakes);
+    }
+    Ok((settings, mistakes))
 }
 
-fn load_with<T: Settings>(path: &Path, check: fn(&T, &mut Mistakes)) -> Result<T, SettingsError> {
-    let mut mistakes = Mistakes::new(read(path)?);
-    let settings = shape::parse::<T>(&mut mistakes);
-    let settings = settings.inspect(|settings| check(settings, &mut mistakes));
-    let lines = mistakes.into_lines(path);
-    settings
-        .filter(|_| lines.is_empty())
-        .ok_or(SettingsError::Mistakes(lines))
+fn placeholders<T: Settings>() -> toml::Table {
+    T::PLACEHOLDERS.parse().expect("the placeholders are TOML")
 }

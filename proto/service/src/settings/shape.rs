@@ -3,6 +3,7 @@
 //! serde stops at its first error. So this module puts one key at a time into the service's
 //! placeholders, which are known to be good, and asks serde about that.
 
+use super::mistakes::Place;
 use super::{Mistakes, Settings, position};
 use toml::{Table, Value};
 
@@ -14,11 +15,10 @@ const UNKNOWN_KEY: &str = "unknown field";
 /// Returns serde's complaint, if any, about the placeholders with this table put into them.
 type Trial<'a> = &'a dyn Fn(Table) -> Option<String>;
 
-/// Parses the file, with defaults or placeholders in place of the mistakes. Returns `None`
+/// Converts `given`, with defaults or placeholders in place of the mistakes. Returns `None`
 /// if the file is too broken for that.
-pub(super) fn parse<T: Settings>(mistakes: &mut Mistakes) -> Option<T> {
-    let mut given = parse_lines(mistakes)?;
-    let placeholders = T::PLACEHOLDERS.parse().expect("the placeholders are TOML");
+pub(super) fn parse<T: Settings>(mut given: Table, mistakes: &mut Mistakes) -> Option<T> {
+    let placeholders = super::placeholders::<T>();
     let trial = |table: Table| Some(table.try_into::<T>().err()?.message().to_owned());
     mend(&mut given, &placeholders, "", &trial, mistakes);
     let settings = given.try_into::<T>();
@@ -27,7 +27,7 @@ pub(super) fn parse<T: Settings>(mistakes: &mut Mistakes) -> Option<T> {
 
 /// Parses the text without the `key = value` lines that are not TOML. Gives up at any other bad
 /// line, after which keys would land in the wrong table.
-fn parse_lines(mistakes: &mut Mistakes) -> Option<Table> {
+pub(super) fn parse_lines(mistakes: &mut Mistakes) -> Option<Table> {
     for _ in 0..MAX_BAD_LINES {
         let error = match mistakes.text.parse::<Table>() {
             Ok(table) => return Some(table),
@@ -36,7 +36,7 @@ fn parse_lines(mistakes: &mut Mistakes) -> Option<Table> {
         let (line, _) = position(&mistakes.text, error.span().map_or(0, |span| span.start));
         let remedy = "write [table], key = 1 or key = \"text\", each key once";
         mistakes.found.push((
-            Some(line),
+            Place::Line(line),
             format!("{}; {remedy}", error.message().trim_end()),
         ));
         let mut lines = Vec::from_iter(mistakes.text.lines());

@@ -5,10 +5,10 @@ use super::otlp::Export;
 use std::env;
 use std::io::IsTerminal;
 use thiserror::Error;
-use tracing_subscriber::Layer;
 use tracing_subscriber::filter::{ParseError, Targets};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::{SubscriberInitExt, TryInitError};
+use tracing_subscriber::{Layer, Registry};
 
 const ENDPOINT: &str = "OTEL_EXPORTER_OTLP_ENDPOINT";
 /// Takes precedence over `ENDPOINT`.
@@ -18,6 +18,12 @@ const PROTOCOLS: [&str; 2] = [
     "OTEL_EXPORTER_OTLP_TRACES_PROTOCOL",
     "OTEL_EXPORTER_OTLP_PROTOCOL",
 ];
+/// The values of `SEAM_LOG_FORMAT` that this build knows.
+const FORMATS: &str = if cfg!(feature = "json-logs") {
+    "text or json"
+} else {
+    "text"
+};
 /// The default log levels of libraries. They log every packet, and tracing them would trace the
 /// export of traces without end.
 const QUIET: &str = "h2=warn,hyper=warn,quinn=warn,quinn_proto=warn,quinn_udp=error,tonic=warn,\
@@ -28,6 +34,8 @@ const QUIET: &str = "h2=warn,hyper=warn,quinn=warn,quinn_proto=warn,quinn_udp=er
 pub enum TelemetryError {
     #[error("{0}={1:?} is not a log filter: {2}; write it like info,segd=debug")]
     Filter(&'static str, String, #[source] ParseError),
+    #[error("this program lacks the log format {0:?}; set SEAM_LOG_FORMAT to {FORMATS}")]
+    Format(String),
     #[error("cannot export traces to {0:?}: {1}; set {ENDPOINT} like http://host:4317")]
     Exporter(String, #[source] Box<dyn std::error::Error + Send + Sync>),
     /// The environment names this collector, but the build lacks the feature `otlp`.
@@ -120,13 +128,28 @@ pub fn init_with(
         .map(|endpoint| Export::start(service, instance, endpoint))
         .transpose()?;
     let traces = export.as_ref().map(|export| export.layer(service));
-    let stderr = std::io::stderr();
-    let logs = tracing_subscriber::fmt::layer()
-        .with_ansi(stderr.is_terminal())
-        .with_writer(std::io::stderr);
-    let layers = logs.and_then(traces).with_filter(filter()?);
+    let layers = logs()?.and_then(traces).with_filter(filter()?);
     tracing_subscriber::registry().with(layers).try_init()?;
     Ok(TelemetryGuard { export })
+}
+
+/// Runs `log` and writes what it logs, in a process that cannot call [`init`] yet. Fails if the
+/// environment has an invalid filter or format.
+pub fn log_early(log: impl FnOnce()) -> Result<(), TelemetryError> {
+    let subscriber = tracing_subscriber::registry().with(logs()?.with_filter(filter()?));
+    tracing::subscriber::with_default(subscriber, log);
+    Ok(())
+}
+
+/// Returns the layer that writes to stderr in the user's format.
+fn logs() -> Result<Box<dyn Layer<Registry> + Send + Sync>, TelemetryError> {
+    let layer = tracing_subscriber::fmt::layer::<Registry>().with_writer(std::io::stderr);
+    match set("SEAM_LOG_FORMAT").as_deref() {
+        None | Some("text") => Ok(layer.with_ansi(std::io::stderr().is_terminal()).boxed()),
+        #[cfg(feature = "json-logs")]
+        Some("json") => Ok(layer.json().boxed()),
+        Some(other) => Err(TelemetryError::Format(other.to_owned())),
+    }
 }
 
 /// Returns the user's log filter, laid over `QUIET`.

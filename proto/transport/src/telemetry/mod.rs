@@ -4,6 +4,7 @@
 //! | variable | meaning |
 //! | --- | --- |
 //! | `SEAM_LOG`, else `RUST_LOG` | log levels by module, as in `info,segd=debug`; default `info` |
+//! | `SEAM_LOG_FORMAT` | `text`, or `json` with the feature `json-logs`; default `text` |
 //! | `OTEL_EXPORTER_OTLP_ENDPOINT` | the collector, as in `http://host:4317`; unset: no export |
 //! | `OTEL_EXPORTER_OTLP_TRACES_ENDPOINT` | overrides the collector for traces |
 //! | `OTEL_EXPORTER_OTLP_PROTOCOL` | must be `grpc` or unset |
@@ -22,5 +23,5 @@ pub use context::{
     TRACEPARENT, current, extract, from_traceparent, inject, inject_context, set_parent,
     to_traceparent,
 };
-pub use init::{TelemetryError, TelemetryGuard, has_collector, init, init_with};
+pub use init::{TelemetryError, TelemetryGuard, has_collector, init, init_with, log_early};
 pub use spans::{OpenSpan, StepSpan};

@@ -35,9 +35,13 @@ fn all_mistakes_are_told_at_once_and_so_is_an_address_that_nobody_reaches() {
     for program in ["metad", "segd", "router"] {
         change(&cluster, program, &[], "");
         assert_mistakes(&cluster, program, &[]);
+        // The second match of `id` is in metad's `[[members]]`.
+        let derived = [("name = ", "# "), ("id = ", "# "), ("id = ", "# ")];
+        change(&cluster, program, &derived, "");
+        assert_mistakes(&cluster, program, &[]);
         let replaced = [
             ("", "colour = 1\nsize = 2 MiB\n"),
-            ("\nlisten", "\nlistne"),
+            ("\nkey", "\nkeys"),
             ("ca.crt", "none.crt"),
             ("addr = ", "addr = 7 #"),
         ];
@@ -50,8 +54,8 @@ fn all_mistakes_are_told_at_once_and_so_is_an_address_that_nobody_reaches() {
         let expected = [
             ":1: colour: there is no such setting",
             ":2: ",
-            "listne: there is no such setting; write listen",
-            "listen: it is missing; add it",
+            "tls.keys: there is no such setting; write key",
+            "tls.key: it is missing; add it",
             "tls.ca: cannot read",
             ".0.addr: invalid type",
             "expected u64; write a whole number",

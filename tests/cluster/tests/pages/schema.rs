@@ -18,6 +18,8 @@ pub enum Kind {
     Table,
     ListOfTables,
     Required,
+    /// The file may omit the field. The text says where the service gets its value.
+    Derived(String),
     /// The file may omit the field. The value is its default, or null.
     Optional(Value),
 }
@@ -60,7 +62,10 @@ impl Schemas {
             let kind = match inner {
                 Some(_) if property["type"] == "array" => Kind::ListOfTables,
                 Some(_) => Kind::Table,
-                None if required(table).contains(&name) => Kind::Required,
+                None if required(table).contains(&name) => match property["derived"].as_str() {
+                    Some(source) => Kind::Derived(source.to_owned()),
+                    None => Kind::Required,
+                },
                 None => Kind::Optional(property["default"].clone()),
             };
             let line = Vec::from_iter(comment.split_whitespace()).join(" ");

@@ -24,6 +24,7 @@ fn config_section<C: JsonSchema>(title: &str) -> String {
             Kind::Table => (format!("[{path}]"), String::new()),
             Kind::ListOfTables => (format!("[[{path}]]"), String::new()),
             Kind::Required => (path, "required".to_owned()),
+            Kind::Derived(source) => (path, source),
             Kind::Optional(Value::Null) => (path, "not set".to_owned()),
             Kind::Optional(default) => (path, default.to_string()),
         };
