@@ -47,15 +47,23 @@ need_etcd() {
     PATH=$tools/usr/bin:$PATH
 }
 
+# need_from_conda COMMAND PACKAGE: installs conda-forge's package if the command is missing.
+need_from_conda() {
+    local tools=$target/tools/$1
+    PATH=$PATH:$tools/bin
+    if has "$1"; then return 0; fi
+    has micromamba || die "$1 is missing: install it or micromamba, and start again"
+    say "installing conda-forge's $2 into $tools"
+    micromamba create --yes --quiet --prefix "$tools" --override-channels -c conda-forge "$2"
+}
+
 # need_cargo_tool NAME: installs a subcommand of cargo if it is missing. Takes conda-forge's build
 # where micromamba is at hand, because compiling it takes minutes.
 need_cargo_tool() {
     local tools=$target/tools/$1
     PATH=$PATH:$tools/bin
     if ! has "$1" && has micromamba; then
-        say "installing conda-forge's $1 into $tools"
-        micromamba create --yes --quiet --prefix "$tools" --override-channels -c conda-forge "$1" ||
-            say "cannot get conda-forge's $1: compiling it instead"
+        need_from_conda "$1" "$1" || say "cannot get conda-forge's $1: compiling it instead"
     fi
     has "$1" || cargo install --locked --debug --root "$tools" "$1"
 }
