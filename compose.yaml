@@ -1,0 +1,128 @@
+# Runs 3 metad, 3 segd and 2 routers with mutual TLS: `docker compose up --wait`.
+# docs/install/compose.md says how to use the cluster.
+name: seamlog
+
+x-program: &program
+  image: ${SEAMLOG_IMAGE:-localhost/seamlog:source}
+  pull_policy: never # The service `init` builds the image.
+  read_only: true
+  cap_drop: [ALL]
+  security_opt: [no-new-privileges]
+
+x-service: &service
+  <<: *program
+  depends_on:
+    init: { condition: service_completed_successfully }
+  environment: [SEAM_CONFIG=/cluster/client.toml, SEAM_LOG, OTEL_EXPORTER_OTLP_ENDPOINT]
+  volumes: ["cluster:/cluster:ro"]
+  restart: unless-stopped
+  stop_grace_period: 30s # A node hands its write heads over before it stops.
+
+x-check: &check { interval: 2s, timeout: 10s, start_period: 5m }
+
+x-metad: &metad
+  <<: *service
+  healthcheck: { <<: *check, test: [CMD, seam, ready, "127.0.0.1:7202"] }
+
+x-segd: &segd
+  <<: *service
+  healthcheck: { <<: *check, test: [CMD, seam, ready, "127.0.0.1:7201"] }
+
+x-router: &router
+  <<: *service
+  healthcheck: { <<: *check, test: [CMD, seam, ready, "127.0.0.1:7200"] }
+
+services:
+  # Writes the CA, the certificates and the settings. A later run keeps the keys.
+  init:
+    <<: *program
+    build: { context: ., dockerfile: deploy/Containerfile }
+    command: >-
+      seam cluster init --dir /data --metad metad-1,metad-2,metad-3
+      --segd segd-1,segd-2,segd-3 --router router-1,router-2
+    volumes: ["cluster:/data"]
+
+  metad-1:
+    <<: *metad
+    command: metad --config /cluster/metad-1.toml --set data_dir=/data
+    volumes: ["cluster:/cluster:ro", "metad-1:/data"]
+  metad-2:
+    <<: *metad
+    command: metad --config /cluster/metad-2.toml --set data_dir=/data
+    volumes: ["cluster:/cluster:ro", "metad-2:/data"]
+  metad-3:
+    <<: *metad
+    command: metad --config /cluster/metad-3.toml --set data_dir=/data
+    volumes: ["cluster:/cluster:ro", "metad-3:/data"]
+
+  segd-1:
+    <<: *segd
+    command: segd --config /cluster/segd-1.toml --set data_dir=/data
+    volumes: ["cluster:/cluster:ro", "segd-1:/data"]
+  segd-2:
+    <<: *segd
+    command: segd --config /cluster/segd-2.toml --set data_dir=/data
+    volumes: ["cluster:/cluster:ro", "segd-2:/data"]
+  segd-3:
+    <<: *segd
+    command: segd --config /cluster/segd-3.toml --set data_dir=/data
+    volumes: ["cluster:/cluster:ro", "segd-3:/data"]
+
+  router-1:
+    <<: *router
+    command: router --config /cluster/router-1.toml
+    ports: ["${SEAMLOG_ADDRESS:-127.0.0.1}:7000:7000/udp"]
+  router-2:
+    <<: *router
+    command: router --config /cluster/router-2.toml
+    ports: ["${SEAMLOG_ADDRESS:-127.0.0.1}:7010:7000/udp"]
+
+  # This is the client: `docker compose run --rm seam status`. In the profile `watch` it also
+  # serves the metrics of topics and groups.
+  seam:
+    <<: *service
+    profiles: [watch]
+    init: true # The first process of a container would ignore Ctrl-C.
+    entrypoint: [seam]
+    command: metrics --listen 0.0.0.0:7203 --wait forever
+
+  # These three ask for no password, so only this machine may reach them.
+  prometheus:
+    image: prom/prometheus:v3.5.0
+    profiles: [watch]
+    restart: unless-stopped
+    ports: ["127.0.0.1:9090:9090"]
+    volumes:
+      - ./deploy/compose/prometheus.yaml:/etc/prometheus/prometheus.yml:ro,z
+      - ./deploy/watch:/etc/seamlog:ro,z
+      - prometheus:/prometheus
+  grafana:
+    image: grafana/grafana:12.1.0
+    profiles: [watch]
+    restart: unless-stopped
+    ports: ["127.0.0.1:3000:3000"]
+    environment:
+      GF_AUTH_ANONYMOUS_ENABLED: "true"
+      GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /etc/seamlog/overview.json
+    volumes:
+      - ./deploy/compose/datasources.yaml:/etc/grafana/provisioning/datasources/seamlog.yaml:ro,z
+      - ./deploy/compose/dashboards.yaml:/etc/grafana/provisioning/dashboards/seamlog.yaml:ro,z
+      - ./deploy/watch:/etc/seamlog:ro,z
+  jaeger:
+    image: jaegertracing/all-in-one:1.62.0
+    profiles: [watch]
+    restart: unless-stopped
+    ports: ["127.0.0.1:16686:16686"]
+    environment:
+      COLLECTOR_OTLP_GRPC_HOST_PORT: 0.0.0.0:4317
+      MEMORY_MAX_TRACES: "10000"
+
+volumes:
+  cluster:
+  metad-1:
+  metad-2:
+  metad-3:
+  segd-1:
+  segd-2:
+  segd-3:
+  prometheus:
