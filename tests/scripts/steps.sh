@@ -54,6 +54,13 @@ count_libtest() {
     settle "$1" "$(total "$lines" passed)" "$(total "$lines" '(failed|ignored)')"
 }
 
+# A judge in tests/ship: "5 passed, 1 failed".
+count_trials() {
+    local line
+    line=$(grep -E '^[0-9]+ passed, ' "$2" | tail -n 1)
+    settle "$1" "$(total "$line" passed)" "$(total "$line" failed)"
+}
+
 total() { grep -oE "[0-9]+ $2" <<<"$1" | awk '{ sum += $1 } END { print sum + 0 }'; }
 
 # settle CODE PASSED FAILED: also counts a step without tests, or a bad exit code, as a failure.

@@ -13,6 +13,7 @@ sim-full       15           the simulator with QUIC, TLS and Raft
 cluster        15        2  what users and operators do to a cluster
 faults          7        2  kills, cut links and failing disks        root, FUSE, ip**, nft**
 upgrade        25           from the last release and back            git history, a quiet machine
+ship            ?           the package, image, chart and alerts      root, Debian 12, micromamba
 costs           2           instructions and allocations per append   valgrind**
 rolls          20           300 rolls against placebo windows         a quiet machine
 compare        20           the comparison with other systems         nats-server**, redis-server**
@@ -128,6 +129,17 @@ suite_faults() {
 # SEAM_EARLIER_DIR may name a folder with the earlier programs.
 suite_upgrade() {
     step both-ways count_libtest tests/scripts/upgrade ${SEAM_EARLIER_DIR:+"$SEAM_EARLIER_DIR"}
+}
+
+# All judges try one release. PROGRAMS may name a folder with ready programs for it.
+suite_ship() {
+    local judge dist=$target/ship/dist
+    step tools count_one tests/ship/testbed install || return
+    rm -rf "$dist"
+    step build count_one deploy/release --out "$dist" ${PROGRAMS:+--programs "$PROGRAMS"} || return
+    for judge in harness release chart watch compose machines kube; do
+        DIST=$dist PROGRAMS=${PROGRAMS:-$target/release} step $judge count_trials tests/ship/$judge
+    done
 }
 
 suite_costs() {
