@@ -1,8 +1,7 @@
-//! A certificate authority for development and tests. It lives in one folder with `ca.crt`,
-//! `ca.key`, and a `<name>.crt` and `<name>.key` for each process. All keys are P-256.
+//! Makes certificates. All keys are P-256, and there is no revocation and no intermediate.
 //!
-//! It has no revocation, intermediates or renewal. In production, use certificates from any CA that
-//! carry the same DNS names.
+//! An [`Authority`] signs in memory. A [`DevCa`] keeps one for development and tests in a folder,
+//! with `ca.crt`, `ca.key`, and a `<name>.crt` and `<name>.key` for each process.
 
 use crate::Role;
 use crate::tls::TlsPaths;
@@ -23,7 +22,8 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 const CA_DAYS: u32 = 3650;
-const LEAF_DAYS: u32 = 825;
+/// The number of days for which a new certificate of a process is valid.
+pub const LEAF_DAYS: u32 = 825;
 
 /// Why a certificate could not be made.
 #[derive(Debug, Error)]
@@ -45,10 +45,70 @@ pub enum PkiError {
     Generate(#[from] rcgen::Error),
 }
 
+/// A certificate and its private key, both as PEM.
+pub struct Issued {
+    pub cert: String,
+    pub key: String,
+}
+
+/// A CA that can sign.
+pub struct Authority(Issuer<'static, KeyPair>);
+
+impl Authority {
+    /// Makes a CA for ten years whose name starts with `title`. The caller stores the files.
+    pub fn generate(title: &str) -> Result<(Authority, Issued), PkiError> {
+        let key = KeyPair::generate()?;
+        // Each CA gets its own name, so that a mix-up is reported as "unknown issuer".
+        let tag = Fnv::default().write(key.public_key_raw()).finish() as u32;
+        let params = ca_params(&format!("{title} {tag:08x}"))?;
+        let own = Issued {
+            cert: params.self_signed(&key)?.pem(),
+            key: key.serialize_pem(),
+        };
+        Ok((Authority(Issuer::new(params, key)), own))
+    }
+
+    /// Loads a CA that `generate` made, or says why it cannot. `certs` may hold other CAs too.
+    pub fn from_pem(certs: &str, key: &str) -> Result<Authority, String> {
+        let key = KeyPair::from_pem(key).map_err(|error| format!("ca.key: {error}"))?;
+        for der in CertificateDer::pem_slice_iter(certs.as_bytes()) {
+            let der = der.map_err(|error| format!("ca.crt: {error}"))?;
+            let (_, parsed) =
+                X509Certificate::from_der(&der).map_err(|error| format!("ca.crt: {error}"))?;
+            if parsed.public_key().subject_public_key.data.as_ref() != key.public_key_raw() {
+                continue;
+            }
+            let name = parsed.subject().iter_common_name().next();
+            let name = name.and_then(|name| name.as_str().ok());
+            let name = name.ok_or("ca.crt has no common name")?;
+            let params = ca_params(name).map_err(|error| error.to_string())?;
+            return Ok(Authority(Issuer::new(params, key)));
+        }
+        Err("ca.key does not belong to ca.crt".to_owned())
+    }
+
+    /// Issues a certificate for [`LEAF_DAYS`] that names `name` and the role, and no host. Fails if
+    /// `name` is not a lower-case DNS label, or is `ca`, `localhost` or another role.
+    pub fn issue(&self, name: &str, role: Role) -> Result<Issued, PkiError> {
+        check_name(name, role)?;
+        let names = vec![name.to_owned(), role.to_string()];
+        self.sign(name, names, SystemTime::now() + DAY * LEAF_DAYS)
+    }
+
+    fn sign(&self, name: &str, names: Vec<String>, expiry: SystemTime) -> Result<Issued, PkiError> {
+        let key = KeyPair::generate()?;
+        let cert = leaf_params(name, names, expiry)?.signed_by(&key, &self.0)?;
+        Ok(Issued {
+            cert: cert.pem(),
+            key: key.serialize_pem(),
+        })
+    }
+}
+
 /// A CA whose key and certificates are in the folder `dir`.
 pub struct DevCa {
     dir: PathBuf,
-    issuer: Issuer<'static, KeyPair>,
+    issuer: Authority,
 }
 
 impl DevCa {
@@ -59,13 +119,9 @@ impl DevCa {
         if dir.join("ca.key").exists() || dir.join("ca.crt").exists() {
             return Err(PkiError::Exists(dir));
         }
-        let key = KeyPair::generate()?;
-        // Each CA gets its own name, so that a mix-up is reported as "unknown issuer".
-        let tag = Fnv::default().write(key.public_key_raw()).finish() as u32;
-        let params = ca_params(&format!("Seamlog development CA {tag:08x}"))?;
-        write(&dir.join("ca.key"), &key.serialize_pem(), 0o600)?;
-        write(&dir.join("ca.crt"), &params.self_signed(&key)?.pem(), 0o644)?;
-        let issuer = Issuer::new(params, key);
+        let (issuer, own) = Authority::generate("Seamlog development CA")?;
+        write(&dir.join("ca.key"), &own.key, 0o600)?;
+        write(&dir.join("ca.crt"), &own.cert, 0o644)?;
         Ok(DevCa { dir, issuer })
     }
 
@@ -74,20 +130,8 @@ impl DevCa {
         let dir = dir.as_ref().to_path_buf();
         let key_pem = read(&dir.join("ca.key"))?;
         let cert_pem = read(&dir.join("ca.crt"))?;
-        let unusable = |detail: String| PkiError::Unusable(dir.clone(), detail);
-        let key =
-            KeyPair::from_pem(&key_pem).map_err(|error| unusable(format!("ca.key: {error}")))?;
-        let der = CertificateDer::from_pem_slice(cert_pem.as_bytes())
-            .map_err(|error| unusable(format!("ca.crt: {error}")))?;
-        let (_, parsed) = X509Certificate::from_der(&der)
-            .map_err(|error| unusable(format!("ca.crt: {error}")))?;
-        if parsed.public_key().subject_public_key.data.as_ref() != key.public_key_raw() {
-            return Err(unusable("ca.key does not belong to ca.crt".to_owned()));
-        }
-        let name = parsed.subject().iter_common_name().next();
-        let name = name.and_then(|name| name.as_str().ok());
-        let name = name.ok_or_else(|| unusable("ca.crt has no common name".to_owned()))?;
-        let issuer = Issuer::new(ca_params(name)?, key);
+        let issuer = Authority::from_pem(&cert_pem, &key_pem)
+            .map_err(|detail| PkiError::Unusable(dir.clone(), detail))?;
         Ok(DevCa { dir, issuer })
     }
 
@@ -129,11 +173,10 @@ impl DevCa {
         expiry: SystemTime,
     ) -> Result<TlsPaths, PkiError> {
         check_name(name, role)?;
-        let key = KeyPair::generate()?;
-        let cert = leaf_params(name, role, expiry)?.signed_by(&key, &self.issuer)?;
+        let issued = self.issuer.sign(name, dev_names(name, role), expiry)?;
         let paths = self.paths(name);
-        write(&paths.key, &key.serialize_pem(), 0o600)?;
-        write(&paths.cert, &cert.pem(), 0o644)?;
+        write(&paths.key, &issued.key, 0o600)?;
+        write(&paths.cert, &issued.cert, 0o644)?;
         Ok(paths)
     }
 }
@@ -149,7 +192,7 @@ fn ca_params(name: &str) -> Result<CertificateParams, PkiError> {
     Ok(params)
 }
 
-fn leaf_params(name: &str, role: Role, expiry: SystemTime) -> Result<CertificateParams, PkiError> {
+fn dev_names(name: &str, role: Role) -> Vec<String> {
     // Like a certificate of a company's CA, it begins with a host name. A holder that is named
     // after its role gets none, because the host name would replace that name.
     let host = if name == role.as_str() {
@@ -165,7 +208,14 @@ fn leaf_params(name: &str, role: Role, expiry: SystemTime) -> Result<Certificate
         "127.0.0.1",
         "::1",
     ];
-    let mut names = Vec::from(names.map(str::to_owned));
+    Vec::from(names.map(str::to_owned))
+}
+
+fn leaf_params(
+    name: &str,
+    mut names: Vec<String>,
+    expiry: SystemTime,
+) -> Result<CertificateParams, PkiError> {
     names.dedup();
     let mut params = CertificateParams::new(names)?;
     params.distinguished_name = common_name(name);
