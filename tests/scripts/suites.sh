@@ -25,7 +25,7 @@ LIST
 
 # Filters that divide the tests of real clusters. The suite `cluster` runs all that none of them
 # matches, so every test is in a suite.
-default_tests=(healing::)
+default_tests=(healing:: hosts::)
 docs_tests=(docs::)
 etcd_tests=(on_etcd::)
 faults_tests=(faults:: links_and_disks:: full_disks:: host_names::)

@@ -59,7 +59,7 @@ pub enum CliCommand {
     /// List, add or remove the members of metad.
     #[command(subcommand)]
     Metad(metad::MetadCommand),
-    /// Scale the cluster, or finish an upgrade.
+    /// Set up hosts, scale the cluster, or finish an upgrade.
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
     /// Run a cluster of real processes on this machine.

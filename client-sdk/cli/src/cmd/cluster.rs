@@ -10,6 +10,8 @@ use serde_json::json;
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum ClusterCommand {
+    #[command(flatten)]
+    Hosts(super::hosts::HostsCommand),
     /// Switch on the formats of the new release, once every process runs it. After that, a release
     /// that does not know these formats cannot start. See docs/operating/upgrade.md.
     #[command(after_help = "Example:\n  seam cluster finish-upgrade")]
@@ -21,6 +23,7 @@ pub enum ClusterCommand {
 impl ClusterCommand {
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
         let consent = match self {
+            ClusterCommand::Hosts(hosts) => return hosts.run(out),
             ClusterCommand::FinishUpgrade(consent) => consent,
             ClusterCommand::Scale(scale) => return scale.run(global, out).await,
         };

@@ -6,6 +6,7 @@ pub mod completion;
 pub mod consume;
 mod copies_view;
 pub mod group;
+mod hosts;
 pub mod metad;
 pub mod nodes;
 pub mod observe;

@@ -17,6 +17,7 @@ mod group_stories;
 mod groups;
 mod healing;
 mod host_names;
+mod hosts;
 mod identity;
 mod links_and_disks;
 mod loss;

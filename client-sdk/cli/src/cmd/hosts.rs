@@ -1,0 +1,219 @@
+//! The commands of `seam cluster` that write and install files. They need no running cluster.
+
+use crate::output::Out;
+use anyhow::{Result, ensure};
+use clap::{Args, Subcommand};
+use seam_hosts::{Host, Plan, Tier, folder, join};
+use serde_json::json;
+use std::io::{IsTerminal, stdin};
+use std::path::{Path, PathBuf};
+
+#[derive(Clone, Debug, Subcommand)]
+pub enum HostsCommand {
+    /// Write the CA, the certificates and the settings of a new cluster, with an archive for each
+    /// host. See docs/install/machines.md.
+    #[command(after_help = "\
+Examples:
+  seam cluster init m1 m2 m3                          every host runs all three tiers
+  seam cluster init m1=east m2=west m3=north          with zones
+  seam cluster init m1 m2 m3 --segd d1,d2,d3,d4       segd runs on hosts of its own")]
+    Init(Init),
+    /// Install this host's archive from standard input, and start its services. Needs root.
+    #[command(after_help = "Example:\n  ssh m1 sudo seam cluster join < cluster/m1.tar")]
+    Join(Join),
+    /// Write the archive of one more host, or give a host one more tier.
+    #[command(after_help = "\
+Examples:
+  seam cluster add-host m4
+  seam cluster add-host m4=east --tiers segd,router")]
+    AddHost(AddHost),
+    /// Write all archives again, with new certificates and with your changes to hosts.toml.
+    #[command(after_help = "Example:\n  seam cluster renew")]
+    Renew(Folder),
+}
+
+#[derive(Clone, Debug, Args)]
+pub struct Folder {
+    /// The cluster's folder, with hosts.toml and the CA.
+    #[arg(long, default_value = "cluster")]
+    dir: PathBuf,
+}
+
+#[derive(Clone, Debug, Args)]
+pub struct Init {
+    /// DNS names or IP addresses. These hosts run each tier that has no flag.
+    #[arg(
+        value_name = "HOST[=ZONE]",
+        value_delimiter = ',',
+        required_unless_present = "segd"
+    )]
+    hosts: Vec<String>,
+    /// The hosts of metad, with commas between them: an odd number.
+    #[arg(long, value_name = "HOSTS", value_delimiter = ',')]
+    metad: Vec<String>,
+    /// The hosts of segd: at least three.
+    #[arg(long, value_name = "HOSTS", value_delimiter = ',')]
+    segd: Vec<String>,
+    /// The hosts of the routers.
+    #[arg(long, value_name = "HOSTS", value_delimiter = ',')]
+    router: Vec<String>,
+    #[command(flatten)]
+    folder: Folder,
+}
+
+#[derive(Clone, Debug, Args)]
+pub struct AddHost {
+    /// A DNS name or an IP address. It needs a zone if the other hosts of segd have one.
+    #[arg(value_name = "HOST[=ZONE]")]
+    host: String,
+    /// What it runs: metad, segd or router, with commas between them.
+    #[arg(long, value_delimiter = ',', default_value = "segd")]
+    tiers: Vec<Tier>,
+    #[command(flatten)]
+    folder: Folder,
+}
+
+#[derive(Clone, Debug, Args)]
+pub struct Join {
+    /// Accept an archive whose host is no address of this machine, as behind NAT.
+    #[arg(long)]
+    any_address: bool,
+    /// The folder from which the units read their settings.
+    #[arg(long, default_value = "/etc/seamlog", value_name = "DIR")]
+    into: PathBuf,
+}
+
+impl HostsCommand {
+    pub fn run(self, out: &mut Out) -> Result<()> {
+        match self {
+            HostsCommand::Init(init) => init.run(out),
+            HostsCommand::Join(join) => join.run(out),
+            HostsCommand::AddHost(add) => add.run(out),
+            HostsCommand::Renew(Folder { dir }) => {
+                let plan = folder::renew(&dir)?;
+                let next = format!(
+                    "The new certificates last {} days. Give clients the new client.tar, and \
+                     type:\n{}",
+                    folder::LEAF_DAYS,
+                    joins(&dir, &plan.hosts)
+                );
+                print(&dir, &plan.hosts, &next, out)
+            }
+        }
+    }
+}
+
+impl Init {
+    fn run(self, out: &mut Out) -> Result<()> {
+        let dir = &self.folder.dir;
+        let own = [&self.metad, &self.segd, &self.router].map(Vec::as_slice);
+        let plan = Plan::new(&self.hosts, own)?;
+        let state = match folder::init(dir, &plan)? {
+            true => "holds the keys to the cluster: keep it secret, and back it up",
+            false => "already holds this cluster, and keeps its keys",
+        };
+        let next = format!(
+            "The folder {} {state}.\nInstall the package on each host, and type:\n{}\n  \
+             export SEAM_CONFIG={}\n  seam status --wait 2m",
+            dir.display(),
+            joins(dir, &plan.hosts),
+            std::path::absolute(dir.join(folder::CLIENT_SETTINGS))?.display()
+        );
+        print(dir, &plan.hosts, &next, out)
+    }
+}
+
+impl AddHost {
+    fn run(self, out: &mut Out) -> Result<()> {
+        let dir = &self.folder.dir;
+        let mut plan = folder::add_host(dir, &self.host, &self.tiers)?;
+        plan.hosts
+            .retain(|host| self.host.split('=').next() == Some(host.name.as_str()));
+        let mut next = vec![
+            "Install the package on the host, and type:".to_owned(),
+            joins(dir, &plan.hosts),
+        ];
+        if self.tiers.contains(&Tier::Metad) {
+            for member in plan.tier(Tier::Metad) {
+                next.insert(
+                    1,
+                    format!("  seam metad add {} {}", member.name(), member.addr()),
+                );
+            }
+            next.push("Then join all other hosts again, so that their files name it.".to_owned());
+        }
+        if self.tiers.contains(&Tier::Router) {
+            next.push("Clients use the router once they have the new client.toml.".to_owned());
+        }
+        print(dir, &plan.hosts, &next.join("\n"), out)
+    }
+}
+
+impl Join {
+    fn run(self, out: &mut Out) -> Result<()> {
+        ensure!(
+            !stdin().is_terminal(),
+            "the archive comes from standard input; type `seam cluster join < HOST.tar`"
+        );
+        let joined = join::run(stdin().lock(), &self.into, self.any_address)?;
+        let units = |tiers: &[Tier]| Vec::from_iter(tiers.iter().map(|tier| tier.unit()));
+        let [enabled, changed, left] = [
+            units(&joined.enabled),
+            units(&joined.changed),
+            units(&joined.left),
+        ];
+        let mut lines = vec![format!(
+            "installed the files, and enabled {}",
+            enabled.join(", ")
+        )];
+        for unit in &changed {
+            lines.push(format!(
+                "new settings apply after `systemctl restart {unit}`"
+            ));
+        }
+        for unit in &left {
+            lines.push(format!(
+                "the archive has nothing for {unit}, which stays as it is"
+            ));
+        }
+        let value = json!({ "enabled": enabled, "changed": changed, "left": left });
+        out.json_or_line(&value, lines.join("\n"))
+    }
+}
+
+/// Returns the lines that an operator types to join `hosts`.
+fn joins(dir: &Path, hosts: &[Host]) -> String {
+    let lines = hosts.iter().map(|host| {
+        let archive = dir.join(host.archive());
+        format!(
+            "  ssh {} sudo seam cluster join < {}",
+            host.name,
+            archive.display()
+        )
+    });
+    Vec::from_iter(lines).join("\n")
+}
+
+fn print(dir: &Path, hosts: &[Host], next: &str, out: &mut Out) -> Result<()> {
+    let names = |host: &Host| Vec::from_iter(host.processes().map(|process| process.name()));
+    if out.is_json() {
+        let hosts = Vec::from_iter(hosts.iter().map(|host| {
+            json!({
+                "name": host.name,
+                "zone": host.zone_or_name(),
+                "processes": names(host),
+                "archive": dir.join(host.archive()).display().to_string(),
+            })
+        }));
+        return out.json(&json!({ "hosts": hosts }));
+    }
+    let rows = hosts.iter().map(|host| {
+        [
+            host.name.clone(),
+            host.zone_or_name().to_owned(),
+            names(host).join(" "),
+        ]
+    });
+    out.table(&["HOST", "ZONE", "RUNS"], rows)?;
+    out.line(format!("\n{next}"))
+}

@@ -1,0 +1,177 @@
+//! Writes a cluster's folder. The first three files are its source, and the rest follows from them.
+//!
+//! ```text
+//! hosts.toml                   the plan
+//! ca.key, tls/ca.crt           the CA
+//! tls/NAME.crt, tls/NAME.key   for each server, and for client-1
+//! NAME.toml, client.toml       settings
+//! HOST.tar, client.tar         what one host or a client needs
+//! ```
+//!
+//! Compose and the chart depend on these names. A refused call changes no file.
+
+use crate::archive::{self, Files};
+use crate::error::{HostsError, Result, require};
+use crate::files::{self, PUBLIC, SECRET, written};
+use crate::settings::{self, CA, CLIENT, credentials};
+use crate::{Plan, Tier};
+use seam_transport::{Role, config::load_toml, pki::Authority};
+use std::fs::{self, File};
+use std::path::Path;
+
+pub use seam_transport::pki::LEAF_DAYS;
+
+const PLAN: &str = "hosts.toml";
+const CA_KEY: &str = "ca.key";
+/// The name of the clients' settings file.
+pub const CLIENT_SETTINGS: &str = "client.toml";
+
+/// Writes a new cluster into `dir`, which must be missing or empty. If it already holds the same
+/// hosts, the call keeps all keys, completes what is missing, and returns false.
+pub fn init(dir: &Path, wanted: &Plan) -> Result<bool> {
+    written(dir, fs::create_dir_all(dir))?;
+    let _lock = files::lock(dir)?;
+    let shown = dir.display();
+    let is_new = !dir.join(PLAN).exists();
+    if is_new {
+        require(
+            is_empty(dir)?,
+            format!("{shown} is not empty; name another folder with --dir"),
+        )?;
+        save(dir, wanted)?;
+    }
+    let plan = load(dir)?;
+    require(
+        plan.hosts == wanted.hosts,
+        format!(
+            "{shown} holds a cluster with other hosts; use `seam cluster add-host`, or name \
+             another folder with --dir"
+        ),
+    )?;
+    if !dir.join(CA_KEY).exists() && !dir.join(CA).exists() {
+        let (_, own) = Authority::generate("Seamlog CA")?;
+        written(dir, fs::create_dir_all(dir.join("tls")))?;
+        files::replace(&dir.join(CA_KEY), own.key.as_bytes(), SECRET)?;
+        files::replace(&dir.join(CA), own.cert.as_bytes(), PUBLIC)?;
+    }
+    write(dir, &plan, &derive(dir, &plan, |_| false)?)?;
+    Ok(is_new)
+}
+
+/// Gives `host`, which is `HOST` or `HOST=ZONE`, a process of each of the `tiers` that it lacks.
+/// Returns the new plan. All other processes keep their keys.
+pub fn add_host(dir: &Path, host: &str, tiers: &[Tier]) -> Result<Plan> {
+    let (_lock, mut plan) = open(dir)?;
+    let added = plan.add(host, tiers)?;
+    plan.check()?;
+    let derived = derive(dir, &plan, |name| added.iter().any(|new| new == name))?;
+    // The plan comes first, so that no archive has a number that another host could get.
+    save(dir, &plan)?;
+    write(dir, &plan, &derived)?;
+    Ok(plan)
+}
+
+/// Writes all files again, with new keys and certificates from the same CA.
+pub fn renew(dir: &Path) -> Result<Plan> {
+    let (_lock, plan) = open(dir)?;
+    write(dir, &plan, &derive(dir, &plan, |_| true)?)?;
+    Ok(plan)
+}
+
+/// Ignores hidden files and `lost+found`, which a new volume may have.
+fn is_empty(dir: &Path) -> Result<bool> {
+    let entries = fs::read_dir(dir).map_err(|error| HostsError::Read(dir.to_owned(), error))?;
+    let mut names = entries.flatten().map(|entry| entry.file_name());
+    Ok(names.all(|name| name == "lost+found" || name.as_encoded_bytes().starts_with(b".")))
+}
+
+fn open(dir: &Path) -> Result<(File, Plan)> {
+    let shown = dir.display();
+    require(
+        dir.join(PLAN).exists(),
+        format!("{shown} has no {PLAN}; name the folder of `seam cluster init` with --dir"),
+    )?;
+    Ok((files::lock(dir)?, load(dir)?))
+}
+
+fn load(dir: &Path) -> Result<Plan> {
+    let path = dir.join(PLAN);
+    let plan: Plan = load_toml(&path)?;
+    plan.check()
+        .map_err(|why| HostsError::Refused(format!("{}: {why}", path.display())))?;
+    Ok(plan)
+}
+
+fn save(dir: &Path, plan: &Plan) -> Result<()> {
+    let header = "# After a change, run `seam cluster renew`, and join each host again.";
+    let text = format!("{header}\n\n{}", toml::to_string(plan)?);
+    files::replace(&dir.join(PLAN), text.as_bytes(), PUBLIC)
+}
+
+/// Returns all settings, certificates and keys, and writes nothing. A process keeps the
+/// certificate that it has, unless `renews` chooses its name.
+fn derive(dir: &Path, plan: &Plan, renews: impl Fn(&str) -> bool) -> Result<Files> {
+    let trusted = files::read(&dir.join(CA))?;
+    let authority = Authority::from_pem(&trusted, &files::read(&dir.join(CA_KEY))?);
+    let authority = authority.map_err(|why| {
+        HostsError::Refused(format!(
+            "{}: {why}; restore {CA_KEY} and {CA}",
+            dir.display()
+        ))
+    })?;
+    let mut derived = Files::new();
+    derived.insert(CA.to_owned(), trusted);
+    derived.insert(CLIENT_SETTINGS.to_owned(), settings::client(plan)?);
+    let mut holders = vec![(CLIENT.to_owned(), Role::Client)];
+    for process in plan.processes() {
+        derived.insert(process.name() + ".toml", settings::server(plan, process)?);
+        holders.push((process.name(), process.tier.role()));
+    }
+    for (name, role) in holders {
+        let paths = credentials(&name);
+        let [cert, key] = paths
+            .each_ref()
+            .map(|path| files::read_if_present(&dir.join(path)));
+        let texts = match (cert?, key?) {
+            (Some(cert), Some(key)) if !renews(&name) => [cert, key],
+            _ => authority
+                .issue(&name, role)
+                .map(|new| [new.cert, new.key])?,
+        };
+        derived.extend(paths.into_iter().zip(texts));
+    }
+    Ok(derived)
+}
+
+/// Writes the result of [`derive()`], and the archives.
+fn write(dir: &Path, plan: &Plan, derived: &Files) -> Result<()> {
+    for (path, text) in derived {
+        let mode = if path.ends_with(".key") {
+            SECRET
+        } else {
+            PUBLIC
+        };
+        files::replace(&dir.join(path), text.as_bytes(), mode)?;
+    }
+    let file = |path: &str| (path.to_owned(), derived[path].clone());
+    for host in &plan.hosts {
+        let mut own = Files::from([file(CA), (archive::HOST.to_owned(), host.name.clone())]);
+        for process in host.processes() {
+            let name = process.name();
+            own.insert(
+                process.tier.file(),
+                derived[&format!("{name}.toml")].clone(),
+            );
+            own.extend(credentials(&name).map(|path| file(&path)));
+        }
+        write_archive(&dir.join(host.archive()), &own)?;
+    }
+    let [cert, key] = credentials(CLIENT);
+    let client = Files::from([CLIENT_SETTINGS, CA, cert.as_str(), key.as_str()].map(file));
+    write_archive(&dir.join("client.tar"), &client)?;
+    files::sync(dir)
+}
+
+fn write_archive(path: &Path, content: &Files) -> Result<()> {
+    files::replace(path, &written(path, archive::pack(content))?, SECRET)
+}

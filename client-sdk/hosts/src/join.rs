@@ -1,0 +1,191 @@
+//! Installs a host's archive on this machine, and starts its units. It checks everything before it
+//! replaces a file. It never restarts or stops a service, and touches no data.
+
+use crate::Tier;
+use crate::archive::{self, Files};
+use crate::error::{HostsError, Result, require};
+use crate::files::{self, written};
+use crate::settings::CA;
+use std::fs::{self, Permissions};
+use std::io::{ErrorKind, Read};
+use std::net::{ToSocketAddrs, UdpSocket};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
+use std::path::Path;
+use std::process::Command;
+
+/// What [`run`] did.
+#[derive(Debug, Default)]
+pub struct Joined {
+    /// These tiers are enabled and have been told to start. They may not be ready yet.
+    pub enabled: Vec<Tier>,
+    /// These got other settings, which apply after a restart. `TIER.toml.old` has the former ones.
+    pub changed: Vec<Tier>,
+    /// These have settings on this machine, but none in the archive. They stay as they are.
+    pub left: Vec<Tier>,
+}
+
+/// Installs the archive `input` into `dir`, and lets that folder's group read the files. The
+/// servers and `systemctl` must be on the `PATH`.
+///
+/// Refuses invalid settings, and an archive that would replace another process or another cluster.
+/// Without `any_address`, the archive's host must resolve to an address of this machine.
+pub fn run(input: impl Read, dir: &Path, any_address: bool) -> Result<Joined> {
+    let mut new = archive::unpack(input).map_err(|why| HostsError::Archive(why.to_string()))?;
+    let has_tier = Tier::ALL.iter().any(|tier| new.contains_key(&tier.file()));
+    let host = new
+        .remove(archive::HOST)
+        .filter(|_| has_tier && new.contains_key(CA));
+    let host = host.ok_or_else(|| HostsError::Archive("it lacks files".to_owned()))?;
+    if !any_address {
+        require_own_address(&host)?;
+    }
+    require_access(dir)?;
+    let _lock = files::lock(dir)?;
+    let joined = compare(dir, &new)?;
+
+    let staged = dir.join(".join");
+    let installed = stage(dir, &staged, &new)
+        .and_then(|()| check(&staged, &joined.enabled))
+        .and_then(|()| install(dir, &staged, &new, &joined.changed));
+    let cleaned = written(&staged, fs::remove_dir_all(&staged));
+    installed.and(cleaned)?;
+
+    // A new cluster is ready only when all hosts have joined, so this must not wait.
+    let mut start = Command::new("systemctl");
+    start.args(["enable", "--now", "--no-block"]);
+    start.args(joined.enabled.iter().map(|tier| tier.unit()));
+    call(&mut start).map_err(HostsError::Start)?;
+    Ok(joined)
+}
+
+/// Keeps a slip of the operator from starting the same node on two machines.
+fn require_own_address(host: &str) -> Result<()> {
+    let mut addrs = (host, 0_u16).to_socket_addrs().map_err(|why| {
+        HostsError::Refused(format!(
+            "cannot look up {host}: {why}; add it to DNS or /etc/hosts"
+        ))
+    })?;
+    require(
+        addrs.any(|addr| UdpSocket::bind(addr).is_ok()),
+        format!(
+            "the archive is for {host}, and this machine does not have that address; use this \
+             machine's archive, or add --any-address if it is behind NAT"
+        ),
+    )
+}
+
+fn require_access(dir: &Path) -> Result<()> {
+    let Err(why) = fs::read_dir(dir) else {
+        return Ok(());
+    };
+    let remedy = match why.kind() {
+        ErrorKind::NotFound => "install the package seamlog first",
+        _ => "run the command with sudo",
+    };
+    Err(HostsError::Refused(format!(
+        "cannot open {}: {why}; {remedy}",
+        dir.display()
+    )))
+}
+
+/// Tells what the archive changes. Fails if it is for another cluster or another process.
+fn compare(dir: &Path, new: &Files) -> Result<Joined> {
+    let remedy = "use this machine's archive, or see \"Remove a host\" in docs/install/machines.md";
+    if let Some(old) = files::read_if_present(&dir.join(CA))? {
+        let shares_a_ca = certificates(&old).any(|one| new[CA].contains(one));
+        require(
+            shares_a_ca,
+            format!("this machine trusts another cluster's CA; {remedy}"),
+        )?;
+    }
+    let mut joined = Joined::default();
+    for tier in Tier::ALL {
+        let old = files::read_if_present(&dir.join(tier.file()))?;
+        let Some(text) = new.get(&tier.file()) else {
+            joined.left.extend(old.map(|_| tier));
+            continue;
+        };
+        joined.enabled.push(tier);
+        if let Some(old) = old.filter(|old| old != text) {
+            if let Some((ours, theirs)) = name_in(&old).zip(name_in(text)) {
+                let why = format!("this machine runs {ours}, not {theirs}; {remedy}");
+                require(ours == theirs, why)?;
+            }
+            joined.changed.push(tier);
+        }
+    }
+    Ok(joined)
+}
+
+/// Returns the Base64 text of each certificate in a PEM file.
+fn certificates(pem: &str) -> impl Iterator<Item = &str> {
+    let blocks = pem.split("-----BEGIN CERTIFICATE-----").skip(1);
+    blocks.filter_map(|block| block.split('-').next())
+}
+
+fn name_in(settings: &str) -> Option<String> {
+    let table: toml::Table = toml::from_str(settings).ok()?;
+    table.get("name")?.as_str().map(String::from)
+}
+
+fn stage(dir: &Path, staged: &Path, new: &Files) -> Result<()> {
+    written(staged, fs::create_dir_all(staged.join("tls")))?;
+    for (path, text) in new {
+        let path = staged.join(path);
+        files::replace(&path, text.as_bytes(), files::SECRET)?;
+        share(dir, &path, 0o640)?;
+    }
+    Ok(())
+}
+
+/// Gives `path` the group of `dir`, and the `mode`.
+fn share(dir: &Path, path: &Path, mode: u32) -> Result<()> {
+    let group = written(dir, dir.metadata())?.gid();
+    written(path, chown(path, None, Some(group)))?;
+    written(
+        path,
+        fs::set_permissions(path, Permissions::from_mode(mode)),
+    )
+}
+
+fn check(staged: &Path, tiers: &[Tier]) -> Result<()> {
+    for tier in tiers {
+        let mut server = Command::new(tier.role().as_str());
+        server.args(["--check-config", "--config"]).arg(tier.file());
+        server.current_dir(staged);
+        call(&mut server).map_err(|why| {
+            HostsError::Refused(format!(
+                "{why}\nnothing has changed; correct hosts.toml, and run `seam cluster renew`"
+            ))
+        })?;
+    }
+    Ok(())
+}
+
+fn install(dir: &Path, staged: &Path, new: &Files, changed: &[Tier]) -> Result<()> {
+    let tls = dir.join("tls");
+    written(&tls, fs::create_dir_all(&tls))?;
+    share(dir, &tls, 0o750)?;
+    for tier in changed {
+        let old = dir.join(tier.file() + ".old");
+        written(&old, fs::copy(dir.join(tier.file()), &old))?;
+    }
+    for path in new.keys() {
+        let target = dir.join(path);
+        written(&target, fs::rename(staged.join(path), &target))?;
+    }
+    files::sync(dir)
+}
+
+/// Runs a program. The error holds its standard error.
+fn call(command: &mut Command) -> std::result::Result<(), String> {
+    let program = command.get_program().display().to_string();
+    let output = command
+        .output()
+        .map_err(|why| format!("cannot run {program}: {why}"))?;
+    let said = String::from_utf8_lossy(&output.stderr);
+    match output.status.success() {
+        true => Ok(()),
+        false => Err(format!("{program} failed: {}", said.trim())),
+    }
+}

@@ -1,0 +1,291 @@
+//! Says which host runs which process, and refuses lists that cannot work. It looks up no name.
+
+use crate::Tier;
+use crate::error::{Result, require};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv6Addr};
+
+/// The content of `hosts.toml`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Plan {
+    pub hosts: Vec<Host>,
+    /// The operator's settings for all processes of a tier.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) settings: BTreeMap<Tier, toml::Table>,
+}
+
+/// A machine, with at most one process of each tier.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Host {
+    /// The DNS name or the IP address at which the other machines and the clients reach it.
+    pub name: String,
+    /// The failure domain of its segd. Without one, the host is its own zone.
+    pub zone: Option<String>,
+    /// The number of its process in each tier, from 1.
+    pub runs: BTreeMap<Tier, u16>,
+}
+
+/// One server of a plan.
+#[derive(Clone, Copy, Debug)]
+pub struct Process<'a> {
+    pub host: &'a Host,
+    pub tier: Tier,
+    pub number: u16,
+}
+
+impl Process<'_> {
+    /// Returns the name in its certificate, such as `segd-3`.
+    pub fn name(&self) -> String {
+        format!("{}-{}", self.tier, self.number)
+    }
+
+    /// Returns the `host:port` that others dial.
+    pub fn addr(&self) -> String {
+        match self.host.is_ipv6() {
+            true => format!("[{}]:{}", self.host.name, self.tier.port()),
+            false => format!("{}:{}", self.host.name, self.tier.port()),
+        }
+    }
+}
+
+impl Host {
+    pub fn processes(&self) -> impl Iterator<Item = Process<'_>> {
+        self.runs.iter().map(move |(&tier, &number)| Process {
+            host: self,
+            tier,
+            number,
+        })
+    }
+
+    /// Returns the zone in the settings of its segd.
+    pub fn zone_or_name(&self) -> &str {
+        self.zone.as_deref().unwrap_or(&self.name)
+    }
+
+    /// Returns the file name of its archive.
+    pub fn archive(&self) -> String {
+        format!("{}.tar", self.name)
+    }
+
+    pub(crate) fn is_ipv6(&self) -> bool {
+        self.name.parse::<Ipv6Addr>().is_ok()
+    }
+
+    fn check(&self) -> Result<()> {
+        let name = &self.name;
+        require(
+            is_dialable(name),
+            format!(
+                "other machines cannot dial {name:?}; give a DNS name or an IP address, without \
+                 a user or a port"
+            ),
+        )?;
+        require(
+            name != "client",
+            "client.tar is the archive for clients; give that host's full name or its address",
+        )?;
+        require(
+            self.zone.as_deref().is_none_or(is_word),
+            format!("the zone of {name} is invalid; use 1 to 63 letters, digits, '-', '_' or '.'"),
+        )?;
+        require(
+            !self.runs.is_empty(),
+            format!("{name} would run nothing; leave it out, or name it for a tier"),
+        )
+    }
+}
+
+fn is_word(text: &str) -> bool {
+    let allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+    (1..=63).contains(&text.len()) && text.chars().all(allowed) && !text.starts_with('-')
+}
+
+fn is_dialable(host: &str) -> bool {
+    if let Ok(ip) = host.parse::<IpAddr>() {
+        return !(ip.is_unspecified() || ip.is_loopback() || ip.is_multicast());
+    }
+    let is_mistyped_ip = host.chars().all(|c| c.is_ascii_digit() || c == '.');
+    // The name of the archive must fit into a file name.
+    host.len() <= 240 && host.split('.').all(is_word) && !is_mistyped_ip && host != "localhost"
+}
+
+impl Plan {
+    /// Plans a new cluster. Each text is `HOST` or `HOST=ZONE`. `own` has the hosts of each tier in
+    /// the order of [`Tier::ALL`], and a tier without any runs on the `common` hosts.
+    pub fn new(common: &[String], own: [&[String]; 3]) -> Result<Plan> {
+        let mut plan = Plan::default();
+        for host in common {
+            plan.add(host, &[])?;
+        }
+        for (tier, own) in Tier::ALL.into_iter().zip(own) {
+            let hosts = if own.is_empty() { common } else { own };
+            for host in hosts {
+                let added = plan.add(host, &[tier])?;
+                require(
+                    !added.is_empty(),
+                    format!("{host} is named twice; name it once"),
+                )?;
+            }
+        }
+        plan.check()?;
+        require(
+            plan.tier(Tier::Segd).count() >= 3,
+            "a topic has three copies, so name at least three hosts for segd; on one machine, use \
+             `seam dev up`",
+        )?;
+        let members = plan.tier(Tier::Metad).count();
+        require(
+            !members.is_multiple_of(2),
+            format!("metad needs an odd number of hosts, not {members}; name three with --metad"),
+        )?;
+        Ok(plan)
+    }
+
+    /// Gives `HOST` or `HOST=ZONE` a process of each of the `tiers` that it lacks, and returns
+    /// their names. Each gets the number after its tier's highest. The caller checks the plan.
+    pub(crate) fn add(&mut self, text: &str, tiers: &[Tier]) -> Result<Vec<String>> {
+        let (name, zone) = match text.split_once('=') {
+            Some((name, zone)) => (name, Some(zone)),
+            None => (text, None),
+        };
+        let known = self.hosts.iter().position(|host| host.name == name);
+        let index = known.unwrap_or(self.hosts.len());
+        if known.is_none() {
+            self.hosts.push(Host {
+                name: name.to_owned(),
+                zone: None,
+                runs: BTreeMap::new(),
+            });
+        }
+        if let Some(zone) = zone {
+            let first = self.hosts[index]
+                .zone
+                .get_or_insert_with(|| zone.to_owned());
+            require(
+                first.as_str() == zone,
+                format!("{name} cannot be in both zones {first} and {zone}; give it one"),
+            )?;
+        }
+        let mut added = Vec::new();
+        for &tier in tiers {
+            if self.hosts[index].runs.contains_key(&tier) {
+                continue;
+            }
+            let highest = self.tier(tier).map(|process| process.number).max();
+            let number = highest.unwrap_or(0).saturating_add(1);
+            self.hosts[index].runs.insert(tier, number);
+            let host = &self.hosts[index];
+            added.push(Process { host, tier, number }.name());
+        }
+        Ok(added)
+    }
+
+    pub fn processes(&self) -> impl Iterator<Item = Process<'_>> {
+        self.hosts.iter().flat_map(|host| host.processes())
+    }
+
+    /// Returns the processes of one tier.
+    pub fn tier(&self, tier: Tier) -> impl Iterator<Item = Process<'_>> {
+        self.processes().filter(move |process| process.tier == tier)
+    }
+
+    /// Checks what must hold for every plan, also for one that an operator has edited.
+    pub(crate) fn check(&self) -> Result<()> {
+        let mut hosts = BTreeSet::new();
+        for host in &self.hosts {
+            host.check()?;
+            let is_new = hosts.insert(host.name.to_ascii_lowercase());
+            require(
+                is_new,
+                format!("{} is named twice; name it once", host.name),
+            )?;
+        }
+        for tier in Tier::ALL {
+            let mut numbers = BTreeSet::new();
+            for Process { host, number, .. } in self.tier(tier) {
+                require(
+                    number > 0 && numbers.insert(number),
+                    format!(
+                        "give the {tier} of {} a number of its own, from 1",
+                        host.name
+                    ),
+                )?;
+            }
+            require(
+                !numbers.is_empty(),
+                format!("no host runs {tier}; name one for it"),
+            )?;
+        }
+        // A forgotten zone would count as one more, and draw copies out of a real zone.
+        let has_zones = self.tier(Tier::Segd).any(|node| node.host.zone.is_some());
+        for Process { host, .. } in self.tier(Tier::Segd) {
+            let name = &host.name;
+            require(
+                host.zone.is_some() == has_zones,
+                format!("{name} has no zone; give all hosts of segd one ({name}=ZONE), or none"),
+            )?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn plan(common: &str, metad: &str) -> Result<Plan> {
+        let words = |text: &str| Vec::from_iter(text.split_whitespace().map(String::from));
+        Plan::new(&words(common), [words(metad).as_slice(), &[], &[]])
+    }
+
+    #[test]
+    fn each_tier_counts_its_own_hosts() {
+        let plan = plan("a=x b=y fd00::3=z", "b").unwrap();
+        let list = |tier| Vec::from_iter(plan.tier(tier).map(|one| one.name() + " " + &one.addr()));
+        assert_eq!(list(Tier::Metad), ["metad-1 b:7100"]);
+        assert_eq!(
+            list(Tier::Segd),
+            ["segd-1 a:7001", "segd-2 b:7001", "segd-3 [fd00::3]:7001"]
+        );
+    }
+
+    #[test]
+    fn lists_that_cannot_work_are_refused() {
+        for (common, metad, why) in [
+            ("a b", "", "at least three"),
+            ("a b c d", "", "odd number"),
+            ("", "a", "no host runs segd"),
+            ("a b a", "", "named twice"),
+            ("a b A", "", "named twice"),
+            ("a b c:7000", "", "cannot dial"),
+            ("a b root@c", "", "cannot dial"),
+            ("a b ../c", "", "cannot dial"),
+            ("a b 10.0.0.256", "", "cannot dial"),
+            ("a b 127.0.0.1", "", "cannot dial"),
+            ("a b client", "", "full name"),
+            ("a=x b=y c", "", "c has no zone"),
+            ("a=x b=y c=", "", "zone of c is invalid"),
+            ("a=x b=y c=z", "a=y", "both zones"),
+        ] {
+            let error = plan(common, metad).unwrap_err().to_string();
+            assert!(error.contains(why), "{common}: {error}");
+        }
+    }
+
+    #[test]
+    fn numbers_stay_when_hosts_come_and_go() {
+        let mut plan = plan("a b c", "").unwrap();
+        plan.hosts.remove(0);
+        assert_eq!(plan.add("d", &[Tier::Segd]).unwrap(), ["segd-4"]);
+        assert_eq!(
+            plan.add("d", &[Tier::Segd, Tier::Router]).unwrap(),
+            ["router-4"]
+        );
+        plan.check().unwrap();
+        plan.hosts[0].runs.insert(Tier::Segd, 4);
+        assert!(plan.check().is_err());
+    }
+}

@@ -1,0 +1,105 @@
+//! Writes the text of the settings files. Paths of certificates are relative to the file, so one
+//! text works in the cluster's folder and on its host.
+
+use crate::error::{Result, require};
+use crate::{Host, Plan, Process, Tier};
+use toml::{Table, Value};
+
+/// The name in the clients' certificate.
+pub const CLIENT: &str = "client-1";
+/// The path of the trusted CAs.
+pub const CA: &str = "tls/ca.crt";
+const HEADER: &str = "# `seam cluster` writes this file from hosts.toml, and overwrites changes.\n";
+
+/// Returns the paths of the certificate and the key of `name`.
+pub fn credentials(name: &str) -> [String; 2] {
+    [format!("tls/{name}.crt"), format!("tls/{name}.key")]
+}
+
+/// Returns a server's settings. Fails if the operator's settings replace what the plan decides.
+pub fn server(plan: &Plan, process: Process<'_>) -> Result<String> {
+    let tier = process.tier;
+    let has_ipv6 = plan.hosts.iter().any(Host::is_ipv6);
+    let any = if has_ipv6 { "[::]" } else { "0.0.0.0" };
+    let mut file = Table::new();
+    if has_ipv6 {
+        set(&mut file, "listen", format!("{any}:{}", tier.port()));
+    }
+    set(
+        &mut file,
+        "metrics_listen",
+        format!("{any}:{}", tier.metrics_port()),
+    );
+    if tier != Tier::Router {
+        set(&mut file, "data_dir", format!("/var/lib/seamlog/{tier}"));
+    }
+    file.extend(plan.settings.get(&tier).cloned().unwrap_or_default());
+    for (key, value) in decided(plan, process) {
+        let why = format!("the hosts decide {key}; remove it from [settings.{tier}] in hosts.toml");
+        require(file.insert(key, value).is_none(), why)?;
+    }
+    text(&file)
+}
+
+/// Returns the settings that say who a process is and where its peers are.
+fn decided(plan: &Plan, process: Process<'_>) -> Table {
+    let mut table = Table::new();
+    set(&mut table, "name", process.name());
+    set(&mut table, "tls", tls(&process.name()));
+    match process.tier {
+        Tier::Metad => {
+            let members = plan.tier(Tier::Metad).map(|member| {
+                let mut entry = peer(member);
+                set(&mut entry, "id", i64::from(member.number));
+                entry
+            });
+            set(&mut table, "id", i64::from(process.number));
+            set(&mut table, "members", Vec::from_iter(members));
+        }
+        Tier::Segd => {
+            set(&mut table, "id", i64::from(process.number));
+            set(&mut table, "advertise", process.addr());
+            set(&mut table, "zone", process.host.zone_or_name());
+            set(&mut table, "metad", peers(plan, Tier::Metad));
+        }
+        Tier::Router => set(&mut table, "metad", peers(plan, Tier::Metad)),
+    }
+    table
+}
+
+/// Returns the settings of a client that reaches all routers and all members.
+pub fn client(plan: &Plan) -> Result<String> {
+    let mut file = Table::new();
+    set(&mut file, "routers", peers(plan, Tier::Router));
+    set(&mut file, "metad", peers(plan, Tier::Metad));
+    set(&mut file, "tls", tls(CLIENT));
+    text(&file)
+}
+
+fn text(file: &Table) -> Result<String> {
+    Ok(format!("{HEADER}{}", toml::to_string(file)?))
+}
+
+fn peers(plan: &Plan, tier: Tier) -> Vec<Table> {
+    plan.tier(tier).map(peer).collect()
+}
+
+fn peer(process: Process<'_>) -> Table {
+    let mut table = Table::new();
+    set(&mut table, "name", process.name());
+    set(&mut table, "addr", process.addr());
+    table
+}
+
+fn tls(name: &str) -> Table {
+    let [cert, key] = credentials(name);
+    let mut table = Table::new();
+    set(&mut table, "ca", CA);
+    set(&mut table, "cert", cert);
+    set(&mut table, "key", key);
+    table
+}
+
+fn set(table: &mut Table, key: &str, value: impl Into<Value>) {
+    table.insert(key.to_owned(), value.into());
+}

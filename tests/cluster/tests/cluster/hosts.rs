@@ -1,0 +1,97 @@
+//! The files of `seam cluster init` pass the real servers' checks, and `join` changes nothing when
+//! it refuses. No server starts here: tests/ship/machines does that under systemd.
+
+use std::{env, process::Command};
+
+/// Writes a cluster, and joins its first host into `etc`. A script stands in for `systemctl`.
+const PRELUDE: &str = r#"
+    mkdir bin etc
+    printf '#!/bin/sh\necho "$*" >>etc/calls\n' >bin/systemctl
+    chmod +x bin/systemctl
+    PATH=$PWD/bin:$PATH
+    join() { seam cluster join --into etc --any-address <"$1"; }
+    state() { find cluster etc -type f | sort | xargs cksum; }
+    refused() {
+        before=$(state)
+        if "${@:2}" 2>said; then exit 1; fi
+        cat said
+        grep -F -- "$1" said
+        test "$before" = "$(state)"
+    }
+    seam cluster init 203.0.113.1=a m2=b m3=c
+    for tier in metad segd; do
+        printf '[settings.%s]\ndata_dir = "%s"\n' $tier "$PWD/$tier" >>cluster/hosts.toml
+    done
+    seam cluster renew
+    first=cluster/203.0.113.1.tar
+    join $first
+"#;
+
+fn run(script: &str) {
+    let dir = tempfile::tempdir().expect("a folder");
+    let programs = lab::program_dir().expect("the test has a path");
+    let path = format!("{}:{}", programs.display(), env::var("PATH").expect("set"));
+    let output = Command::new("bash")
+        .args(["-euo", "pipefail", "-c"])
+        .arg(format!("exec 2>&1; set -x; umask 077\n{PRELUDE}{script}"))
+        .current_dir(dir.path())
+        .env_clear()
+        .env("PATH", path)
+        .output()
+        .expect("bash runs");
+    let log = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success(), "{log}");
+}
+
+#[test]
+fn a_host_gets_only_its_own_keys_and_only_a_renewal_replaces_them() {
+    run(r#"
+        grep -x 'enable --now --no-block seamlog-metad seamlog-segd seamlog-router' etc/calls
+        grep -x 'zone = "a"' etc/segd.toml
+        test "$(cd etc/tls; echo *.key)" = 'metad-1.key router-1.key segd-1.key'
+        test "$(stat -c %a etc/tls/*.key | uniq)" = 640
+        test "$(stat -c %a cluster/{ca.key,*.tar,tls/*.key} | uniq)" = 600
+        seam cluster init 203.0.113.1=a m2=b m3=c
+        seam cluster add-host m4=a --tiers segd,metad | grep 'add metad-4 m4:7100'
+        segd --config cluster/segd-4.toml --check-config
+        cmp {cluster,etc}/tls/segd-1.key
+        seam cluster renew
+        cmp {cluster,etc}/tls/ca.crt
+        if cmp {cluster,etc}/tls/segd-1.key; then exit 1; fi
+        join $first | grep 'restart seamlog-router'
+        cmp {cluster,etc}/tls/segd-1.key
+        grep m4:7100 etc/router.toml
+    "#);
+}
+
+#[test]
+fn a_refused_command_changes_no_file() {
+    run(r#"
+        refused 'other hosts' seam cluster init m1 m2 m3
+        refused 'not empty' seam cluster init m1 m2 m3 --dir etc
+        refused 'm4 has no zone' seam cluster add-host m4
+        refused 'does not have that address' seam cluster join --into etc <$first
+        refused 'runs metad-1, not metad-2' join cluster/m2.tar
+        refused 'it holds "client.toml"' join cluster/client.tar
+        echo 'limits.memory_bytes = 1' >>cluster/hosts.toml
+        seam cluster renew
+        refused memory_bytes join $first
+        echo 'id = 7' >>cluster/hosts.toml
+        refused 'the hosts decide id' seam cluster renew
+        rm cluster/ca.key
+        refused ca.key seam cluster init 203.0.113.1=a m2=b m3=c
+    "#);
+}
+
+#[test]
+fn a_host_takes_another_ca_only_in_steps() {
+    run(r#"
+        seam cluster init a b c --dir next
+        refused "another cluster's CA" join next/a.tar
+        hand_out() { seam cluster renew; join $first; }
+        cat next/tls/ca.crt >>cluster/tls/ca.crt; hand_out
+        cp next/ca.key cluster/; hand_out
+        cp next/tls/ca.crt cluster/tls/; hand_out
+        cmp {next,etc}/tls/ca.crt
+    "#);
+}
