@@ -28,24 +28,26 @@ need() {
     fi
 }
 
-# Unpacks etcd for the tests. Installing Debian's package would start a server.
-need_etcd() {
-    if has etcd; then return 0; fi
-    local tools=$target/tools/etcd
-    if [ ! -x "$tools/usr/bin/etcd" ]; then
-        has apt-get || die "etcd is missing: install it (https://etcd.io) and start again"
-        say "unpacking etcd into $tools; nothing of it is installed or started"
+# need_unpacked COMMAND PACKAGE: unpacks the Debian package if the command is missing. Installing it
+# would start a server.
+need_unpacked() {
+    if has "$1"; then return 0; fi
+    local tools=$target/tools/$1
+    if [ ! -x "$tools/usr/bin/$1" ]; then
+        has apt-get || die "$1 is missing: install it and start again"
+        say "unpacking $1 into $tools; nothing of it is installed or started"
         mkdir -p "$tools"
         (
             cd "$tools" || exit 1
             # With package lists of its own, apt needs no root.
             apt=(apt-get -qq -o "Dir::State::Lists=$tools/apt" -o "Dir::Cache=$tools/apt")
-            mkdir -p apt/partial && "${apt[@]}" update && "${apt[@]}" download etcd-server &&
-                dpkg-deb -x etcd-server_*.deb . && rm -r etcd-server_*.deb apt
-        ) || die "cannot download the package etcd-server: put an etcd on your PATH"
+            mkdir -p apt/partial && "${apt[@]}" update && "${apt[@]}" download "$2" &&
+                dpkg-deb -x "$2"_*.deb . && rm -r "$2"_*.deb apt
+        ) || die "cannot download the package $2: put $1 on your PATH"
     fi
     PATH=$tools/usr/bin:$PATH
 }
+need_etcd() { need_unpacked etcd etcd-server; }
 
 # need_from_conda COMMAND PACKAGE: installs conda-forge's package if the command is missing.
 need_from_conda() {
