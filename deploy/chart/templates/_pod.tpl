@@ -1,0 +1,114 @@
+{{/* The parts that all pods share. */}}
+
+{{/* Takes the root, a pod's values and its template. Adds the common part and the patches. */}}
+{{- define "seamlog.pod" }}
+{{- $root := first . }}
+{{- $pod := last . | fromYaml }}
+{{- with $pod.Error }}{{ fail . }}{{ end }}
+{{- $common := include "seamlog.commonPod" . | fromYaml }}
+{{- $patch := (index . 1).podTemplate }}
+{{- mergeOverwrite $common $pod (deepCopy $root.Values.podTemplate) (deepCopy $patch) | toYaml }}
+{{- end }}
+
+{{- define "seamlog.commonPod" }}
+spec:
+  automountServiceAccountToken: false
+  enableServiceLinks: false
+  securityContext:
+    runAsNonRoot: true
+    runAsUser: 10001
+    runAsGroup: 10001
+    fsGroup: 10001
+    # Without this, the kubelet visits every segment file at each start.
+    fsGroupChangePolicy: OnRootMismatch
+    seccompProfile: { type: RuntimeDefault }
+{{- end }}
+
+{{/* Takes the root and the pod's values. The caller may append to `env`, which comes last. */}}
+{{- define "seamlog.container" }}
+{{- $ := first . -}}
+image: {{ include "seamlog.image" $ | quote }}
+imagePullPolicy: {{ $.Values.image.pullPolicy }}
+resources: {{ toJson (last .).resources }}
+terminationMessagePolicy: FallbackToLogsOnError
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: { drop: [ALL] }
+env:
+  {{- range $name, $value := $.Values.env }}
+  - { name: {{ quote $name }}, value: {{ quote $value }} }
+  {{- end }}
+  - { name: POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
+{{- end }}
+
+{{/*
+Takes the root, a tier and the process's name. The settings are arguments and not in the shared
+file, so a wrong one cannot reach an old pod that restarts during the rollout.
+*/}}
+{{- define "seamlog.arguments" }}
+{{- $ := first . }}{{ $tier := index . 1 }}{{ $name := last . -}}
+- --set=name={{ $name }}
+- --set=tls.cert=/etc/seamlog/{{ $name }}.crt
+- --set=tls.key=/etc/seamlog/{{ $name }}.key
+{{- if eq $tier "segd" }}
+- --set=advertise=$(POD_IP)
+{{- end }}
+{{- range $key, $value := include "seamlog.flat" (get $.Values $tier).settings | fromJson }}
+- {{ printf "--set=%s=%s" $key (toJson $value | trimAll `"`) | quote }}
+{{- end }}
+{{- end }}
+
+{{/*
+Takes the root and a role, and gives the volume for /etc/seamlog. It has no key of another role.
+It does not depend on the number of pods, so scaling restarts nothing.
+*/}}
+{{- define "seamlog.files" }}
+{{- $ := first . }}{{ $role := last . }}{{ $tls := $.Values.tls }}
+{{- $holders := include "seamlog.holders" (list $role $tls.maxReplicas) | splitList " " -}}
+name: {{ $role }}-files
+projected:
+  defaultMode: 0440
+  sources:
+    - configMap: { name: seamlog }
+    {{- if $tls.existingSecret }}
+    - secret:
+        name: {{ quote $tls.existingSecret }}
+        optional: true
+        items:
+          - { key: ca.crt, path: ca.crt }
+          {{- range $holders }}
+          - { key: {{ . }}.crt, path: {{ . }}.crt }
+          - { key: {{ . }}.key, path: {{ . }}.key }
+          {{- end }}
+    {{- else if $tls.issuerRef }}
+    - {{ if $tls.caConfigMap }}configMap{{ else }}secret{{ end }}:
+        name: {{ $tls.caConfigMap | default "client-1-tls" | quote }}
+        items: [{ key: ca.crt, path: ca.crt }]
+    {{- range $holders }}
+    - secret:
+        name: {{ . }}-tls
+        optional: true
+        items: [{ key: tls.crt, path: {{ . }}.crt }, { key: tls.key, path: {{ . }}.key }]
+    {{- end }}
+    {{- else }}
+    - secret: { name: {{ $role }}{{ if ne $role "client" }}-tls{{ end }} }
+    {{- end }}
+    {{- if eq $role "metad" }}
+    {{- with $.Values.etcd.caSecret }}
+    - secret: { name: {{ quote . }}, items: [{ key: ca.crt, path: etcd-ca.crt }] }
+    {{- end }}
+    {{- with $.Values.etcd.certSecret }}
+    - secret:
+        name: {{ quote . }}
+        items: [{ key: tls.crt, path: etcd.crt }, { key: tls.key, path: etcd.key }]
+    {{- end }}
+    {{- with $.Values.etcd.passwordSecret }}
+    - secret: { name: {{ quote . }}, items: [{ key: password, path: etcd-password }] }
+    {{- end }}
+    {{- end }}
+{{- end }}
+
+{{- define "seamlog.metricsPort" }}
+{{- get (dict "router" 7200 "segd" 7201 "metad" 7202 "seam" 7203) . }}
+{{- end }}

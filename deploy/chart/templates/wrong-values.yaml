@@ -1,0 +1,89 @@
+{{- /* Refuses the wrong values that the schema cannot express. It renders nothing. */}}
+
+{{- /* Takes the root, the name of a Secret, and the keys that it must have. */}}
+{{- define "seamlog.needKeys" }}
+{{- $ := first . }}{{ $name := index . 1 }}
+{{- if and $name (include "seamlog.online" $) }}
+  {{- $data := (lookup "v1" "Secret" $.Release.Namespace $name).data | default dict }}
+  {{- range last . }}
+    {{- if not (hasKey $data .) }}
+      {{- include "seamlog.refuse" (list "The namespace" $.Release.Namespace "has no Secret" $name
+        "with the key" (print . ".") "Create the Secret or add the key first.") }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
+{{- $tls := .Values.tls }}
+{{- if and $tls.existingSecret $tls.issuerRef }}
+  {{- fail "Set only one of tls.existingSecret and tls.issuerRef." }}
+{{- else if and (or $tls.issuerRef $tls.caConfigMap) (not $tls.issuerRef.name) }}
+  {{- fail "Set tls.issuerRef.name: tls.issuerRef and tls.caConfigMap need it." }}
+{{- else if eq $tls.existingSecret "client" }}
+  {{- fail "tls.existingSecret: the chart writes the Secret `client`. Choose another name." }}
+{{- end }}
+
+{{- with .Values.etcd }}
+  {{- if not .endpoints }}
+    {{- if compact (values .) }}
+      {{- fail "Set etcd.endpoints, or remove the other values below etcd." }}
+    {{- else if eq (mod $.Values.metad.replicas 2) 0 }}
+      {{- fail "metad.replicas must be odd, because the members need a majority. Use 3 or 5." }}
+    {{- end }}
+  {{- else if ne (empty .user) (empty .passwordSecret) }}
+    {{- fail "Set both etcd.user and etcd.passwordSecret, or neither." }}
+  {{- else if and .certSecret (not .caSecret) }}
+    {{- fail "Set etcd.caSecret: etcd.certSecret needs it." }}
+  {{- end }}
+  {{- range .endpoints }}
+    {{- if eq (hasPrefix "https" .) (empty $.Values.etcd.caSecret) }}
+      {{- fail "etcd.endpoints: use https with etcd.caSecret, and http without it." }}
+    {{- end }}
+  {{- end }}
+  {{- include "seamlog.needKeys" (list $ .caSecret (list "ca.crt")) }}
+  {{- include "seamlog.needKeys" (list $ .certSecret (list "tls.crt" "tls.key")) }}
+  {{- include "seamlog.needKeys" (list $ .passwordSecret (list "password")) }}
+{{- end }}
+
+{{- $owned := "^(id|name|zone|advertise|data_dir|(metrics_)?listen|(tls|metad|members)(\\..*)?)$" }}
+{{- range $tier := list "metad" "segd" "router" }}
+  {{- $values := get $.Values $tier }}
+  {{- $tooMany := gt (int $values.replicas) (int $tls.maxReplicas) }}
+  {{- if and $tooMany (or $tls.existingSecret $tls.issuerRef) }}
+    {{- fail (print $tier ".replicas exceeds tls.maxReplicas. Raise that too.") }}
+  {{- end }}
+
+  {{- /* settings.txt is the generated page of settings, so it has every key of this release. */}}
+  {{- $page := $.Files.Get "settings.txt" | lower }}
+  {{- $rows := splitList (print "\n## " $tier "\n") $page | last | splitList "\n## " | first }}
+  {{- range $key, $value := include "seamlog.flat" $values.settings | fromJson }}
+    {{- $place := print $tier ".settings." $key }}
+    {{- $row := print "\n\\| `" (regexQuoteMeta $key) "` \\| " }}
+    {{- $isLease := and $.Values.etcd.endpoints (eq $key "etcd.lease_s") }}
+    {{- if or (regexMatch $owned $key) (and (hasPrefix "etcd." $key) (not $isLease)) }}
+      {{- fail (print $place " belongs to the chart. Remove it, and see `helm show values`.") }}
+    {{- else if not (regexMatch $row $rows) }}
+      {{- fail (print $place " is no setting. Choose one from docs/reference/settings.md.") }}
+    {{- else if regexMatch (print $row "[0-9]+ \\|") $rows }}
+      {{- if not (regexMatch `^"?[0-9]+([KMGT]iB|ms|[smhd])?"?$` (toJson $value)) }}
+        {{- fail (print $place " takes a whole number. Write it like 100, 64MiB or 5s.") }}
+      {{- end }}
+    {{- end }}
+  {{- end }}
+
+  {{- $live := lookup "apps/v1" "StatefulSet" $.Release.Namespace $tier }}
+  {{- $before := dig "metadata" "annotations" dict $live }}
+  {{- $now := include "seamlog.record" (list $ $tier) | fromYaml }}
+  {{- if hasKey $before "seamlog/fixed" }}
+    {{- if ne (get $before "seamlog/etcd-prefix") (get $now "seamlog/etcd-prefix") }}
+      {{- include "seamlog.refuse" (list "metad's log cannot move into etcd, out of it, or to"
+        "another prefix. Keep the values below etcd that `helm get values` shows.") }}
+    {{- end }}
+    {{- range $key, $value := get $before "seamlog/fixed" | fromJson }}
+      {{- if ne $value (get (get $now "seamlog/fixed" | fromJson) $key) }}
+        {{- include "seamlog.refuse" (list (print $tier ":") $key "must stay"
+          (print (quote $value) ".") "See \"Values that stay\" in docs/install/kubernetes.md.") }}
+      {{- end }}
+    {{- end }}
+  {{- end }}
+{{- end }}

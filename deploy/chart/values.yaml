@@ -1,0 +1,92 @@
+# docs/install/kubernetes.md says how to install and change a cluster.
+
+image:
+  # No registry has the image. Push the one from deploy/release to yours, and name it here.
+  repository: localhost/seamlog
+  # The default is the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+
+metad:
+  # The number must be odd, unless the log is in etcd.
+  replicas: 3
+  # An empty class means the default one.
+  storage: { size: 10Gi, class: "" }
+  resources:
+    requests: { cpu: 100m, memory: 256Mi }
+    limits: { memory: 2Gi }
+  # This takes keys of docs/reference/settings.md, such as `repair: { away_ms: 300000 }`.
+  settings: {}
+  # The chart merges this into the tier's pod template. A list replaces the chart's list.
+  podTemplate: {}
+
+segd:
+  # A topic needs one node for each of its copies, which are three by default.
+  replicas: 3
+  storage: { size: 100Gi, class: "" }
+  resources:
+    requests: { cpu: 100m, memory: 256Mi }
+    limits: { memory: 3Gi }
+  settings: {}
+  podTemplate: {}
+
+router:
+  replicas: 2
+  # Clients outside Kubernetes need the type LoadBalancer or NodePort. The protocol is UDP.
+  service: { type: ClusterIP, annotations: {} }
+  resources:
+    requests: { cpu: 100m, memory: 128Mi }
+    limits: { memory: 2Gi }
+  settings: {}
+  podTemplate: {}
+
+# This pod runs `seam metrics` and your commands. The chart's Jobs take these values too.
+seam:
+  resources:
+    requests: { cpu: 10m, memory: 64Mi }
+    limits: { memory: 512Mi }
+  podTemplate: {}
+
+# The chart merges this into every pod template, for example for imagePullSecrets.
+podTemplate: {}
+# Every container gets these variables, such as SEAM_LOG or OTEL_EXPORTER_OTLP_ENDPOINT.
+env: {}
+
+# This label of the Kubernetes nodes names their zones, for example topology.kubernetes.io/zone.
+# If it is empty, each Kubernetes node counts as a zone.
+zoneLabel: ""
+clusterDomain: cluster.local
+
+# Helm signs the certificates, unless you set existingSecret or issuerRef.
+tls:
+  # Helm creates these Secrets, each with one CA. The first CA signs, and the pods trust all.
+  authorities: [ca-1]
+  # This Secret has ca.crt, and NAME.crt and NAME.key for each pod and for client-1.
+  existingSecret: ""
+  # This issuer of cert-manager signs, for example { name: seamlog, kind: Issuer }.
+  issuerRef: {}
+  # With issuerRef, the pods trust ca.crt of this ConfigMap in place of the issuer's CA.
+  caConfigMap: ""
+  # With existingSecret or issuerRef, a tier can grow to this size. A change restarts all pods.
+  maxReplicas: 16
+
+# With endpoints, metad keeps its log in your etcd. Choose that before you install.
+etcd:
+  endpoints: []
+  # The default is /seamlog-NAMESPACE. No other cluster may use the prefix.
+  prefix: ""
+  # This Secret has ca.crt. Endpoints with https need it.
+  caSecret: ""
+  # This Secret has tls.crt and tls.key, if etcd asks for a certificate.
+  certSecret: ""
+  # The Secret has the key `password`, if etcd asks for a login.
+  user: ""
+  passwordSecret: ""
+
+watch:
+  # This adds a PodMonitor and a PrometheusRule for the Prometheus Operator.
+  prometheus: false
+  # This adds a ConfigMap with the label grafana_dashboard.
+  dashboards: false
+  # These three objects get the labels, so that your Prometheus and Grafana select them.
+  labels: {}
