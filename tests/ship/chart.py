@@ -1,0 +1,239 @@
+"""The trials of tests/ship/chart. Helm renders against a stand-in for the API server."""
+
+import base64
+import http.server
+import json
+import pathlib
+import subprocess
+import sys
+import threading
+import tomllib
+
+import yaml
+
+WORK = pathlib.Path(sys.argv[2])
+TIERS = ["metad", "segd", "router"]
+KINDS = {
+    "v1": ["Secret", "ConfigMap", "Service", "Node"],
+    "apps/v1": ["StatefulSet", "Deployment"],
+    "batch/v1": ["Job"],
+    "policy/v1": ["PodDisruptionBudget"],
+}
+ISSUER = "tls.issuerRef.name=mine"
+ETCD = "etcd.endpoints={http://etcd:2379}"
+ZONE = "topology.kubernetes.io/zone"
+# The objects that Helm's `lookup` finds, by keys such as "secret/client".
+live = {}
+
+
+def answer(path):
+    if path == "/version":
+        return {"major": "1", "minor": "34", "gitVersion": "v1.34.0"}
+    if path == "/api":
+        return {"versions": ["v1"]}
+    if path == "/apis":
+        return {"groups": [
+            {"name": group[:-3], "versions": [{"groupVersion": group, "version": "v1"}]}
+            for group in KINDS if group != "v1"]}
+    group = path.split("/", 2)[-1]
+    if group in KINDS:
+        return {"groupVersion": group, "resources": [
+            {"name": kind.lower() + "s", "kind": kind, "namespaced": kind != "Node"}
+            for kind in KINDS[group]]}
+    plural, _, name = path.split("/v1/")[-1].removeprefix("namespaces/log/").partition("/")
+    prefix = plural[:-1] + "/"
+    if name:
+        return live.get(prefix + name)
+    items = [item for key, item in live.items() if key.startswith(prefix)]
+    return {"apiVersion": "v1", "kind": "List", "items": items}
+
+
+class Api(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        body = answer(self.path.split("?")[0])
+        self.send_response(200 if body else 404)
+        self.send_header("Content-Type", "application/json")
+        self.end_headers()
+        self.wfile.write(json.dumps(body or {}).encode())
+
+    def log_message(self, *_):
+        pass
+
+
+def helm(*values, online=True, kube="1.34.0"):
+    command = ["helm", "template", "log", "deploy/chart", "-n", "log", "--kube-version", kube]
+    if online:
+        command += ["--dry-run=server", "--disable-openapi-validation", "--take-ownership",
+                    "--kubeconfig=/dev/null", f"--kube-apiserver=http://127.0.0.1:{port}"]
+    command += [f"--set={value}" for value in values]
+    return subprocess.run(command, capture_output=True, text=True)
+
+
+def render(*values, **how):
+    result = helm(*values, **how)
+    assert result.returncode == 0, result.stderr
+    items = filter(None, yaml.safe_load_all(result.stdout))
+    return {f"{item['kind'].lower()}/{item['metadata']['name']}": item for item in items}
+
+
+def apply(*values):
+    live.update({key: item for key, item in render(*values).items() if item["kind"] != "Job"})
+
+
+def refused(text, *values, **how):
+    result = helm(*values, **how)
+    assert result.returncode != 0 and text in result.stderr, (values, result.stderr)
+
+
+def add(kind, name, labels=None, **fields):
+    metadata = {"name": name, "labels": labels or {}}
+    live[f"{kind.lower()}/{name}"] = dict(apiVersion="v1", kind=kind, metadata=metadata, **fields)
+
+
+def pod(objects, tier):
+    return objects[f"statefulset/{tier}"]["spec"]["template"]
+
+
+def command(objects, tier):
+    return pod(objects, tier)["spec"]["containers"][0]["command"]
+
+
+def restarted(before, after):
+    return [tier for tier in TIERS if pod(before, tier) != pod(after, tier)]
+
+
+def settings(objects, name):
+    return tomllib.loads(objects["configmap/seamlog"]["data"][name + ".toml"])
+
+
+def trusts(client, node, name="segd-2"):
+    """Tells whether the client of one rendering accepts segd-2 of another under this name."""
+    for secret, key in [(client["secret/client"], "ca.crt"),
+                        (node["secret/segd-tls"], "segd-2.crt")]:
+        (WORK / key).write_bytes(base64.b64decode(secret["data"][key]))
+    verify = ["openssl", "verify", "-CAfile", "ca.crt", "-verify_hostname", name, "segd-2.crt"]
+    return subprocess.run(verify, cwd=WORK).returncode == 0
+
+
+def trial_ca_stays():
+    refused("would replace the CA", online=False)
+    for value in [ISSUER, "tls.existingSecret=mine"]:
+        assert render(value, online=False) == render(value, online=False)
+    apply()
+    again = render()
+    assert again["secret/ca-1"] == live["secret/ca-1"]
+    assert again["secret/segd-tls"] != live["secret/segd-tls"]
+    assert trusts(live, again) and trusts(live, again, "segd") and not trusts(live, again, "segd-1")
+    del live["secret/ca-1"]
+    refused("restore it")
+
+
+def trial_ca_is_replaced_in_steps():
+    apply()
+    first = dict(live)
+    refused("three upgrades", "tls.authorities={ca-2,ca-1}")
+    for step in ["ca-1,ca-2", "ca-2,ca-1", "ca-2"]:
+        if step != "ca-2":
+            refused("three upgrades", "tls.authorities={ca-2}")
+        before = dict(live)
+        apply("tls.authorities={%s}" % step)
+        assert trusts(before, live) and trusts(live, before) and not restarted(before, live)
+    assert not trusts(live, first)
+
+
+def trial_restarts():
+    more = "metad.replicas=5,segd.replicas=5,router.replicas=3"
+    assert not restarted(render(), render(more))
+    for value in [ISSUER, "tls.existingSecret=mine"]:
+        assert not restarted(render(value, online=False), render(value, more, online=False))
+    changed = render("segd.settings.limits.memory_bytes=2147483648")
+    assert restarted(render(), changed) == ["segd"]
+    assert "--set=limits.memory_bytes=2147483648" in command(changed, "segd")
+    patched = render("router.podTemplate.spec.nodeSelector.pool=edge")
+    assert restarted(render(), patched) == ["router"]
+    assert restarted(render(ETCD), render(ETCD, more)) == ["segd", "router"]
+
+
+def trial_hooks():
+    def hooks(*values, event="pre-upgrade"):
+        jobs = [item["metadata"] for item in render(*values).values() if item["kind"] == "Job"]
+        return [job["name"] for job in jobs if event in job["annotations"]["helm.sh/hook"]]
+
+    apply()
+    assert hooks("router.replicas=5") == []
+    assert hooks(event="pre-rollback") == ["scale"]
+    assert hooks("segd.replicas=2") == hooks("metad.replicas=5") == ["scale"]
+    assert hooks("image.tag=next") == hooks("router.settings.quic.gso=false") == ["check"]
+    live["statefulset/segd"]["spec"]["replicas"] = 2
+    assert hooks("segd.replicas=2") == hooks() == ["scale"]
+    apply()
+    add("Job", "scale")
+    assert hooks() == ["scale"]
+    assert "job/scale" not in render(ISSUER, online=False)
+
+
+def trial_zones():
+    add("Node", "bare")
+    refused("no Kubernetes node with the label", f"zoneLabel={ZONE}")
+    add("Node", "a.example", {ZONE: "1"})
+    apply(f"zoneLabel={ZONE}")
+    assert settings(live, "segd-on-a.example")["zone"] == "1"
+    assert "--config=/etc/seamlog/segd-on-$(HOST).toml" in command(live, "segd")
+    add("Node", "b", {ZONE: "2"})
+    grown = render(f"zoneLabel={ZONE}")
+    assert settings(grown, "segd-on-b")["zone"] == "2" and not restarted(live, grown)
+    newer = render(ISSUER, f"zoneLabel={ZONE}", online=False, kube="1.35.0")
+    assert "--set=zone=$(ZONE)" in command(newer, "segd")
+
+
+def trial_etcd():
+    values = ["etcd.endpoints={https://etcd:2379}", "metad.replicas=2",
+              "etcd.caSecret=e,etcd.certSecret=e,etcd.user=u,etcd.passwordSecret=e"]
+    refused("has no Secret e", *values)
+    add("Secret", "e", data=dict.fromkeys(["ca.crt", "tls.crt", "tls.key", "password"], ""))
+    apply(*values)
+    etcd = settings(live, "metad")["etcd"]
+    sources = pod(live, "metad")["spec"]["volumes"][0]["projected"]["sources"]
+    mounted = {"/etc/seamlog/" + item["path"]
+               for source in sources for item in source.get("secret", {}).get("items", [])}
+    assert mounted == {etcd[key] for key in ["ca", "cert", "key", "password_file"]}
+    refused("cannot move")
+    refused("cannot move", *values, "etcd.prefix=/other")
+
+
+def trial_wrong_values():
+    refused("has no Secret mine", "tls.existingSecret=mine")
+    apply()
+    for text, *values in [
+        ("replica", "segd.replica=5"),
+        ("replicas", "router.replicas=0"),
+        ("memory", "segd.resources.limits.memory=2GB"),
+        ("must be odd", "metad.replicas=4"),
+        ("is no setting", "router.settings.limits.journal_files=8"),
+        ("whole number", "segd.settings.limits.memory_bytes=lots"),
+        ("belongs to the chart", "segd.settings.data_dir=/elsewhere"),
+        ("only one", ISSUER, "tls.existingSecret=mine"),
+        ("tls.maxReplicas", ISSUER, "metad.replicas=17"),
+        ("Set etcd.endpoints", "etcd.user=u"),
+        ("etcd.caSecret", "etcd.endpoints={https://etcd:2379}"),
+        ("cannot move", ETCD),
+        ("storage.size must stay", "segd.storage.size=1Ti"),
+        ("tls must stay", ISSUER),
+    ]:
+        refused(text, *values)
+
+
+def trial_watch():
+    objects = render(ISSUER, "watch.prometheus=true,watch.dashboards=true", online=False)
+    folder = pathlib.Path("deploy/watch")
+    rules = yaml.safe_load((folder / "rules.yaml").read_text())
+    assert objects["prometheusrule/seamlog"]["spec"] == rules
+    for name in ["overview.json", "nodes.json"]:
+        shipped = objects["configmap/seamlog-dashboards"]["data"]["seamlog-" + name]
+        assert shipped == (folder / name).read_text()
+
+
+server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Api)
+port = server.server_port
+threading.Thread(target=server.serve_forever, daemon=True).start()
+globals()["trial_" + sys.argv[1]]()
