@@ -104,6 +104,12 @@ pub struct HeartbeatRequest {
     /// The node's wall clock; 0 if unknown.
     #[prost(uint64, tag = "15")]
     pub unix_ms: u64,
+    /// The node is not ready yet, and asks for `filling` and `peers`.
+    #[prost(bool, tag = "60")]
+    pub starting: bool,
+    /// The node is about to stop, and asks to lose its heads first.
+    #[prost(bool, tag = "61")]
+    pub stopping: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct HeartbeatResponse {
@@ -125,6 +131,15 @@ pub struct HeartbeatResponse {
     /// The interval at which the leader expects heartbeats; 0 if not told.
     #[prost(uint64, tag = "57")]
     pub heartbeat_ms: u64,
+    /// The starting node has not shown all its copies and replicas.
+    #[prost(bool, tag = "60")]
+    pub filling: bool,
+    /// The number of nodes beside the starting one that are not dead.
+    #[prost(uint32, tag = "61")]
+    pub peers: u32,
+    /// The stopping node is the primary of a head that can still move.
+    #[prost(bool, tag = "62")]
+    pub handing_over: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FullDisk {
