@@ -100,9 +100,9 @@ fn bad_settings_give_one_line_for_each_mistake() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("metad.toml");
     std::fs::write(&path, "id = 1\nnmae = \"metad-1\"\n").unwrap();
-    // The first error has a heading, the misspelt key and five missing ones.
+    // The first error has a heading, the misspelt key and three missing ones.
     for (config, expected, lines) in [
-        (path.as_path(), "nmae", 7),
+        (path.as_path(), "nmae", 5),
         (Path::new("no/such.toml"), "no/such.toml", 1),
     ] {
         let output = Command::new(env!("CARGO_BIN_EXE_metad"))

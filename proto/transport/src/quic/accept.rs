@@ -4,6 +4,7 @@ use super::{code, peer_principal};
 use crate::Principal;
 use crate::handshake::HandshakeFailures;
 use crate::quic::{Connection, Endpoint, Incoming};
+use quinn::{ConnectionError, TransportErrorCode};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
@@ -76,11 +77,19 @@ async fn accept_loop(
             let peer = incoming.remote_address().ip();
             match handshake(incoming, handshake_timeout).await {
                 Ok(accepted) => drop(sender.send(accepted).await),
+                Err(error) if error.downcast_ref().is_some_and(is_abandoned) => {}
                 Err(error) => failures.record("quic", peer, &error),
             }
             drop(slot);
         });
     }
+}
+
+/// Returns whether the dialer has dropped the handshake. That is no fault: a dialer races several
+/// dials, and keeps one.
+fn is_abandoned(error: &ConnectionError) -> bool {
+    let dropped = TransportErrorCode::APPLICATION_ERROR;
+    matches!(error, ConnectionError::ConnectionClosed(close) if close.error_code == dropped)
 }
 
 async fn handshake(

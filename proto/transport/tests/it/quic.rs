@@ -228,3 +228,34 @@ async fn packets_grow_to_the_bound_and_not_beyond() {
     assert!(pair.client.stats().path.current_mtu <= 6500);
     assert_eq!(pair.client.stats().path.black_holes_detected, 0);
 }
+
+/// Regression: each dial that lost a race made the server warn about certificates.
+#[tokio::test]
+async fn an_abandoned_dial_is_no_failed_handshake() {
+    let world = World::new();
+    let mut server = serve(&world);
+    let tls = world.member("router-1", Role::Router);
+    let client = quic::client_endpoint(&tls, &QuicConfig::default()).unwrap();
+    // This socket passes the dialer's packets on and drops the answers, so the dial never ends.
+    let one_way = tokio::net::UdpSocket::bind(any_port()).await.unwrap();
+    let dialing = client
+        .connect(one_way.local_addr().unwrap(), "segd-1")
+        .unwrap();
+    let to = server.endpoint.local_addr().unwrap();
+    tokio::spawn(async move {
+        let mut packet = vec![0; 1 << 16];
+        while let Ok((len, from)) = one_way.recv_from(&mut packet).await {
+            if from != to {
+                one_way.send_to(&packet[..len], to).await.unwrap();
+            }
+        }
+    });
+    eventually("the handshake begins", || {
+        server.endpoint.open_connections() == 1
+    })
+    .await;
+    drop(dialing);
+    soon("the handshake ends", server.endpoint.wait_idle()).await;
+    server.welcomes(&tls).await;
+    assert_eq!(server.acceptor.failures().count(), 0);
+}

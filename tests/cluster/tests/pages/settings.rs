@@ -65,7 +65,7 @@ fn roll_section() -> String {
 
 #[test]
 fn the_settings_page_matches_the_code() {
-    let mut page = include_str!("intro.md").to_owned() + &topic_rows();
+    let mut page = include_str!("intro.txt").to_owned() + &topic_rows();
     page += &config_section::<metad::config::MetadConfig>("metad");
     page += &config_section::<segd::SegdConfig>("segd");
     page += &config_section::<router::RouterConfig>("Router");
