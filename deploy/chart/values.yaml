@@ -12,6 +12,8 @@ metad:
   replicas: 3
   # An empty class means the default one.
   storage: { size: 10Gi, class: "" }
+  # In each tier, the default of the setting limits.memory_bytes is at most 80 % of the memory
+  # limit. It follows a lower limit. To use a higher one, raise the setting too.
   resources:
     requests: { cpu: 100m, memory: 256Mi }
     limits: { memory: 2Gi }
@@ -23,6 +25,7 @@ metad:
 segd:
   # A topic needs one node for each of its copies, which are three by default.
   replicas: 3
+  # The size is at least 2Gi. The journal takes up to an eighth of it, and at most 1 GiB.
   storage: { size: 100Gi, class: "" }
   resources:
     requests: { cpu: 100m, memory: 256Mi }

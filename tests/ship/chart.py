@@ -60,11 +60,15 @@ class Api(http.server.BaseHTTPRequestHandler):
         pass
 
 
+def api():
+    return ["--dry-run=server", "--disable-openapi-validation", "--take-ownership",
+            "--kubeconfig=/dev/null", f"--kube-apiserver=http://127.0.0.1:{port}"]
+
+
 def helm(*values, online=True, kube="1.34.0"):
     command = ["helm", "template", "log", "deploy/chart", "-n", "log", "--kube-version", kube]
     if online:
-        command += ["--dry-run=server", "--disable-openapi-validation", "--take-ownership",
-                    "--kubeconfig=/dev/null", f"--kube-apiserver=http://127.0.0.1:{port}"]
+        command += api()
     command += [f"--set={value}" for value in values]
     return subprocess.run(command, capture_output=True, text=True)
 
@@ -203,11 +207,16 @@ def trial_etcd():
 
 def trial_wrong_values():
     refused("has no Secret mine", "tls.existingSecret=mine")
+    render("image.repository=r:5000/s,segd.storage.size=2048Mi,env.SEAM_LOG_FORMAT=json")
     apply()
     for text, *values in [
         ("replica", "segd.replica=5"),
         ("replicas", "router.replicas=0"),
         ("memory", "segd.resources.limits.memory=2GB"),
+        ("image.tag", "image.repository=r/s:1"),
+        ("2Gi or more", "segd.storage.size=1Gi"),
+        ("2Gi or more", "segd.storage.size=900M"),
+        ("text or json", "env.SEAM_LOG_FORMAT=jsno"),
         ("must be odd", "metad.replicas=4"),
         ("is no setting", "router.settings.limits.journal_files=8"),
         ("whole number", "segd.settings.limits.memory_bytes=lots"),
@@ -221,6 +230,15 @@ def trial_wrong_values():
         ("tls must stay", ISSUER),
     ]:
         refused(text, *values)
+
+
+def trial_notes():
+    for value, warns in [("segd.replicas=3", False), ("segd.replicas=2", True),
+                         ("metad.replicas=1", True)]:
+        notes = subprocess.check_output(
+            ["helm", "install", "log", "deploy/chart", "-n", "log", f"--set={value}", *api()],
+            text=True).split("NOTES:")[1]
+        assert ("Warning" in notes) == warns, notes
 
 
 def trial_watch():

@@ -116,6 +116,14 @@ pub fn columns(headings: &[&str], rows: impl IntoIterator<Item: AsRef<[String]>>
     lines.map(|line| line.trim_end().to_owned()).collect()
 }
 
+/// Writes each warning to standard error, so that it also shows with `--json`.
+pub fn warn(warnings: &[String]) {
+    for warning in warnings {
+        seam_ops::activity::clear();
+        eprintln!("warning: {warning}");
+    }
+}
+
 /// Formats an optional table cell, with `-` for `None`.
 pub fn or_dash(value: Option<impl ToString>) -> String {
     value.map_or_else(|| "-".to_owned(), |value| value.to_string())

@@ -11,6 +11,8 @@ pub type Files = BTreeMap<String, String>;
 
 /// The file that names the archive's host.
 pub const HOST: &str = "host";
+/// The file that says when the archive was written, in milliseconds since 1970.
+pub const WRITTEN: &str = ".written";
 const MAX_BYTES: u64 = 1 << 20;
 /// Two blocks of zeroes end an archive.
 const END: [u8; 1024] = [0; 1024];
@@ -55,7 +57,7 @@ fn is_expected(path: &str) -> bool {
         .and_then(|file| file.split_once('.'))
     {
         Some((name, "crt" | "key")) => name.chars().all(|c| c.is_ascii_alphanumeric() || c == '-'),
-        _ => path == HOST || Tier::ALL.iter().any(|tier| tier.file() == path),
+        _ => path == HOST || path == WRITTEN || Tier::ALL.iter().any(|tier| tier.file() == path),
     }
 }
 

@@ -18,6 +18,7 @@ use crate::{Plan, Tier};
 use seam_transport::{Role, config::load_toml, pki::Authority};
 use std::fs::{self, File};
 use std::path::Path;
+use std::time::UNIX_EPOCH;
 
 pub use seam_transport::pki::LEAF_DAYS;
 
@@ -79,7 +80,7 @@ pub fn renew(dir: &Path) -> Result<Plan> {
 }
 
 /// Ignores hidden files and `lost+found`, which a new volume may have.
-fn is_empty(dir: &Path) -> Result<bool> {
+pub(crate) fn is_empty(dir: &Path) -> Result<bool> {
     let entries = fs::read_dir(dir).map_err(|error| HostsError::Read(dir.to_owned(), error))?;
     let mut names = entries.flatten().map(|entry| entry.file_name());
     Ok(names.all(|name| name == "lost+found" || name.as_encoded_bytes().starts_with(b".")))
@@ -154,8 +155,10 @@ fn write(dir: &Path, plan: &Plan, derived: &Files) -> Result<()> {
         files::replace(&dir.join(path), text.as_bytes(), mode)?;
     }
     let file = |path: &str| (path.to_owned(), derived[path].clone());
+    let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
     for host in &plan.hosts {
         let mut own = Files::from([file(CA), (archive::HOST.to_owned(), host.name.clone())]);
+        own.insert(archive::WRITTEN.to_owned(), now.to_string());
         for process in host.processes() {
             let name = process.name();
             own.insert(

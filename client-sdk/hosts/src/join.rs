@@ -1,11 +1,12 @@
 //! Installs a host's archive on this machine, and starts its units. It checks everything before it
 //! replaces a file. It never restarts or stops a service, and touches no data.
 
-use crate::Tier;
 use crate::archive::{self, Files};
 use crate::error::{HostsError, Result, require};
 use crate::files::{self, written};
 use crate::settings::CA;
+use crate::unit::{self, call};
+use crate::{Tier, folder};
 use std::fs::{self, Permissions};
 use std::io::{ErrorKind, Read};
 use std::net::{ToSocketAddrs, UdpSocket};
@@ -22,6 +23,10 @@ pub struct Joined {
     pub changed: Vec<Tier>,
     /// These have settings on this machine, but none in the archive. They stay as they are.
     pub left: Vec<Tier>,
+    /// These got other settings from an earlier join, and have not restarted since.
+    pub pending: Vec<Tier>,
+    /// What may not be as the operator expects, each with its remedy.
+    pub warnings: Vec<String>,
 }
 
 /// Installs the archive `input` into `dir`, and lets that folder's group read the files. The
@@ -88,7 +93,8 @@ fn require_access(dir: &Path) -> Result<()> {
     )))
 }
 
-/// Tells what the archive changes. Fails if it is for another cluster or another process.
+/// Tells what the archive changes. Fails if it is for another cluster or another process, or if a
+/// unit cannot write its data.
 fn compare(dir: &Path, new: &Files) -> Result<Joined> {
     let remedy = "use this machine's archive, or see \"Remove a host\" in docs/install/machines.md";
     if let Some(old) = files::read_if_present(&dir.join(CA))? {
@@ -99,6 +105,14 @@ fn compare(dir: &Path, new: &Files) -> Result<Joined> {
         )?;
     }
     let mut joined = Joined::default();
+    let installed = files::read_if_present(&dir.join(archive::WRITTEN))?;
+    let times = [installed.as_ref(), new.get(archive::WRITTEN)];
+    let [before, now] = times.map(|text| text.and_then(|ms| ms.parse::<u64>().ok()));
+    if now < before {
+        let text = "this archive is older than the one that it replaced; unless you meant to go \
+                    back, join with the newest one";
+        joined.warnings.push(text.to_owned());
+    }
     for tier in Tier::ALL {
         let old = files::read_if_present(&dir.join(tier.file()))?;
         let Some(text) = new.get(&tier.file()) else {
@@ -106,15 +120,37 @@ fn compare(dir: &Path, new: &Files) -> Result<Joined> {
             continue;
         };
         joined.enabled.push(tier);
+        if let Some(data_dir) = setting(text, "data_dir").map(|path| dir.join(path)) {
+            unit::require_writable(dir, tier, &data_dir)?;
+            if old.is_none() && data_dir.exists() && !folder::is_empty(&data_dir)? {
+                joined.warnings.extend(kept_data(tier, &data_dir));
+            }
+        }
         if let Some(old) = old.filter(|old| old != text) {
-            if let Some((ours, theirs)) = name_in(&old).zip(name_in(text)) {
+            if let Some((ours, theirs)) = setting(&old, "name").zip(setting(text, "name")) {
                 let why = format!("this machine runs {ours}, not {theirs}; {remedy}");
                 require(ours == theirs, why)?;
             }
             joined.changed.push(tier);
+        } else if unit::is_stale(dir, tier)? {
+            joined.pending.push(tier);
         }
     }
     Ok(joined)
+}
+
+/// Returns the warning for a new process with old data. Only metad knows whether it was removed.
+fn kept_data(tier: Tier, data_dir: &Path) -> Option<String> {
+    let command = match tier {
+        Tier::Metad => "`seam metad add NAME HOST:PORT`",
+        Tier::Segd => "`seam cluster scale --segd N`, where N is the highest number of any segd",
+        Tier::Router => return None,
+    };
+    Some(format!(
+        "{tier} starts with the old data in {}; if you had removed it from the cluster, it stays \
+         out until you run {command}",
+        data_dir.display()
+    ))
 }
 
 /// Returns the Base64 text of each certificate in a PEM file.
@@ -123,9 +159,9 @@ fn certificates(pem: &str) -> impl Iterator<Item = &str> {
     blocks.filter_map(|block| block.split('-').next())
 }
 
-fn name_in(settings: &str) -> Option<String> {
+fn setting(settings: &str, key: &str) -> Option<String> {
     let table: toml::Table = toml::from_str(settings).ok()?;
-    table.get("name")?.as_str().map(String::from)
+    table.get(key)?.as_str().map(String::from)
 }
 
 fn stage(dir: &Path, staged: &Path, new: &Files) -> Result<()> {
@@ -167,6 +203,7 @@ fn install(dir: &Path, staged: &Path, new: &Files, changed: &[Tier]) -> Result<(
     written(&tls, fs::create_dir_all(&tls))?;
     share(dir, &tls, 0o750)?;
     for tier in changed {
+        unit::mark_stale(dir, *tier)?;
         let old = dir.join(tier.file() + ".old");
         written(&old, fs::copy(dir.join(tier.file()), &old))?;
     }
@@ -175,17 +212,4 @@ fn install(dir: &Path, staged: &Path, new: &Files, changed: &[Tier]) -> Result<(
         written(&target, fs::rename(staged.join(path), &target))?;
     }
     files::sync(dir)
-}
-
-/// Runs a program. The error holds its standard error.
-fn call(command: &mut Command) -> std::result::Result<(), String> {
-    let program = command.get_program().display().to_string();
-    let output = command
-        .output()
-        .map_err(|why| format!("cannot run {program}: {why}"))?;
-    let said = String::from_utf8_lossy(&output.stderr);
-    match output.status.success() {
-        true => Ok(()),
-        false => Err(format!("{program} failed: {}", said.trim())),
-    }
 }

@@ -14,6 +14,7 @@ pub mod join;
 mod plan;
 mod settings;
 mod tier;
+mod unit;
 
 pub use error::HostsError;
 pub use plan::{Host, Plan, Process};

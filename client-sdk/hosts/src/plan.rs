@@ -192,6 +192,26 @@ impl Plan {
         self.processes().filter(move |process| process.tier == tier)
     }
 
+    /// Returns a sentence for each way in which the loss of one zone can stop the cluster.
+    pub fn warnings(&self) -> Vec<String> {
+        let zones = |tier| Vec::from_iter(self.tier(tier).map(|one| one.host.zone_or_name()));
+        let (members, mut warnings) = (zones(Tier::Metad), Vec::new());
+        for zone in BTreeSet::from_iter(&members) {
+            if members.iter().filter(|other| *other == zone).count() * 2 >= members.len() {
+                warnings.push(format!(
+                    "metad loses its majority if the zone {zone} fails; spread its hosts evenly \
+                     over three zones"
+                ));
+            }
+        }
+        if BTreeSet::from_iter(zones(Tier::Segd)).len() < 3 {
+            let text = "one zone gets most copies of a record, and writes can stop if it fails; \
+                        spread the hosts of segd over three zones";
+            warnings.push(text.to_owned());
+        }
+        warnings
+    }
+
     /// Checks what must hold for every plan, also for one that an operator has edited.
     pub(crate) fn check(&self) -> Result<()> {
         let mut hosts = BTreeSet::new();
@@ -272,6 +292,23 @@ mod tests {
         ] {
             let error = plan(common, metad).unwrap_err().to_string();
             assert!(error.contains(why), "{common}: {error}");
+        }
+    }
+
+    #[test]
+    fn a_zone_with_a_majority_gets_a_warning() {
+        for (common, metad, count) in [
+            ("a b c", "", 0),
+            ("a=x b=x c=y d=y e=z", "", 0),
+            ("a=x b=x c=y d=z", "a b c", 1),
+            ("a=x b=x c=y", "", 2),
+            ("a=x b=x c=x", "", 2),
+        ] {
+            assert_eq!(
+                plan(common, metad).unwrap().warnings().len(),
+                count,
+                "{common}"
+            );
         }
     }
 

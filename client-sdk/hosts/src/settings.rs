@@ -31,7 +31,7 @@ pub fn server(plan: &Plan, process: Process<'_>) -> Result<String> {
         format!("{any}:{}", tier.metrics_port()),
     );
     if tier != Tier::Router {
-        set(&mut file, "data_dir", format!("/var/lib/seamlog/{tier}"));
+        set(&mut file, "data_dir", tier.state_dir());
     }
     file.extend(plan.settings.get(&tier).cloned().unwrap_or_default());
     for (key, value) in decided(plan, process) {

@@ -27,6 +27,11 @@ impl Tier {
         format!("{self}.toml")
     }
 
+    /// Returns the only folder to which the packaged unit may write.
+    pub(crate) fn state_dir(self) -> String {
+        format!("/var/lib/seamlog/{self}")
+    }
+
     pub(crate) fn role(self) -> Role {
         match self {
             Tier::Metad => Role::Metad,

@@ -25,6 +25,8 @@ pub struct Target {
 /// The changes that lead to a [`Target`].
 #[derive(Clone, Debug, Default)]
 pub struct Plan {
+    /// A sentence for each tier that loses its redundancy.
+    pub warnings: Vec<String>,
     /// The ids of the wanted nodes that are leaving, removed or new.
     admit_nodes: Vec<u32>,
     remove_nodes: Vec<NodeInfo>,
@@ -105,6 +107,10 @@ impl Plan {
                 ));
             }
         }
+        if !going.is_empty() && count < 3 {
+            let text = "too few nodes stay for a topic with the default of three copies; keep 3";
+            self.warnings.push(text.to_owned());
+        }
         let is_in = |id: u32| staying.iter().any(|node| node.id == id && !node.leaving);
         self.admit_nodes = (1..=count).filter(|id| !is_in(*id)).collect();
         self.remove_nodes = going;
@@ -141,6 +147,10 @@ impl Plan {
                 "only {healthy} of the members up to metad-{count} work, which is no majority: \
                  start the others first"
             ));
+        }
+        if !self.remove_members.is_empty() && count < 3 {
+            let text = "with fewer than three members, metad stops when one fails; keep 3 or 5";
+            self.warnings.push(text.to_owned());
         }
         self.remove_members.sort_by_key(|it| it.state.is_healthy());
         for number in (1..=count).filter(|number| !staying.contains(number)) {
@@ -241,6 +251,15 @@ mod tests {
         for unchanged in ["++-", ""] {
             let plan = members(unchanged, 3, None).expect("safe");
             assert!(plan.removed().is_empty() && plan.admitted().is_empty());
+        }
+    }
+
+    #[test]
+    fn only_a_loss_of_redundancy_gets_a_warning() {
+        for (states, count, warnings) in [("+++", 1, 1), ("+++", 2, 1), ("++++", 3, 0), ("+", 1, 0)]
+        {
+            let plan = members(states, count, None).expect("safe");
+            assert_eq!(plan.warnings.len(), warnings, "{states} to {count}");
         }
     }
 

@@ -14,6 +14,21 @@
 {{- end }}
 {{- end }}
 
+{{- if regexMatch "[:@][^/]*$" .Values.image.repository }}
+  {{- fail "image.repository takes no tag or digest. Move that to image.tag." }}
+{{- end }}
+{{- if not (has (.Values.env.SEAM_LOG_FORMAT | default "text") (list "text" "json")) }}
+  {{- fail "Set env.SEAM_LOG_FORMAT to text or json." }}
+{{- end }}
+
+{{- $size := .Values.segd.storage.size }}
+{{- $units := dict "M" 1e6 "G" 1e9 "T" 1e12 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 }}
+{{- $bytes := mulf (regexFind "^[0-9.]+" $size) (get $units (regexFind "[MGT]i?" $size)) }}
+{{- if lt $bytes (mulf 2 $units.Gi) }}
+  {{- include "seamlog.refuse" (list "Set segd.storage.size to 2Gi or more. A node needs room for"
+    "its journal and for whole segments, because retention deletes only sealed ones.") }}
+{{- end }}
+
 {{- $tls := .Values.tls }}
 {{- if and $tls.existingSecret $tls.issuerRef }}
   {{- fail "Set only one of tls.existingSecret and tls.issuerRef." }}

@@ -1,6 +1,6 @@
 //! The commands of `seam cluster` that write and install files. They need no running cluster.
 
-use crate::output::Out;
+use crate::output::{Out, warn};
 use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
 use seam_hosts::{Host, Plan, Tier, folder, join};
@@ -48,14 +48,14 @@ pub struct Init {
         required_unless_present = "segd"
     )]
     hosts: Vec<String>,
-    /// The hosts of metad, with commas between them: an odd number.
-    #[arg(long, value_name = "HOSTS", value_delimiter = ',')]
+    /// The hosts of metad, with commas or spaces between them: an odd number.
+    #[arg(long, value_name = "HOSTS", value_delimiter = ',', num_args = 1..)]
     metad: Vec<String>,
     /// The hosts of segd: at least three.
-    #[arg(long, value_name = "HOSTS", value_delimiter = ',')]
+    #[arg(long, value_name = "HOSTS", value_delimiter = ',', num_args = 1..)]
     segd: Vec<String>,
     /// The hosts of the routers.
-    #[arg(long, value_name = "HOSTS", value_delimiter = ',')]
+    #[arg(long, value_name = "HOSTS", value_delimiter = ',', num_args = 1..)]
     router: Vec<String>,
     #[command(flatten)]
     folder: Folder,
@@ -66,8 +66,8 @@ pub struct AddHost {
     /// A DNS name or an IP address. It needs a zone if the other hosts of segd have one.
     #[arg(value_name = "HOST[=ZONE]")]
     host: String,
-    /// What it runs: metad, segd or router, with commas between them.
-    #[arg(long, value_delimiter = ',', default_value = "segd")]
+    /// What it runs: metad, segd or router, with commas or spaces between them.
+    #[arg(long, value_delimiter = ',', num_args = 1.., default_value = "segd")]
     tiers: Vec<Tier>,
     #[command(flatten)]
     folder: Folder,
@@ -91,6 +91,7 @@ impl HostsCommand {
             HostsCommand::AddHost(add) => add.run(out),
             HostsCommand::Renew(Folder { dir }) => {
                 let plan = folder::renew(&dir)?;
+                warn(&plan.warnings());
                 let next = format!(
                     "The new certificates last {} days. Give clients the new client.tar, and \
                      type:\n{}",
@@ -112,6 +113,7 @@ impl Init {
             true => "holds the keys to the cluster: keep it secret, and back it up",
             false => "already holds this cluster, and keeps its keys",
         };
+        warn(&plan.warnings());
         let next = format!(
             "The folder {} {state}.\nInstall the package on each host, and type:\n{}\n  \
              export SEAM_CONFIG={}\n  seam status --wait 2m",
@@ -127,6 +129,7 @@ impl AddHost {
     fn run(self, out: &mut Out) -> Result<()> {
         let dir = &self.folder.dir;
         let mut plan = folder::add_host(dir, &self.host, &self.tiers)?;
+        warn(&plan.warnings());
         plan.hosts
             .retain(|host| self.host.split('=').next() == Some(host.name.as_str()));
         let mut next = vec![
@@ -156,17 +159,19 @@ impl Join {
             "the archive comes from standard input; type `seam cluster join < HOST.tar`"
         );
         let joined = join::run(stdin().lock(), &self.into, self.any_address)?;
+        warn(&joined.warnings);
         let units = |tiers: &[Tier]| Vec::from_iter(tiers.iter().map(|tier| tier.unit()));
-        let [enabled, changed, left] = [
+        let [enabled, changed, pending, left] = [
             units(&joined.enabled),
             units(&joined.changed),
+            units(&joined.pending),
             units(&joined.left),
         ];
         let mut lines = vec![format!(
             "installed the files, and enabled {}",
             enabled.join(", ")
         )];
-        for unit in &changed {
+        for unit in changed.iter().chain(&pending) {
             lines.push(format!(
                 "new settings apply after `systemctl restart {unit}`"
             ));
@@ -176,7 +181,8 @@ impl Join {
                 "the archive has nothing for {unit}, which stays as it is"
             ));
         }
-        let value = json!({ "enabled": enabled, "changed": changed, "left": left });
+        let value =
+            json!({ "enabled": enabled, "changed": changed, "pending": pending, "left": left });
         out.json_or_line(&value, lines.join("\n"))
     }
 }

@@ -9,8 +9,9 @@ use clap::Subcommand;
 use seamlog::MemberInfo;
 use serde_json::json;
 
-const UPDATE_SETTINGS: &str =
-    "update [[members]] and [[metad]] in all settings files; nothing needs a restart";
+const UPDATE_SETTINGS: &str = "\
+make hosts.toml list the same members, run `seam cluster renew`, and join each host again
+if you write the settings by hand, update [[members]] and [[metad]]; nothing needs a restart";
 
 /// Commands for the members of metad.
 #[derive(Clone, Debug, Subcommand)]

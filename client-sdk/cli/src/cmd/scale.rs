@@ -2,7 +2,7 @@
 
 use crate::consent::Consent;
 use crate::global::Global;
-use crate::output::Out;
+use crate::output::{Out, warn};
 use crate::{interrupt, session};
 use anyhow::{Context, Result};
 use clap::Args;
@@ -43,6 +43,7 @@ impl Scale {
             metad_address: self.metad_address,
         };
         let plan = target.plan(&admin).await?;
+        warn(&plan.warnings);
         let (removed, admitted, mut lines) = (plan.removed(), plan.admitted(), Vec::new());
         if !removed.is_empty() {
             let names = removed.join(", ");

@@ -1,7 +1,7 @@
 //! Queries single members and routers, and finds those that belong to another cluster (ADR 45).
 
 use super::members::{PeerState, PeerStatus};
-use seamlog::{Client, ClientConfig, Error, Peer, Status};
+use seamlog::{Client, ClientConfig, Error, MemberInfo, Peer, Status};
 
 /// What one process has told a client that knew no cluster before.
 pub struct Probe {
@@ -82,9 +82,41 @@ pub fn refuse_strangers(members: &mut [Probe], routers: &mut [Probe]) -> Option<
     Some(ours)
 }
 
+/// Drops the members that the leader has not `listed`, because a removed one still answers. An
+/// empty list, as with etcd or without a leader, drops none.
+pub fn ignore_removed(members: &mut Vec<Probe>, listed: &[MemberInfo]) {
+    if !listed.is_empty() {
+        members.retain(|probe| listed.iter().any(|member| member.name == probe.row.name));
+    }
+}
+
 fn count_in(cluster: &str, probes: &[Probe]) -> usize {
     let is_in = |probe: &&Probe| probe.cluster.as_deref() == Some(cluster);
     probes.iter().filter(is_in).count()
+}
+
+#[cfg(test)]
+#[test]
+fn a_removed_member_does_not_count() {
+    let mut members = Vec::from(["gone", "kept"].map(|name| {
+        let peer = Peer {
+            name: name.into(),
+            addr: String::new(),
+        };
+        Probe::new(&peer, PeerState::Follower, None)
+    }));
+    ignore_removed(&mut members, &[]);
+    assert_eq!(members.len(), 2);
+    let kept = MemberInfo {
+        name: "kept".into(),
+        addr: String::new(),
+        state: seamlog::MemberState::Leader,
+    };
+    ignore_removed(&mut members, &[kept]);
+    assert_eq!(
+        Vec::from_iter(members.into_iter().map(|probe| probe.row.name)),
+        ["kept"]
+    );
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 
 use super::clocks::{WrongClock, wrong_clocks};
 use super::members::{PeerState, PeerStatus};
-use super::probe::{Probe, refuse_strangers};
+use super::probe::{Probe, ignore_removed, refuse_strangers};
 use super::releases::Releases;
 use super::space::{DiskWarning, disk_warnings};
 use crate::error::Result;
@@ -92,6 +92,7 @@ impl Survey {
             let admin = Client::connect(own)?.admin();
             (health, listed) = join(admin.health(), admin.list_members()).await;
         }
+        ignore_removed(&mut members, listed.as_deref().unwrap_or_default());
         let (metad, mut answers): (Vec<_>, Vec<_>) =
             members.into_iter().map(|it| (it.row, it.answer)).unzip();
         if config.metad.is_empty() && health.is_ok() {

@@ -5,8 +5,10 @@ use std::{env, process::Command};
 
 /// Writes a cluster, and joins its first host into `etc`. A script stands in for `systemctl`.
 const PRELUDE: &str = r#"
-    mkdir bin etc
-    printf '#!/bin/sh\necho "$*" >>etc/calls\n' >bin/systemctl
+    mkdir bin etc metad segd
+    echo "$PWD/metad -$PWD/segd" >ReadWritePaths
+    echo 1 >InvocationID
+    printf '#!/bin/sh\n[ $1 != show ] || exec cat $4\necho "$*" >>etc/calls\n' >bin/systemctl
     chmod +x bin/systemctl
     PATH=$PWD/bin:$PATH
     join() { seam cluster join --into etc --any-address <"$1"; }
@@ -80,6 +82,45 @@ fn a_refused_command_changes_no_file() {
         refused 'the hosts decide id' seam cluster renew
         rm cluster/ca.key
         refused ca.key seam cluster init 203.0.113.1=a m2=b m3=c
+    "#);
+}
+
+#[test]
+fn a_unit_must_be_able_to_write_its_data() {
+    run(r#"
+        rm -r segd
+        refused "install -d -o seamlog -g seamlog $PWD/segd" join $first
+        echo >ReadWritePaths
+        refused "ReadWritePaths=$PWD/metad" join $first
+    "#);
+}
+
+#[test]
+fn join_tells_of_a_pending_restart_an_older_archive_and_old_data() {
+    run(r#"
+        says() { join $1 >said 2>&1; cat said; grep -- "$2" said; }
+        cp $first older.tar
+        echo 'limits.open_files = 128' >>cluster/hosts.toml
+        seam cluster renew
+        says $first 'restart seamlog-segd'
+        says $first 'restart seamlog-segd'
+        echo 2 >InvocationID
+        mkdir -p segd/journal
+        says $first installed
+        if grep -E 'restart|warning' said; then exit 1; fi
+        says older.tar 'archive is older'
+        rm etc/segd.toml
+        says $first 'seam cluster scale --segd'
+    "#);
+}
+
+#[test]
+fn a_flag_takes_all_words_after_it() {
+    run(r#"
+        seam cluster init a=x b=x c=y --router r1 r2 r3 --dir next 2>said | grep 'r3 *router-3'
+        grep 'zone x fails' said
+        seam cluster add-host m4=a --tiers segd router | grep 'segd-4 router-4'
+        refused required seam cluster add-host --tiers segd router
     "#);
 }
 

@@ -1,0 +1,68 @@
+//! Asks systemd where a tier's unit may write, and whether it still runs with former settings.
+
+use crate::Tier;
+use crate::error::{HostsError, Result, require};
+use crate::files::{self, written};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// Refuses a `data_dir` that the unit cannot write. The settings folder `dir` has the unit's group.
+pub fn require_writable(dir: &Path, tier: Tier, data_dir: &Path) -> Result<()> {
+    let own = tier.state_dir();
+    if data_dir.starts_with(&own) {
+        return Ok(());
+    }
+    let is_allowed = property(tier, "ReadWritePaths")?
+        .split_whitespace()
+        .any(|path| data_dir.starts_with(path.trim_start_matches(['-', '+'])));
+    let group = written(dir, dir.metadata())?.gid();
+    let is_owned = data_dir.metadata().is_ok_and(|found| found.gid() == group);
+    let (unit, shown) = (tier.unit(), data_dir.display());
+    require(
+        is_allowed && is_owned,
+        format!(
+            "{unit} may not write to {shown}, so nothing has changed; remove data_dir from \
+             hosts.toml, renew, and mount the disk at {own}\nor run `install -d -o seamlog -g \
+             seamlog {shown}`, add ReadWritePaths={shown} below [Service] with `systemctl edit \
+             {unit}`, and join again; then stop the unit, move its data, and start it"
+        ),
+    )
+}
+
+/// Records that the unit's present process has not read the new settings in `dir`.
+pub fn mark_stale(dir: &Path, tier: Tier) -> Result<()> {
+    let id = property(tier, "InvocationID")?;
+    files::replace(&mark(dir, tier), id.as_bytes(), files::PUBLIC)
+}
+
+/// Tells whether the unit has not started again since [`mark_stale`].
+pub fn is_stale(dir: &Path, tier: Tier) -> Result<bool> {
+    match files::read_if_present(&mark(dir, tier))? {
+        Some(id) if !id.is_empty() => Ok(id == property(tier, "InvocationID")?),
+        _ => Ok(false),
+    }
+}
+
+fn mark(dir: &Path, tier: Tier) -> PathBuf {
+    dir.join(format!(".{tier}.stale"))
+}
+
+fn property(tier: Tier, name: &str) -> Result<String> {
+    let mut show = Command::new("systemctl");
+    show.args(["show", "--value", "-p", name]).arg(tier.unit());
+    call(&mut show).map_err(HostsError::Refused)
+}
+
+/// Runs a program, and returns its output. The error holds its standard error.
+pub fn call(command: &mut Command) -> std::result::Result<String, String> {
+    let program = command.get_program().display().to_string();
+    let output = command
+        .output()
+        .map_err(|why| format!("cannot run {program}: {why}"))?;
+    let said = String::from_utf8_lossy(&output.stderr);
+    match output.status.success() {
+        true => Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned()),
+        false => Err(format!("{program} failed: {}", said.trim())),
+    }
+}
