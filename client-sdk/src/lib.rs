@@ -94,7 +94,7 @@ pub use seam_wire::health::{
 pub use seam_wire::loss::{LossConsent, SealedLoss, SegmentLoss};
 pub use seam_wire::members::{MemberInfo, MemberState};
 pub use seam_wire::space::{DiskSpace, SpaceLevel, TopicBytes};
-pub use seam_wire::topic::{AckMode, Anticipation, Placement, TopicConfig, is_internal};
+pub use seam_wire::topic::{AckMode, Anticipation, Cleanup, Placement, TopicConfig, is_internal};
 pub use seam_wire::{Certainty, ErrorCode, Offset, WireError};
 
 /// Compiles the Rust examples of these pages as doctests.

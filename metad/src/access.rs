@@ -4,10 +4,11 @@
 
 use crate::engine::Engine;
 use crate::status::bad_request;
-use seam_transport::meta_client::client_named_in;
+use seam_transport::meta_client::{client_named_in, level_named_in};
 use seam_wire::NodeId;
 use seam_wire::access::{Action, Denied, Principal, Resource, permit, permit_forwarded};
-use seam_wire::admin::{AdminChange, AdminRequest};
+use seam_wire::admin::{AdminChange, AdminRequest, TopicInfo};
+use seam_wire::codec::LEVEL_OF_0_2;
 use seam_wire::members::MembersRequest;
 use std::net::SocketAddr;
 use tonic::{Request, Status};
@@ -47,6 +48,8 @@ pub struct Caller {
     pub via: Option<Principal>,
     /// The address of the sender, which may be that router.
     pub addr: SocketAddr,
+    /// The newest format level that the sender knows.
+    level: u32,
 }
 
 impl Caller {
@@ -67,7 +70,16 @@ impl Caller {
             principal,
             via,
             addr,
+            level: level_named_in(call.metadata()),
         })
+    }
+
+    /// Leaves out the settings that the caller's release cannot decode.
+    pub fn readable(&self, mut topic: TopicInfo) -> TopicInfo {
+        if self.level < LEVEL_OF_0_2 {
+            topic.config = topic.config.without_additions();
+        }
+        topic
     }
 
     /// Refuses unless the caller may take `action` on `resource` in the way that the call came.
@@ -118,10 +130,12 @@ pub fn needed_for(request: &AdminRequest) -> (Action, Resource<'_>) {
 fn needed_for_change(change: &AdminChange) -> (Action, Resource<'_>) {
     match change {
         AdminChange::CreateTopic { name, .. } => (Action::Create, Resource::Topic(name)),
-        AdminChange::AlterTopic { name, .. } | AdminChange::RollTopic { name, .. } => {
-            (Action::Alter, Resource::Topic(name))
+        AdminChange::AlterTopic { name, .. }
+        | AdminChange::AddRanges { name, .. }
+        | AdminChange::RollTopic { name, .. } => (Action::Alter, Resource::Topic(name)),
+        AdminChange::DeleteTopic { name } | AdminChange::RaiseStarts { name, .. } => {
+            (Action::Delete, Resource::Topic(name))
         }
-        AdminChange::DeleteTopic { name } => (Action::Delete, Resource::Topic(name)),
         AdminChange::CheckNode { reserve: false, .. } => (Action::Describe, Resource::Cluster),
         AdminChange::CheckNode { reserve: true, .. }
         | AdminChange::DrainNode { .. }

@@ -47,28 +47,20 @@ impl AdminService {
     }
 
     /// Hands a change to the planner and waits for the outcome.
-    async fn change(&self, change: AdminChange) -> Result<AdminMessage, Status> {
+    async fn change(&self, caller: &Caller, change: AdminChange) -> Result<AdminMessage, Status> {
         // These may be answered without a commit, which a deposed leader must not do.
         if let AdminChange::CheckNode { .. } | AdminChange::EndReservation { .. } = change {
             drop(self.lock_current().await?);
         }
-        if let AdminChange::CreateTopic { name, .. } = &change
-            && (self.memory.is_short() || self.log.is_disk_full())
-            && self
-                .lock_current()
-                .await?
-                .meta()
-                .topic_named(name)
-                .is_none()
-        {
+        if (self.memory.is_short() || self.log.is_disk_full()) && self.adds_ranges(&change).await? {
             // The state must not outgrow the room that is reserved for its snapshot.
             if !self.memory.is_short() {
                 let why = format!("disk full on {}: free space there first", self.name);
                 return Err(Status::failed_precondition(why));
             }
             let why = format!(
-                "{} has no memory for another topic; raise its limits.memory_bytes, or free some \
-                 with `seam topic delete`",
+                "{} has no memory for another topic or range; raise its limits.memory_bytes, or \
+                 free some with `seam topic delete`",
                 self.name
             );
             let error = WireError::refused(ErrorCode::InvalidArgument, why);
@@ -76,19 +68,37 @@ impl AdminService {
         }
         let request = change.clone();
         let answer = self.engine.ask(|reply| Input::Admin { request, reply });
-        self.encode_outcome(&change, answer.await)
+        self.encode_outcome(caller, &change, answer.await)
+    }
+
+    /// Returns whether `change` asks for a topic that does not exist yet, or for more ranges.
+    async fn adds_ranges(&self, change: &AdminChange) -> Result<bool, Status> {
+        if let AdminChange::CreateTopic { name, .. } = change {
+            let guard = self.lock_current().await?;
+            return Ok(guard.meta().topic_named(name).is_none());
+        }
+        Ok(matches!(change, AdminChange::AddRanges { .. }))
     }
 
     /// Turns the planner's answer into the one that `change` names, or into an error.
-    fn encode_outcome(&self, change: &AdminChange, answer: Answer) -> Result<AdminMessage, Status> {
+    fn encode_outcome(
+        &self,
+        caller: &Caller,
+        change: &AdminChange,
+        answer: Answer,
+    ) -> Result<AdminMessage, Status> {
         use AdminChange::*;
         Ok(match (change, answer) {
             (CreateTopic { .. }, Answer::Topic(id)) => {
                 answer_to::<request::CreateTopic>(&self.describe(id)?)
             }
             (AlterTopic { .. }, Answer::Topic(id)) => {
-                answer_to::<request::AlterTopic>(&self.describe(id)?)
+                answer_to::<request::AlterTopic>(&caller.readable(self.describe(id)?))
             }
+            (AddRanges { .. }, Answer::Topic(id)) => {
+                answer_to::<request::AddRanges>(&self.describe(id)?)
+            }
+            (RaiseStarts { .. }, Answer::Recorded) => answer_to::<request::RaiseStarts>(&()),
             (DeleteTopic { .. }, Answer::Recorded) => answer_to::<request::DeleteTopic>(&()),
             (RollTopic { .. }, Answer::Rolling(heads)) => {
                 answer_to::<request::RollTopic>(&heads.iter().map(|head| head.0).collect())
@@ -136,30 +146,25 @@ impl AdminService {
         let (action, resource) = needed_for(&request);
         caller.check(&self.engine, action, resource)?;
         Ok(match request {
-            AdminRequest::Change(change) => self.change(change).await?,
+            AdminRequest::Change(change) => self.change(caller, change).await?,
             AdminRequest::Members(request) => self.serve_members(request).await?,
             AdminRequest::FinishUpgrade => {
                 answer_to::<request::FinishUpgrade>(&self.finish_upgrade().await?)
             }
             AdminRequest::ListTopics => {
                 let guard = self.lock_current().await?;
-                answer_to::<request::ListTopics>(&topic_infos(&guard, self.listed_segments))
+                let topics = topic_infos(&guard, self.listed_segments).into_iter();
+                answer_to::<request::ListTopics>(&topics.map(|it| caller.readable(it)).collect())
             }
             AdminRequest::DescribeTopic(name) => {
                 let guard = self.lock_current().await?;
-                answer_to::<request::DescribeTopic>(&topic_info(
-                    &guard,
-                    find_topic(&guard, &name)?,
-                    self.listed_segments,
-                ))
+                let topic = topic_info(&guard, find_topic(&guard, &name)?, self.listed_segments);
+                answer_to::<request::DescribeTopic>(&caller.readable(topic))
             }
             AdminRequest::DescribeHeads(name) => {
                 let guard = self.lock_current().await?;
-                answer_to::<request::DescribeHeads>(&topic_info(
-                    &guard,
-                    find_topic(&guard, &name)?,
-                    0,
-                ))
+                let topic = topic_info(&guard, find_topic(&guard, &name)?, 0);
+                answer_to::<request::DescribeHeads>(&caller.readable(topic))
             }
             AdminRequest::ListNodes => {
                 answer_to::<request::ListNodes>(&node_infos(&self.lock_current().await?))

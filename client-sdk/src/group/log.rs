@@ -20,7 +20,7 @@ pub const SNAPSHOT_BYTES: u64 = 256 << 10;
 /// Checks the group's name and returns the name of its log.
 pub fn topic(group: &str) -> Result<String, Error> {
     let topic = topic_of(group);
-    let message = "a group needs a name of 1 to 117 of the characters a-z A-Z 0-9 . _ -";
+    let message = "a group needs a name of 1 to 238 of the characters a-z A-Z 0-9 . _ -";
     require(!group.is_empty() && validate_name(&topic).is_ok(), message)?;
     Ok(topic)
 }

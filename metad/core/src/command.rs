@@ -161,6 +161,16 @@ pub enum Command {
         expected: TopicConfig,
         config: TopicConfig,
     },
+    /// Adds a range for each of the `placements` to a topic that has `expected` ranges. It needs
+    /// format level 3.
+    AddRanges {
+        topic: TopicId,
+        expected: u32,
+        placements: Vec<Vec<NodeId>>,
+    },
+    /// Raises the floor of each range to its offset, unless the log start is that high already.
+    /// Nobody can read below a floor. It needs format level 3.
+    RaiseStarts(Vec<(RangeId, Offset)>),
     /// Reclaims every segment of the topic and frees its name.
     DeleteTopic { topic: TopicId },
     /// Creates another candidate for a range's first segment, because no earlier one became ready.
@@ -251,6 +261,7 @@ impl Command {
             | AcknowledgeLosses => None,
             RegisterNode(_) | SetNodeState { .. } => None,
             CreateTopic { .. } | AlterTopic { .. } | DeleteTopic { .. } => None,
+            AddRanges { .. } | RaiseStarts(_) => None,
             ChangeCopies(_) | AcceptHoles(_) | Depart { .. } => None,
             PrepareRoot { range, .. } | Trim { range, .. } => Some(*range),
             AdvanceUptime { .. } | RaiseLevel(_) => None,
@@ -270,7 +281,9 @@ impl Command {
     /// Returns the replicas of each segment that the command creates.
     pub(crate) fn placements(&self) -> &[Vec<NodeId>] {
         match self {
-            Command::CreateTopic { placements, .. } => placements,
+            Command::CreateTopic { placements, .. } | Command::AddRanges { placements, .. } => {
+                placements
+            }
             Command::PrepareRoot { replicas, .. }
             | Command::Prepare { replicas, .. }
             | Command::Recover(Appointment { replicas, .. }) => std::slice::from_ref(replicas),

@@ -70,7 +70,9 @@ pub enum Refusal {
     BadConfig(String),
     #[error("the settings of {0} changed meanwhile: read them and try again")]
     StaleConfig(TopicId),
-    #[error("the topic has {0} ranges, and that number cannot change")]
+    #[error(
+        "the topic has {0} ranges, and that number can only rise, with `seam topic add-ranges`"
+    )]
     RangesFixed(u32),
     /// The replica list has the wrong size or duplicates, or its primary or too many of its nodes
     /// are dead or have not opened the segment.

@@ -84,9 +84,9 @@ pub enum Action {
     DescribeHeads,
     /// Create a topic.
     Create,
-    /// Change a topic's settings, or roll it.
+    /// Change a topic's settings, add ranges to it, or roll it.
     Alter,
-    /// Delete a topic.
+    /// Delete a topic, or its oldest records.
     Delete,
     /// Drain, reserve or remove a node, change metad's members, accept or acknowledge a loss, or
     /// finish an upgrade.

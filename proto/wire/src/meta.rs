@@ -5,7 +5,7 @@
 
 use crate::identity::HistoryPoint;
 use crate::msg::Decision;
-use crate::topic::TopicConfig;
+use crate::topic::{Cleanup, TopicConfig};
 use crate::{
     Epoch, Incarnation, NodeId, Offset, Quorum, RangeId, SegmentId, TopicId, TraceContext,
 };
@@ -50,7 +50,9 @@ pub struct SegmentSpec {
     pub ack_quorum: u8,
     /// Who may set this segment's start offset.
     pub begin_right: BeginRight,
-    /// The topic's settings when the segment was prepared.
+    /// The topic's settings when the segment was prepared. Those of [`TopicAdditions`] have their
+    /// defaults here.
+    #[serde(with = "crate::topic::original")]
     pub config: TopicConfig,
 }
 
@@ -286,11 +288,23 @@ pub struct NodeView {
 pub struct TopicView {
     pub id: TopicId,
     pub name: String,
+    /// On the watch, a [`TopicAdditions`] behind this view carries some of these settings.
+    #[serde(with = "crate::topic::original")]
     pub config: TopicConfig,
     /// The ids of the ranges, by range index.
     pub ranges: Vec<RangeId>,
     /// `true` if the topic was deleted. A newer topic may have the same name.
     pub deleted: bool,
+}
+
+/// What release 0.1.0 does not know about a topic. It needs format level 3.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct TopicAdditions {
+    pub topic: TopicId,
+    pub max_record_bytes: u32,
+    pub cleanup: Cleanup,
+    /// The topic has more ranges than it was created with.
+    pub has_grown: bool,
 }
 
 /// One upsert of the watch stream.
@@ -308,6 +322,14 @@ pub enum MetaItem {
     /// Says which history this update and the next ones belong to. Sent in a full snapshot, and
     /// when a leader's term begins.
     History(HistoryPoint),
+    /// Follows each `Topic` that has grown, or has an added setting other than the default.
+    Additions(TopicAdditions),
+    /// A client has deleted the records of `range` below `floor`. Segments may still hold them, so
+    /// routers must not serve them. It needs format level 3.
+    Floor {
+        range: RangeId,
+        floor: Offset,
+    },
 }
 
 /// One message of the watch stream.

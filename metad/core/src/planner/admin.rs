@@ -2,16 +2,20 @@
 
 use super::copies::reservation_request;
 use super::outbox::Waiter;
-use super::requests::{find_heads, find_topic, invalid, unavailable};
+use super::requests::{find_heads, find_range, find_topic, invalid, unavailable};
 use super::rolls::roll_request;
 use super::{Answer, Context, Planner, ReplyId};
 use crate::{Command, Departure, Meta, Refusal};
 use seam_wire::admin::AdminChange;
+use seam_wire::codec::LEVEL_OF_0_2;
 use seam_wire::error::WireError;
 use seam_wire::health::{CheckAnswer, CheckFor};
 use seam_wire::meta::{NodeState, RollReason, TopicView};
-use seam_wire::topic::{AlterTopic, TopicConfig, is_internal, validate_name};
-use seam_wire::{NodeId, TopicId};
+use seam_wire::topic::{
+    AlterTopic, ORIGINAL_MAX_NAME_LEN, TopicConfig, is_internal, validate_name, validate_user_name,
+};
+use seam_wire::{NodeId, Offset, RangeId, TopicId};
+use std::collections::BTreeMap;
 
 impl Planner {
     /// Proposes the commands for `request`, or answers immediately if it is invalid or needs none.
@@ -49,7 +53,11 @@ impl Planner {
         let command = match request {
             AdminChange::CreateTopic { name, config } => {
                 validate_name(&name).map_err(invalid)?;
-                config.validate().map_err(invalid)?;
+                if name.len() > ORIGINAL_MAX_NAME_LEN {
+                    let what = format!("a name of more than {ORIGINAL_MAX_NAME_LEN} characters");
+                    require_level_3(cx.meta, &what)?;
+                }
+                check_config(cx.meta, &config)?;
                 if cx.meta.topic_named(&name).is_some() {
                     return Err(WireError::from(&Refusal::TopicExists { name }));
                 }
@@ -72,6 +80,10 @@ impl Planner {
                     expected: topic.config,
                     config,
                 }
+            }
+            AdminChange::AddRanges { name, total } => self.add_ranges(cx, &name, total)?,
+            AdminChange::RaiseStarts { name, id, starts } => {
+                raise_starts(cx.meta, &name, id, &starts)?
             }
             AdminChange::DeleteTopic { name } => Command::DeleteTopic {
                 topic: find_topic(cx.meta, &name)?.id,
@@ -162,6 +174,30 @@ impl Planner {
         Ok(())
     }
 
+    /// Returns the command that gives the topic `total` ranges.
+    fn add_ranges(&self, cx: Context<'_>, name: &str, total: u32) -> Result<Command, WireError> {
+        require_level_3(cx.meta, "adding ranges")?;
+        validate_user_name(name).map_err(invalid)?;
+        let topic = find_topic(cx.meta, name)?;
+        let expected = topic.config.ranges;
+        let with_ranges = |ranges| TopicConfig {
+            ranges,
+            ..topic.config.clone()
+        };
+        with_ranges(total).validate().map_err(invalid)?;
+        let Some(added) = total.checked_sub(expected).map(with_ranges) else {
+            let why = format!("topic {name:?} has {expected} ranges, and cannot lose any");
+            return Err(invalid(why));
+        };
+        self.nodes.check_room_for_topic(cx, &added)?;
+        let placements = self.nodes.place_topic(cx, &self.out, &added);
+        Ok(Command::AddRanges {
+            topic: topic.id,
+            expected,
+            placements: placements.map_err(unavailable)?,
+        })
+    }
+
     /// Returns an id above those of all topics, including topics that are only proposed.
     fn unused_topic_id(&self, meta: &Meta) -> TopicId {
         let mut next = meta.next_topic;
@@ -172,6 +208,47 @@ impl Planner {
         }
         TopicId(next)
     }
+}
+
+/// Refuses `what` while the cluster may still go back to release 0.1.0.
+fn require_level_3(meta: &Meta, what: &str) -> Result<(), WireError> {
+    if meta.format_level().number >= LEVEL_OF_0_2 {
+        return Ok(());
+    }
+    Err(invalid(format!(
+        "{what} needs format level {LEVEL_OF_0_2}: run `seam cluster finish-upgrade` first"
+    )))
+}
+
+/// Checks the bounds of the settings, and that the cluster's format level allows them.
+fn check_config(meta: &Meta, config: &TopicConfig) -> Result<(), WireError> {
+    config.validate().map_err(invalid)?;
+    if *config != config.without_additions() {
+        require_level_3(meta, "setting max-record-bytes or cleanup")?;
+    }
+    Ok(())
+}
+
+/// Returns the command that raises the log starts of the ranges with these indices.
+fn raise_starts(
+    meta: &Meta,
+    name: &str,
+    id: TopicId,
+    starts: &[(u32, Offset)],
+) -> Result<Command, WireError> {
+    require_level_3(meta, "deleting records")?;
+    validate_user_name(name).map_err(invalid)?;
+    let topic = find_topic(meta, name)?;
+    if topic.id != id {
+        return Err(WireError::from(&Refusal::TopicDeleted(id)));
+    }
+    // A range that the request repeats must not make the log entry larger.
+    let mut highest = BTreeMap::<RangeId, Offset>::new();
+    for &(index, start) in starts {
+        let floor = highest.entry(find_range(&topic, index)?).or_default();
+        *floor = start.max(*floor);
+    }
+    Ok(Command::RaiseStarts(highest.into_iter().collect()))
 }
 
 /// Returns the topic's settings with `patch` applied. An ack quorum that was a majority stays one,
@@ -187,8 +264,9 @@ fn altered_config(
     if patch.ack_quorum.is_none() && old.ack_quorum == majority(old) {
         new.ack_quorum = majority(&new);
     }
-    new.validate().map_err(invalid)?;
-    let retention = |config: &TopicConfig| (config.retention_bytes, config.retention_ms);
+    check_config(meta, &new)?;
+    let retention =
+        |config: &TopicConfig| (config.retention_bytes, config.retention_ms, config.cleanup);
     if is_internal(&topic.name) && retention(&new) != retention(old) {
         let why = "another retention could delete this group's commits; set --expire-after instead";
         return Err(invalid(why));

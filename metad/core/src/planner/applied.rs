@@ -21,7 +21,9 @@ impl Planner {
             self.note_effect(cx, command, outcome, proposed_at);
         }
         let ranges = match command {
-            Command::CreateTopic { id: topic, .. } | Command::AlterTopic { topic, .. } => cx
+            Command::CreateTopic { id: topic, .. }
+            | Command::AlterTopic { topic, .. }
+            | Command::AddRanges { topic, .. } => cx
                 .meta
                 .topic(*topic)
                 .map_or(Vec::new(), |topic| topic.ranges),

@@ -1,9 +1,9 @@
 //! Finds what a request names, and makes the errors with which the planner refuses it.
 
 use crate::Meta;
-use seam_wire::SegmentId;
 use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::meta::TopicView;
+use seam_wire::{RangeId, SegmentId};
 
 /// Returns a non-retryable `InvalidArgument` error.
 pub(super) fn invalid(why: impl ToString) -> WireError {
@@ -23,6 +23,15 @@ pub(super) fn find_topic(meta: &Meta, name: &str) -> Result<TopicView, WireError
     })
 }
 
+/// Returns the range of `topic` at `index`, or an `UnknownRange` error.
+pub(super) fn find_range(topic: &TopicView, index: u32) -> Result<RangeId, WireError> {
+    topic.ranges.get(index as usize).copied().ok_or_else(|| {
+        let (name, last) = (&topic.name, topic.ranges.len() - 1);
+        let why = format!("topic {name:?} has ranges 0 to {last}, not {index}");
+        WireError::refused(ErrorCode::UnknownRange, why)
+    })
+}
+
 /// Returns the heads of a topic, or only the head of the range at `index`. Fails if there is none.
 pub(super) fn find_heads(
     meta: &Meta,
@@ -30,10 +39,8 @@ pub(super) fn find_heads(
     index: Option<u32>,
 ) -> Result<Vec<SegmentId>, WireError> {
     let topic = find_topic(meta, name)?;
-    let last = topic.ranges.len() - 1;
-    if let Some(index) = index.filter(|index| *index as usize > last) {
-        let why = format!("topic {name:?} has ranges 0 to {last}, not {index}");
-        return Err(WireError::refused(ErrorCode::UnknownRange, why));
+    if let Some(index) = index {
+        find_range(&topic, index)?;
     }
     let ranges = topic.ranges.iter().filter_map(|id| meta.range(*id));
     let selected = ranges.filter(|range| index.is_none_or(|index| index == range.index));

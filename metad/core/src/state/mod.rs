@@ -134,6 +134,8 @@ struct ChangedViews {
     /// The final view of a node that was removed.
     forgotten_node: Option<NodeView>,
     topic: Option<TopicId>,
+    /// The ranges whose floors have risen.
+    floors: BTreeSet<RangeId>,
     /// The value is the final view of a segment that was removed, and `None` for all others.
     segments: BTreeMap<SegmentId, Option<Box<SegmentView>>>,
 }
@@ -192,9 +194,9 @@ impl Meta {
         }
         let node = changed.node.and_then(|id| self.node(id).cloned());
         let node = node.or(changed.forgotten_node);
-        let topic = changed.topic.and_then(|id| self.topic(id));
         let mut items = Vec::from_iter(node.map(MetaItem::Node));
-        items.extend(topic.map(MetaItem::Topic));
+        items.extend(changed.topic.iter().flat_map(|id| self.topic_items(*id)));
+        items.extend(changed.floors.iter().filter_map(|id| self.floor_item(*id)));
         for (id, final_view) in changed.segments {
             let view = self.segment(id).or(final_view.map(|view| *view));
             items.extend(view.map(MetaItem::Segment));
@@ -238,6 +240,12 @@ impl Meta {
                 expected,
                 config,
             } => self.alter_topic(*topic, expected, config),
+            AddRanges {
+                topic,
+                expected,
+                placements,
+            } => self.add_ranges(*topic, *expected, placements),
+            RaiseStarts(starts) => self.raise_starts(starts),
             DeleteTopic { topic } => self.delete_topic(*topic),
             PrepareRoot {
                 range,

@@ -3,7 +3,9 @@
 use super::records::SegmentRecord;
 use super::{CandidateCounts, Meta};
 use crate::RollRecord;
-use seam_wire::meta::{BeginRight, MetaItem, NodeView, SegmentSpec, SegmentView, TopicView};
+use seam_wire::meta::{
+    BeginRight, MetaItem, NodeView, SegmentSpec, SegmentView, TopicAdditions, TopicView,
+};
 use seam_wire::{NodeId, Offset, RangeId, SegmentId, TopicId};
 
 /// A range as operators see it.
@@ -15,7 +17,7 @@ pub struct RangeView {
     pub index: u32,
     /// The open segment. `None` until the first segment opens, and after the topic is deleted.
     pub head: Option<SegmentId>,
-    /// The log start. It is 0 until retention trims a segment.
+    /// The log start. It is 0 until retention trims a segment or a client deletes records.
     pub start: Offset,
     /// Total size of the sealed segments that are not trimmed.
     pub sealed_bytes: u64,
@@ -79,6 +81,27 @@ impl Meta {
         })
     }
 
+    /// Returns what watchers see of a topic, which must exist.
+    pub(super) fn topic_items(&self, id: TopicId) -> impl Iterator<Item = MetaItem> {
+        let record = &self.topics[&id];
+        let config = record.config();
+        let additions = TopicAdditions {
+            topic: id,
+            max_record_bytes: config.max_record_bytes,
+            cleanup: config.cleanup,
+            has_grown: config.ranges > record.configs[0].ranges,
+        };
+        let has_any = additions.has_grown || *config != config.without_additions();
+        let view = self.topic(id).map(MetaItem::Topic).into_iter();
+        view.chain(has_any.then_some(MetaItem::Additions(additions)))
+    }
+
+    /// Returns what watchers see of a range's floor, if it has one.
+    pub(super) fn floor_item(&self, range: RangeId) -> Option<MetaItem> {
+        let floor = self.ranges.get(&range)?.floor?;
+        Some(MetaItem::Floor { range, floor })
+    }
+
     /// Returns the topics that are not deleted, in name order.
     pub fn topics(&self) -> impl Iterator<Item = TopicView> {
         self.names.values().filter_map(|id| self.topic(*id))
@@ -96,7 +119,7 @@ impl Meta {
             topic: r.topic,
             index: r.index,
             head: r.head,
-            start: r.start,
+            start: r.log_start(),
             sealed_bytes: r.sealed_bytes,
         })
     }
@@ -141,7 +164,7 @@ impl Meta {
                 replicas: s.replicas.clone(),
                 ack_quorum: s.ack_quorum,
                 begin_right: s.begin_right,
-                config: self.prepared_config(s).clone(),
+                config: self.prepared_config(s).without_additions(),
             },
             state: s.state.clone(),
             holders: s.holders().to_vec(),
@@ -240,9 +263,9 @@ impl Meta {
 
     /// Like [`Meta::all_items`], but builds each segment's view only when it is needed.
     pub fn into_items(self) -> impl Iterator<Item = MetaItem> {
-        let topics = self.topics.keys().filter_map(|id| self.topic(*id));
         let mut first: Vec<_> = self.nodes().cloned().map(MetaItem::Node).collect();
-        first.extend(topics.map(MetaItem::Topic));
+        first.extend(self.topics.keys().flat_map(|id| self.topic_items(*id)));
+        first.extend(self.ranges.keys().filter_map(|id| self.floor_item(*id)));
         let next_segment = self.next_segment();
         let ids = (next_segment > SegmentId(1)).then_some(MetaItem::Ids { next_segment });
         let history = self.history_point().map(MetaItem::History);

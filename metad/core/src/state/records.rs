@@ -66,8 +66,11 @@ pub(crate) struct RangeRecord {
     /// The oldest segment that is not trimmed. `None` until the first segment opens. After the
     /// topic is deleted, it may name a removed segment.
     pub first: Option<SegmentId>,
-    /// The log start, which is the start of `first`. It never decreases.
+    /// The start of `first`. It never decreases.
     pub start: Offset,
+    /// A client has deleted the records below this offset, which may lie inside a segment.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub floor: Option<Offset>,
     /// Total size of the sealed segments in the chain.
     pub sealed_bytes: u64,
     /// The newest segment that [`SegmentRecord::provides_producer_table`]. Retention never trims
@@ -83,6 +86,13 @@ pub(crate) struct RangeRecord {
     pub roots: Vec<SegmentId>,
     /// The most recent rolls, oldest first.
     pub history: RecentRolls,
+}
+
+impl RangeRecord {
+    /// Returns the first offset that clients can read.
+    pub fn log_start(&self) -> Offset {
+        self.start.max(self.floor.unwrap_or_default())
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]

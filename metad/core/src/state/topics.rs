@@ -1,4 +1,4 @@
-//! Applies the commands that create, alter and delete topics.
+//! Applies the commands that create, alter and delete topics, and add ranges to them.
 
 use super::records::{SegmentRecord, TopicRecord};
 use super::{CommandResult, Meta};
@@ -66,22 +66,63 @@ impl Meta {
         let topic = TopicRecord {
             name: name.to_owned(),
             configs: vec![config.clone()],
-            ranges: (self.next_range..).take(count).map(RangeId).collect(),
+            ranges: Vec::with_capacity(count),
             deleted: false,
         };
         self.next_topic = self.next_topic.max(id.0 + 1);
         self.names.insert(name.to_owned(), id);
         self.topics.insert(id, topic);
+        self.create_ranges(id, placements);
+        Ok(Outcome::Created { topic: id })
+    }
+
+    /// Adds a range for each of the `placements` if the topic has `expected` ranges. Succeeds
+    /// without effect if it has the resulting number already.
+    pub(super) fn add_ranges(
+        &mut self,
+        id: TopicId,
+        expected: u32,
+        placements: &[Vec<NodeId>],
+    ) -> CommandResult {
+        let topic = self.topics.get(&id).ok_or(Refusal::UnknownTopic(id))?;
+        if topic.deleted {
+            return Err(Refusal::TopicDeleted(id));
+        }
+        let config = TopicConfig {
+            ranges: expected.saturating_add(placements.len() as u32),
+            ..topic.config().clone()
+        };
+        if *topic.config() == config {
+            return Ok(Outcome::Done);
+        }
+        if topic.config().ranges != expected {
+            return Err(Refusal::StaleConfig(id));
+        }
+        config.validate().map_err(bad_config)?;
+        for replicas in placements {
+            self.check_replicas(replicas, &config, config.quorum().open())?;
+        }
+        self.topic_mut(id).configs.push(config);
+        self.create_ranges(id, placements);
+        Ok(Outcome::Done)
+    }
+
+    /// Appends a range with its first candidate to the topic for each of the `placements`.
+    fn create_ranges(&mut self, id: TopicId, placements: &[Vec<NodeId>]) {
         self.changed.topic = Some(id);
-        for (index, replicas) in (0..).zip(placements) {
+        for replicas in placements {
             let range = RangeId(self.next_range);
             self.next_range += 1;
             let record = self.ranges.entry(range).or_default();
             record.topic = id;
-            record.index = index;
+            record.index = self.topics[&id].ranges.len() as u32;
+            self.topic_mut(id).ranges.push(range);
             self.create_candidate(range, None, replicas, BeginRight::Root);
         }
-        Ok(Outcome::Created { topic: id })
+    }
+
+    fn topic_mut(&mut self, id: TopicId) -> &mut TopicRecord {
+        self.topics.get_mut(&id).expect("topics are never removed")
     }
 
     /// Makes `config` the topic's settings if they currently equal `expected`. The number of ranges

@@ -1,4 +1,4 @@
-//! Applies `Trim`. The same command raises the log start and tells the replicas to delete the
+//! Applies `RaiseStarts` and `Trim`. `Trim` both raises the log start and has replicas delete the
 //! segments below it, so no reader is sent to deleted data.
 //!
 //! The newest sealed segment that keeps the producer table, and everything after it, cannot be
@@ -8,9 +8,23 @@ use super::{CommandResult, Meta};
 use crate::{Outcome, Refusal};
 use seam_wire::meta::SegmentState;
 use seam_wire::traps::{self, Trap};
-use seam_wire::{RangeId, SegmentId};
+use seam_wire::{Offset, RangeId, SegmentId};
 
 impl Meta {
+    /// Raises the floors of ranges. The planner later trims the segments that lie below them.
+    pub(super) fn raise_starts(&mut self, starts: &[(RangeId, Offset)]) -> CommandResult {
+        for (range, _) in starts {
+            self.live_config(*range)?;
+        }
+        for &(range, start) in starts {
+            if start > self.ranges[&range].log_start() {
+                self.range_mut(range).floor = Some(start);
+                self.changed.floors.insert(range);
+            }
+        }
+        Ok(Outcome::Done)
+    }
+
     /// Trims the segments from `first`, which must be the range's oldest, up to but excluding
     /// `keep`. Succeeds without effect if `keep` is the oldest already.
     pub(super) fn trim(

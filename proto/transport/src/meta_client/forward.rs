@@ -16,6 +16,17 @@ use tonic::{Request, Status};
 /// The gRPC metadata key under which a router names its client.
 const CLIENT_KEY: &str = "seam-client-bin";
 
+/// The gRPC metadata key under which an admin call names the newest format level that its sender
+/// knows. Release 0.1.0 names none.
+const LEVEL_KEY: &str = "seam-known-level";
+
+/// Returns the newest format level that the sender of an admin call with these `headers` knows.
+pub fn level_named_in(headers: &MetadataMap) -> u32 {
+    let text = headers.get(LEVEL_KEY).and_then(|value| value.to_str().ok());
+    text.and_then(|text| text.parse().ok())
+        .unwrap_or(codec::OLDEST_LEVEL)
+}
+
 impl MetaClient {
     /// Returns a clone whose admin and status calls name `client`, and end after `limit`.
     ///
@@ -42,6 +53,8 @@ impl MetaClient {
     /// Wraps `message` in a request to metad's admin service.
     pub(super) fn admin_call<T>(&self, message: T) -> Request<T> {
         let mut call = self.members.seen.attach(traced(message));
+        call.metadata_mut()
+            .insert(LEVEL_KEY, codec::NEWEST_LEVEL.into());
         if let Some(client) = &self.forwards_for {
             name_client(call.metadata_mut(), client);
         }

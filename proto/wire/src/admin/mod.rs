@@ -10,7 +10,7 @@ pub use status::{NodeStatus, SegmentStatus};
 use crate::health::{CheckFor, CopyHealth, NodeCopies, SegmentCopies};
 use crate::roll::RollRecord;
 use crate::topic::{AlterTopic, TopicConfig};
-use crate::{NodeId, Offset, SegmentId, TraceContext};
+use crate::{NodeId, Offset, SegmentId, TopicId, TraceContext};
 use serde::{Deserialize, Serialize};
 
 /// A request to metad's leader, as it goes on the wire. [`request`] has the types of the answers.
@@ -89,6 +89,15 @@ pub enum AdminChange {
     },
     /// Clears [`ClusterHealth::losses`](crate::health::ClusterHealth::losses), and deletes nothing.
     AcknowledgeLosses,
+    /// Adds ranges until the topic has `total`. Refused if it has more.
+    AddRanges { name: String, total: u32 },
+    /// Deletes the records below each offset in the range with that index. Refused unless the topic
+    /// has this `id`. metad knows no committed ends, so the caller must check the offsets.
+    RaiseStarts {
+        name: String,
+        id: TopicId,
+        starts: Vec<(u32, Offset)>,
+    },
 }
 
 impl From<AdminChange> for AdminRequest {
@@ -135,7 +144,7 @@ pub struct RangeInfo {
     pub id: u64,
     /// The position of the range in its topic, from 0.
     pub index: u32,
-    /// The log start: the first offset that retention has not deleted.
+    /// The log start: the first offset that neither retention nor a client has deleted.
     pub start: Offset,
     /// Total size of the retained sealed segments.
     pub sealed_bytes: u64,

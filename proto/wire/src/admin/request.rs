@@ -10,7 +10,7 @@ use crate::health::{CheckFor, ClusterHealth, NodeCheck};
 use crate::loss::{self, LossConsent};
 use crate::members::{MemberAddr, MemberInfo, MembersRequest};
 use crate::topic::{self, TopicConfig};
-use crate::{NodeId, SegmentId};
+use crate::{NodeId, Offset, SegmentId, TopicId};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -56,6 +56,10 @@ requests! {
     AlterTopic { name: String, patch: topic::AlterTopic } -> TopicInfo
         = Self::Change(AdminChange::AlterTopic { name, patch });
     DeleteTopic { name: String } -> () = Self::Change(AdminChange::DeleteTopic { name });
+    AddRanges { name: String, total: u32 } -> TopicInfo
+        = Self::Change(AdminChange::AddRanges { name, total });
+    RaiseStarts { name: String, id: TopicId, starts: Vec<(u32, Offset)> } -> ()
+        = Self::Change(AdminChange::RaiseStarts { name, id, starts });
     RollTopic { name: String, range_index: Option<u32> } -> Vec<u64>
         = Self::Change(AdminChange::RollTopic { name, range_index });
     RollHistory { name: String, last: u32 } -> Vec<TracedRoll> = Self::RollHistory { name, last };

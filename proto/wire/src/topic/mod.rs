@@ -6,12 +6,14 @@
 //! default, so the default must mean what such topics did before. `docs/internals/formats.md` says
 //! how to keep upgrades safe.
 
+pub(crate) mod original;
 mod setting;
 
 pub use crate::choice::UnknownWord;
 pub use setting::{ANY, SettingUnit, TopicSetting};
 
 use crate::Quorum;
+use crate::batch::{MAX_BATCH_BYTES, MAX_RECORD_BYTES};
 use crate::choice::Choice;
 use SettingUnit::{Bytes, Count, Millis, Word};
 use serde::{Deserialize, Serialize};
@@ -19,11 +21,19 @@ use setting::topic_settings;
 use strum::{Display, EnumMessage, EnumString, VariantArray, VariantNames};
 use thiserror::Error;
 
+/// The most ranges of one topic.
+pub const MAX_RANGES: u32 = 256;
+/// The most characters in a topic's name.
+pub const MAX_NAME_LEN: usize = 249;
+/// The most characters that release 0.1.0 accepts in a name. More need format level 3.
+pub const ORIGINAL_MAX_NAME_LEN: usize = 128;
+
 // name: type = default, flag, unit, bounds;
 topic_settings! {
     fixed {
         /// Number of ranges: parts of the topic that are each ordered and written independently.
-        ranges: u32 = 1, "ranges", Count, 1..=256;
+        /// `seam topic add-ranges` raises it.
+        ranges: u32 = 1, "ranges", Count, 1..=MAX_RANGES as u64;
         /// What an acknowledgement guarantees.
         ack: AckMode = AckMode::default(), "ack", Word(AckMode::words), ANY;
     }
@@ -55,6 +65,55 @@ topic_settings! {
         /// How long a record is kept, such as 7d; 0 means no limit. It is deleted within a further
         /// tenth of that time, plus some seconds. Only time during which metad has a leader counts.
         retention_ms: u64 = 0, "retention-age", Millis, ANY;
+    }
+    added {
+        /// The largest record that routers accept, with its key and headers. For a Kafka client
+        /// it limits the whole batch, after compression.
+        max_record_bytes: u32 = MAX_RECORD_BYTES as u32,
+            "max-record-bytes", Bytes, 1..=MAX_BATCH_BYTES as u64, "is_default_record_limit";
+        /// Whether retention applies, and whether records need a key. Seamlog compacts nothing.
+        cleanup: Cleanup = Cleanup::default(),
+            "cleanup", Word(Cleanup::words), ANY, "Cleanup::is_default";
+    }
+}
+
+fn is_default_record_limit(bytes: &u32) -> bool {
+    *bytes as usize == MAX_RECORD_BYTES
+}
+
+/// What happens to a topic's old records. It is Kafka's `cleanup.policy`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[derive(Display, EnumMessage, EnumString, VariantArray, VariantNames)]
+#[strum(serialize_all = "kebab-case")]
+#[strum(parse_err_ty = UnknownWord, parse_err_fn = Self::unknown)]
+pub enum Cleanup {
+    /// Retention deletes old records.
+    #[default]
+    Delete,
+    /// Each record needs a key. Retention does not apply, so the topic grows without bound.
+    Compact,
+    /// Each record needs a key, and retention deletes old records.
+    CompactDelete,
+}
+
+impl Choice for Cleanup {
+    const SETTING: &str = "cleanup";
+}
+
+impl Cleanup {
+    /// Returns whether routers refuse a record without a key.
+    pub fn needs_keys(self) -> bool {
+        self != Cleanup::Delete
+    }
+
+    /// Returns whether the topic's retention limits apply.
+    pub fn applies_retention(self) -> bool {
+        self != Cleanup::Compact
+    }
+
+    fn is_default(&self) -> bool {
+        *self == Cleanup::default()
     }
 }
 
@@ -120,7 +179,7 @@ impl Choice for Placement {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum TopicConfigError {
     #[error(
-        "topic name {0:?} is not 1 to 128 of the characters a-z A-Z 0-9 . _ -, \
+        "topic name {0:?} is not 1 to {MAX_NAME_LEN} of the characters a-z A-Z 0-9 . _ -, \
          or begins with . or -"
     )]
     Name(String),
@@ -203,11 +262,14 @@ pub fn validate_user_name(name: &str) -> Result<(), TopicConfigError> {
     }
 }
 
-/// Checks a topic's name: 1 to 128 of `a-z A-Z 0-9 . _ -`. It must not begin with `.` or `-`, which
+/// Checks a topic's name: 1 to 249 of `a-z A-Z 0-9 . _ -`. It must not begin with `.` or `-`, which
 /// mean something else in paths and on command lines.
 pub fn validate_name(name: &str) -> Result<(), TopicConfigError> {
     let good = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
-    if (1..=128).contains(&name.len()) && name.chars().all(good) && !name.starts_with(['.', '-']) {
+    if (1..=MAX_NAME_LEN).contains(&name.len())
+        && name.chars().all(good)
+        && !name.starts_with(['.', '-'])
+    {
         Ok(())
     } else {
         Err(TopicConfigError::Name(name.to_owned()))

@@ -85,21 +85,48 @@ impl TopicSetting {
 }
 
 /// Declares [`TopicConfig`], [`super::AlterTopic`] and their `SETTINGS` from one table. A row is a
-/// doc comment followed by `name: type = default, flag, unit, bounds;`.
+/// doc comment followed by `name: type = default, flag, unit, bounds;`. A row under `added` is
+/// alterable too, and ends with the name of a function that recognizes its default.
 macro_rules! topic_settings {
-    (fixed { $($fixed:tt)* } alterable { $($alterable:tt)* }) => {
-        topic_settings!(@config $($fixed)* $($alterable)*);
-        topic_settings!(@alter $($alterable)*);
+    (fixed { $($fixed:tt)* } alterable { $($alterable:tt)* } added { $($added:tt)* }) => {
+        topic_settings!(@config $($fixed)* $($alterable)* $($added)*);
+        topic_settings!(@alter $($alterable)* $($added)*);
+        topic_settings!(@original $($fixed)* $($alterable)*);
+    };
+    (@original $($(#[$doc:meta])+ $name:ident: $type:ty = $($rest:expr),+;)*) => {
+        /// The settings that release 0.1.0 knows, in its layout.
+        #[derive(Serialize, Deserialize)]
+        #[serde(deny_unknown_fields, default)]
+        struct OriginalSettings {
+            $($name: $type,)*
+        }
+
+        impl From<&TopicConfig> for OriginalSettings {
+            fn from(config: &TopicConfig) -> Self {
+                Self { $($name: config.$name,)* }
+            }
+        }
+
+        impl From<OriginalSettings> for TopicConfig {
+            fn from(original: OriginalSettings) -> Self {
+                Self { $($name: original.$name,)* ..Self::default() }
+            }
+        }
     };
     (@config $(
         $(#[doc = $doc:literal])+
-        $name:ident: $type:ty = $default:expr, $flag:literal, $unit:expr, $bounds:expr;
+        $name:ident: $type:ty = $default:expr, $flag:literal, $unit:expr, $bounds:expr
+        $(, $is_default:literal)?;
     )*) => {
         /// The settings of a topic. `Default` is what `seam topic create` gives without flags.
         #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
         #[serde(deny_unknown_fields, default)]
         pub struct TopicConfig {
-            $($(#[doc = $doc])+ pub $name: $type,)*
+            $(
+                $(#[doc = $doc])+
+                $(#[serde(skip_serializing_if = $is_default)])?
+                pub $name: $type,
+            )*
         }
 
         impl Default for TopicConfig {
@@ -122,8 +149,8 @@ macro_rules! topic_settings {
         }
     };
     (@alter $($(#[$doc:meta])+ $name:ident: $type:ty = $($rest:expr),+;)*) => {
-        /// Changes to a topic's settings; `None` keeps the value. Retention and the replica count
-        /// apply at once, the others from the next segment that metad prepares.
+        /// Changes to a topic's settings; `None` keeps the value. Retention, cleanup, the record
+        /// size and the replica count apply at once, the others from the next prepared segment.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
         pub struct AlterTopic {
             $($(#[$doc])+ pub $name: Option<$type>,)*

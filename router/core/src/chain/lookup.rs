@@ -58,8 +58,18 @@ impl Chains {
 
     /// Returns the name of the topic of `range`, unless it is deleted or unknown.
     pub fn topic_name(&self, range: RangeId) -> Option<&str> {
+        self.topic_of(range).map(|topic| topic.name.as_str())
+    }
+
+    /// Returns the topic of `range`, unless it is deleted or unknown.
+    pub fn topic_of(&self, range: RangeId) -> Option<&TopicView> {
         let topic = self.topics.get(&self.ranges.get(&range)?.topic?)?;
-        (!topic.deleted).then_some(topic.name.as_str())
+        (!topic.deleted).then_some(topic)
+    }
+
+    /// Returns whether the topic has more ranges than it was created with.
+    pub fn has_grown(&self, topic: TopicId) -> bool {
+        self.grown.contains(&topic)
     }
 
     /// Returns the segment's view, or `None` if metad has not announced it or has reclaimed it.
@@ -135,13 +145,18 @@ impl Chains {
     }
 
     /// Returns the log start of `range`, or `None` if the range has no open or sealed segment.
+    /// It may lie inside a batch, if a client has deleted records.
     pub fn earliest(&self, range: RangeId) -> Option<Offset> {
-        Some(self.ranges.get(&range)?.chain.first()?.0)
+        let index = self.ranges.get(&range)?;
+        Some(index.chain.first()?.0.max(index.floor))
     }
 
     /// Returns the segment that holds `offset`, or the head for an offset beyond all sealed
     /// segments. `None` if the offset is below the log start or the range has no segment.
     pub fn locate(&self, range: RangeId, offset: Offset) -> Option<SegmentId> {
+        if offset < self.earliest(range)? {
+            return None;
+        }
         let chain = &self.ranges.get(&range)?.chain;
         for (start, id) in chain.range(..=(offset, SegmentId(u64::MAX))).rev() {
             match self.decision(*id) {
@@ -151,8 +166,7 @@ impl Chains {
                 Some(_) => {}
             }
         }
-        let retained = offset >= self.earliest(range)?;
-        self.head(range).filter(|_| retained)
+        self.head(range)
     }
 
     /// Returns the start of an open or sealed segment.

@@ -34,6 +34,8 @@ pub struct Chains {
     topics: BTreeMap<TopicId, TopicView>,
     /// The ids of the topics that are not deleted.
     by_name: BTreeMap<String, TopicId>,
+    /// The topics that have more ranges than they were created with.
+    grown: BTreeSet<TopicId>,
     /// All segments but those that metad reported as reclaimed.
     segments: BTreeMap<SegmentId, SegmentView>,
     ranges: BTreeMap<RangeId, RangeIndex>,
@@ -69,6 +71,17 @@ impl Chains {
         for item in update.items {
             match item {
                 MetaItem::Topic(topic) => self.upsert_topic(topic, &mut changes),
+                MetaItem::Additions(added) => {
+                    if let Some(topic) = self.topics.get_mut(&added.topic) {
+                        topic.config.max_record_bytes = added.max_record_bytes;
+                        topic.config.cleanup = added.cleanup;
+                    }
+                    self.grown.extend(added.has_grown.then_some(added.topic));
+                }
+                MetaItem::Floor { range, floor } => {
+                    self.ranges.entry(range).or_default().floor = floor;
+                    changes.ranges.insert(range);
+                }
                 MetaItem::Segment(segment) => self.upsert_segment(segment, &mut changes),
                 MetaItem::Node(node) => {
                     changes.nodes = true;

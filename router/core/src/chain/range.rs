@@ -8,6 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) struct RangeIndex {
     /// The range's topic. `None` until the topic's view arrives.
     pub topic: Option<TopicId>,
+    /// A client has deleted the records below this offset.
+    pub floor: Offset,
     /// The open and sealed segments with their starts. An empty one shares its successor's start.
     pub chain: BTreeSet<(Offset, SegmentId)>,
     /// The open segments with their starts. There are two only while a roll's updates arrive.

@@ -10,7 +10,7 @@ use crate::planner::{Answer, Context, Effect, ProposalId, ReplyId};
 use crate::{Command, Outcome, PlannerTiming};
 use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::identity::Admission;
-use seam_wire::{NodeId, RangeId, SegmentId, Tick, TopicId};
+use seam_wire::{NodeId, Offset, RangeId, SegmentId, Tick, TopicId};
 use std::collections::BTreeMap;
 
 /// What a proposal changes. A variant without a comment stands for the [`Command`] of the same
@@ -23,7 +23,7 @@ pub(in crate::planner) enum Subject {
     Node(NodeId),
     /// The creation of a topic with this name.
     CreateTopic(String),
-    /// A topic's settings or its deletion.
+    /// A topic's settings, its number of ranges or its deletion.
     Topic(TopicId),
     PrepareRoot(RangeId),
     /// The next candidate to follow this segment. `Prepare` and `Recover` both create one.
@@ -33,6 +33,8 @@ pub(in crate::planner) enum Subject {
     Released(SegmentId),
     CommitRoll(SegmentId),
     Trim(RangeId),
+    /// Floors only rise, so different commands for one range do not conflict.
+    RaiseStarts(Vec<(RangeId, Offset)>),
     ChangeCopies,
     AcceptHoles,
     Depart(NodeId),
@@ -59,7 +61,9 @@ impl Subject {
             RegisterNode(node) => Subject::Node(node.id),
             SetNodeState { id, .. } => Subject::Node(*id),
             CreateTopic { name, .. } => Subject::CreateTopic(name.clone()),
-            AlterTopic { topic, .. } | DeleteTopic { topic } => Subject::Topic(*topic),
+            AddRanges { topic, .. } | AlterTopic { topic, .. } | DeleteTopic { topic } => {
+                Subject::Topic(*topic)
+            }
             PrepareRoot { range, .. } => Subject::PrepareRoot(*range),
             Prepare { prior, .. } => Subject::CandidateAfter(*prior),
             Recover(appointment) => Subject::CandidateAfter(appointment.segment),
@@ -67,6 +71,7 @@ impl Subject {
             AskRelease { segment } => Subject::AskRelease(*segment),
             Released { segment, .. } => Subject::Released(*segment),
             CommitRoll(roll) => Subject::CommitRoll(roll.segment),
+            RaiseStarts(starts) => Subject::RaiseStarts(starts.clone()),
             Trim { range, .. } => Subject::Trim(*range),
             ChangeCopies(_) => Subject::ChangeCopies,
             AcceptHoles(_) => Subject::AcceptHoles,
@@ -294,11 +299,14 @@ fn success_answer(cx: Context<'_>, command: &Command, outcome: &Outcome) -> Answ
                 .expect("the node has just registered"),
             at: cx.meta.history_point().unwrap_or_default(),
         }),
-        (Command::AlterTopic { topic, .. }, _) => Answer::Topic(*topic),
+        (Command::AlterTopic { topic, .. } | Command::AddRanges { topic, .. }, _) => {
+            Answer::Topic(*topic)
+        }
         (
             Command::DeleteTopic { .. }
             | Command::AcknowledgeLosses
             | Command::AcceptHoles(_)
+            | Command::RaiseStarts(_)
             | Command::SetNodeState { .. },
             _,
         ) => Answer::Recorded,

@@ -29,14 +29,16 @@ pub(super) fn due_retention_roll(cx: Context<'_>, range: RangeId) -> Option<Comm
     let is_overdue = range.last_filled.is_some_and(|id| {
         let kept = cx.meta.record(id);
         let age_ms = cx.uptime_ms().saturating_sub(kept.sealed_uptime_ms);
-        kept.has_sealed_records() && (1..=age_ms).contains(&config.retention_ms)
+        config.cleanup.applies_retention()
+            && kept.has_sealed_records()
+            && (1..=age_ms).contains(&config.retention_ms)
     });
     (is_outdated || is_overdue).then(|| roll_request(cx.meta, id, RollReason::Retention))
 }
 
-/// Returns the `Trim` command for the segments of `range` that exceed the retention limits, if
-/// any do. It covers at most `MAX_SEGMENTS_PER_TRIM` segments. A retention limit of 0 means no
-/// limit.
+/// Returns the `Trim` command for the segments of `range` that exceed the retention limits or lie
+/// below its floor, if any do. It covers at most `MAX_SEGMENTS_PER_TRIM` segments. A retention
+/// limit of 0 means no limit.
 pub(super) fn due_trim(cx: Context<'_>, range: RangeId) -> Option<Command> {
     let config = cx.meta.live_config(range).ok()?;
     let record = &cx.meta.ranges[&range];
@@ -53,10 +55,13 @@ pub(super) fn due_trim(cx: Context<'_>, range: RangeId) -> Option<Command> {
         };
         let too_old = config.retention_ms > 0 && age_ms >= config.retention_ms;
         let surplus = config.retention_bytes > 0 && newer_bytes >= config.retention_bytes;
-        if keep == last_filled || !(too_old || surplus) {
+        let is_expired = config.cleanup.applies_retention() && (too_old || surplus);
+        let sealed = segment.state.decision()?;
+        let is_deleted = record.floor >= Some(sealed.end);
+        if keep == last_filled || !(is_expired || is_deleted) {
             break;
         }
-        keep = segment.state.decision()?.next;
+        keep = sealed.next;
     }
     (keep != first).then_some(Command::Trim { range, first, keep })
 }
